@@ -28,7 +28,7 @@ pub const LEFT_OUT: &str = "left out at the start";
 /// Records which sources were opened at startup and which were left out. For an opened source it only clears an earlier
 /// [`LEFT_OUT`] status, because a push source has no poll that would clear it.
 pub async fn record_startup(store: Store, opened: Vec<String>, left_out: Vec<String>) {
-    let noted = async {
+    let recorded = async {
         if !opened.is_empty() {
             let sql = "DELETE FROM source_turn WHERE reason = $2 AND system IN (SELECT value ->> 0 FROM {rows})";
             store.write(sql, &[Arg::rows(&opened), LEFT_OUT.into()]).await?;
@@ -42,8 +42,8 @@ pub async fn record_startup(store: Store, opened: Vec<String>, left_out: Vec<Str
         }
         Ok::<(), Error>(())
     };
-    if let Err(error) = noted.await {
-        tracing::warn!(%error, "which sources are left out could not be noted");
+    if let Err(error) = recorded.await {
+        tracing::warn!(%error, "cannot record which sources were skipped at startup");
     }
 }
 
@@ -63,8 +63,8 @@ pub(super) struct PollStatusWriter(Option<(bool, Instant)>);
 impl PollStatusWriter {
     /// Records the result of a poll, unless the same result was written recently. `failed` is the reason of a failure.
     pub async fn persist(&mut self, store: &Store, system: &System, failed: Option<&str>) {
-        let good = failed.is_none();
-        if self.0.is_some_and(|(before, at)| before == good && at.elapsed() < REFRESH_INTERVAL) {
+        let is_ok = failed.is_none();
+        if self.0.is_some_and(|(was_ok, at)| was_ok == is_ok && at.elapsed() < REFRESH_INTERVAL) {
             return;
         }
         let sql = "INSERT INTO source_turn (system, at, since, reason) VALUES ($1, $2, $2, $3) ON CONFLICT (system) DO UPDATE SET \
@@ -72,8 +72,8 @@ impl PollStatusWriter {
                    at = excluded.at, reason = excluded.reason";
         let args = [system.as_str().into(), clock::millis().into(), redact_numbers(failed.unwrap_or_default()).into()];
         match store.write(sql, &args).await {
-            Ok(_) => self.0 = Some((good, Instant::now())),
-            Err(error) => tracing::debug!(%system, %error, "how the source is could not be noted"),
+            Ok(_) => self.0 = Some((is_ok, Instant::now())),
+            Err(error) => tracing::debug!(%system, %error, "cannot record the source status"),
         }
     }
 }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_source_is_left_out_until_a_start_opens_it() {
+    async fn a_source_stays_skipped_until_a_startup_opens_it() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         store.write("INSERT INTO source_turn VALUES ('read', 9, 1, ''), ('fails', 9, 2, 'no answer')", &[]).await.unwrap();
@@ -164,22 +164,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_source_is_known_by_its_last_turn_and_its_columns() {
+    async fn records_the_last_poll_and_the_columns_of_a_source() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let (system, mut turns) = (System::from("funeral"), PollStatusWriter::default());
-        let told = async || {
+        let (system, mut writer) = (System::from("funeral"), PollStatusWriter::default());
+        let stored = async || {
             let rows = store.read("SELECT reason, since FROM source_turn", &[]).await.unwrap();
             (rows[0].text(0), rows[0].int(1))
         };
-        turns.persist(&store, &system, Some("no answer")).await;
-        let (reason, since) = told().await;
+        writer.persist(&store, &system, Some("no answer")).await;
+        let (reason, since) = stored().await;
         assert_eq!(reason, "no answer");
         tokio::time::sleep(Duration::from_millis(5)).await;
         PollStatusWriter::default().persist(&store, &system, Some("still no answer")).await;
-        assert_eq!(told().await, ("still no answer".to_owned(), since), "it is broken since the first time");
-        turns.persist(&store, &system, None).await;
-        assert_eq!(told().await.0, "");
+        assert_eq!(stored().await, ("still no answer".to_owned(), since), "`since` stays at the first failure");
+        writer.persist(&store, &system, None).await;
+        assert_eq!(stored().await.0, "");
 
         let mut columns = ObservedColumns::default();
         columns.observe_rows(&[row(json!({ "XM": "", "SFZH": "" })), row(json!({ "XM": "", "220171197001010053": "" }))]);

@@ -4,12 +4,12 @@
 use base::domain::codes::CodeLists;
 
 /// Returns whether an attribute, given by local name and value, declares a unit other than yuan.
-pub fn is_other_than_yuan(attribute: &str, said: &str) -> bool {
-    let is_one_of = |words: &[&str]| said.is_empty() || words.contains(&said.to_lowercase().as_str());
+pub fn is_other_than_yuan(attribute: &str, value: &str) -> bool {
+    let is_one_of = |allowed: &[&str]| value.is_empty() || allowed.contains(&value.to_lowercase().as_str());
     match attribute.to_lowercase().as_str() {
-        "unit" | "unitcode" | "单位" if is_organisation(said) => false,
+        "unit" | "unitcode" | "单位" if is_organisation(value) => false,
         "ccy" | "currency" | "currencycode" | "currencyid" | "unit" | "unitcode" | "币种" | "单位" => {
-            let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
+            let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(value));
             !is_one_of(&["元", "yuan"]) && currency.is_none_or(|entry| entry.code != "CNY")
         }
         "multiplier" | "factor" => !is_one_of(&["1"]),
@@ -19,8 +19,8 @@ pub fn is_other_than_yuan(attribute: &str, said: &str) -> bool {
 
 /// Returns whether a `unit` value names an organisation, since 单位 also means the provider or employer. Only clear cases
 /// count, because a number may be a multiplier or a unit code.
-fn is_organisation(said: &str) -> bool {
-    let find = |list: &str| CodeLists::embedded().get(list).and_then(|list| list.find(said));
-    let is_bank = find("bank").is_some_and(|bank| bank.code == said) && find("currency").is_none();
-    is_bank || (["行", "社", "局", "公司", "中心"].iter().any(|end| said.ends_with(end)) && !said.contains('元'))
+fn is_organisation(value: &str) -> bool {
+    let find = |list: &str| CodeLists::embedded().get(list).and_then(|list| list.find(value));
+    let is_bank = find("bank").is_some_and(|bank| bank.code == value) && find("currency").is_none();
+    is_bank || (["行", "社", "局", "公司", "中心"].iter().any(|suffix| value.ends_with(suffix)) && !value.contains('元'))
 }

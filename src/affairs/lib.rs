@@ -41,8 +41,8 @@ fn rounds<T>(objects: impl IntoIterator<Item = Vec<T>>) -> Vec<Vec<T>> {
 }
 
 /// Parses yes or no as forms and exports write it, ignoring case and character width. An empty string means no.
-fn yes_or_no(said: &str) -> Option<bool> {
-    match compact_upper(said, 8).as_str() {
+fn yes_or_no(text: &str) -> Option<bool> {
+    match compact_upper(text, 8).as_str() {
         "1" | "1.0" | "TRUE" | "T" | "YES" | "Y" | "是" => Some(true),
         "" | "0" | "0.0" | "FALSE" | "F" | "NO" | "N" | "否" => Some(false),
         _ => None,

@@ -14,10 +14,11 @@ pub(crate) struct HouseholdRecord<'a> {
 ///
 /// A `household` record is authoritative. A case's applicant counts as a member only if the household has no such record,
 /// because an old case still names people who have left, and a filing may name an official.
-pub(crate) fn households_of_person<'a>(words: impl Iterator<Item = HouseholdRecord<'a>> + Clone) -> BTreeSet<&'a str> {
-    let described: BTreeSet<&str> = words.clone().filter(|word| word.dataset == "household").map(|word| word.household).collect();
-    let tells = |word: &HouseholdRecord<'_>| {
-        word.dataset == if described.contains(word.household) { "household" } else { "assistance-case" }
+pub(crate) fn households_of_person<'a>(records: impl Iterator<Item = HouseholdRecord<'a>> + Clone) -> BTreeSet<&'a str> {
+    let described: BTreeSet<&str> =
+        records.clone().filter(|record| record.dataset == "household").map(|record| record.household).collect();
+    let is_authoritative = |record: &HouseholdRecord<'_>| {
+        record.dataset == if described.contains(record.household) { "household" } else { "assistance-case" }
     };
-    words.filter(|word| word.own && tells(word)).map(|word| word.household).collect()
+    records.filter(|record| record.own && is_authoritative(record)).map(|record| record.household).collect()
 }

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_survives_the_position() {
+    fn round_trips_through_json() {
         let mut window = DedupWindow::default();
         assert!(window.insert(-5, 1) && window.insert(7, u64::MAX) && window.insert(7, 0) && !window.insert(7, 0));
         assert_eq!(DedupWindow::from_json(&window.to_json()), window);
@@ -103,28 +103,28 @@ mod tests {
     }
 
     #[test]
-    fn it_is_stored_as_the_released_version_stored_it() {
+    fn keeps_the_stored_format_of_the_released_version() {
         let stored = serde_json::json!({"1000": "00000000000000090123456789abcdef", "999": "fedcba9876543210"});
         let window = DedupWindow::from_json(&stored);
         assert_eq!(window.rows, [(999, 0xfedc_ba98_7654_3210), (1000, 9), (1000, 0x0123_4567_89ab_cdef)]);
         assert_eq!(window.to_json(), stored);
     }
 
-    /// Origins, and so the ids of events, are made of it.
+    /// Origins, and therefore event IDs, are derived from the fingerprint.
     #[test]
-    fn a_fingerprint_stays_what_it_was() {
+    fn fingerprint_is_stable() {
         assert_eq!(fingerprint("A7", &serde_json::json!({"XM": "张三"})), 0x91ce_c381_28ee_748d);
     }
 
     #[test]
-    fn it_never_grows_beyond_its_capacity() {
+    fn never_exceeds_its_capacity() {
         let mut window = DedupWindow::default();
         for row in 0..3 * CAPACITY as u64 {
             window.insert(i64::try_from(row).unwrap() / 100, row);
             window.shrink();
         }
         assert_eq!((window.shrink(), window.rows.len(), window.oldest()), (false, CAPACITY, Some(200)));
-        // One watermark with more rows than fit is forgotten whole.
+        // A watermark with more rows than the capacity is evicted completely.
         let mut window = DedupWindow::default();
         for row in 0..=CAPACITY as u64 {
             window.insert(1, row);

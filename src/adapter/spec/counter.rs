@@ -52,13 +52,13 @@ impl NamePattern {
     /// Parses a pattern. Wildcards are rejected, because they could match a second sender whose numbers are unrelated.
     fn parse(text: &str) -> Option<Self> {
         let text = text.to_ascii_lowercase();
-        let (before, rest) = text.split_once(DAY)?;
-        let (behind_day, behind_number) = rest.split_once(NUMBER).map_or((rest, None), |(day, number)| (day, Some(number)));
+        let (prefix, rest) = text.split_once(DAY)?;
+        let (after_day, after_number) = rest.split_once(NUMBER).map_or((rest, None), |(day, number)| (day, Some(number)));
         let is_plain = |part: &&str| !part.contains(['{', '}', '*', '?', '/', '\\']);
-        [before, behind_day, behind_number.unwrap_or_default()].iter().all(is_plain).then(|| Self {
-            before: before.to_owned(),
-            behind_day: behind_day.to_owned(),
-            behind_number: behind_number.map(str::to_owned),
+        [prefix, after_day, after_number.unwrap_or_default()].iter().all(is_plain).then(|| Self {
+            before: prefix.to_owned(),
+            behind_day: after_day.to_owned(),
+            behind_number: after_number.map(str::to_owned),
         })
     }
 
@@ -88,25 +88,25 @@ impl FileCounter {
 
     fn apply_timestamps(
         &self,
-        place: Option<(i64, i64)>,
+        day_and_number: Option<(i64, i64)>,
         row: &Row,
         mut outputs: Vec<Mapped>,
     ) -> Result<Vec<Mapped>, Vec<Fault>> {
-        let refused = |message: &str, expected: &str, hint: &str| {
+        let reject = |message: &str, expected: &str, hint: &str| {
             vec![Fault::new(NOT_COUNTED, message).in_file(row.file.as_str()).at_row(row.number).expected(expected).hint(hint)]
         };
         // Also check outputs with an earlier time or their own small `sequence`, because nothing else warns about a late file
         // on such a day.
-        let is_due = place.is_some_and(|(day, _)| day >= self.from);
+        let is_due = day_and_number.is_some_and(|(day, _)| day >= self.from);
         for output in outputs.iter_mut().filter(|output| is_due || output.sequence >= self.from) {
-            let Some((day, number)) = place else {
-                let hint = "if the same sender has numbered it, add the name and read the file again";
-                return Err(refused("the name of the file does not count", "one of the `names` of `[counter]`", hint));
+            let Some((day, number)) = day_and_number else {
+                let hint = "if the same sender numbered this file, add its name pattern and reread the file";
+                return Err(reject("the file name matches no counter pattern", "one of the `names` of `[counter]`", hint));
             };
             if output.sequence != day || !output.is_ordered_by_time() {
-                let expected = "the beginning of the day in the name as `occurred_at`, and no `sequence`";
-                let hint = "take the day from `%file` and read the file again";
-                return Err(refused("the record is not dated by the day of its file", expected, hint));
+                let expected = "`occurred_at` set to the start of the day in the file name, and no `sequence`";
+                let hint = "take the day from `%file` and reread the file";
+                return Err(reject("the record's date does not match the day in its file name", expected, hint));
             }
             output.sequence = day + number;
             output.occurred_at = clock::rfc3339(clock::second_of(day) + time::Duration::milliseconds(number));
@@ -120,21 +120,21 @@ pub(super) fn read(reader: &mut TomlReader<'_>, root: &Table<'_>, kind: Option<S
     let table = reader.optional_table(root, "counter")?;
     reader.reject_unknown_keys(&table, &["names", "from"]);
     let (texts, day) = (reader.list(&table, "names"), reader.text(&table, "from"));
-    let mut wrong = |key: &str, message: &str, expected: &str| {
+    let mut report = |key: &str, message: &str, expected: &str| {
         reader.add_error_at(&table, key, COUNTER_INVALID, message.to_owned(), expected);
     };
     if kind.is_some_and(|kind| kind != SourceKind::File) {
-        wrong("names", "only files have names that count", "no `[counter]`, or a source of the kind `file`");
+        report("names", "`[counter]` is only supported for file sources", "no `[counter]`, or a source of kind `file`");
     }
     let from = day.as_deref().and_then(clock::beginning_of);
     if day.is_some() && from.is_none() {
-        wrong("from", "`from` is no day", "`yyyy-mm-dd`, a day of which no hub has read a file yet");
+        report("from", "`from` is not a valid date", "`yyyy-mm-dd`, a day for which no hub has read a file yet");
     }
     let names: Option<Vec<NamePattern>> = texts?.iter().map(String::as_str).map(NamePattern::parse).collect();
     let names = names.filter(|names| names.iter().any(|name| name.behind_number.is_some()));
     if names.is_none() {
-        let expected = "whole names without `*` and `?`, each with `{day}`, at least one with `{number}` behind it";
-        wrong("names", "`names` does not say where day and number stand", expected);
+        let expected = "complete file names without `*` or `?`, each with `{day}`, and at least one with `{number}` after it";
+        report("names", "`names` does not give the positions of the day and the number", expected);
     }
     Some(FileCounter { from: from?, names: names? })
 }
@@ -157,8 +157,10 @@ impl AdapterSpec {
     /// samples are left unchanged.
     pub(crate) fn apply_counter_to_sample(&self, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
         let Some(counter) = &self.counter else { return Ok(outputs) };
-        let Some(place) = row.file.split_once('.').and_then(|(_, name)| counter.day_and_number(name)) else { return Ok(outputs) };
-        counter.apply_timestamps(Some(place), row, outputs)
+        let Some(day_and_number) = row.file.split_once('.').and_then(|(_, name)| counter.day_and_number(name)) else {
+            return Ok(outputs);
+        };
+        counter.apply_timestamps(Some(day_and_number), row, outputs)
     }
 }
 
@@ -187,7 +189,7 @@ from = "2017-07-03"
         AdapterSpec::load(&dir).map_err(|faults| faults[0].code)
     }
 
-    /// By how much a record of a day becomes later in a file.
+    /// Returns the milliseconds that the counter adds to a record of `day` in `file`.
     fn later(spec: &AdapterSpec, last: &mut FileNameCache, file: &str, day: &str) -> Result<i64, Code> {
         let (data, meta) = (json!({}).into(), json!({}).into());
         let row = Row { object: "D".to_owned(), origin: "a#1".to_owned(), file: file.to_owned(), number: 1, data, meta };
@@ -212,9 +214,9 @@ from = "2017-07-03"
         Ok(outputs[0].sequence - sequence)
     }
 
-    /// `_1` and `_2` had one sequence, and the one that was read last held.
+    /// Otherwise `_1` and `_2` would have the same sequence, and the file that was read last would win.
     #[test]
-    fn a_record_is_as_new_as_its_file_counts() {
+    fn orders_records_by_file_number() {
         let (spec, mut last) = (load(TOML).unwrap(), FileNameCache::default());
         for (file, day, expected) in [
             ("d_20170703_001.csv", "2017-07-03", Ok(1)),
@@ -222,16 +224,16 @@ from = "2017-07-03"
             ("D_20170703_10.CSV", "2017-07-03", Ok(10)),
             ("d_2017070402.zip/a/d.csv", "2017-07-04", Ok(2)),
             ("full_20170703.csv", "2017-07-03", Ok(0)),
-            // Before the switch.
+            // Before the counter's `from` date.
             ("d_20170702_2.csv", "2017-07-02", Ok(0)),
             ("any.csv", "2017-07-02", Ok(0)),
-            // Another sender, a copy, a number that would reach the next day.
+            // Another sender, copies, and a number that would overflow into the next day.
             ("d_220102_20170703_1.csv", "2017-07-03", Err(NOT_COUNTED)),
             ("d_20170703_1 (1).csv", "2017-07-03", Err(NOT_COUNTED)),
             ("full_20170703.csv.csv", "2017-07-03", Err(NOT_COUNTED)),
             ("d_20170703_86400000.csv", "2017-07-03", Err(NOT_COUNTED)),
             ("d_二〇一七.csv", "2017-07-03", Err(NOT_COUNTED)),
-            // Its number would be held against those of another day.
+            // The number would be compared with the numbers of another day.
             ("d_20170704_1.csv", "2017-07-03", Err(NOT_COUNTED)),
             ("d_20170703_1.csv", "2017-07-02", Err(NOT_COUNTED)),
         ] {
@@ -243,7 +245,7 @@ from = "2017-07-03"
     }
 
     #[test]
-    fn a_counter_that_cannot_work_is_refused() {
+    fn rejects_an_invalid_counter() {
         for (right, wrong) in
             [("\"file\"", "\"sql\""), ("2017-07-03", "tomorrow"), ("D_", "D_*_"), ("full_{day}", "full"), (NUMBER, "")]
         {

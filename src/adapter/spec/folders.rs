@@ -34,20 +34,20 @@ pub fn list_all(dir: &Path) -> LoadedAdapters {
 
 /// Loads only the named systems. If no names are given or one fails to load, loads all adapters so that an error can list the
 /// available ones.
-pub fn load_named(dir: &Path, systems: &[String], when: CompileMode) -> LoadedAdapters {
+pub fn load_named(dir: &Path, systems: &[String], mode: CompileMode) -> LoadedAdapters {
     let folders: Vec<PathBuf> = systems.iter().collect::<BTreeSet<_>>().into_iter().map(|name| dir.join(name)).collect();
-    let (specs, faults) = load_in_parallel(&folders, when);
-    if specs.is_empty() || !faults.is_empty() { load_directory(dir, when) } else { (specs, faults) }
+    let (specs, faults) = load_in_parallel(&folders, mode);
+    if specs.is_empty() || !faults.is_empty() { load_directory(dir, mode) } else { (specs, faults) }
 }
 
 /// Returns whether a folder contains an adapter. An unreadable folder counts too, so that loading it reports the reason.
 pub fn is_adapter(folder: &Path) -> bool {
     let file = folder.join("adapter.toml");
-    let is_of_the_volume = folder.file_name().is_some_and(|name| name == "lost+found" || name.to_string_lossy().starts_with('.'));
-    if is_of_the_volume { file.exists() } else { !base::text_file::is_missing(&file) }
+    let is_system_folder = folder.file_name().is_some_and(|name| name == "lost+found" || name.to_string_lossy().starts_with('.'));
+    if is_system_folder { file.exists() } else { !base::text_file::is_missing(&file) }
 }
 
-fn load_directory(dir: &Path, when: CompileMode) -> LoadedAdapters {
+fn load_directory(dir: &Path, mode: CompileMode) -> LoadedAdapters {
     let listed = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let entries = match listed {
         Ok(entries) => entries.into_iter().map(|entry| entry.path()),
@@ -55,16 +55,16 @@ fn load_directory(dir: &Path, when: CompileMode) -> LoadedAdapters {
     };
     let mut folders: Vec<PathBuf> = entries.filter(|path| is_adapter(path)).collect();
     folders.sort();
-    load_in_parallel(&folders, when)
+    load_in_parallel(&folders, mode)
 }
 
 /// Loads the folders on several threads and returns the results in folder order.
-fn load_in_parallel(folders: &[PathBuf], when: CompileMode) -> LoadedAdapters {
+fn load_in_parallel(folders: &[PathBuf], mode: CompileMode) -> LoadedAdapters {
     let (loaded, next): (Vec<OnceLock<_>>, _) = (folders.iter().map(|_| OnceLock::new()).collect(), AtomicUsize::new(0));
     let work = || {
-        let places = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        for place in places.take_while(|place| *place < folders.len()) {
-            loaded[place].get_or_init(|| AdapterSpec::read(&folders[place], when));
+        let indexes = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        for index in indexes.take_while(|index| *index < folders.len()) {
+            loaded[index].get_or_init(|| AdapterSpec::read(&folders[index], mode));
         }
     };
     thread::scope(|scope| {
@@ -75,10 +75,10 @@ fn load_in_parallel(folders: &[PathBuf], when: CompileMode) -> LoadedAdapters {
         work();
     });
     let (mut specs, mut faults) = (Vec::new(), Vec::new());
-    for one in loaded.into_iter().filter_map(OnceLock::into_inner) {
-        match one {
+    for result in loaded.into_iter().filter_map(OnceLock::into_inner) {
+        match result {
             Ok(spec) => specs.push(spec),
-            Err(found) => faults.extend(found),
+            Err(errors) => faults.extend(errors),
         }
     }
     (specs, faults)
@@ -89,11 +89,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_that_cannot_be_looked_into_is_a_fault() {
+    fn reports_an_unreadable_folder() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("README.md"), "").unwrap();
         for name in ["funeral", "lost+found", ".snapshot"] {
-            // It keeps out root too, which rights do not.
+            // A symlink loop fails even for root, unlike missing permissions.
             std::os::unix::fs::symlink(name, dir.path().join(name)).unwrap();
         }
         let (specs, faults) = list_all(dir.path());

@@ -136,9 +136,9 @@ pub struct AdapterSpec {
 
 /// Computes a fingerprint of the `.toml` and `.vrl` files in an adapter folder.
 pub fn folder_fingerprint(dir: &Path) -> u64 {
-    let counts = |path: &PathBuf| path.extension().is_some_and(|end| end == "toml" || end == "vrl");
+    let is_relevant = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "toml" || extension == "vrl");
     let mut files: Vec<PathBuf> = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
-    files.retain(counts);
+    files.retain(is_relevant);
     files.sort();
     let mut hasher = FxHasher::default();
     files.iter().for_each(|file| (file.file_name(), fs::read(file).unwrap_or_default()).hash(&mut hasher));
@@ -166,8 +166,8 @@ impl AdapterSpec {
         names.extend(self.ignore.keys().filter_map(|key| ignored_field(key, &object.name)));
         for list in ["columns", "text", "dates"] {
             match object.options.get(list) {
-                Some(toml::Value::Array(many)) => names.extend(many.iter().filter_map(toml::Value::as_str)),
-                one => names.extend(one.and_then(toml::Value::as_str)),
+                Some(toml::Value::Array(items)) => names.extend(items.iter().filter_map(toml::Value::as_str)),
+                value => names.extend(value.and_then(toml::Value::as_str)),
             }
         }
         names.into_iter().flat_map(|name| name.split(['.', '/', '[']).chain([name])).map(str::to_owned).collect()
@@ -177,7 +177,7 @@ impl AdapterSpec {
 fn read_bounded(path: &Path) -> Result<String, Vec<Fault>> {
     let length = fs::metadata(path).map_err(|error| vec![unreadable(path, &error)])?.len();
     if length > MAX_FILE_BYTES {
-        let fault = Fault::new(SPEC_UNREADABLE, "the file is too long").in_file(path.display().to_string());
+        let fault = Fault::new(SPEC_UNREADABLE, "the file is too large").in_file(path.display().to_string());
         return Err(vec![fault.expected(format!("at most {MAX_FILE_BYTES} bytes"))]);
     }
     base::text_file::read(path).map_err(|error| vec![unreadable(path, &error)])

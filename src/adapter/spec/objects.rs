@@ -17,18 +17,18 @@ pub(super) fn objects(
     root: &reader::Table<'_>,
     dir: &Path,
     context: &MapContext,
-    when: CompileMode,
+    mode: CompileMode,
 ) -> Vec<ObjectSpec> {
     let mut objects: Vec<ObjectSpec> = Vec::new();
     for table in reader.tables(root, "object") {
-        let Some(object) = object(reader, &table, dir, context, when) else { continue };
+        let Some(object) = object(reader, &table, dir, context, mode) else { continue };
         // Samples and programs are found by the name in lower case.
         if objects.iter().any(|other| other.name.to_lowercase() == object.name.to_lowercase()) {
             reader.add_error_at(
                 &table,
                 "name",
                 SPEC_VALUE,
-                format!("the object `{}` is there twice", object.name),
+                format!("the object `{}` is defined twice", object.name),
                 "names that differ in more than case",
             );
         }
@@ -42,11 +42,11 @@ fn object(
     table: &reader::Table<'_>,
     dir: &Path,
     context: &MapContext,
-    when: CompileMode,
+    mode: CompileMode,
 ) -> Option<ObjectSpec> {
     let name = reader.text(table, "name");
     let key = reader.list(table, "key");
-    let written = versions::read(reader, table);
+    let declared = versions::read(reader, table);
     let sequence = reader.optional_text(table, "sequence");
     let program = reader.optional_text(table, "program");
     let mut options = reader::to_plain_table(table);
@@ -58,15 +58,15 @@ fn object(
             table,
             "program",
             SPEC_VALUE,
-            format!("the program `{file}` is outside the folder"),
+            format!("the mapping script `{file}` is outside the adapter's folder"),
             "the name of a file in the adapter's folder",
         );
         return None;
     }
     let program = dir.join(&file);
-    let (datasets, versions) = written.clone().unwrap_or_default();
-    let mapper = compile(reader, table, &program, MapContext { datasets, versions, ..context.clone() }, when);
-    let (datasets, versions) = written?;
+    let (datasets, versions) = declared.clone().unwrap_or_default();
+    let mapper = compile(reader, table, &program, MapContext { datasets, versions, ..context.clone() }, mode);
+    let (datasets, versions) = declared?;
     let columns_of_others = BTreeSet::new();
     Some(ObjectSpec { name, program, key: key?, datasets, versions, sequence, options, mapper: mapper?, columns_of_others })
 }
@@ -76,7 +76,7 @@ fn compile(
     table: &reader::Table<'_>,
     program: &Path,
     context: MapContext,
-    when: CompileMode,
+    mode: CompileMode,
 ) -> Option<MappingScript> {
     if !program.exists() {
         let field = if table.contains_key("program") { "program" } else { "name" };
@@ -85,12 +85,12 @@ fn compile(
             table,
             field,
             SPEC_PROGRAM_MISSING,
-            format!("the mapping program `{shown}` is missing"),
-            "a VRL program of that name, or the key `program`",
+            format!("the mapping script `{shown}` is missing"),
+            "a VRL script with that name, or the key `program`",
         );
         return None;
     }
-    let compiled = read_bounded(program).and_then(|text| MappingScript::new(text, program.display().to_string(), context, when));
+    let compiled = read_bounded(program).and_then(|text| MappingScript::new(text, program.display().to_string(), context, mode));
     compiled.map_err(|faults| reader.add(faults)).ok()
 }
 
@@ -112,5 +112,5 @@ pub(super) fn flag_file_name_use(object: &mut ObjectSpec) {
 
 /// Returns the field named by a key of `[ignore]`, or `None` if the key has the `object:` prefix of another object.
 pub fn ignored_field<'a>(key: &'a str, object: &str) -> Option<&'a str> {
-    key.split_once(':').map_or(Some(key), |(of, rest)| (of.trim() == object).then_some(rest.trim()))
+    key.split_once(':').map_or(Some(key), |(prefix, rest)| (prefix.trim() == object).then_some(rest.trim()))
 }

@@ -35,15 +35,15 @@ struct ScriptState {
 }
 
 impl MappingScript {
-    /// Creates the script and compiles it if `when` requires that. `file` is the path shown to users.
-    pub(super) fn new(text: String, file: String, context: MapContext, when: CompileMode) -> Result<Self, Vec<Fault>> {
-        let waits = match when {
+    /// Creates the script and compiles it if `mode` requires that. `file` is the path shown to users.
+    pub(super) fn new(text: String, file: String, context: MapContext, mode: CompileMode) -> Result<Self, Vec<Fault>> {
+        let is_deferred = match mode {
             CompileMode::AtOnce => false,
-            CompileMode::Unless(is_known) => is_known(&text, &context),
+            CompileMode::Unless(is_verified) => is_verified(&text, &context),
             CompileMode::WhenNeeded => true,
         };
         let program = Self(Arc::new(ScriptState { text, file, context, mapper: OnceLock::new() }));
-        if !waits {
+        if !is_deferred {
             program.mapper()?;
         }
         Ok(program)
@@ -111,9 +111,9 @@ mod tests {
 
     use super::*;
 
-    /// A password of WS-Security would lie in the dead letter of each row, for all who may unmask.
+    /// Otherwise a WS-Security password would be stored in every dead letter, visible to anyone who may unmask.
     #[test]
-    fn of_a_header_only_what_is_named_is_kept() {
+    fn keeps_only_the_header_values_that_the_script_reads() {
         let row = Row {
             object: "PAY".to_owned(),
             origin: String::new(),

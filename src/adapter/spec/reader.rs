@@ -84,7 +84,7 @@ impl<'t> TomlReader<'t> {
             _ => vec![],
         };
         if items.is_empty() {
-            self.add_error_at(table, key, SPEC_VALUE, format!("there is no `[[{key}]]`"), "one table at least");
+            self.add_error_at(table, key, SPEC_VALUE, format!("there is no `[[{key}]]`"), "at least one table");
         }
         items
     }
@@ -101,7 +101,7 @@ impl<'t> TomlReader<'t> {
         match table.get(key)?.get_ref() {
             DeValue::String(text) if !text.trim().is_empty() => Some(text.to_string()),
             other => {
-                self.add_type_error(table, key, other, "a text that is not empty");
+                self.add_type_error(table, key, other, "a non-empty string");
                 None
             }
         }
@@ -109,7 +109,7 @@ impl<'t> TomlReader<'t> {
 
     /// Reads a required, non-empty list of strings.
     pub(super) fn list(&mut self, table: &Table<'_>, key: &str) -> Option<Vec<String>> {
-        const EXPECTED: &str = "a list of texts, such as [\"a\", \"b\"]";
+        const EXPECTED: &str = "a list of strings, such as [\"a\", \"b\"]";
         let Some(value) = table.get(key) else {
             self.add_error_at(table, key, SPEC_VALUE, format!("the key `{key}` is missing"), EXPECTED);
             return None;
@@ -121,7 +121,7 @@ impl<'t> TomlReader<'t> {
             _ => None,
         };
         if texts.as_ref().is_none_or(Vec::is_empty) {
-            self.add_error_at(table, key, SPEC_VALUE, format!("`{key}` has a wrong value"), EXPECTED);
+            self.add_error_at(table, key, SPEC_VALUE, format!("`{key}` has an invalid value"), EXPECTED);
             return None;
         }
         texts
@@ -135,14 +135,14 @@ impl<'t> TomlReader<'t> {
             match value.get_ref() {
                 DeValue::String(text) => pairs.push((name.get_ref().to_string(), text.to_string())),
                 DeValue::Integer(number) => pairs.push((name.get_ref().to_string(), number.to_string())),
-                other => self.add_type_error(&inner, name.get_ref(), other, "a text"),
+                other => self.add_type_error(&inner, name.get_ref(), other, "a string"),
             }
         }
         pairs
     }
 
     fn add_type_error(&mut self, table: &Table<'_>, key: &str, value: &DeValue<'_>, expected: &str) {
-        let message = format!("`{key}` has a wrong value, of type {}", value.type_str());
+        let message = format!("`{key}` has an invalid value of type {}", value.type_str());
         self.add_error_at(table, key, SPEC_VALUE, message, expected);
     }
 }

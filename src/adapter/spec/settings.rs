@@ -22,12 +22,12 @@ impl AdapterSpec {
         Self::read(dir, CompileMode::AtOnce)
     }
 
-    pub(super) fn read(dir: &Path, when: CompileMode) -> Result<Self, Vec<Fault>> {
+    pub(super) fn read(dir: &Path, mode: CompileMode) -> Result<Self, Vec<Fault>> {
         let file = dir.join("adapter.toml");
         let shown = file.display().to_string();
         let text = read_bounded(&file)?;
         let mut reader = TomlReader::new(&shown, &text);
-        let spec = build(&mut reader, dir, when);
+        let spec = build(&mut reader, dir, mode);
         let faults = reader.into_faults();
         match spec {
             Some(spec) if faults.is_empty() => Ok(spec),
@@ -36,7 +36,7 @@ impl AdapterSpec {
     }
 }
 
-fn build(reader: &mut TomlReader<'_>, dir: &Path, when: CompileMode) -> Option<AdapterSpec> {
+fn build(reader: &mut TomlReader<'_>, dir: &Path, mode: CompileMode) -> Option<AdapterSpec> {
     let root = reader.root()?;
     reader.reject_unknown_keys(&root, &["system", "source", "schedule", "counter", "object", "codes", "ignore"]);
     let system = reader.table(&root, "system")?;
@@ -52,7 +52,7 @@ fn build(reader: &mut TomlReader<'_>, dir: &Path, when: CompileMode) -> Option<A
     let codes = codes(reader, &root);
     let ignore = reader.string_pairs(&root, "ignore");
     let context = MapContext { system: slug.clone(), codes, ..MapContext::default() };
-    let mut objects = objects(reader, &root, dir, &context, when);
+    let mut objects = objects(reader, &root, dir, &context, mode);
     objects.iter_mut().for_each(|object| pass_ignored_columns(object, &ignore));
     objects.iter_mut().for_each(flag_file_name_use);
     columns::compare_layouts(&mut objects);
@@ -88,7 +88,7 @@ fn slug(reader: &mut TomlReader<'_>, system: &reader::Table<'_>, dir: &Path) -> 
             system,
             "slug",
             SPEC_VALUE,
-            format!("the slug `{slug}` is not the name of the folder"),
+            format!("the slug `{slug}` does not match the folder name"),
             &format!("`{folder}`"),
         );
     }
@@ -97,7 +97,7 @@ fn slug(reader: &mut TomlReader<'_>, system: &reader::Table<'_>, dir: &Path) -> 
             system,
             "slug",
             SPEC_VALUE,
-            format!("the folder name `{folder}` is no slug"),
+            format!("the folder name `{folder}` is not a valid slug"),
             "lower-case letters, digits and hyphens",
         );
     }
@@ -113,7 +113,7 @@ fn kind(reader: &mut TomlReader<'_>, source: &reader::Table<'_>) -> Option<Sourc
             source,
             "kind",
             SPEC_VALUE,
-            format!("there is no kind of source `{name}`"),
+            format!("unknown source kind `{name}`"),
             &reader::suggestion(&name, &known),
         );
     }
@@ -129,7 +129,7 @@ fn every(reader: &mut TomlReader<'_>, root: &reader::Table<'_>) -> Duration {
             &schedule,
             "every",
             SPEC_VALUE,
-            format!("`{text}` is no interval"),
+            format!("`{text}` is not a valid interval"),
             "a number with `s`, `m`, `h` or `d`, such as `15m`, at least `1s`",
         );
         DEFAULT_POLL_INTERVAL
@@ -142,7 +142,7 @@ fn audited(reader: &mut TomlReader<'_>, root: &reader::Table<'_>) -> bool {
         None | Some("nightly") => true,
         Some("never") => false,
         Some(other) => {
-            let message = format!("`{other}` is no time for an audit");
+            let message = format!("`{other}` is not a valid audit schedule");
             reader.add_error_at(&schedule, "audit", SPEC_VALUE, message, "`nightly` or `never`");
             true
         }

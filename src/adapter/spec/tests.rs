@@ -45,19 +45,19 @@ fn folder(name: &str, toml: &str, programs: &[(&str, &str)]) -> (TempDir, PathBu
 }
 
 #[test]
-fn names_of_fields_are_stated_and_values_of_codes_are_not() {
+fn declared_field_names_include_fields_but_not_code_values() {
     let toml = TOML.replace("limit = 5", "columns = ['配偶/姓名']\ntext = '证号'\ndates = ['日期']");
     let toml = format!("{toml}'HH: 成员[].年龄' = 'x'\n'GH: 备注' = 'x'\n");
     let (_root, dir) = folder("funeral", &toml, &[("hh.vrl", &PROGRAM.replace(".XB", ".\"性别\""))]);
     let spec = AdapterSpec::load(&dir).unwrap_or_else(|faults| panic!("{faults:?}"));
     let names = spec.declared_field_names("HH");
-    let is_stated = |name: &str| names.iter().any(|stated| stated == name);
-    assert!(["配偶/姓名", "配偶", "证号", "日期", "成员", "年龄", "性别"].into_iter().all(is_stated), "{names:?}");
-    assert!(!["男", "备注"].into_iter().any(is_stated) && spec.declared_field_names("GH").is_empty(), "{names:?}");
+    let is_declared = |name: &str| names.iter().any(|declared| declared == name);
+    assert!(["配偶/姓名", "配偶", "证号", "日期", "成员", "年龄", "性别"].into_iter().all(is_declared), "{names:?}");
+    assert!(!["男", "备注"].into_iter().any(is_declared) && spec.declared_field_names("GH").is_empty(), "{names:?}");
 }
 
 #[test]
-fn a_good_folder() {
+fn loads_a_valid_folder() {
     let (_root, dir) = folder("funeral", TOML, &[("hh.vrl", PROGRAM)]);
     let spec = AdapterSpec::load(&dir).unwrap_or_else(|faults| panic!("{faults:?}"));
     assert_eq!((spec.slug.as_str(), spec.kind, spec.every), ("funeral", SourceKind::File, Duration::from_secs(90)));
@@ -86,7 +86,7 @@ fn an_object_writes_one_version_of_a_dataset() {
 }
 
 #[test]
-fn every_fault_with_its_line() {
+fn reports_every_error_with_its_line() {
     let toml = TOML
         .replace("slug = \"funeral\"", "slug = \"funerals\"")
         .replace("owner =", "ownr =")
@@ -118,7 +118,7 @@ fn every_fault_with_its_line() {
 }
 
 #[test]
-fn syntax_missing_programs_and_odd_values() {
+fn rejects_bad_syntax_missing_scripts_and_invalid_values() {
     let cases = [
         ("[system\nslug = 1", SPEC_SYNTAX),
         ("", SPEC_VALUE),
@@ -135,7 +135,7 @@ fn syntax_missing_programs_and_odd_values() {
 }
 
 #[test]
-fn a_program_that_was_not_looked_into_tells_its_faults_with_the_first_row() {
+fn a_lazily_compiled_script_reports_errors_on_the_first_row() {
     let (root, _dir) = folder("funeral", TOML, &[("hh.vrl", ". = [")]);
     let (loaded, faults) = load_all(root.path());
     assert_eq!((loaded.len(), faults[0].code), (0, PROGRAM_INVALID));
@@ -148,7 +148,7 @@ fn a_program_that_was_not_looked_into_tells_its_faults_with_the_first_row() {
 }
 
 #[test]
-fn all_folders_in_one_run() {
+fn load_all_reports_the_errors_of_all_folders() {
     let (root, _dir) = folder("funeral", TOML, &[("hh.vrl", PROGRAM)]);
     for name in ["tekun", "shelter"] {
         fs::create_dir(root.path().join(name)).unwrap();
@@ -162,7 +162,7 @@ fn all_folders_in_one_run() {
 }
 
 #[test]
-fn intervals() {
+fn parses_poll_intervals() {
     let every = |text: &str| {
         let (_root, dir) = folder("funeral", &TOML.replace("90s", text), &[("hh.vrl", PROGRAM)]);
         AdapterSpec::load(&dir).map(|spec| spec.every.as_secs()).map_err(|faults| faults[0].code)

@@ -20,14 +20,14 @@ use super::{
 /// Parses an object's `datasets` into the dataset names and the versions above 1.
 pub(super) fn read(reader: &mut TomlReader<'_>, table: &Table<'_>) -> Option<(Vec<Dataset>, BTreeMap<Dataset, u32>)> {
     let (mut datasets, mut versions) = (Vec::new(), BTreeMap::new());
-    for written in reader.list(table, "datasets")? {
-        let (name, version) = written.split_once('/').unwrap_or((written.as_str(), "v1"));
+    for declared in reader.list(table, "datasets")? {
+        let (name, version) = declared.split_once('/').unwrap_or((declared.as_str(), "v1"));
         let dataset = Dataset::from(name);
         match version.strip_prefix('v').and_then(|major| major.parse::<u32>().ok()) {
             Some(major @ 1..) if *versions.entry(dataset.clone()).or_insert(major) == major => {}
             _ => {
                 let expected = "one version of each dataset, such as `person` or `person/v2`";
-                reader.add_error_at(table, "datasets", SPEC_VALUE, format!("`{written}` has a wrong version"), expected);
+                reader.add_error_at(table, "datasets", SPEC_VALUE, format!("`{declared}` has an invalid version"), expected);
             }
         }
         datasets.push(dataset);
@@ -79,8 +79,8 @@ impl AdapterSpec {
                     faults.push(with_nearest(fault, dataset, registry));
                     continue;
                 };
-                for why in registry.breaking_changes(schema) {
-                    faults.push(Fault::new(NO_SUCCESSOR, format!("{writes}, but {why}")).hint(COMPATIBILITY_HINT));
+                for reason in registry.breaking_changes(schema) {
+                    faults.push(Fault::new(NO_SUCCESSOR, format!("{writes}, but {reason}")).hint(COMPATIBILITY_HINT));
                 }
             }
         }

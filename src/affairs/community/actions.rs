@@ -73,22 +73,22 @@ pub struct StepOutcome {
 ///
 /// # Errors
 /// The service request is unknown to this actor, the step is not allowed now or lacks required text, or the database failed.
-pub async fn act(desk: &CommunityServices, id: &str, who: &MatterActor, said: &StepInput) -> Result<StepOutcome, Fault> {
+pub async fn act(services: &CommunityServices, id: &str, actor: &MatterActor, input: &StepInput) -> Result<StepOutcome, Fault> {
     for _ in 0..TRIES {
-        let mut work = UnitOfWork::of(desk, &[id]).await.map_err(|error| error.fault())?;
-        work.is_undated = said.at == 0;
+        let mut work = UnitOfWork::of(services, &[id]).await.map_err(|error| error.fault())?;
+        work.is_undated = input.at == 0;
         let matter = work.matters.get_mut(id).ok_or_else(no_matter)?;
-        let repeated = !apply(&desk.keys, matter, who, said)?;
+        let repeated = !apply(&services.keys, matter, actor, input)?;
         let matter = matter.clone();
         if repeated {
             return Ok(StepOutcome { matter, repeated });
         }
-        work.decided = Some((if said.step == "evaluate" { "service-evaluate" } else { "service-act" }, id.to_owned()));
+        work.decided = Some((if input.step == "evaluate" { "service-evaluate" } else { "service-act" }, id.to_owned()));
         match work.save().await {
             // Reload, because saving may have dispatched the service request.
             Ok(()) => {
-                let now = UnitOfWork::of(desk, &[id]).await.map_err(|error| error.fault())?;
-                return Ok(StepOutcome { matter: now.matters.get(id).cloned().unwrap_or(matter), repeated });
+                let reloaded = UnitOfWork::of(services, &[id]).await.map_err(|error| error.fault())?;
+                return Ok(StepOutcome { matter: reloaded.matters.get(id).cloned().unwrap_or(matter), repeated });
             }
             Err(store::Error::Taken(_)) => {}
             Err(error) => return Err(error.fault()),
@@ -98,13 +98,13 @@ pub async fn act(desk: &CommunityServices, id: &str, who: &MatterActor, said: &S
 }
 
 fn no_matter() -> Fault {
-    Fault::new(NO_MATTER, "there is no such matter")
+    Fault::new(NO_MATTER, "service request not found")
 }
 
-/// Checks that user-entered text is not blank and not too long. `place` names the input in the error.
-pub(super) fn validate_text(text: &str, place: &str) -> Result<(), Fault> {
+/// Checks that user-entered text is not blank and not too long. `pointer` names the input in the error.
+pub(super) fn validate_text(text: &str, pointer: &str) -> Result<(), Fault> {
     if text.trim().is_empty() || text.chars().count() > LONGEST {
-        let fault = Fault::new(INVALID_TEXT, "a text is missing or too long").at_pointer(place);
+        let fault = Fault::new(INVALID_TEXT, "the text is missing or too long").at_pointer(pointer);
         return Err(fault.expected(format!("1 to {LONGEST} characters")));
     }
     Ok(())
@@ -118,72 +118,72 @@ fn rows_from(state: &str) -> impl Iterator<Item = &'static cases::Transition> {
 }
 
 /// Lists the steps that this actor may take in the current state.
-pub fn allowed_steps(matter: &Matter, who: &MatterActor) -> Vec<String> {
-    let rows = rows_from(&matter.state).filter(|row| who.may(&row.actor));
-    let works = matches!(who, MatterActor::Department(_) | MatterActor::Office(_))
+pub fn allowed_steps(matter: &Matter, actor: &MatterActor) -> Vec<String> {
+    let rows = rows_from(&matter.state).filter(|row| actor.may(&row.actor));
+    let may_report_progress = matches!(actor, MatterActor::Department(_) | MatterActor::Office(_))
         && matches!(matter.state.as_str(), "PROCESSING" | "SUSPENDED");
-    rows.map(|row| row.event.clone()).chain(works.then(|| "progress".to_owned())).collect()
+    rows.map(|row| row.event.clone()).chain(may_report_progress.then(|| "progress".to_owned())).collect()
 }
 
 /// Applies a step in memory. Returns false if it is a duplicate.
-pub(super) fn apply(keys: &Keys, matter: &mut Matter, who: &MatterActor, said: &StepInput) -> Result<bool, Fault> {
-    let by = who.name();
-    if matches!(who, MatterActor::Office(_)) {
+pub(super) fn apply(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input: &StepInput) -> Result<bool, Fault> {
+    let by = actor.name();
+    if matches!(actor, MatterActor::Office(_)) {
         validate_text(by, "--by")?;
     }
-    let is_then = |step: &Step| step.by == by && step.act == said.step && said.at > 0 && step.at == said.at;
-    if matter.course.iter().any(|step| is_then(step) && !is_other_progress(keys, step, said)) {
+    let has_same_time = |step: &Step| step.by == by && step.act == input.step && input.at > 0 && step.at == input.at;
+    if matter.course.iter().any(|step| has_same_time(step) && !is_other_progress(keys, step, input)) {
         return Ok(false);
     }
-    let has_known_time = matter.course.iter().any(is_then);
-    match advance(keys, matter, who, said) {
+    let has_known_time = matter.course.iter().any(has_same_time);
+    match advance(keys, matter, actor, input) {
         // The state has moved on since the original step. A sender that replays its steps with updated text could do nothing
         // about an error.
         Err(fault) if has_known_time && fault.code != INVALID_TEXT => Ok(false),
-        done => done,
+        result => result,
     }
 }
 
 /// Applies a step that was not recognized as a duplicate by its time. On error, the service request is unchanged.
-fn advance(keys: &Keys, matter: &mut Matter, who: &MatterActor, said: &StepInput) -> Result<bool, Fault> {
-    let by = who.name();
+fn advance(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input: &StepInput) -> Result<bool, Fault> {
+    let by = actor.name();
     let last = matter.course.iter().rev().find(|step| step.by == by && step.act != "link").cloned();
-    if matches!(who, MatterActor::Department(slug) if *slug != matter.partner) {
+    if matches!(actor, MatterActor::Department(slug) if *slug != matter.partner) {
         // A department that handed the request back may repeat that step, but learns nothing more about it.
-        let gave_back = said.step == "wrong_dept" && last.is_some_and(|step| step.act == "wrong_dept");
-        return if gave_back { Ok(false) } else { Err(no_matter()) };
+        let was_returned = input.step == "wrong_dept" && last.is_some_and(|step| step.act == "wrong_dept");
+        return if was_returned { Ok(false) } else { Err(no_matter()) };
     }
-    let (from, legal) = (matter.state.clone(), allowed_steps(matter, who));
-    let to = rows_from(&from).find(|row| row.event == said.step);
-    if !legal.contains(&said.step) {
+    let (from, allowed) = (matter.state.clone(), allowed_steps(matter, actor));
+    let to = rows_from(&from).find(|row| row.event == input.step);
+    if !allowed.contains(&input.step) {
         // Without a timestamp, a duplicate is recognized by the state that it led to.
-        let led_here = last.as_ref().is_some_and(|step| step.act == said.step && (step.state == from || from == "EVALUATED"));
-        if led_here && said.at == 0 {
+        let led_here = last.as_ref().is_some_and(|step| step.act == input.step && (step.state == from || from == "EVALUATED"));
+        if led_here && input.at == 0 {
             return Ok(false);
         }
-        return Err(refusal(matter, &legal));
+        return Err(refusal(matter, &allowed));
     }
-    if last.as_ref().is_some_and(|step| step.state == from && is_same_progress(keys, step, said)) {
+    if last.as_ref().is_some_and(|step| step.state == from && is_same_progress(keys, step, input)) {
         return Ok(false);
     }
-    if let Some(last) = last.filter(|last| said.at > 0 && said.at < last.at) {
-        let fault = Fault::new(STALE_STEP, "a later step is known already").at_pointer("/at");
-        return Err(fault.expected(format!("a time from {} on", clock::rfc3339_of(last.at))));
+    if let Some(last) = last.filter(|last| input.at > 0 && input.at < last.at) {
+        let fault = Fault::new(STALE_STEP, "a later step is already recorded").at_pointer("/at");
+        return Err(fault.expected(format!("a time at or after {}", clock::rfc3339_of(last.at))));
     }
     // A wrong year would suspend the deadline for a year. Allow one day, because senders that only know the date send
     // midnight.
-    if said.at > 0 && said.at < matter.opened_at - clock::DAY_MS {
-        let fault = Fault::new(STALE_STEP, "the step lies before its matter").at_pointer("/at");
-        return Err(fault.expected(format!("a time from {} on", clock::rfc3339_of(matter.opened_at))));
+    if input.at > 0 && input.at < matter.opened_at - clock::DAY_MS {
+        let fault = Fault::new(STALE_STEP, "the step is dated before the service request was opened").at_pointer("/at");
+        return Err(fault.expected(format!("a time at or after {}", clock::rfc3339_of(matter.opened_at))));
     }
-    let at = if said.at > 0 { said.at } else { clock::millis() };
-    check(matter, said)?;
-    let note = if said.reason.is_empty() { String::new() } else { keys.seal(said.reason.as_bytes()) };
-    if matches!(who, MatterActor::Department(_)) || to.is_some_and(|row| row.actor == "department") {
+    let at = if input.at > 0 { input.at } else { clock::millis() };
+    check(matter, input)?;
+    let note = if input.reason.is_empty() { String::new() } else { keys.seal(input.reason.as_bytes()) };
+    if matches!(actor, MatterActor::Department(_)) || to.is_some_and(|row| row.actor == "department") {
         "department".clone_into(&mut matter.worker);
     }
     match to {
-        Some(row) => step(keys, matter, said, &row.to, by, at, note),
+        Some(row) => step(keys, matter, input, &row.to, by, at, note),
         None => matter.record_step("progress", by, at, note),
     }
     Ok(true)
@@ -191,70 +191,71 @@ fn advance(keys: &Keys, matter: &mut Matter, who: &MatterActor, said: &StepInput
 
 /// Returns whether this is a progress note with different text than `step`. A sender that only knows the date may send two
 /// notes with the same time.
-fn is_other_progress(keys: &Keys, step: &Step, said: &StepInput) -> bool {
-    let has_words = said.step == "progress" && !said.reason.trim().is_empty();
-    has_words && keys.open(&step.note).is_some_and(|reason| reason != said.reason.as_bytes())
+fn is_other_progress(keys: &Keys, step: &Step, input: &StepInput) -> bool {
+    let has_text = input.step == "progress" && !input.reason.trim().is_empty();
+    has_text && keys.open(&step.note).is_some_and(|reason| reason != input.reason.as_bytes())
 }
 
 /// Returns whether an undated progress note repeats the last note. Progress does not change the state, so only the text
 /// reveals a duplicate.
-fn is_same_progress(keys: &Keys, last: &Step, said: &StepInput) -> bool {
-    let is_again = said.at == 0 && said.step == "progress" && last.act == "progress";
-    is_again && keys.open(&last.note).is_some_and(|reason| reason == said.reason.as_bytes())
+fn is_same_progress(keys: &Keys, last: &Step, input: &StepInput) -> bool {
+    let is_repeat = input.at == 0 && input.step == "progress" && last.act == "progress";
+    is_repeat && keys.open(&last.note).is_some_and(|reason| reason == input.reason.as_bytes())
 }
 
-fn refusal(matter: &Matter, legal: &[String]) -> Fault {
-    if legal.is_empty() && !matter.is_open() {
-        return Fault::new(MATTER_ENDED, format!("the matter is over: {}", matter.state)).at_pointer("/step");
+fn refusal(matter: &Matter, allowed: &[String]) -> Fault {
+    if allowed.is_empty() && !matter.is_open() {
+        return Fault::new(MATTER_ENDED, format!("the service request has ended: {}", matter.state)).at_pointer("/step");
     }
-    let list = if legal.is_empty() { "none: others have to act first".to_owned() } else { legal.join(", ") };
-    let fault = Fault::new(ILLEGAL_STEP, format!("a matter in the state {} does not know this step now", matter.state));
+    let list = if allowed.is_empty() { "none, because another party must act first".to_owned() } else { allowed.join(", ") };
+    let fault = Fault::new(ILLEGAL_STEP, format!("this step is not allowed now for a service request in state {}", matter.state));
     fault.at_pointer("/step").expected(list)
 }
 
 /// Validates the parameters that a step requires.
-fn check(matter: &Matter, said: &StepInput) -> Result<(), Fault> {
-    match said.step.as_str() {
-        "suspend" | "reject" | "refuse" | "missing" | "progress" => validate_text(&said.reason, "/reason")?,
-        "complete" => validate_text(&said.decision, "/result/decision")?,
-        "evaluate" if !(1..=5).contains(&said.score) => {
-            return Err(Fault::new(NO_SCORE, "the score is none").at_pointer("/score").expected("1 to 5"));
+fn check(matter: &Matter, input: &StepInput) -> Result<(), Fault> {
+    match input.step.as_str() {
+        "suspend" | "reject" | "refuse" | "missing" | "progress" => validate_text(&input.reason, "/reason")?,
+        "complete" => validate_text(&input.decision, "/result/decision")?,
+        "evaluate" if !(1..=5).contains(&input.score) => {
+            return Err(Fault::new(NO_SCORE, "the score is invalid").at_pointer("/score").expected("1 to 5"));
         }
         _ => {}
     }
-    if matches!(said.step.as_str(), "complete" | "reject") {
-        check_result(said)?;
+    if matches!(input.step.as_str(), "complete" | "reject") {
+        check_result(input)?;
     }
-    let known = items::department(&said.dept);
-    let needed = said.step == "dispatch" && matter.dept.is_empty();
+    let department = items::department(&input.dept);
+    let needed = input.step == "dispatch" && matter.dept.is_empty();
     // An officer may dispatch to a department that has handed the request back.
-    let gives_back =
-        |no: &String| said.step != "dispatch" && matter.returned.contains(no) || said.step == "wrong_dept" && *no == matter.dept;
-    if !said.dept.is_empty() && known.is_none_or(|one| gives_back(&one.no)) || needed && said.dept.is_empty() {
-        let fault = Fault::new(NO_DEPARTMENT, "the department is none that can get the matter").at_pointer("/dept");
-        return Err(fault.expected("a number from 01 to 11, or a slug, of one that has not given it back"));
+    let has_returned = |no: &String| {
+        input.step != "dispatch" && matter.returned.contains(no) || input.step == "wrong_dept" && *no == matter.dept
+    };
+    if !input.dept.is_empty() && department.is_none_or(|found| has_returned(&found.no)) || needed && input.dept.is_empty() {
+        let fault = Fault::new(NO_DEPARTMENT, "the service request cannot be assigned to this department").at_pointer("/dept");
+        return Err(fault.expected("the number (01 to 11) or slug of a department that has not returned this service request"));
     }
     Ok(())
 }
 
 /// Checks that the decision and document number fit the `service-request` record in which platforms receive the result.
-fn check_result(said: &StepInput) -> Result<(), Fault> {
-    for (text, most, place) in
-        [(&said.decision, LONGEST, "/result/decision"), (&said.document_no, LONGEST_NUMBER, "/result/document_no")]
+fn check_result(input: &StepInput) -> Result<(), Fault> {
+    for (text, limit, pointer) in
+        [(&input.decision, LONGEST, "/result/decision"), (&input.document_no, LONGEST_NUMBER, "/result/document_no")]
     {
-        if text.chars().count() > most {
-            let fault = Fault::new(INVALID_TEXT, "a text is missing or too long").at_pointer(place);
-            return Err(fault.expected(format!("1 to {most} characters")));
+        if text.chars().count() > limit {
+            let fault = Fault::new(INVALID_TEXT, "the text is missing or too long").at_pointer(pointer);
+            return Err(fault.expected(format!("1 to {limit} characters")));
         }
     }
     Ok(())
 }
 
-fn step(keys: &Keys, matter: &mut Matter, said: &StepInput, to: &str, by: &str, at: i64, note: String) {
-    let dept = items::department(&said.dept).map(|one| one.no.clone()).unwrap_or_default();
-    match said.step.as_str() {
+fn step(keys: &Keys, matter: &mut Matter, input: &StepInput, to: &str, by: &str, at: i64, note: String) {
+    let dept = items::department(&input.dept).map(|department| department.no.clone()).unwrap_or_default();
+    match input.step.as_str() {
         "wrong_dept" => {
-            matter.enter(&said.step, to, by, at, note);
+            matter.enter(&input.step, to, by, at, note);
             let old = std::mem::replace(&mut matter.dept, dept);
             matter.returned.push(old);
             matter.partner.clear();
@@ -263,15 +264,15 @@ fn step(keys: &Keys, matter: &mut Matter, said: &StepInput, to: &str, by: &str, 
         }
         "dispatch" if !dept.is_empty() => matter.dept = dept,
         "complete" | "reject" => {
-            let decision = if said.decision.is_empty() { &said.reason } else { &said.decision };
+            let decision = if input.decision.is_empty() { &input.reason } else { &input.decision };
             let mut result = json!({ "decision": decision });
-            if !said.document_no.is_empty() {
-                result["document_no"] = json!(said.document_no);
+            if !input.document_no.is_empty() {
+                result["document_no"] = json!(input.document_no);
             }
             matter.result = keys.seal(result.to_string().as_bytes());
         }
-        "evaluate" => (matter.score, matter.auto) = (said.score, 0),
+        "evaluate" => (matter.score, matter.auto) = (input.score, 0),
         _ => {}
     }
-    matter.enter(&said.step, to, by, at, note);
+    matter.enter(&input.step, to, by, at, note);
 }

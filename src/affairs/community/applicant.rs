@@ -28,29 +28,29 @@ impl Applicants {
 
     /// Merges a new version into the request's record and returns the record to store. Stale versions are ignored.
     pub fn apply_version(&mut self, object: &str, event: &Event) -> Value {
-        let (sequence, kept) = self.0.entry(object.to_owned()).or_insert_with(|| (i64::MIN, Map::new()));
+        let (sequence, stored) = self.0.entry(object.to_owned()).or_insert_with(|| (i64::MIN, Map::new()));
         if event.sequence >= *sequence {
-            let said = event.data.record.as_object().cloned().unwrap_or_default();
-            (*sequence, *kept) = (event.sequence, merge_applicant_fields(std::mem::take(kept), said));
+            let incoming = event.data.record.as_object().cloned().unwrap_or_default();
+            (*sequence, *stored) = (event.sequence, merge_applicant_fields(std::mem::take(stored), incoming));
         }
-        Value::Object(kept.clone())
+        Value::Object(stored.clone())
     }
 }
 
 /// Merges two versions of a record. Nothing carries over if they are about different citizens. A version without a name does
 /// not replace a version with a name.
-fn merge_applicant_fields(mut before: Map<String, Value>, mut now: Map<String, Value>) -> Map<String, Value> {
-    let agrees = |field: &str| before.get(field).zip(now.get(field)).map(|(one, other)| one == other);
+fn merge_applicant_fields(mut previous: Map<String, Value>, mut current: Map<String, Value>) -> Map<String, Value> {
+    let agrees = |field: &str| previous.get(field).zip(current.get(field)).map(|(one, other)| one == other);
     let [key, number, name] = ["applicant_key", "applicant_id_number", "applicant_name"].map(agrees);
     let is_another = ![key, number].contains(&Some(true)) && [key, number, name].contains(&Some(false));
-    if before.contains_key("applicant_name") && !now.contains_key("applicant_name") {
-        before.extend(CARRIED_OVER_FIELDS.iter().filter(|_| !is_another).filter_map(|field| now.remove_entry(*field)));
-        return before;
+    if previous.contains_key("applicant_name") && !current.contains_key("applicant_name") {
+        previous.extend(CARRIED_OVER_FIELDS.iter().filter(|_| !is_another).filter_map(|field| current.remove_entry(*field)));
+        return previous;
     }
-    for (field, value) in CARRIED_OVER_FIELDS.iter().filter(|_| !is_another).filter_map(|field| before.remove_entry(*field)) {
-        now.entry(field).or_insert(value);
+    for (field, value) in CARRIED_OVER_FIELDS.iter().filter(|_| !is_another).filter_map(|field| previous.remove_entry(*field)) {
+        current.entry(field).or_insert(value);
     }
-    now
+    current
 }
 
 #[cfg(test)]
@@ -59,13 +59,13 @@ mod tests {
 
     use super::*;
 
-    fn kept(before: &Value, now: &Value) -> Value {
-        Value::Object(merge_applicant_fields(before.as_object().cloned().unwrap(), now.as_object().cloned().unwrap()))
+    fn kept(previous: &Value, current: &Value) -> Value {
+        Value::Object(merge_applicant_fields(previous.as_object().cloned().unwrap(), current.as_object().cloned().unwrap()))
     }
 
-    /// The department got the first paper alone, or the applicant without the number.
+    /// The department needs the applicant's full details and the latest list of documents.
     #[test]
-    fn what_one_version_says_lasts_for_the_same_citizen() {
+    fn fields_carry_over_between_versions_for_the_same_citizen() {
         let first = json!({ "applicant_key": "p1", "applicant_name": "王建国", "applicant_id_number": "1", "materials": ["a"] });
         let more = kept(&first, &json!({ "applicant_key": "p1", "materials": ["a", "b"] }));
         assert_eq!((&more["applicant_name"], &more["materials"]), (&json!("王建国"), &json!(["a", "b"])));

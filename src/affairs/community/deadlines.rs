@@ -52,11 +52,11 @@ pub(super) fn suspended_workdays_excluding(from: Date, to: Date, counted: &[[Dat
     count
 }
 
-/// Postpones the date `on` by `still` working days for a suspension that began on `from`. A date that had already passed is
+/// Postpones the date `on` by `suspended` working days for a suspension that began on `from`. A date that had already passed is
 /// unchanged.
-pub fn extend_deadline(on: &str, from: Date, still: u32) -> String {
+pub fn extend_deadline(on: &str, from: Date, suspended: u32) -> String {
     match date::cn_date(on) {
-        Ok(on) if on >= from => clock::iso_date(workday::add_workdays(on, still)),
+        Ok(on) if on >= from => clock::iso_date(workday::add_workdays(on, suspended)),
         _ => on.to_owned(),
     }
 }
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn the_national_day_week_of_2017_does_not_count() {
-        // 1 to 8 October off, Saturday 30 September worked for it.
+        // 1 to 8 October were holidays, and Saturday 30 September was a make-up working day.
         let (yellow, due) = warning_and_due_dates(date!(2017 - 09 - 28), 5);
         assert_eq!((yellow, due), (date!(2017 - 10 - 10), date!(2017 - 10 - 11)));
         assert_eq!(warning_and_due_dates(date!(2017 - 07 - 03), 1), (date!(2017 - 07 - 04), date!(2017 - 07 - 04)));
@@ -95,23 +95,27 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_moves_the_last_day_by_its_workdays() {
-        let still = suspended_workdays(date!(2017 - 07 - 05), date!(2017 - 07 - 12));
-        assert_eq!(still, 5);
-        assert_eq!(extend_deadline("2017-07-14", date!(2017 - 07 - 05), still), "2017-07-21");
-        assert_eq!(extend_deadline("2017-07-04", date!(2017 - 07 - 05), still), "2017-07-04", "it was over before");
+    fn a_suspension_extends_the_deadline_by_its_workdays() {
+        let suspended = suspended_workdays(date!(2017 - 07 - 05), date!(2017 - 07 - 12));
+        assert_eq!(suspended, 5);
+        assert_eq!(extend_deadline("2017-07-14", date!(2017 - 07 - 05), suspended), "2017-07-21");
+        assert_eq!(
+            extend_deadline("2017-07-04", date!(2017 - 07 - 05), suspended),
+            "2017-07-04",
+            "the deadline had already passed"
+        );
         assert_eq!(suspended_workdays(date!(2017 - 07 - 05), date!(2017 - 07 - 05)), 0);
         assert_eq!(suspended_workdays(date!(2017 - 09 - 29), date!(2017 - 10 - 09)), 2);
     }
 
-    /// 9999-12-31T23:59:59Z made the loop of all requests panic.
+    /// 9999-12-31T23:59:59Z must not panic the worker that handles all requests.
     #[test]
-    fn the_last_second_of_all_has_a_day() {
+    fn handles_the_maximum_timestamp() {
         assert_eq!(warning_and_due_dates(day(253_402_300_799_000), 5), (Date::MAX, Date::MAX));
     }
 
     #[test]
-    fn lights() {
+    fn status_turns_yellow_and_then_red() {
         let at = |day| light("2017-07-11", "2017-07-14", day);
         assert_eq!(at(date!(2017 - 07 - 10)), DeadlineStatus::Green);
         assert_eq!((at(date!(2017 - 07 - 11)), at(date!(2017 - 07 - 14))), (DeadlineStatus::Yellow, DeadlineStatus::Yellow));

@@ -12,12 +12,12 @@ use store::{Error, Store, ledger::source_counts};
 /// The bus did not confirm, or the database failed. The caller should retry.
 pub async fn submit_request(bus: &dyn Bus, store: &Store, keys: &Keys, event: &Event) -> Result<(), Error> {
     if bus.publish(vec![Message::record(event)]).await != [Confirm::Stored] {
-        return Err(Error::Unreachable("the bus has not confirmed the request".to_owned()));
+        return Err(Error::Unreachable("the message bus did not confirm the request".to_owned()));
     }
     let mut tx = store.begin().await?;
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    let fresh = tx.execute(sql, &[json!([[event.occurrence]]).to_string().into(), clock::millis().into()]).await?;
-    if fresh > 0 {
+    let inserted = tx.execute(sql, &[json!([[event.occurrence]]).to_string().into(), clock::millis().into()]).await?;
+    if inserted > 0 {
         source_counts::count_and_save(&mut tx, keys, std::slice::from_ref(event)).await?;
     }
     tx.commit().await

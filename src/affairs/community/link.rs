@@ -34,29 +34,29 @@ const LINK_WINDOW_MS: i64 = 30 * clock::DAY_MS;
 /// Replays the new versions of these requests in time order, as if each had been processed on arrival. Departments and
 /// platforms are notified only of the final result.
 pub(super) fn link_versions(work: &mut UnitOfWork<'_>, ids: &[String]) {
-    let mut turns: Vec<(i64, PlatformRequest)> = Vec::new();
+    let mut versions: Vec<(i64, PlatformRequest)> = Vec::new();
     for last in ids.iter().filter_map(|id| work.requests.get(id)) {
         // For a request that has a matter, the first version was already processed. Each request keeps its own version order,
         // whatever its times say.
         let mut at = i64::MIN;
         for version in last.earlier().into_iter().skip(usize::from(!last.matter.is_empty())).chain([last.clone()]) {
             at = at.max(version.said_at);
-            turns.push((at, version));
+            versions.push((at, version));
         }
     }
-    turns.sort_by_key(|turn| turn.0);
+    versions.sort_by_key(|entry| entry.0);
     // Rewind each request to its last processed version, including requests that wait for a later page.
-    let ahead: Vec<PlatformRequest> =
+    let rewound: Vec<PlatformRequest> =
         work.requests.values().filter(|one| !one.earlier_status_log().is_empty()).cloned().collect();
-    for heard in ahead.iter().filter_map(|one| one.earlier().into_iter().next()) {
-        work.set_request_version(heard);
+    for processed in rewound.iter().filter_map(|one| one.earlier().into_iter().next()) {
+        work.set_request_version(processed);
     }
-    for (_, version) in turns {
+    for (_, version) in versions {
         let id = version.object_id.clone();
         work.set_request_version(version);
         link_request(work, &id);
     }
-    for last in ahead {
+    for last in rewound {
         work.set_request_version(last);
     }
 }
@@ -118,8 +118,8 @@ fn update_citizen(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
 /// Updates the matter's division when a later version corrects it, so that it is dispatched again. Does nothing once work has
 /// begun.
 fn relocate(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
-    let is_elsewhere = |one: &&mut Matter| one.is_open() && !one.is_begun() && one.division != request.division;
-    let Some(matter) = work.matters.get_mut(&request.matter).filter(is_elsewhere) else { return };
+    let has_moved = |one: &&mut Matter| one.is_open() && !one.is_begun() && one.division != request.division;
+    let Some(matter) = work.matters.get_mut(&request.matter).filter(has_moved) else { return };
     request.division.clone_into(&mut matter.division);
     matter.partner.clear();
 }
@@ -130,17 +130,17 @@ fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Optio
     let is_over = |one: &PlatformRequest| work.matters.get(&one.matter).is_some_and(state_sync::was_given_up);
     // The same applies to the other requests that a merge would move.
     let is_wanted = |one: &PlatformRequest| {
-        let stands = |any: &PlatformRequest| !state_sync::is_given_up(&any.status);
-        stands(one) || !one.matter.is_empty() && work.requests_of(&one.matter).into_iter().any(stands)
+        let is_active = |any: &PlatformRequest| !state_sync::is_given_up(&any.status);
+        is_active(one) || !one.matter.is_empty() && work.requests_of(&one.matter).into_iter().any(is_active)
     };
-    let swallows = |matter_of: &PlatformRequest, one: &PlatformRequest| is_over(matter_of) && is_wanted(one);
+    let would_end = |matter_of: &PlatformRequest, one: &PlatformRequest| is_over(matter_of) && is_wanted(one);
     let own = if request.matter.is_empty() { Vec::new() } else { work.requests_of(&request.matter) };
-    let is_taken = |one: &PlatformRequest| match one.origin_no == request.request_no {
+    let is_over_limit = |one: &PlatformRequest| match one.origin_no == request.request_no {
         true => exceeds_hand_overs(work, one, &own),
         false => exceeds_hand_overs(work, request, &work.requests_of(&one.matter)),
     };
-    let fits = |one: &&PlatformRequest| !one.matter.is_empty() && are_stated(request, one) && !is_taken(one);
-    let other = work.requests.values().filter(fits).find(|one| !swallows(one, request) && !swallows(request, one))?;
+    let fits = |one: &&PlatformRequest| !one.matter.is_empty() && are_stated(request, one) && !is_over_limit(one);
+    let other = work.requests.values().filter(fits).find(|one| !would_end(one, request) && !would_end(request, one))?;
     let decided = request.link == MANUAL || other.link == MANUAL || other.matter == request.matter;
     (!decided).then(|| other.matter.clone())
 }
@@ -148,16 +148,17 @@ fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Optio
 /// Returns whether too many requests from this platform already name the same origin. The number is then a placeholder that
 /// would join unrelated citizens in one matter. `matter` has the requests of the named matter.
 fn exceeds_hand_overs(work: &UnitOfWork<'_>, naming: &PlatformRequest, matter: &[&PlatformRequest]) -> bool {
-    let is_rival = |one: &PlatformRequest| one.origin_no == naming.origin_no && work.platform(one) == work.platform(naming);
+    let has_same_origin =
+        |one: &PlatformRequest| one.origin_no == naming.origin_no && work.platform(one) == work.platform(naming);
     matter.iter().all(|one| one.object_id != naming.object_id)
-        && matter.iter().filter(|one| is_rival(one)).count() >= MAX_HAND_OVERS
+        && matter.iter().filter(|one| has_same_origin(one)).count() >= MAX_HAND_OVERS
 }
 
 /// Returns whether one request names the other as its origin. A match to another citizen with a different item or county is
 /// ignored, because the number is mistyped or used by two platforms.
 pub(super) fn are_stated(one: &PlatformRequest, other: &PlatformRequest) -> bool {
-    let are_two = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
-    let is_mistaken = || are_two && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
+    let are_different_persons = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
+    let is_mistaken = || are_different_persons && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
     one.object_id != other.object_id && one_names_other(one, other) && !is_mistaken()
 }
 
@@ -173,27 +174,29 @@ fn find_derived_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Opti
     if request.person.is_empty() || request.link == MANUAL || work.crowds.has(&request.person, &request.item) {
         return None;
     }
-    let had = work.matters.get(&request.matter);
-    if had.is_some_and(|had| had.apart == 1 || had.item != request.item || state_sync::is_given_up(&had.state)) {
+    let current = work.matters.get(&request.matter);
+    if current
+        .is_some_and(|current| current.apart == 1 || current.item != request.item || state_sync::is_given_up(&current.state))
+    {
         return None;
     }
     let platform = work.platform(request);
-    let own: Vec<String> = work.requests_of(&request.matter).into_iter().map(|one| work.platform(one)).collect();
+    let own_platforms: Vec<String> = work.requests_of(&request.matter).into_iter().map(|one| work.platform(one)).collect();
     let fits = |matter: &&Matter| {
         let same = matter.person == request.person && matter.item == request.item && matter.id != request.matter;
         let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED" | "EVALUATED");
-        let then = (matter.is_open() || done && matter.ended_at >= request.first_at) && is_near(matter, request);
+        let was_open = (matter.is_open() || done && matter.ended_at >= request.first_at) && is_near(matter, request);
         // A decision cannot answer a request that was made after it.
-        let is_later = || had.is_some_and(|had| !had.is_open() && had.ended_at < work.asked_at(matter));
-        let is_asked_anew =
+        let is_later = || current.is_some_and(|current| !current.is_open() && current.ended_at < work.asked_at(matter));
+        let is_reapplication =
             || work.requests_of(&matter.id).into_iter().any(|one| one.link == FIRST && request.is_answered_before(one));
         let apart = matter.apart == 1 || matter.state == JOINED;
         let others = || work.requests_of(&matter.id).into_iter().map(|one| work.platform(one)).collect::<Vec<_>>();
-        same && then
+        same && was_open
             && !apart
             && !is_later()
-            && !is_asked_anew()
-            && !others().iter().any(|one| *one == platform || !request.matter.is_empty() && own.contains(one))
+            && !is_reapplication()
+            && !others().iter().any(|one| *one == platform || !request.matter.is_empty() && own_platforms.contains(one))
     };
     let found = work.matters.values().filter(fits).min_by_key(|matter| (matter.opened_at, matter.id.clone()))?;
     Some(found.id.clone())
@@ -211,8 +214,8 @@ fn is_near(matter: &Matter, request: &PlatformRequest) -> bool {
 fn merge_matters(work: &mut UnitOfWork<'_>, own: &str, other: &str, link: &str, by: &str) {
     let (Some(a), Some(b)) = (work.matters.get(own), work.matters.get(other)) else { return };
     let (older, younger) = if (a.opened_at, &a.id) < (b.opened_at, &b.id) { (a, b) } else { (b, a) };
-    let stays = |one: &Matter| one.is_begun() || !one.is_open();
-    let (from, into) = match (stays(older), stays(younger)) {
+    let must_survive = |one: &Matter| one.is_begun() || !one.is_open();
+    let (from, into) = match (must_survive(older), must_survive(younger)) {
         (true, true) => return,
         (false, true) => (older, younger),
         (false, false) if gives_way(work, older, younger) => (older, younger),
@@ -268,9 +271,9 @@ fn next_free_claim(work: &UnitOfWork<'_>, matter: &Matter) -> String {
     if matter.person.is_empty() || work.crowds.has(&matter.person, &matter.item) {
         return String::new();
     }
-    let beginning = format!("{}/{}/", matter.person, matter.item);
-    let taken = work.claims(&beginning);
-    (1..).map(|number: u32| format!("{beginning}{number}")).find(|claim| !taken.contains(claim.as_str())).unwrap_or_default()
+    let prefix = format!("{}/{}/", matter.person, matter.item);
+    let taken = work.claims(&prefix);
+    (1..).map(|number: u32| format!("{prefix}{number}")).find(|claim| !taken.contains(claim.as_str())).unwrap_or_default()
 }
 
 /// Derives the ID of the matter that a request opens. `salt` distinguishes later matters of the same request.
@@ -280,5 +283,5 @@ pub(super) fn id_of(object: &str, salt: &str) -> String {
 }
 
 pub(super) fn busy() -> Fault {
-    Error::Taken("the matter is changed by others all the time".to_owned()).fault()
+    Error::Taken("the service request keeps being changed concurrently".to_owned()).fault()
 }

@@ -46,29 +46,30 @@ const VIEW: &str = "SELECT dept, COUNT(*), COUNT(CASE WHEN state <> 'SUSPENDED' 
      FROM service_matter WHERE COALESCE(ended_at > 0 AND state <> 'JOINED', FALSE) AND substr(division, 1, length($1)) = $1 \
      GROUP BY dept";
 
-/// Returns the statistics of every department for the division prefix `stem`.
+/// Returns the statistics of every department for the division prefix `prefix`.
 ///
 /// # Errors
 /// The database failed.
-pub async fn department_summaries(store: &Store, stem: &str) -> Result<Vec<DepartmentSummary>, Error> {
-    let rows = store.read(VIEW, &[stem.into(), clock::iso_date(clock::today()).into()]).await?;
-    let line = |one: &'static items::Department| {
-        let of = |place: usize| rows.iter().filter(|row| row.str(0) == one.no).map(|row| row.int(place + 1)).sum::<i64>();
-        let hundredths = (of(5) * 100 + of(4) / 2).checked_div(of(4));
+pub async fn department_summaries(store: &Store, prefix: &str) -> Result<Vec<DepartmentSummary>, Error> {
+    let rows = store.read(VIEW, &[prefix.into(), clock::iso_date(clock::today()).into()]).await?;
+    let summarize = |department: &'static items::Department| {
+        let sum =
+            |column: usize| rows.iter().filter(|row| row.str(0) == department.no).map(|row| row.int(column + 1)).sum::<i64>();
+        let hundredths = (sum(5) * 100 + sum(4) / 2).checked_div(sum(4));
         DepartmentSummary {
-            dept: &one.no,
-            name_zh: &one.name_zh,
-            name_en: &one.name_en,
-            items: one.items,
-            open: of(0),
-            due: of(1),
-            overdue: of(2),
-            ended: of(3),
-            evaluated: of(4),
+            dept: &department.no,
+            name_zh: &department.name_zh,
+            name_en: &department.name_en,
+            items: department.items,
+            open: sum(0),
+            due: sum(1),
+            overdue: sum(2),
+            ended: sum(3),
+            evaluated: sum(4),
             average_score: hundredths.map(|score| format!("{}.{:02}", score / 100, score % 100)),
         }
     };
-    Ok(items::departments().iter().map(line).collect())
+    Ok(items::departments().iter().map(summarize).collect())
 }
 
 /// Filter for listing matters.
@@ -155,8 +156,8 @@ pub async fn find_matter(store: &Store, name: &str) -> Result<Matter, Fault> {
         id.clone_from(&request.matter);
     }
     let found = find(store, &[&id]).await.map_err(failed)?.into_iter().next();
-    let hint = "`civilhub service list` shows the matters; one just handed in is there within seconds";
-    found.ok_or_else(|| Fault::new(NO_MATTER, "there is no such matter").hint(hint))
+    let hint = "`civilhub service list` shows the service requests. A new one appears within seconds";
+    found.ok_or_else(|| Fault::new(NO_MATTER, "service request not found").hint(hint))
 }
 
 /// Like [`find_matter`], but also accepts `SYSTEM/NUMBER` and numbers that several systems share. For officers only, because it
@@ -165,29 +166,29 @@ pub async fn find_matter(store: &Store, name: &str) -> Result<Matter, Fault> {
 /// # Errors
 /// The matter does not exist, the number belongs to several matters, or the database failed.
 pub async fn find_matter_for_officer(store: &Store, name: &str) -> Result<Matter, Fault> {
-    let unfound = match find_matter(store, name).await {
+    let not_found = match find_matter(store, name).await {
         Err(fault) if fault.code == NO_MATTER => fault,
         found => return found,
     };
     let requests = request::named(store, name).await.map_err(|error| error.fault())?;
-    let Some(first) = requests.first() else { return Err(unfound) };
+    let Some(first) = requests.first() else { return Err(not_found) };
     if requests.iter().any(|other| other.matter != first.matter) {
-        return Err(Fault::new(NO_MATTER, "several systems have a request of this number").expected("SYSTEM/NUMBER"));
+        return Err(Fault::new(NO_MATTER, "several systems have a request with this number").expected("SYSTEM/NUMBER"));
     }
     find_matter(store, &first.matter).await
 }
 
 /// Renders the fields of a matter that every involved party may see.
 pub fn summary_json(matter: &Matter) -> Value {
-    let mut shown = matter.status();
-    shown["id"] = json!(matter.id);
-    shown["request_no"] = json!(matter.number);
-    shown["due_on"] = json!(some(&matter.due_on));
-    shown["due_provisional"] = json!(workday::is_provisional(clock::today(), &matter.due_on));
-    shown["light"] = json!(matter.light());
-    shown["overdue"] = json!(matter.light() == DeadlineStatus::Red);
-    shown["auto"] = json!(matter.auto == 1);
-    shown
+    let mut summary = matter.status();
+    summary["id"] = json!(matter.id);
+    summary["request_no"] = json!(matter.number);
+    summary["due_on"] = json!(some(&matter.due_on));
+    summary["due_provisional"] = json!(workday::is_provisional(clock::today(), &matter.due_on));
+    summary["light"] = json!(matter.light());
+    summary["overdue"] = json!(matter.light() == DeadlineStatus::Red);
+    summary["auto"] = json!(matter.auto == 1);
+    summary
 }
 
 fn some(text: &str) -> Option<&str> {
@@ -198,46 +199,45 @@ fn some(text: &str) -> Option<&str> {
 ///
 /// # Errors
 /// The database failed.
-pub async fn detail_json(desk: &CommunityServices, matter: &Matter) -> Result<Value, Error> {
-    let requests = request::of_matters(&desk.store, &[&matter.id]).await?;
+pub async fn detail_json(services: &CommunityServices, matter: &Matter) -> Result<Value, Error> {
+    let requests = request::of_matters(&services.store, &[&matter.id]).await?;
     let request = |one: &PlatformRequest| json!({ "system": one.system, "request_no": one.request_no, "status": one.status, "link": one.link, "first_at": clock::rfc3339_of(one.first_at) });
     let step = |one: &super::matter::Step| json!({ "act": one.act, "state": one.state, "dept": one.dept, "by": one.by, "at": clock::rfc3339_of(one.at) });
     let id = [matter.id.as_str().into()];
     let sql = "SELECT system, case_no, status FROM service_case WHERE matter = $1 ORDER BY system, case_no";
-    let cases = desk.store.read(sql, &id).await?;
-    let told = desk.store.read("SELECT partner, state, at FROM service_telling WHERE matter = $1 ORDER BY at, id", &id).await?;
-    let mut shown = summary_json(matter);
-    shown["partner"] = json!(some(&matter.partner));
-    shown["returned"] = json!(matter.returned);
-    shown["joined"] = json!(some(&matter.joined));
-    shown["escalated_to"] = json!((matter.escalated_at > 0).then(|| matter.subdistrict()));
-    shown["requests"] = requests.iter().map(request).collect();
-    shown["course"] = matter.course.iter().map(step).collect();
-    shown["cases"] =
+    let cases = services.store.read(sql, &id).await?;
+    let notifications =
+        services.store.read("SELECT partner, state, at FROM service_telling WHERE matter = $1 ORDER BY at, id", &id).await?;
+    let mut detail = summary_json(matter);
+    detail["partner"] = json!(some(&matter.partner));
+    detail["returned"] = json!(matter.returned);
+    detail["joined"] = json!(some(&matter.joined));
+    detail["escalated_to"] = json!((matter.escalated_at > 0).then(|| matter.subdistrict()));
+    detail["requests"] = requests.iter().map(request).collect();
+    detail["course"] = matter.course.iter().map(step).collect();
+    detail["cases"] =
         cases.iter().map(|row| json!({ "system": row.text(0), "case_no": row.text(1), "status": row.text(2) })).collect();
-    shown["told"] = told
+    detail["told"] = notifications
         .iter()
         .map(|row| json!({ "partner": row.text(0), "state": row.text(1), "at": clock::rfc3339_of(row.int(2)) }))
         .collect();
-    Ok(shown)
+    Ok(detail)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// They were looked for among those of all years.
     #[tokio::test]
-    async fn open_matters_are_listed_by_their_index() {
+    async fn listing_open_matters_uses_the_partial_index() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", list_sql("open")), &[]).await.unwrap();
         assert!(plan.iter().any(|step| step.str(3).ends_with("service_matter_open")));
     }
 
-    /// It read every matter of all years, with its course.
     #[tokio::test]
-    async fn the_view_counts_by_indexes() {
+    async fn the_summary_query_uses_the_partial_indexes() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {VIEW}"), &[]).await.unwrap();

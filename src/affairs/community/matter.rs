@@ -131,9 +131,11 @@ impl Matter {
             // Do not count days before acceptance, or any day twice. The platform and the department may report the same
             // suspension.
             let from = deadlines::day(self.suspended_at.max(self.accepted_at));
-            let still = deadlines::suspended_workdays_excluding(from, deadlines::day(at), &self.pauses());
-            (self.yellow_on, self.due_on) =
-                (deadlines::extend_deadline(&self.yellow_on, from, still), deadlines::extend_deadline(&self.due_on, from, still));
+            let suspended = deadlines::suspended_workdays_excluding(from, deadlines::day(at), &self.pauses());
+            (self.yellow_on, self.due_on) = (
+                deadlines::extend_deadline(&self.yellow_on, from, suspended),
+                deadlines::extend_deadline(&self.due_on, from, suspended),
+            );
             self.suspended_at = 0;
         } else if state == "SUSPENDED" && self.state != "SUSPENDED" {
             self.suspended_at = at;
@@ -158,10 +160,10 @@ impl Matter {
 
     /// Returns the start and end dates of finished suspensions.
     fn pauses(&self) -> Vec<[Date; 2]> {
-        let is_still = |step: &Step| step.state == "SUSPENDED";
-        let stretches: Vec<&[Step]> = self.course.chunk_by(|one, next| is_still(one) == is_still(next)).collect();
-        let over = stretches.windows(2).filter(|pair| is_still(&pair[0][0]));
-        over.map(|pair| [pair[0][0].at, pair[1][0].at].map(deadlines::day)).collect()
+        let is_suspended = |step: &Step| step.state == "SUSPENDED";
+        let stretches: Vec<&[Step]> = self.course.chunk_by(|one, next| is_suspended(one) == is_suspended(next)).collect();
+        let finished = stretches.windows(2).filter(|pair| is_suspended(&pair[0][0]));
+        finished.map(|pair| [pair[0][0].at, pair[1][0].at].map(deadlines::day)).collect()
     }
 
     /// Escalates an overdue matter to the subdistrict.
@@ -221,19 +223,19 @@ impl Matter {
     /// Returns the state changes and progress steps in the format of records.
     pub fn steps(&self) -> Value {
         let mut last = "";
-        let news = self.course.iter().filter(|step| {
-            let fresh = step.state != last || step.act == "progress";
+        let changes = self.course.iter().filter(|step| {
+            let is_change = step.state != last || step.act == "progress";
             last = &step.state;
-            fresh && step.state != JOINED
+            is_change && step.state != JOINED
         });
-        let one = |step: &Step| {
-            let mut line = json!({ "step": step.state, "at": clock::rfc3339_of(step.at) });
+        let to_json = |step: &Step| {
+            let mut entry = json!({ "step": step.state, "at": clock::rfc3339_of(step.at) });
             if !step.dept.is_empty() {
-                line["dept"] = json!(step.dept);
+                entry["dept"] = json!(step.dept);
             }
-            line
+            entry
         };
-        news.map(one).collect()
+        changes.map(to_json).collect()
     }
 
     /// Returns the non-confidential status fields in the format of records.

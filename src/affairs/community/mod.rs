@@ -2,12 +2,12 @@
 //! service request, called a matter, for one of eleven departments.
 //!
 //! Platform requests are stored in the router's batch transaction ([`store_events`]). [`worker`] links each request to a matter
-//! (`link`), dispatches the matter to the department for its service item, and notifies platforms of progress (`tell`).
+//! (`link`), dispatches the matter to the department for its service item, and notifies platforms of progress (`publish`).
 //! Departments respond with steps ([`actions`]). `config/transitions.csv` defines the allowed steps, and
 //! `config/service_cases.csv` maps case statuses to matter states. Deadlines count working days ([`deadlines`]).
 //!
-//! A change to a matter commits together with its outbox notifications. Matters use optimistic locking, so the loser of a
-//! race retries. IDs are deterministic, so a crash between publishing and recording a notification has no duplicate effect.
+//! A change to a matter commits together with its outbox notifications. Matters use optimistic locking, so the loser of a race
+//! retries. IDs are deterministic, so a crash between publishing and recording a notification has no duplicate effect.
 
 use std::sync::Arc;
 

@@ -51,51 +51,52 @@ pub(super) fn entries_for_change(
     matter: &Matter,
     restored: i64,
 ) -> Result<Vec<OutboxEntry>, Error> {
-    let had = before.map_or("", |before| before.partner.as_str());
-    let mut tellings = Vec::new();
-    let telling = |partner: &str, name: &str, said: NotificationPayload| OutboxEntry {
+    let previous_partner = before.map_or("", |before| before.partner.as_str());
+    let mut entries = Vec::new();
+    let entry = |partner: &str, name: &str, payload: NotificationPayload| OutboxEntry {
         id: format!("{}/{}/{name}", matter.id, matter.version),
         matter: matter.id.clone(),
         partner: partner.to_owned(),
-        said: NotificationPayload { version: restored + said.version, ..said },
+        said: NotificationPayload { version: restored + payload.version, ..payload },
     };
     let by = matter.course.last().map_or("", |step| step.by.as_str());
     // This also covers an ending that was undone.
-    let ended = before.is_some_and(|was| was.ended_at != matter.ended_at) && by != matter.partner;
+    let ended = before.is_some_and(|previous| previous.ended_at != matter.ended_at) && by != matter.partner;
     // The matter ended and its request moved straight to a new matter, so there is no data left for a full record.
     let is_empty = ended && work.requests_of(&matter.id).is_empty();
-    if let Some(before) = before.filter(|_| !had.is_empty() && (had != matter.partner || is_empty)) {
-        let gone = build_payload(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));
-        tellings.push(telling(had, "gone", NotificationPayload { division: before.division.clone(), ..gone }));
+    if let Some(before) = before.filter(|_| !previous_partner.is_empty() && (previous_partner != matter.partner || is_empty)) {
+        let deletion = build_payload(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));
+        entries.push(entry(previous_partner, "gone", NotificationPayload { division: before.division.clone(), ..deletion }));
     }
-    let is_renamed = |was: &Matter| !was.applicant.is_empty() && was.applicant != matter.applicant;
-    let is_corrected = |was: &Matter| is_renamed(was) || (&was.person, &was.division) != (&matter.person, &matter.division);
+    let is_renamed = |previous: &Matter| !previous.applicant.is_empty() && previous.applicant != matter.applicant;
+    let is_corrected =
+        |previous: &Matter| is_renamed(previous) || (&previous.person, &previous.division) != (&matter.person, &matter.division);
     let corrected = matter.is_open() && before.is_some_and(is_corrected);
     // If the matter was sent back and accepted again between two passes, only its deadline differs.
-    let has_new_clock = before.is_some_and(|was| was.accepted_at != matter.accepted_at);
-    if !matter.partner.is_empty() && !is_empty && (had != matter.partner || ended || corrected || has_new_clock) {
-        tellings.push(telling(&matter.partner, "work", build_payload(matter, "upsert", department_record(work, matter)?)));
+    let has_new_clock = before.is_some_and(|previous| previous.accepted_at != matter.accepted_at);
+    if !matter.partner.is_empty() && !is_empty && (previous_partner != matter.partner || ended || corrected || has_new_clock) {
+        entries.push(entry(&matter.partner, "work", build_payload(matter, "upsert", department_record(work, matter)?)));
     }
     // Compare contents, because a history at its maximum length no longer grows.
     let has_step = before.is_none_or(|before| before.course != matter.course);
     let Some(step) = matter.course.last().filter(|_| matter.state != JOINED && has_step) else {
-        return Ok(tellings);
+        return Ok(entries);
     };
     // Platforms already know that the citizen gave no evaluation.
     if step.act == "evaluate" && step.by == SYSTEM {
-        return Ok(tellings);
+        return Ok(entries);
     }
     let always = matches!(step.act.as_str(), "progress" | "escalate");
     let moved = has_new_clock || before.is_none_or(|before| before.state != matter.state);
-    let is_news =
+    let needs_update =
         |one: &&PlatformRequest| always || one.status != matter.state && (moved || work.brought.contains(&one.object_id));
-    for request in work.requests_of(&matter.id).into_iter().filter(is_news) {
+    for request in work.requests_of(&matter.id).into_iter().filter(needs_update) {
         let partner = partners::platform(&work.desk.agreements, &request.system, &request.request_no);
         let Some(partner) = partner else { continue };
         let record = platform_record(&work.desk.keys, matter, request)?;
-        tellings.push(telling(&partner.slug, &request.object_id, build_payload(matter, "upsert", record)));
+        entries.push(entry(&partner.slug, &request.object_id, build_payload(matter, "upsert", record)));
     }
-    Ok(tellings)
+    Ok(entries)
 }
 
 fn build_payload(matter: &Matter, op: &str, record: Value) -> NotificationPayload {
@@ -115,14 +116,14 @@ fn build_payload(matter: &Matter, op: &str, record: Value) -> NotificationPayloa
 fn department_record(work: &UnitOfWork<'_>, matter: &Matter) -> Result<Value, Error> {
     let mut record = Map::new();
     for request in work.requests_of(&matter.id) {
-        let said = serde_json::from_slice::<Map<String, Value>>(&store::sealed::open(&work.desk.keys, &request.record)?);
-        let mut said = said.unwrap_or_default();
+        let fields = serde_json::from_slice::<Map<String, Value>>(&store::sealed::open(&work.desk.keys, &request.record)?);
+        let mut fields = fields.unwrap_or_default();
         // Use the current person key. The record's key may have been retired by a merge, or belong to a namesake after a
         // split.
-        if !said.is_empty() && !request.person.is_empty() {
-            said.insert("applicant_key".to_owned(), json!(request.person));
+        if !fields.is_empty() && !request.person.is_empty() {
+            fields.insert("applicant_key".to_owned(), json!(request.person));
         }
-        for (name, value) in said {
+        for (name, value) in fields {
             record.entry(name).or_insert(value);
         }
     }
@@ -158,7 +159,7 @@ fn with_status(mut record: Map<String, Value>, matter: &Matter) -> Value {
 
 /// Returns the matter's status filtered by the partner's current agreement, or `None` if no agreement covers it.
 pub(super) fn filtered_status(
-    desk: &CommunityServices,
+    services: &CommunityServices,
     partner: &str,
     matter: &Matter,
     result: Option<Value>,
@@ -168,7 +169,7 @@ pub(super) fn filtered_status(
     let op = if result.is_some() { "upsert" } else { "delete" };
     let record = with_status(result.map(|result| ("result".to_owned(), result)).into_iter().collect(), matter);
     let event = event(&matter.id, &build_payload(matter, op, record));
-    desk.agreements.on_request(partner, &event, clock::today())
+    services.agreements.on_request(partner, &event, clock::today())
 }
 
 /// Decrypts the matter's decision and document number.
@@ -177,32 +178,33 @@ pub(super) fn result(keys: &Keys, matter: &Matter) -> Result<Option<Value>, Erro
 }
 
 /// Inserts notifications into the outbox, in the transaction of the change.
-pub(super) async fn enqueue(tx: &mut Tx, keys: &Keys, tellings: &[OutboxEntry]) -> Result<(), Error> {
-    if tellings.is_empty() {
+pub(super) async fn enqueue(tx: &mut Tx, keys: &Keys, entries: &[OutboxEntry]) -> Result<(), Error> {
+    if entries.is_empty() {
         return Ok(());
     }
-    let row = |one: &OutboxEntry| json!([one.id, one.matter, one.partner, keys.seal(json!(one.said).to_string().as_bytes())]);
-    let rows: Value = tellings.iter().map(row).collect();
+    let row =
+        |entry: &OutboxEntry| json!([entry.id, entry.matter, entry.partner, keys.seal(json!(entry.said).to_string().as_bytes())]);
+    let rows: Value = entries.iter().map(row).collect();
     let sql = "INSERT INTO service_telling (id, matter, partner, body, state, at) \
                SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 'due', $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     tx.execute(sql, &[(&rows).into(), clock::millis().into()]).await.map(|_| ())
 }
 
 /// Builds the event for a notification. It uses only stored values, so a resent notification is byte-identical.
-pub(super) fn event(id: &str, said: &NotificationPayload) -> Event {
-    let at = clock::second_of(said.at);
-    let event = EventId::derive(&SYSTEM.into(), "service-request", id, &ContentHash::of(&Value::Null), said.version);
+pub(super) fn event(id: &str, payload: &NotificationPayload) -> Event {
+    let at = clock::second_of(payload.at);
+    let event = EventId::derive(&SYSTEM.into(), "service-request", id, &ContentHash::of(&Value::Null), payload.version);
     let overdue = Quality { rule: "overdue".to_owned(), level: QualityLevel::Warn, field: "due_at".to_owned() };
-    let mut told = Event {
-        kind: format!("service-request.{}", said.op),
-        subject: said.matter.clone(),
+    let mut notification = Event {
+        kind: format!("service-request.{}", payload.op),
+        subject: payload.matter.clone(),
         time: clock::rfc3339(at),
-        division: said.division.clone(),
-        sequence: said.version,
-        partitionkey: PartitionKey::new(said.matter.as_str()),
+        division: payload.division.clone(),
+        sequence: payload.version,
+        partitionkey: PartitionKey::new(payload.matter.as_str()),
         bookdate: clock::iso_date(at.date()),
-        ..Event::new(SYSTEM, event, "service-request", said.record.clone())
+        ..Event::new(SYSTEM, event, "service-request", payload.record.clone())
     };
-    told.data.quality.extend(said.overdue.then_some(overdue));
-    told
+    notification.data.quality.extend(payload.overdue.then_some(overdue));
+    notification
 }

@@ -16,7 +16,7 @@ where
     }
     let error = match work(page).await {
         Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) if page.len() > 1 => error,
-        answer => return answer.map(|()| page.len()),
+        result => return result.map(|()| page.len()),
     };
     let mut done = 0;
     for one in page.chunks(1) {
@@ -29,6 +29,6 @@ where
 /// done. Unavailability and lack of space are always returned.
 pub(super) fn combine_results(parts: [Result<usize, Error>; 3]) -> Result<usize, Error> {
     let done = parts.iter().flatten().sum();
-    let counts = |error: &Error| done == 0 || matches!(error, Error::Unreachable(_) | Error::NoRoom(_));
-    parts.into_iter().filter_map(Result::err).find(counts).map_or(Ok(done), Err)
+    let is_reportable = |error: &Error| done == 0 || matches!(error, Error::Unreachable(_) | Error::NoRoom(_));
+    parts.into_iter().filter_map(Result::err).find(is_reportable).map_or(Ok(done), Err)
 }

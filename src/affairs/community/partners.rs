@@ -25,16 +25,16 @@ const MATTER_FIELDS: [&str; 4] = ["item_code", "dept", "division_code", "status"
 /// Finds the partner that handles department `no` in a division. The most specific division wins, so a county office takes
 /// precedence over the province.
 pub fn department<'a>(agreements: &'a Agreements, no: &str, division: &str, today: Date) -> Option<&'a Partner> {
-    let offices = department_coverage(agreements, today).filter(|(_, own, stem)| *own == no && division.starts_with(stem));
-    offices.min_by_key(|(_, _, stem)| Reverse(stem.len())).map(|(partner, ..)| partner)
+    let offices = department_coverage(agreements, today).filter(|(_, code, prefix)| *code == no && division.starts_with(prefix));
+    offices.min_by_key(|(_, _, prefix)| Reverse(prefix.len())).map(|(partner, ..)| partner)
 }
 
 /// Lists each combination of partner, department number and division prefix that an active agreement covers.
 pub(super) fn department_coverage(agreements: &Agreements, today: Date) -> impl Iterator<Item = (&Partner, &str, &str)> {
     agreements.partners().iter().filter(|one| one.may(WORK)).flat_map(move |partner| {
         let agreed = partner.agreements.iter().filter(move |one| one.dataset == "service-request" && one.is_valid(today));
-        let stems = agreed.flat_map(|one| &one.divisions);
-        stems.flat_map(move |stem| partner.codes.iter().map(move |no| (partner, no.as_str(), stem.as_str())))
+        let prefixes = agreed.flat_map(|one| &one.divisions);
+        prefixes.flat_map(move |prefix| partner.codes.iter().map(move |no| (partner, no.as_str(), prefix.as_str())))
     })
 }
 
@@ -61,34 +61,37 @@ pub fn is_other_platforms_request(agreements: &Agreements, partner: &str, event:
 /// an active agreement.
 pub fn platform<'a>(agreements: &'a Agreements, system: &str, number: &str) -> Option<&'a Partner> {
     let is_own = |code: &str| match code.split_once('/') {
-        Some((of, begin)) => of == system && number.starts_with(begin),
+        Some((code_system, prefix)) => code_system == system && number.starts_with(prefix),
         None => code == system,
     };
     let platforms = agreements.partners().iter().filter(|one| one.may(PLATFORM));
     let codes = platforms.flat_map(|one| one.codes.iter().map(move |code| (one, code.as_str())));
     let today = clock::today();
-    let own = codes.filter(|(_, code)| is_own(code));
-    own.min_by_key(|(one, code)| (Reverse(code.len()), is_lapsed(one, today))).map(|(one, _)| one)
+    let matching = codes.filter(|(_, code)| is_own(code));
+    matching.min_by_key(|(one, code)| (Reverse(code.len()), is_lapsed(one, today))).map(|(one, _)| one)
 }
 
 /// Returns warnings about partners with identical responsibilities, between which only the file name would decide.
 pub fn ambiguous_assignment_warnings(agreements: &Agreements, today: Date) -> Vec<String> {
     let mut claims: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
-    for (partner, no, stem) in department_coverage(agreements, today) {
-        claims.entry(format!("the matters of department `{no}` in `{stem}`")).or_default().insert(partner.slug.as_str());
+    for (partner, no, prefix) in department_coverage(agreements, today) {
+        claims
+            .entry(format!("the service requests of department `{no}` in `{prefix}`"))
+            .or_default()
+            .insert(partner.slug.as_str());
     }
     for partner in agreements.partners().iter().filter(|one| one.may(PLATFORM) && !is_lapsed(one, today)) {
         for code in &partner.codes {
             claims.entry(format!("the requests of `{code}`")).or_default().insert(partner.slug.as_str());
         }
     }
-    let told = |(what, slugs): (String, BTreeSet<&str>)| {
+    let warning = |(scope, slugs): (String, BTreeSet<&str>)| {
         format!(
-            "`{}` claim {what}, and only one gets them: tell them apart by `codes` or `divisions`",
+            "`{}` claim {scope}, but only one partner receives them: distinguish the partners by `codes` or `divisions`",
             Vec::from_iter(slugs).join("` and `")
         )
     };
-    claims.into_iter().filter(|(_, slugs)| slugs.len() > 1).map(told).collect()
+    claims.into_iter().filter(|(_, slugs)| slugs.len() > 1).map(warning).collect()
 }
 
 /// Returns warnings about agreements whose `where` or `own` uses a field that matters do not have.
@@ -101,9 +104,13 @@ pub fn unsupported_filter_warnings(agreements: &Agreements) -> Vec<String> {
         for one in
             partner.agreements.iter().filter(|one| one.dataset == "service-request" && one.when == DisclosureMode::Requested)
         {
-            let asked = one.filter.iter().map(|(field, _)| field).chain(&one.own);
-            warnings.extend(asked.filter(|field| !MATTER_FIELDS.contains(&field.as_str())).map(|field| {
-                format!("`{}`: agreement `{}` chooses by `{field}`, which a matter does not have: choose by `item_code`, `dept` or `divisions`", partner.slug, one.id)
+            let fields = one.filter.iter().map(|(field, _)| field).chain(&one.own);
+            warnings.extend(fields.filter(|field| !MATTER_FIELDS.contains(&field.as_str())).map(|field| {
+                format!(
+                    "`{}`: agreement `{}` filters by `{field}`, which status updates do not contain: filter by \
+                     `item_code`, `dept` or `divisions`",
+                    partner.slug, one.id
+                )
             }));
         }
     }
@@ -118,9 +125,9 @@ mod tests {
     const OFFICE: &str = include_str!("../../../config/partners/dept-civil-affairs.toml");
     const DONGZHAN: &str = include_str!("../../../config/partners/platform-dongzhan.toml");
 
-    /// The first file had everything: one platform heard of the other's requests, and the county's office of no matter.
+    /// File name order must not decide, or one platform would receive another's requests and a county office would receive none.
     #[test]
-    fn the_narrower_of_two_has_its_own_whatever_the_files_are_called() {
+    fn the_more_specific_partner_wins_regardless_of_file_name() {
         for (wide, narrow) in [("aa", "bb"), ("bb", "aa")] {
             let folder = tempfile::tempdir().unwrap();
             for (slug, division, code) in [(wide, "22", "smart-community"), (narrow, "220105", "smart-community/DZ-")] {
@@ -139,9 +146,9 @@ mod tests {
         }
     }
 
-    /// The old file stays for a while, and had all requests if it came first.
+    /// The old partner file often stays in place for a while.
     #[test]
-    fn a_platform_follows_one_whose_agreement_has_ended() {
+    fn a_platform_with_an_active_agreement_wins_over_an_expired_one() {
         for (old, new) in [("aa", "bb"), ("bb", "aa")] {
             let folder = tempfile::tempdir().unwrap();
             for (slug, until) in [(old, "2017-12-31"), (new, "2099-12-31")] {
@@ -155,9 +162,9 @@ mod tests {
         }
     }
 
-    /// `check` said good, and the platform heard of none of its requests.
+    /// Such a platform would receive no status updates.
     #[test]
-    fn a_choice_by_what_only_the_request_says_is_told() {
+    fn warns_of_a_filter_on_a_request_only_field() {
         let folder = tempfile::tempdir().unwrap();
         for (choice, warnings) in [("channel = 'web'", 1), ("item_code = '0101'", 0)] {
             let file = DONGZHAN.replacen("when = ", &format!("where = {{ {choice} }}\nwhen = "), 1);
@@ -168,15 +175,15 @@ mod tests {
     }
 
     #[test]
-    fn two_that_claim_the_same_are_named() {
+    fn warns_of_partners_with_the_same_responsibility() {
         let folder = tempfile::tempdir().unwrap();
         for slug in ["aa", "bb"] {
             std::fs::write(folder.path().join(format!("dept-{slug}.toml")), OFFICE.replace("civil-affairs", slug)).unwrap();
             std::fs::write(folder.path().join(format!("platform-{slug}.toml")), DONGZHAN.replace("dongzhan", slug)).unwrap();
         }
         let agreements = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap();
-        let told = ambiguous_assignment_warnings(&agreements, time::macros::date!(2018 - 01 - 02));
-        let who: Vec<_> = told.iter().filter_map(|warning| warning.split(" claim ").next()).collect();
-        assert_eq!(who, ["`dept-aa` and `dept-bb`", "`platform-aa` and `platform-bb`"]);
+        let warnings = ambiguous_assignment_warnings(&agreements, time::macros::date!(2018 - 01 - 02));
+        let names: Vec<_> = warnings.iter().filter_map(|warning| warning.split(" claim ").next()).collect();
+        assert_eq!(names, ["`dept-aa` and `dept-bb`", "`platform-aa` and `platform-bb`"]);
     }
 }

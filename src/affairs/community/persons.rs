@@ -64,7 +64,7 @@ pub async fn apply_person_changes(store: &Store, keys: &Keys, since: i64) -> Res
 /// Detaches and restores cases after splits and merges. Waiting for a case's next update could take months, during which a
 /// namesake's matter would stay suspended or the right matter's deadline would keep running.
 async fn cases(store: &Store, keys: &Keys, since: i64) -> Result<(), Error> {
-    let (mut gone, mut back) = (Rows::default(), Rows::default());
+    let (mut gone, mut restored) = (Rows::default(), Rows::default());
     for row in store.read(CASES_MOVED_BY_SPLIT, &[since.into()]).await? {
         if row.str(3) != "GONE" {
             gone.push((row.str(0), row.str(1), row.int(2)));
@@ -74,39 +74,39 @@ async fn cases(store: &Store, keys: &Keys, since: i64) -> Result<(), Error> {
             // A case that cannot be decrypted waits for its next record and does not block the others.
             let body = sealed::json::<Value>(keys, fact.str(0)).unwrap_or_default();
             if let Some(status) = body["status"].as_str() {
-                back.push((row.str(0), row.str(1), status, fact.int(1), fact.int(2)));
+                restored.push((row.str(0), row.str(1), status, fact.int(1), fact.int(2)));
             }
         }
     }
     if !gone.is_empty() {
         store.write(GONE, &[gone.into(), clock::millis().into()]).await?;
     }
-    if back.is_empty() { Ok(()) } else { store.write(RESTORE_CASES, &[back.into()]).await.map(|_| ()) }
+    if restored.is_empty() { Ok(()) } else { store.write(RESTORE_CASES, &[restored.into()]).await.map(|_| ()) }
 }
 
 async fn requests(store: &Store, since: i64) -> Result<(), Error> {
     let found = store.read(AFFECTED_REQUESTS, &[since.into()]).await?;
-    let mut news = BTreeMap::new();
+    let mut changed = BTreeMap::new();
     for row in &found {
         let (request, has_left) = ((row.str(0), row.str(1)), row.int(3) > 0);
         if has_left {
-            let came = store.read(PERSON_AFTER_SPLIT, &[since.into(), row.str(1).into(), row.str(4).into()]).await?;
-            news.extend(came.first().map(|person| (request, person.text(0))));
+            let moved_to = store.read(PERSON_AFTER_SPLIT, &[since.into(), row.str(1).into(), row.str(4).into()]).await?;
+            changed.extend(moved_to.first().map(|person| (request, person.text(0))));
         } else if row.str(4) != row.str(5) {
-            news.insert(request, row.text(2));
+            changed.insert(request, row.text(2));
         }
     }
-    if news.is_empty() { Ok(()) } else { store.write(FLAG_REQUESTS, &[Arg::rows(news)]).await.map(|_| ()) }
+    if changed.is_empty() { Ok(()) } else { store.write(FLAG_REQUESTS, &[Arg::rows(changed)]).await.map(|_| ()) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// B's case had come while A and B were one. Parted, A's matter stayed suspended by it. Then it stayed gone when
-    /// the split was taken back.
+    /// B's case was linked while A and B were merged. After a split it must not keep A's matter suspended, and it must return if
+    /// they are merged again.
     #[tokio::test]
-    async fn a_namesakes_case_is_gone_for_a_matter_while_they_are_two() {
+    async fn a_split_detaches_a_namesakes_case_and_a_merge_restores_it() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let keys = Keys::dry_run();
@@ -127,14 +127,14 @@ mod tests {
         ] {
             store.write(sql, &[]).await.unwrap();
         }
-        // Where it is B who has asked, the case is the right one.
-        for (asker, expected) in [("B", vec![]), ("C", vec!["b"])] {
-            store.write("UPDATE service_request SET person = $1", &[asker.into()]).await.unwrap();
+        // If B is the applicant, the case stays linked.
+        for (applicant, expected) in [("B", vec![]), ("C", vec!["b"])] {
+            store.write("UPDATE service_request SET person = $1", &[applicant.into()]).await.unwrap();
             apply_person_changes(&store, &keys, 0).await.unwrap();
             let gone = store.read("SELECT object_id FROM service_case WHERE status = 'GONE' AND news = 1", &[]).await.unwrap();
-            assert_eq!(gone.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{asker}");
+            assert_eq!(gone.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{applicant}");
         }
-        // Meanwhile b has gone on, and so has a, which its own record has taken from the matter.
+        // Cases a and b have both advanced since. Case a was detached by its own record, not by the split.
         let facts = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
                      SELECT column1, '', '', '', '', '', 8, $1, 5, 0, 0 FROM (VALUES ('a'), ('b'))";
         store.write(facts, &[keys.seal(br#"{"status":"APPRAISAL"}"#).into()]).await.unwrap();
@@ -149,9 +149,9 @@ mod tests {
         ] {
             store.write(sql, &[]).await.unwrap();
             apply_person_changes(&store, &keys, 0).await.unwrap();
-            let news = "SELECT object_id || ' ' || status || ' ' || sequence FROM service_case WHERE news = 1";
-            let news = store.read(news, &[]).await.unwrap();
-            assert_eq!(news.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{sql}");
+            let changed = "SELECT object_id || ' ' || status || ' ' || sequence FROM service_case WHERE news = 1";
+            let changed = store.read(changed, &[]).await.unwrap();
+            assert_eq!(changed.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{sql}");
         }
     }
 }

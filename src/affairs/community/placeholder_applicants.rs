@@ -29,11 +29,11 @@ impl PlaceholderApplicants {
         for one in requests.iter().filter(|one| !one.person.is_empty()) {
             since.entry((&one.person, &one.item)).and_modify(|at| *at = one.first_at.min(*at)).or_insert(one.first_at);
         }
-        let mut crowds = Self::default();
+        let mut placeholders = Self::default();
         for row in store.read(CROWDED, &[Arg::rows(since), MAX_CONCURRENT_MATTERS.into()]).await? {
-            crowds.0.entry(row.text(0)).or_default().insert(row.text(1));
+            placeholders.0.entry(row.text(0)).or_default().insert(row.text(1));
         }
-        Ok(crowds)
+        Ok(placeholders)
     }
 
     pub fn has(&self, person: &str, item: &str) -> bool {

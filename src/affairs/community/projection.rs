@@ -45,20 +45,24 @@ async fn store_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Ve
     }
     let (now, mut applicants) = (clock::millis(), Applicants::read(tx, keys, requests.keys()).await?);
     for round in rounds(requests.iter().map(|(object, versions)| versions.iter().map(|event| (object, *event)).collect())) {
-        let (mut said, mut gone) = (Vec::new(), Vec::new());
+        let (mut upserts, mut deletions) = (Vec::new(), Vec::new());
         for (object, event) in round {
             if event.is_deletion() {
-                gone.push(json!([object, event.sequence]));
+                deletions.push(json!([object, event.sequence]));
             } else {
-                said.push(row(keys, object, event, &applicants.apply_version(object, event)));
+                upserts.push(row(keys, object, event, &applicants.apply_version(object, event)));
             }
         }
-        if !said.is_empty() {
-            tx.execute(&UPSERT.replace("{kept}", APPEND_PREVIOUS_VERSION), &[Value::Array(said).to_string().into(), now.into()])
-                .await?;
+        if !upserts.is_empty() {
+            tx.execute(
+                &UPSERT.replace("{kept}", APPEND_PREVIOUS_VERSION),
+                &[Value::Array(upserts).to_string().into(), now.into()],
+            )
+            .await?;
         }
-        if !gone.is_empty() {
-            tx.execute(&DELETED.replace("{kept}", APPEND_PREVIOUS_VERSION), &[Value::Array(gone).to_string().into()]).await?;
+        if !deletions.is_empty() {
+            tx.execute(&DELETED.replace("{kept}", APPEND_PREVIOUS_VERSION), &[Value::Array(deletions).to_string().into()])
+                .await?;
         }
     }
     Ok(())
@@ -81,15 +85,15 @@ async fn store_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
         }
         earlier.push(row);
     }
-    let mut followed = 0;
+    let mut linked = 0;
     for round in rounds(rows.into_values()) {
-        followed += tx
+        linked += tx
             .execute(CASES, &[Value::Array(round).to_string().into(), placeholder_applicants::MAX_CONCURRENT_MATTERS.into()])
             .await?;
     }
     let versions = Value::Array(versions.into_values().collect()).to_string();
     tx.execute(GONE, &[versions.as_str().into()]).await?;
-    if followed > 0 {
+    if linked > 0 {
         tx.execute(UNLINK_SURPLUS_CASES, &[versions.into()]).await?;
     }
     Ok(())
@@ -100,26 +104,27 @@ pub fn follows(dataset: &str) -> bool {
     dataset == "service-request" || DATASETS.contains(&dataset)
 }
 
-/// Builds the input row for `UPSERT`. `kept` is the accumulated record to send to the department.
-fn row(keys: &Keys, object: &str, event: &Event, kept: &Value) -> Value {
+/// Builds the input row for `UPSERT`. `accumulated` is the accumulated record to send to the department.
+fn row(keys: &Keys, object: &str, event: &Event, accumulated: &Value) -> Value {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
-    let said_at = time_of(event);
+    let reported_at = time_of(event);
     json!({ "id": object, "sys": event.system_name(), "no": text("request_no"), "from": text("origin_no"),
         "p": text("applicant_key"), "i": text("item_code"), "div": text("division_code"), "st": text("status"),
-        "sc": integer(&record["score"]).unwrap_or(0), "at": said_at, "acc": millis(&record["accepted_at"]),
+        "sc": integer(&record["score"]).unwrap_or(0), "at": reported_at, "acc": millis(&record["accepted_at"]),
         "comp": millis(&record["completed_at"]), "seq": event.sequence, "ev": event.id.as_str(),
-        "named": i64::from(kept["applicant_name"].is_string()), "w": status_log_entry(text("status"), said_at),
-        "rec": keys.seal(kept.to_string().as_bytes()) })
+        "named": i64::from(accumulated["applicant_name"].is_string()), "w": status_log_entry(text("status"), reported_at),
+        "rec": keys.seal(accumulated.to_string().as_bytes()) })
 }
 
 /// Concatenates the status logs of two case rows.
-fn concat_status_logs(before: &Value, now: &Value) -> Value {
-    json!([before, now].map(|row| row["w"].as_str().unwrap_or_default()).concat())
+fn concat_status_logs(previous: &Value, current: &Value) -> Value {
+    json!([previous, current].map(|row| row["w"].as_str().unwrap_or_default()).concat())
 }
 
-/// SQL expression that appends the version being overwritten to a request's status log (`words`), in the format that
-/// `Request::earlier` parses. The log is reset when it gets too long, so that it cannot grow forever if nobody processes it.
+/// SQL expression that appends the version being overwritten to a request's status log (the column `words`), in the format that
+/// `PlatformRequest::earlier` parses. The log is reset when it gets too long, so that it cannot grow forever if nobody processes
+/// it.
 const APPEND_PREVIOUS_VERSION: &str = "CASE WHEN length(service_request.words) < 16000 THEN service_request.words || service_request.status \
      || ' ' || service_request.said_at || ' ' || service_request.accepted_at || ' ' || service_request.completed_at \
      || ' ' || service_request.score || ', ' ELSE '' END";
@@ -156,10 +161,9 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
 /// - A case matches matters that were open when it was applied for. An older case matches none.
 /// - Retired person keys match too. A request often lacks the ID number that its case supplies, and a merge may overtake the
 ///   case's batch.
-/// - The case's kind determines the service items, whichever system sent it. The system decides only if the kind maps to no
-///   item.
+/// - The case's kind determines the service items, whichever system sent it. The system decides only if the kind maps to no item.
 /// - An ended matter is updated only when its rejected case is approved after all.
-/// - The case of a placeholder applicant ([crowd]) keeps its matters and gets no new matters.
+/// - The case of a placeholder applicant keeps its matters and gets no new matters.
 /// - Stale versions are ignored, and new statuses are appended to unprocessed statuses.
 const CASES: &str = "WITH today AS (SELECT value, \
         COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 'p'), value ->> 'p') AS k FROM {rows}), \
@@ -259,9 +263,9 @@ fn last_day(month: &str) -> Option<Date> {
 mod tests {
     use super::{Event, Keys, case_row, clock, json, last_day, row};
 
-    /// A score of `1.0` was none, and its matter was closed as satisfied, with 5.
+    /// A score that is not parsed would be replaced by the default of 5.
     #[test]
-    fn a_score_with_a_point_is_that_score() {
+    fn parses_a_score_written_as_a_float() {
         for score in ["1", "1.0", "1e0", "10e-1"] {
             let score: serde_json::Value = serde_json::from_str(score).unwrap();
             let event = Event::new("toy", "e1".into(), "service-request", json!({ "status": "EVALUATED", "score": score }));
@@ -269,9 +273,9 @@ mod tests {
         }
     }
 
-    /// It was 1970: a matter was overdue as it opened.
+    /// A fallback to 1970 would make a matter overdue as soon as it opens.
     #[test]
-    fn a_time_without_a_zone_is_of_china_and_for_none_the_day_of_the_books_stands_in() {
+    fn event_time_defaults_to_china_time_and_then_to_the_book_date() {
         let (nine, midnight) = (1_499_043_600_000_i64, 1_499_097_600_000_i64);
         let mut event = Event::new("temp-aid", "e".into(), "assistance-case", json!({ "apply_date": "2017-07-03" }));
         event.bookdate = "2017-07-04".to_owned();
@@ -288,9 +292,9 @@ mod tests {
         }
     }
 
-    /// An allowance that ran since February was taken for the approval of what was asked on 3 March.
+    /// An allowance that started in February must not match an application of 3 March.
     #[test]
-    fn a_first_month_does_not_reach_into_the_next() {
+    fn last_day_stays_within_the_month() {
         for (month, last) in
             [("201702", "2017-02-28"), ("201602", "2016-02-29"), ("201706", "2017-06-30"), ("201712", "2017-12-31")]
         {

@@ -55,9 +55,9 @@ struct PendingNotification {
 }
 
 /// Publishes the oldest due notifications and records the results. Returns how many were handled.
-pub(super) async fn publish_due(bus: &dyn Bus, desk: &CommunityServices) -> Result<usize, Error> {
+pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
     let mut pages: BTreeMap<String, Vec<Row>> = BTreeMap::new();
-    for row in desk.store.read(DUE, &[i64::from(PAGE).into()]).await? {
+    for row in services.store.read(DUE, &[i64::from(PAGE).into()]).await? {
         pages.entry(row.text(1)).or_default().push(row);
     }
     if pages.is_empty() {
@@ -65,21 +65,21 @@ pub(super) async fn publish_due(bus: &dyn Bus, desk: &CommunityServices) -> Resu
     }
     let mut due: Vec<PendingNotification> = Vec::new();
     for (partner, rows) in pages {
-        due.extend(decrypt_page(desk, &partner, rows).await?);
+        due.extend(decrypt_page(services, &partner, rows).await?);
     }
     if due.is_empty() {
         return Err(store::sealed::decryption_error());
     }
     let batch = deliveries(bus, &due);
     // Messages that follow an unconfirmed message to the same partner are also resent with the same IDs, to preserve order.
-    let left = send::try_once(bus, batch, &[Confirm::Stored]).await;
-    let left: BTreeSet<String> = left.into_iter().map(|one| one.message.id).collect();
-    due.retain(|one| one.copy.as_ref().is_none_or(|copy| !left.contains(copy.delivery.as_str())));
+    let unconfirmed = send::try_once(bus, batch, &[Confirm::Stored]).await;
+    let unconfirmed: BTreeSet<String> = unconfirmed.into_iter().map(|one| one.message.id).collect();
+    due.retain(|one| one.copy.as_ref().is_none_or(|copy| !unconfirmed.contains(copy.delivery.as_str())));
     if !due.is_empty() {
-        record_results(desk, &due).await?;
+        record_results(services, &due).await?;
     }
-    if !left.is_empty() {
-        return Err(Error::Unreachable("the bus has not confirmed all that partners are told".to_owned()));
+    if !unconfirmed.is_empty() {
+        return Err(Error::Unreachable("the message bus did not confirm all partner notifications".to_owned()));
     }
     Ok(due.len())
 }
@@ -98,21 +98,26 @@ fn deliveries(bus: &dyn Bus, due: &[PendingNotification]) -> Vec<Ordered> {
 
 /// Decrypts one page of a partner's notifications, oldest first. A notification that cannot be decrypted is skipped, together
 /// with later notifications about the same matter.
-async fn decrypt_page(desk: &CommunityServices, partner: &str, rows: Vec<Row>) -> Result<Vec<PendingNotification>, Error> {
-    let (args, mut shut) = ([Arg::from(partner)], BTreeSet::<String>::new());
-    let pages = Pages::new(&desk.store, NEXT_PAGE, &args, vec![(4, Arg::Int(i64::MIN)), (0, "".into())], i64::from(PAGE));
+async fn decrypt_page(services: &CommunityServices, partner: &str, rows: Vec<Row>) -> Result<Vec<PendingNotification>, Error> {
+    let (args, mut blocked) = ([Arg::from(partner)], BTreeSet::<String>::new());
+    let pages = Pages::new(&services.store, NEXT_PAGE, &args, vec![(4, Arg::Int(i64::MIN)), (0, "".into())], i64::from(PAGE));
     let open = |row: Row| {
-        if shut.contains(row.str(3)) {
+        if blocked.contains(row.str(3)) {
             return Err(store::sealed::decryption_error());
         }
-        prepare_notification(desk, row.text(0), partner, row.str(2)).inspect_err(|_| shut.extend([row.text(3)]))
+        prepare_notification(services, row.text(0), partner, row.str(2)).inspect_err(|_| blocked.extend([row.text(3)]))
     };
     Ok(pages.beginning_with(rows).open(open).await?.0)
 }
 
-fn prepare_notification(desk: &CommunityServices, id: String, partner: &str, sealed: &str) -> Result<PendingNotification, Error> {
-    let said = serde_json::from_slice::<NotificationPayload>(&store::sealed::open(&desk.keys, sealed)?);
-    let Ok(said) = said else {
+fn prepare_notification(
+    services: &CommunityServices,
+    id: String,
+    partner: &str,
+    sealed: &str,
+) -> Result<PendingNotification, Error> {
+    let payload = serde_json::from_slice::<NotificationPayload>(&store::sealed::open(&services.keys, sealed)?);
+    let Ok(payload) = payload else {
         return Ok(PendingNotification {
             id,
             partner: partner.to_owned(),
@@ -122,20 +127,20 @@ fn prepare_notification(desk: &CommunityServices, id: String, partner: &str, sea
             is_held: false,
         });
     };
-    let (event, today) = (event(&id, &said), clock::today());
-    let copy = desk.agreements.on_request(partner, &event, today);
-    let is_held = copy.is_none() && partners::lapsed(&desk.agreements, today).any(|slug| slug == partner);
-    Ok(PendingNotification { id, partner: partner.to_owned(), matter: said.matter, person: said.person, copy, is_held })
+    let (event, today) = (event(&id, &payload), clock::today());
+    let copy = services.agreements.on_request(partner, &event, today);
+    let is_held = copy.is_none() && partners::lapsed(&services.agreements, today).any(|slug| slug == partner);
+    Ok(PendingNotification { id, partner: partner.to_owned(), matter: payload.matter, person: payload.person, copy, is_held })
 }
 
 /// Makes held notifications due again, except for partners that still lack an agreement. If the partner's file is gone, the
 /// next pass voids them.
-pub(super) async fn release_held(desk: &CommunityServices) -> Result<(), Error> {
-    let lapsed: BTreeSet<&str> = partners::lapsed(&desk.agreements, clock::today()).collect();
-    let held = desk.store.read("SELECT DISTINCT partner FROM service_telling WHERE state = 'held'", &[]).await?;
+pub(super) async fn release_held(services: &CommunityServices) -> Result<(), Error> {
+    let lapsed: BTreeSet<&str> = partners::lapsed(&services.agreements, clock::today()).collect();
+    let held = services.store.read("SELECT DISTINCT partner FROM service_telling WHERE state = 'held'", &[]).await?;
     for partner in held.iter().map(|row| row.str(0)).filter(|partner| !lapsed.contains(partner)) {
         let sql = "UPDATE service_telling SET state = 'due' WHERE state = 'held' AND partner = $1";
-        desk.store.write(sql, &[partner.into()]).await?;
+        services.store.write(sql, &[partner.into()]).await?;
     }
     Ok(())
 }
@@ -144,9 +149,9 @@ const SENT: &str = "UPDATE service_telling SET state = value ->> 1, body = CASE 
      FROM {rows} WHERE service_telling.id = value ->> 0 AND COALESCE(state = 'due', FALSE)";
 
 /// Updates the notifications' states, the reconciliation counts and the ledger in one transaction.
-async fn record_results(desk: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
-    let mut chain = Chain::open(&desk.store, SYSTEM, Arc::clone(&desk.keys.ledger)).await?;
-    let mut tx = desk.store.begin().await?;
+async fn record_results(services: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
+    let mut chain = Chain::open(&services.store, SYSTEM, Arc::clone(&services.keys.ledger)).await?;
+    let mut tx = services.store.begin().await?;
     let state = |one: &PendingNotification| match one.copy {
         Some(_) => "sent",
         None if one.is_held => "held",
@@ -154,14 +159,14 @@ async fn record_results(desk: &CommunityServices, due: &[PendingNotification]) -
     };
     let states = Arg::rows(due.iter().map(|one| (&one.id, state(one))));
     if tx.execute(SENT, &[states]).await? != due.len() as u64 {
-        return Err(Error::Taken("another process has told it".to_owned()));
+        return Err(Error::Taken("another process has already published the notification".to_owned()));
     }
     // Deduplicate by occurrence, as reconciliation does.
     let sent: BTreeMap<&str, (&Outgoing, &str)> = due
         .iter()
         .filter_map(|one| one.copy.as_ref().map(|copy| (copy.event.occurrence.as_str(), (copy, one.person.as_str()))))
         .collect();
-    let told: Vec<InternalEvent<'_>> = sent
+    let events: Vec<InternalEvent<'_>> = sent
         .values()
         .map(|(copy, person)| InternalEvent {
             event: &copy.event,
@@ -169,7 +174,7 @@ async fn record_results(desk: &CommunityServices, due: &[PendingNotification]) -
             persons: vec![*person],
         })
         .collect();
-    internal_events::count(&mut tx, &told).await?;
+    internal_events::count(&mut tx, &events).await?;
     let entries: Vec<Entry> = sent.values().map(|(copy, person)| entry(copy, person)).collect();
     chain.append(&mut tx, &entries).await?;
     tx.commit().await

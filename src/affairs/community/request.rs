@@ -70,8 +70,8 @@ impl PlatformRequest {
             answered_at: 0,
         };
         let earlier = request.earlier();
-        let answered_at = earlier.iter().chain([&request]).rev().map_while(Self::answer).min().unwrap_or(0);
-        Self { answered_at, ..request }
+        let decided_at = earlier.iter().chain([&request]).rev().map_while(Self::answer).min().unwrap_or(0);
+        Self { answered_at: decided_at, ..request }
     }
 
     /// Returns the time of the decision, if this version reports one.
@@ -88,8 +88,8 @@ impl PlatformRequest {
     /// A request known only by its ending may have been made at any time, and two platforms may close one matter on different
     /// days.
     pub fn is_answered_before(&self, other: &Self) -> bool {
-        let asked_at = if other.answered_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
-        self.answered_at > 0 && self.answered_at < asked_at
+        let requested_at = if other.answered_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
+        self.answered_at > 0 && self.answered_at < requested_at
     }
 
     /// Returns the part of the status log that describes earlier versions.
@@ -100,12 +100,21 @@ impl PlatformRequest {
     /// Reconstructs the versions that this version replaced, starting with the last processed version. The log has their
     /// status, times and score. Citizen, item and division are the current values.
     pub fn earlier(&self) -> Vec<Self> {
-        let version = |words: &str| {
-            let mut parts = words.rsplit(' ');
+        let version = |entry: &str| {
+            let mut parts = entry.rsplit(' ');
             let mut number = || parts.next()?.parse::<i64>().ok();
-            let (score, completed_at, accepted_at, said_at) = (number()?, number()?, number()?, number()?);
-            let (status, words) = (parts.next()?.to_owned(), words.to_owned());
-            Some(Self { status, score, said_at, accepted_at, completed_at, words, is_overtaken: true, ..self.clone() })
+            let (score, completed_at, accepted_at, reported_at) = (number()?, number()?, number()?, number()?);
+            let (status, entry) = (parts.next()?.to_owned(), entry.to_owned());
+            Some(Self {
+                status,
+                score,
+                said_at: reported_at,
+                accepted_at,
+                completed_at,
+                words: entry,
+                is_overtaken: true,
+                ..self.clone()
+            })
         };
         self.earlier_status_log().split_terminator(", ").filter_map(version).collect()
     }
@@ -165,6 +174,6 @@ pub(super) fn status_log_entry(status: &str, at: i64) -> String {
 }
 
 /// Parses the status and time of each [`status_log_entry`] in a status log.
-pub(super) fn parse_status_log(words: &str) -> impl Iterator<Item = (&str, i64)> {
-    words.split(' ').filter_map(|word| word.split_once('@')).filter_map(|(status, at)| Some((status, at.parse().ok()?)))
+pub(super) fn parse_status_log(log: &str) -> impl Iterator<Item = (&str, i64)> {
+    log.split(' ').filter_map(|entry| entry.split_once('@')).filter_map(|(status, at)| Some((status, at.parse().ok()?)))
 }

@@ -68,9 +68,9 @@ pub(super) fn apply_request_version(matter: &mut Matter, request: &PlatformReque
 /// After a score or the deadline it may be rework, which must not erase the score or make timely work late. `DISPATCHED` does
 /// not count, because it may be an echo of the hub's own status.
 fn takes_back_completion(matter: &Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) -> bool {
-    let is_to_do = is_work(&request.status) || request.status == "ACCEPTED";
-    let is_unjudged = matter.state == "COMPLETED" && matter.score == 0;
-    if !is_to_do || !is_unjudged || matter.is_begun() || !matter.is_ended_by("COMPLETED", by) {
+    let is_pending = is_work(&request.status) || request.status == "ACCEPTED";
+    let is_unscored = matter.state == "COMPLETED" && matter.score == 0;
+    if !is_pending || !is_unscored || matter.is_begun() || !matter.is_ended_by("COMPLETED", by) {
         return false;
     }
     let in_time = request.said_at > matter.ended_at && deadlines::day(request.said_at) <= deadlines::day_of(&matter.due_on);
@@ -154,7 +154,7 @@ fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others:
         return;
     }
     // The record carries the times of steps that the hub did not see.
-    let known = |at: i64| if at > 0 { at } else { request.said_at };
+    let or_reported = |at: i64| if at > 0 { at } else { request.said_at };
     let is_accepted = !is_given_up(to) && !matches!(to, "SUBMITTED" | "SUPPLEMENT");
     let was_unseen = request.accepted_at > matter.sent_back_at() && request.accepted_at < request.said_at;
     if matter.accepted_at == 0 && is_accepted && was_unseen {
@@ -163,7 +163,7 @@ fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others:
     if to == "EVALUATED" {
         (matter.score, matter.auto) = if request.score > 0 { (request.score, 0) } else { (5, 1) };
         if matter.is_open() {
-            matter.enter("follow", "COMPLETED", by, known(request.completed_at), String::new());
+            matter.enter("follow", "COMPLETED", by, or_reported(request.completed_at), String::new());
         }
     }
     if work {
@@ -223,7 +223,7 @@ pub(super) fn apply_case(keys: &Keys, matter: &mut Matter, case: &Case) {
     }
     // A case may end and be deleted before it is processed.
     let is_end = |status: &str| map_case_status(&case.dataset, status).is_some_and(|(to, _)| !is_work(to));
-    let unseen = request::parse_status_log(&case.words).last().filter(|word| case.status == "GONE" && is_end(word.0));
+    let unseen = request::parse_status_log(&case.words).last().filter(|entry| case.status == "GONE" && is_end(entry.0));
     let (status, at) = unseen.unwrap_or((case.status.as_str(), case.said_at));
     apply_case_status(keys, matter, case, status, at);
 }

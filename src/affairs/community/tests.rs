@@ -25,7 +25,7 @@ use base::{
     error::Code,
 };
 
-/// Milliseconds of an hour of a day of July 2017, in China.
+/// Returns Unix milliseconds for a day and hour of July 2017, in China time.
 fn at(day: u8, hour: u8) -> i64 {
     let day = time::Date::from_calendar_date(2017, time::Month::July, day).unwrap();
     clock::millis_of(day.with_hms(hour, 0, 0).unwrap().assume_offset(clock::CHINA))
@@ -59,7 +59,7 @@ fn said(step: &str, at: i64) -> StepInput {
 }
 
 #[test]
-fn all_145_items_go_to_a_department_that_has_a_partner_of_its_own() {
+fn all_145_items_map_to_a_department_partner() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners");
     let agreements = Agreements::load(&folder, &AgreementKeys::new([7; 32])).unwrap();
     assert_eq!((items::items().len(), items::departments().len()), (145, 11));
@@ -78,7 +78,7 @@ fn all_145_items_go_to_a_department_that_has_a_partner_of_its_own() {
 }
 
 #[test]
-fn every_state_of_a_case_means_a_state_of_the_matter() {
+fn every_case_status_maps_to_a_matter_state() {
     let machines = cases::machines();
     for state in machines["dibao"].states().into_iter().filter(|state| *state != "DRAFT") {
         let (to, _) = state_sync::map_case_status("assistance-case", state).unwrap_or_else(|| panic!("{state} has no row"));
@@ -90,17 +90,17 @@ fn every_state_of_a_case_means_a_state_of_the_matter() {
 }
 
 #[test]
-fn a_department_does_what_is_legal_and_hears_what_would_be() {
+fn accepts_allowed_steps_and_lists_them_on_rejection() {
     let (keys, mut matter) = (keys(), dispatched("02001"));
-    let refused = |matter: &mut Matter, who: &MatterActor, said: &StepInput| {
+    let rejected = |matter: &mut Matter, actor: &MatterActor, input: &StepInput| {
         let before = matter.clone();
-        let fault = apply(&keys, matter, who, said).unwrap_err();
-        assert_eq!(*matter, before, "a refused step changes nothing");
+        let fault = apply(&keys, matter, actor, input).unwrap_err();
+        assert_eq!(*matter, before, "a rejected step changes nothing");
         (fault.code, fault.expected.unwrap_or_default())
     };
-    let (code, expected) = refused(&mut matter, &hrss(), &said("complete", 0));
+    let (code, expected) = rejected(&mut matter, &hrss(), &said("complete", 0));
     assert_eq!((code, expected.as_str()), (ILLEGAL_STEP, "take, wrong_dept"));
-    assert_eq!(refused(&mut matter, &MatterActor::Department("dept-health".to_owned()), &said("take", 0)).0, NO_MATTER);
+    assert_eq!(rejected(&mut matter, &MatterActor::Department("dept-health".to_owned()), &said("take", 0)).0, NO_MATTER);
     for (step, hour, state) in [
         ("take", 10, "PROCESSING"),
         ("progress", 11, "PROCESSING"),
@@ -110,54 +110,59 @@ fn a_department_does_what_is_legal_and_hears_what_would_be() {
     ] {
         assert!(apply(&keys, &mut matter, &hrss(), &said(step, at(4, hour))).unwrap(), "{step}");
         assert_eq!(matter.state, state);
-        // The same again, also after later steps, changes nothing.
+        // Repeating a step changes nothing, even after later steps.
         let before = matter.clone();
         assert!(!apply(&keys, &mut matter, &hrss(), &said(step, at(4, hour))).unwrap(), "{step} twice");
-        assert!(!apply(&keys, &mut matter, &hrss(), &said("take", at(4, 10))).unwrap(), "an old one again");
+        assert!(!apply(&keys, &mut matter, &hrss(), &said("take", at(4, 10))).unwrap(), "an earlier step is repeated");
         assert_eq!(matter, before);
     }
-    assert_eq!(refused(&mut matter, &hrss(), &said("reject", 0)).0, MATTER_ENDED);
+    assert_eq!(rejected(&mut matter, &hrss(), &said("reject", 0)).0, MATTER_ENDED);
     let citizen = MatterActor::Citizen("platform-community".to_owned());
     assert_eq!(allowed_steps(&matter, &citizen), ["evaluate"]);
     assert!(apply(&keys, &mut matter, &citizen, &said("evaluate", 0)).unwrap());
     assert_eq!((matter.state.as_str(), matter.score, matter.auto), ("EVALUATED", 4, 0));
-    assert!(!apply(&keys, &mut matter, &hrss(), &said("complete", 0)).unwrap(), "a late repeat of the end");
+    assert!(!apply(&keys, &mut matter, &hrss(), &said("complete", 0)).unwrap(), "the final step is repeated late");
 }
 
 #[test]
-fn steps_need_their_words_and_their_order() {
+fn rejects_steps_with_invalid_text_or_time() {
     let (keys, mut matter) = (keys(), dispatched("02001"));
     apply(&keys, &mut matter, &hrss(), &said("take", at(4, 10))).unwrap();
-    let mut code = |said: StepInput| -> Code { apply(&keys, &mut matter, &hrss(), &said).unwrap_err().code };
+    let mut code = |input: StepInput| -> Code { apply(&keys, &mut matter, &hrss(), &input).unwrap_err().code };
     assert_eq!(code(StepInput { reason: " ".to_owned(), ..said("suspend", 0) }), INVALID_TEXT);
     assert_eq!(code(StepInput { decision: "字".repeat(201), ..said("complete", 0) }), INVALID_TEXT);
     assert_eq!(code(StepInput { decision: "字".repeat(201), ..said("reject", 0) }), INVALID_TEXT);
     assert_eq!(code(StepInput { document_no: "字".repeat(61), ..said("complete", 0) }), INVALID_TEXT);
     assert_eq!(code(said("suspend", at(4, 9))), STALE_STEP);
     let mut matter = dispatched("02001");
-    assert_eq!(apply(&keys, &mut matter, &hrss(), &said("take", at(1, 9))).unwrap_err().code, STALE_STEP, "before it was asked");
-    let mut back = |dept: &str| apply(&keys, &mut matter, &hrss(), &StepInput { dept: dept.to_owned(), ..said("wrong_dept", 0) });
-    assert_eq!(back("12").unwrap_err().code, NO_DEPARTMENT);
-    assert!(back("health").unwrap());
-    assert!(!back("health").unwrap(), "given back twice");
+    assert_eq!(
+        apply(&keys, &mut matter, &hrss(), &said("take", at(1, 9))).unwrap_err().code,
+        STALE_STEP,
+        "the step predates the request"
+    );
+    let mut give_back =
+        |dept: &str| apply(&keys, &mut matter, &hrss(), &StepInput { dept: dept.to_owned(), ..said("wrong_dept", 0) });
+    assert_eq!(give_back("12").unwrap_err().code, NO_DEPARTMENT);
+    assert!(give_back("health").unwrap());
+    assert!(!give_back("health").unwrap(), "given back twice");
     assert_eq!(
         (matter.state.as_str(), matter.dept.as_str(), matter.returned.as_slice()),
         ("ACCEPTED", "03", &["02".to_owned()][..])
     );
-    let again = StepInput { dept: "02".to_owned(), ..said("dispatch", 0) };
-    assert!(apply(&keys, &mut matter, &MatterActor::Office("office".to_owned()), &again).unwrap());
+    let redispatch = StepInput { dept: "02".to_owned(), ..said("dispatch", 0) };
+    assert!(apply(&keys, &mut matter, &MatterActor::Office("office".to_owned()), &redispatch).unwrap());
     assert_eq!(matter.dept, "02");
 }
 
 #[test]
-fn the_clock_stands_still_while_suspended() {
+fn a_suspension_pauses_the_deadline() {
     let (keys, mut matter) = (keys(), dispatched("02001"));
     let promised = items::item("02001").unwrap().promised_workdays;
     let (yellow, last) = deadlines::warning_and_due_dates(time::macros::date!(2017 - 07 - 03), promised);
     assert_eq!((matter.yellow_on.clone(), matter.due_on.clone()), (clock::iso_date(yellow), clock::iso_date(last)));
     apply(&keys, &mut matter, &hrss(), &said("take", at(3, 10))).unwrap();
     apply(&keys, &mut matter, &hrss(), &said("suspend", at(3, 11))).unwrap();
-    assert_eq!(matter.light(), deadlines::DeadlineStatus::Green, "nobody is late while the clock stands still");
+    assert_eq!(matter.light(), deadlines::DeadlineStatus::Green, "a suspended matter is not overdue");
     apply(&keys, &mut matter, &hrss(), &said("resume", at(10, 9))).unwrap();
     assert_eq!(matter.due_on, clock::iso_date(base::domain::workday::add_workdays(last, 5)));
     assert_eq!(matter.light(), deadlines::DeadlineStatus::Red);
@@ -174,14 +179,14 @@ fn request(status: &str, hour: u8) -> PlatformRequest {
 }
 
 #[test]
-fn platforms_are_believed_until_the_department_speaks() {
+fn platform_statuses_apply_until_the_department_reports() {
     let follow = |matter: &mut Matter, status: &str| {
         let one = request(status, 9);
         state_sync::apply_request_version(matter, &one, &[&one], "platform-community");
         matter.state.clone()
     };
     let mut matter = dispatched("02001");
-    // An echo of an earlier state gives nothing back.
+    // An echo of an earlier state does not move the matter back.
     for (status, state) in
         [("ACCEPTED", "DISPATCHED"), ("PROCESSING", "PROCESSING"), ("DISPATCHED", "PROCESSING"), ("EVALUATED", "EVALUATED")]
     {
@@ -193,7 +198,7 @@ fn platforms_are_believed_until_the_department_speaks() {
     for status in ["SUSPENDED", "COMPLETED", "EVALUATED", "WITHDRAWN"] {
         assert_eq!(follow(&mut matter, status), "PROCESSING", "{status}");
     }
-    // One platform refuses, the other has accepted.
+    // One platform declines and the other has accepted.
     let mut matter = Matter::new("sm_2".to_owned(), "SQ2", "02001", ("220105004001", "p1"), at(3, 9));
     let (refused, accepted) = (request("NOT_ACCEPTED", 9), request("ACCEPTED", 10));
     state_sync::apply_request_version(&mut matter, &refused, &[&refused, &accepted], "platform-hall");
@@ -202,7 +207,7 @@ fn platforms_are_believed_until_the_department_speaks() {
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("NOT_ACCEPTED", ""));
 }
 
-/// A platform says states, each on a day of July, and each is heard twice.
+/// Applies each platform status twice, dated on the given day of July.
 fn hear(matter: &mut Matter, words: &[(&str, u8)]) {
     for &(status, day) in words {
         let words = request::status_log_entry(status, at(day, 9));
@@ -213,10 +218,10 @@ fn hear(matter: &mut Matter, words: &[(&str, u8)]) {
     }
 }
 
-/// No legal step leads there: it was not heard, and the office was overdue, or the citizen rejected for good.
+/// The state machine has no such transitions. Ignoring them would make the office overdue or leave the citizen rejected.
 #[test]
-fn what_a_platform_takes_back_is_followed() {
-    for (words, expected) in [
+fn applies_statuses_that_a_platform_reverses() {
+    for (statuses, expected) in [
         (vec![("WITHDRAWN", 4)], ("WITHDRAWN", "2017-07-10", at(4, 9))),
         (vec![("PROCESSING", 4), ("NOT_ACCEPTED", 5)], ("NOT_ACCEPTED", "2017-07-10", at(5, 9))),
         (vec![("SUPPLEMENT", 4)], ("SUPPLEMENT", "", 0)),
@@ -227,18 +232,18 @@ fn what_a_platform_takes_back_is_followed() {
         (vec![("REJECTED", 4), ("COMPLETED", 6), ("EVALUATED", 7)], ("EVALUATED", "2017-07-10", at(6, 9))),
     ] {
         let mut matter = dispatched("02001");
-        hear(&mut matter, &words);
-        assert_eq!((matter.state.as_str(), matter.due_on.as_str(), matter.ended_at), expected, "{words:?}");
+        hear(&mut matter, &statuses);
+        assert_eq!((matter.state.as_str(), matter.due_on.as_str(), matter.ended_at), expected, "{statuses:?}");
     }
     let mut matter = dispatched("02001");
     hear(&mut matter, &[("SUSPENDED", 4), ("DISPATCHED", 11)]);
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
-    // A platform without a word for a rejection closes its request when it is told of one.
+    // A platform that has no rejected status reports its request as completed when it is notified of a rejection.
     let (mut matter, closed) = (dispatched("02001"), request("COMPLETED", 9));
     hear(&mut matter, &[("REJECTED", 4)]);
     state_sync::apply_request_version(&mut matter, &closed, &[&closed], "platform-dongzhan");
     assert_eq!(matter.state, "REJECTED");
-    // Of what a department has taken, only the citizen's word counts.
+    // Once a department has taken the matter, only the citizen's withdrawal applies.
     for (status, state) in [("NOT_ACCEPTED", "PROCESSING"), ("SUPPLEMENT", "PROCESSING"), ("WITHDRAWN", "WITHDRAWN")] {
         let mut matter = dispatched("02001");
         apply(&keys(), &mut matter, &hrss(), &said("take", at(4, 10))).unwrap();
@@ -248,7 +253,7 @@ fn what_a_platform_takes_back_is_followed() {
 }
 
 #[test]
-fn a_case_that_is_approved_after_all_completes_its_matter() {
+fn a_case_approved_after_rejection_completes_its_matter() {
     let (mut matter, keys) = (dispatched("01001"), keys());
     for (status, day, state) in [("SUPPLEMENT", 4, "SUSPENDED"), ("REJECTED", 5, "REJECTED"), ("APPROVED", 25, "COMPLETED")] {
         let [system, dataset, case_no, status] = ["urban-dibao", "assistance-case", "C1", status].map(str::to_owned);
@@ -262,62 +267,62 @@ fn a_case_that_is_approved_after_all_completes_its_matter() {
     assert_eq!(matter.ended_at, at(25, 9));
 }
 
-/// The export of the night came after the clock: a 1 counted as 5, in no average.
+/// A nightly export may arrive after the default score of 5 was applied.
 #[test]
-fn a_score_that_was_given_in_time_holds_whenever_it_is_told() {
+fn a_timely_score_applies_even_if_reported_late() {
     for (day, expected) in [(20, (3, 0)), (21, (5, 1))] {
         let mut matter = dispatched("02001");
         matter.enter("follow", "COMPLETED", "platform-community", at(5, 9), String::new());
         (matter.score, matter.auto) = (5, 1);
         matter.enter("evaluate", "EVALUATED", "hub", at(20, 10), String::new());
-        let judged = PlatformRequest { said_at: at(day, 9), ..request("EVALUATED", 9) };
-        state_sync::apply_request_version(&mut matter, &judged, &[&judged], "platform-community");
+        let evaluated = PlatformRequest { said_at: at(day, 9), ..request("EVALUATED", 9) };
+        state_sync::apply_request_version(&mut matter, &evaluated, &[&evaluated], "platform-community");
         assert_eq!((matter.score, matter.auto), expected, "{day}");
     }
 }
 
 #[test]
-fn what_was_suspended_on_its_last_day_was_not_overdue() {
-    for (day, escalated_at, stays) in [(10, at(11, 0), false), (11, at(11, 0), true), (10, 0, false), (11, 0, true)] {
+fn a_suspension_on_the_due_date_is_not_overdue() {
+    for (day, escalated_at, is_overdue) in [(10, at(11, 0), false), (11, at(11, 0), true), (10, 0, false), (11, 0, true)] {
         let mut matter = dispatched("02001");
         assert_eq!(matter.due_on, "2017-07-10");
         matter.escalated_at = escalated_at;
         matter.enter("follow", "SUSPENDED", "platform-community", at(day, 16), String::new());
-        assert_eq!(matter.escalated_at > 0, stays, "{day}");
-        assert_eq!(matter.light() == deadlines::DeadlineStatus::Red, stays, "{day}");
+        assert_eq!(matter.escalated_at > 0, is_overdue, "{day}");
+        assert_eq!(matter.light() == deadlines::DeadlineStatus::Red, is_overdue, "{day}");
     }
 }
 
-/// Each repeat was a step of the course, and the platforms were told of each.
+/// A duplicate must not add a history step or notify platforms.
 #[test]
-fn the_same_progress_again_without_a_time_is_a_repeat() {
+fn an_undated_identical_progress_note_is_a_duplicate() {
     let (keys, mut matter) = (keys(), dispatched("02001"));
-    for (step, reason, when, is_news) in [
+    for (step, reason, when, is_new) in [
         ("take", "", at(4, 9), true),
         ("progress", "已入户", at(4, 10), true),
         ("progress", "已入户", 0, false),
         ("progress", "已入户", at(5, 10), true),
-        // Other words of the same time were dropped.
+        // A different note with the same time is a new step.
         ("progress", "已公示", at(5, 10), true),
         ("progress", "已入户", at(5, 10), false),
         ("progress", "已公示", at(5, 10), false),
         ("progress", "已评议", 0, true),
         ("progress", "已评议", 0, false),
         ("progress", "已入户", 0, true),
-        // A known time is not refused: without words, behind a later step, after the end.
+        // A known time is a duplicate and not an error: without text, after a later step, or after the end.
         ("progress", "", at(5, 10), false),
         ("progress", "已走访", at(4, 10), false),
         ("reject", "不符合条件", 0, true),
         ("progress", "已走访", at(5, 10), false),
     ] {
-        let (steps, word) = (matter.course.len(), StepInput { reason: reason.to_owned(), ..said(step, when) });
-        assert_eq!(apply(&keys, &mut matter, &hrss(), &word).unwrap(), is_news, "{reason} {when}");
-        assert_eq!(matter.course.len(), steps + usize::from(is_news));
+        let (steps, input) = (matter.course.len(), StepInput { reason: reason.to_owned(), ..said(step, when) });
+        assert_eq!(apply(&keys, &mut matter, &hrss(), &input).unwrap(), is_new, "{reason} {when}");
+        assert_eq!(matter.course.len(), steps + usize::from(is_new));
     }
 }
 
 #[test]
-fn a_course_without_end_stays_short() {
+fn the_history_length_is_capped() {
     let mut matter = dispatched("02001");
     for _ in 0..MAX_HISTORY_STEPS * 2 {
         matter.record_step("progress", "dept-hrss", at(4, 9), String::new());
@@ -337,66 +342,67 @@ async fn desk(dir: &Path) -> CommunityServices {
     }
 }
 
-/// Two processes read the same news; the second read the matter after the first had written it, and told the platform again.
+/// Two processes load the same change. The second must fail with a conflict instead of notifying the platform again.
 #[tokio::test]
-async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
+async fn a_change_handled_by_another_process_is_not_applied_twice() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
-    let say = async |system: &str, number: &str| {
+    let services = desk(dir.path()).await;
+    let submit = async |system: &str, number: &str| {
         let record = serde_json::json!({ "request_no": number, "item_code": "01008", "division_code": "220171001001",
             "applicant_key": "p1", "status": "ACCEPTED" });
         let event = Event { subject: number.to_owned(), ..Event::new(system, number.into(), "service-request", record) };
-        let mut tx = desk.store.begin().await.unwrap();
-        projection::store_events(&mut tx, &desk.keys, [&event].into_iter()).await.unwrap();
+        let mut tx = services.store.begin().await.unwrap();
+        projection::store_events(&mut tx, &services.keys, [&event].into_iter()).await.unwrap();
         tx.commit().await.unwrap();
-        request::load_changed(&desk.store, &[event.object_id()]).await.unwrap()
+        request::load_changed(&services.store, &[event.object_id()]).await.unwrap()
     };
-    let place = async |read: &[PlatformRequest]| {
-        let mut work = UnitOfWork::load_for_requests(&desk, read.to_vec()).await.unwrap();
+    let process = async |read: &[PlatformRequest]| {
+        let mut work = UnitOfWork::load_for_requests(&services, read.to_vec()).await.unwrap();
         link::link_versions(&mut work, std::slice::from_ref(&read[0].object_id));
         work.save().await
     };
-    place(&say("assist-hall", "SL1").await).await.unwrap();
-    let read_by_both = say("smart-community", "DZ-7").await;
-    place(&read_by_both).await.unwrap();
-    let second = place(&read_by_both).await;
-    let told = desk.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
-    assert_eq!(told.len(), 1);
+    process(&submit("assist-hall", "SL1").await).await.unwrap();
+    let read_by_both = submit("smart-community", "DZ-7").await;
+    process(&read_by_both).await.unwrap();
+    let second = process(&read_by_both).await;
+    let notifications =
+        services.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
+    assert_eq!(notifications.len(), 1);
     std::assert_matches!(second, Err(store::Error::Taken(_)));
-    // Two officers each handed one of its two requests over, and the department kept a matter of nobody.
+    // Two officers concurrently move one request each. The emptied matter must not stay open.
     let mut ids = Vec::new();
     for number in ["SL1", "SL2", "SL3"] {
         if number != "SL1" {
-            place(&say("assist-hall", number).await).await.unwrap();
+            process(&submit("assist-hall", number).await).await.unwrap();
         }
-        ids.push(request::numbered(&desk.store, "", number).await.unwrap().remove(0).matter);
+        ids.push(request::numbered(&services.store, "", number).await.unwrap().remove(0).matter);
     }
     let (one, other) = tokio::join!(
-        Box::pin(link::move_request(&desk, "SL1", &ids[1], "li", "asked twice")),
-        Box::pin(link::move_request(&desk, "DZ-7", &ids[2], "wang", "asked twice")),
+        Box::pin(link::move_request(&services, "SL1", &ids[1], "li", "asked twice")),
+        Box::pin(link::move_request(&services, "DZ-7", &ids[2], "wang", "asked twice")),
     );
     assert_eq!((one.unwrap().id, other.unwrap().id), (ids[1].clone(), ids[2].clone()));
-    assert_eq!(super::list::find_matter(&desk.store, &ids[0]).await.unwrap().state, super::matter::JOINED);
+    assert_eq!(super::list::find_matter(&services.store, &ids[0]).await.unwrap().state, super::matter::JOINED);
 }
 
-/// Only the last word was kept, and the matter was overdue for the days on which it had stood still.
+/// The suspension is taken from the status log, because the latest status no longer shows it.
 #[test]
-fn the_pause_of_a_case_that_is_over_before_anybody_looks_counts_once() {
+fn a_case_suspension_that_ended_before_processing_counts_once() {
     let (mut matter, keys) = (dispatched("02001"), keys());
     let [system, dataset, case_no, status] = ["urban-dibao", "assistance-case", "C1", "TOWN_REVIEW"].map(str::to_owned);
-    let words = format!("SURVEYING@{} TOWN_REVIEW@{} ", at(4, 9), at(11, 9));
-    let case = state_sync::Case { system, dataset, case_no, status, said_at: at(11, 9), words };
+    let status_log = format!("SURVEYING@{} TOWN_REVIEW@{} ", at(4, 9), at(11, 9));
+    let case = state_sync::Case { system, dataset, case_no, status, said_at: at(11, 9), words: status_log };
     for _ in 0..2 {
         state_sync::apply_case(&keys, &mut matter, &case);
         assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
     }
 }
 
-/// Who had lost dibao was told that a new application was approved. Nor is a change of an old case an answer, or a card without money.
+/// A terminated benefit, a change to an old case and a card without payment must not approve a new application.
 #[tokio::test]
-async fn a_case_that_grants_nothing_new_answers_no_matter() {
+async fn a_case_that_grants_nothing_new_matches_no_matter() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
+    let services = desk(dir.path()).await;
     let cases = [
         ("01005", "rural-dibao", "2017-07-05", "apply-date-not-recorded", "IN_BENEFIT", true),
         ("01005", "rural-dibao", "2017-07-05", "apply-date-not-recorded", "TERMINATED", false),
@@ -407,11 +413,11 @@ async fn a_case_that_grants_nothing_new_answers_no_matter() {
         ("01016", "senior-allowance", "201703", "from-month-derived", "active", false),
     ];
     let cards = [("01016", true), ("01017", false)]
-        .map(|(item, answers)| ((item, "senior-allowance", "201707", "from-month-derived", "active", answers), "0.00"));
+        .map(|(item, matches)| ((item, "senior-allowance", "201707", "from-month-derived", "active", matches), "0.00"));
     let cases = cases.into_iter().map(|case| (case, "50.00")).chain(cards);
-    for (place, ((item, system, begun, rule, status, answers), amount)) in cases.enumerate() {
-        let person = format!("p{place}");
-        let mut work = UnitOfWork::of(&desk, &[]).await.unwrap();
+    for (index, ((item, system, begun, rule, status, matches), amount)) in cases.enumerate() {
+        let person = format!("p{index}");
+        let mut work = UnitOfWork::of(&services, &[]).await.unwrap();
         work.matters.insert(person.clone(), Matter::new(person.clone(), "SQ1", item, ("220171001001", &person), at(3, 9)));
         work.save().await.unwrap();
         let (dataset, kind) = if begun.contains('-') { ("assistance-case", "") } else { ("welfare-entitlement", "SENIOR") };
@@ -420,33 +426,33 @@ async fn a_case_that_grants_nothing_new_answers_no_matter() {
         let event = Event::new(system, person.as_str().into(), dataset, record);
         let mut event = Event { subject: person.clone(), time: clock::rfc3339_of(at(5, 0)), ..event };
         event.data.quality.push(Quality { rule: rule.to_owned(), level: QualityLevel::Warn, field: String::new() });
-        let mut tx = desk.store.begin().await.unwrap();
-        projection::store_events(&mut tx, &desk.keys, [&event].into_iter()).await.unwrap();
+        let mut tx = services.store.begin().await.unwrap();
+        projection::store_events(&mut tx, &services.keys, [&event].into_iter()).await.unwrap();
         tx.commit().await.unwrap();
-        let found = desk.store.read("SELECT status FROM service_case WHERE matter = $1", &[person.into()]).await.unwrap();
-        assert_eq!(!found.is_empty(), answers, "{item} {rule} {status} {amount}");
+        let found = services.store.read("SELECT status FROM service_case WHERE matter = $1", &[person.into()]).await.unwrap();
+        assert_eq!(!found.is_empty(), matches, "{item} {rule} {status} {amount}");
     }
 }
 
-/// It was encrypted under an id that the platform never saw.
+/// The platform needs that ID to decrypt the encrypted fields.
 #[tokio::test]
-async fn a_result_comes_with_the_id_that_opens_it() {
+async fn a_result_includes_the_delivery_id_for_decryption() {
     let dir = tempfile::tempdir().unwrap();
-    let (desk, govern) = (desk(dir.path()).await, AgreementKeys::new([7; 32]));
+    let (services, agreement_keys) = (desk(dir.path()).await, AgreementKeys::new([7; 32]));
     let (folder, partner) = (dir.path().join("partners"), "platform-community");
     let file = folder.join("platform-community.toml");
     let text = std::fs::read_to_string(&file).unwrap().replace("document_no\" = \"plain", "document_no\" = \"encrypted");
     std::fs::write(file, text).unwrap();
-    let desk = CommunityServices { agreements: Agreements::load(&folder, &govern).unwrap().into(), ..desk };
-    let matter = Matter { result: desk.keys.seal(br#"{"decision":"yes","document_no":"D-1"}"#), ..dispatched("02001") };
-    let (result, id) = super::partner_view::agreed_result(&desk, partner, &matter).unwrap().unwrap();
-    let (place, sealed) = (format!("{id}/result.document_no"), result["document_no"].as_str().unwrap());
-    assert_eq!(base::agreements::keys::decrypt(&govern.data_key(partner), &place, sealed).as_deref(), Some("D-1"));
+    let services = CommunityServices { agreements: Agreements::load(&folder, &agreement_keys).unwrap().into(), ..services };
+    let matter = Matter { result: services.keys.seal(br#"{"decision":"yes","document_no":"D-1"}"#), ..dispatched("02001") };
+    let (result, id) = super::partner_view::agreed_result(&services, partner, &matter).unwrap().unwrap();
+    let (context, sealed) = (format!("{id}/result.document_no"), result["document_no"].as_str().unwrap());
+    assert_eq!(base::agreements::keys::decrypt(&agreement_keys.data_key(partner), &context, sealed).as_deref(), Some("D-1"));
 }
 
-/// Result and notes lie inside the text of their matter. They kept the old seals, and the old key was thrown away.
+/// The result and notes are encrypted inside the matter's JSON body, so key rotation must re-encrypt them there.
 #[tokio::test]
-async fn results_and_notes_outlast_a_change_of_keys() {
+async fn results_and_notes_survive_key_rotation() {
     let dir = tempfile::tempdir().unwrap();
     let old = desk(dir.path()).await;
     let mut work = UnitOfWork::of(&old, &[]).await.unwrap();
@@ -459,7 +465,7 @@ async fn results_and_notes_outlast_a_change_of_keys() {
     work.save().await.unwrap();
     let both = CommunityServices { keys: old.keys.next().unwrap(), ..old.clone() };
     let reseal = async || Box::pin(store::reseal::reseal(&both.store, &both.keys, &[], &|_, _| {})).await.unwrap();
-    // Read before the change, and written after it.
+    // This matter is loaded before the re-encryption and saved after it.
     let mut work = UnitOfWork::of(&both, &["busy"]).await.unwrap();
     assert_eq!(reseal().await, 2);
     work.matters.get_mut("busy").unwrap().score = 4;

@@ -62,39 +62,39 @@ pub(super) async fn find(store: &Store, ids: &[&str]) -> Result<Vec<Matter>, Err
 
 impl<'a> UnitOfWork<'a> {
     /// Loads these matters with their requests.
-    pub async fn of(desk: &'a CommunityServices, ids: &[&str]) -> Result<Self, Error> {
-        Self::with(desk, find(&desk.store, ids).await?, Vec::new()).await
+    pub async fn of(services: &'a CommunityServices, ids: &[&str]) -> Result<Self, Error> {
+        Self::with(services, find(&services.store, ids).await?, Vec::new()).await
     }
 
     /// Loads every matter that these changed requests may belong to.
-    pub async fn load_for_requests(desk: &'a CommunityServices, requests: Vec<PlatformRequest>) -> Result<Self, Error> {
-        let crowds = PlaceholderApplicants::among(&desk.store, &requests).await?;
+    pub async fn load_for_requests(services: &'a CommunityServices, requests: Vec<PlatformRequest>) -> Result<Self, Error> {
+        let placeholders = PlaceholderApplicants::among(&services.store, &requests).await?;
         let rows = Arg::rows(requests.iter().map(|one| {
-            let person = if crowds.has(&one.person, &one.item) { "" } else { &one.person };
+            let person = if placeholders.has(&one.person, &one.item) { "" } else { &one.person };
             (&one.matter, person, &one.item, one.first_at, &one.origin_no, &one.request_no)
         }));
-        let matters = desk.store.read(CANDIDATE_MATTERS, &[rows]).await?.iter().filter_map(matter).collect();
-        Ok(Self { crowds, ..Self::with(desk, matters, requests).await? })
+        let matters = services.store.read(CANDIDATE_MATTERS, &[rows]).await?.iter().filter_map(matter).collect();
+        Ok(Self { crowds: placeholders, ..Self::with(services, matters, requests).await? })
     }
 
-    async fn with(desk: &'a CommunityServices, matters: Vec<Matter>, fresh: Vec<PlatformRequest>) -> Result<Self, Error> {
+    async fn with(services: &'a CommunityServices, matters: Vec<Matter>, changed: Vec<PlatformRequest>) -> Result<Self, Error> {
         let ids: Vec<&str> = matters.iter().map(|matter| matter.id.as_str()).collect();
         let mut requests: BTreeMap<String, PlatformRequest> =
-            request::of_matters(&desk.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
-        let heard = fresh.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
-        requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
+            request::of_matters(&services.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
+        let processing = changed.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
+        requests.extend(changed.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
-        let (crowds, touched, brought, recalled) = Default::default();
+        let (placeholders, relinked, moved_in, restored_applicants) = Default::default();
         Ok(Self {
-            desk,
+            desk: services,
             before: matters.clone(),
             matters,
             requests,
-            crowds,
-            heard,
-            touched,
-            brought,
-            recalled,
+            crowds: placeholders,
+            heard: processing,
+            touched: relinked,
+            brought: moved_in,
+            recalled: restored_applicants,
             is_undated: false,
             decided: None,
         })
@@ -102,9 +102,9 @@ impl<'a> UnitOfWork<'a> {
 
     /// Returns the requests of one matter, oldest first.
     pub fn requests_of(&self, matter: &str) -> Vec<&PlatformRequest> {
-        let mut of: Vec<&PlatformRequest> = self.requests.values().filter(|one| one.matter == matter).collect();
-        of.sort_by_key(|one| (one.first_at, &one.object_id));
-        of
+        let mut requests: Vec<&PlatformRequest> = self.requests.values().filter(|one| one.matter == matter).collect();
+        requests.sort_by_key(|one| (one.first_at, &one.object_id));
+        requests
     }
 
     /// Returns when a matter's oldest request was made. This is later than `opened_at` if it was resubmitted.
@@ -114,9 +114,9 @@ impl<'a> UnitOfWork<'a> {
 
     /// Returns the claims in use that have this prefix. A claim released in this unit of work still counts, because the
     /// database checks uniqueness row by row.
-    pub fn claims(&self, beginning: &str) -> HashSet<&str> {
+    pub fn claims(&self, prefix: &str) -> HashSet<&str> {
         let all = self.matters.values().chain(self.before.values()).map(|one| one.claim.as_str());
-        all.filter(|claim| claim.starts_with(beginning)).collect()
+        all.filter(|claim| claim.starts_with(prefix)).collect()
     }
 
     /// Returns the partner slug of a request's platform, or the source system if it has no partner file.
@@ -128,8 +128,8 @@ impl<'a> UnitOfWork<'a> {
     /// Merges the matter `from` into `into`: moves its requests and marks it as `JOINED`.
     pub fn join(&mut self, from: &str, into: &str, link: &str, by: &str) {
         let moved: Vec<_> = self.requests_of(from).iter().map(|one| (one.object_id.clone(), one.link == MANUAL)).collect();
-        for (id, is_decided) in moved {
-            self.add_to_matter(&id, into, if is_decided { MANUAL } else { link }, by);
+        for (id, is_manual) in moved {
+            self.add_to_matter(&id, into, if is_manual { MANUAL } else { link }, by);
         }
         if let Some(matter) = self.matters.get_mut(from) {
             into.clone_into(&mut matter.joined);

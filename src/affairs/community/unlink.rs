@@ -17,15 +17,15 @@ pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
     let Some(matter) = work.matters.get(&request.matter) else { return };
     let others: Vec<&PlatformRequest> = work.requests_of(&matter.id).into_iter().filter(|one| one.object_id != id).collect();
     let is_tied = others.iter().any(|other| are_stated(&request, other));
-    let may_go = match request.link.as_str() {
+    let may_move = match request.link.as_str() {
         FIRST => !matter.is_begun() && others.iter().all(|one| one.link != MANUAL),
         link => link == DERIVED,
     };
-    let is_corrected = matter.is_open() && matter.item != request.item && may_go && !is_tied;
+    let is_corrected = matter.is_open() && matter.item != request.item && may_move && !is_tied;
     if !is_corrected && !state_sync::was_given_up(matter) {
         return;
     }
-    let heir = others.first().copied().cloned();
+    let successor = others.first().copied().cloned();
     // For a request that has returned before, only its matter has the original date, unless the matter took that date from
     // another request.
     let was_shared = matter.course.iter().any(|step| step.act == "link");
@@ -36,11 +36,11 @@ pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
     // Keep the original date, which its case may have. The request may just have been missing from a list, or a clerk may
     // have chosen the wrong state.
     work.matters.entry(new.clone()).and_modify(|one| one.opened_at = first_day);
-    match heir {
+    match successor {
         None if is_corrected => work.join(&request.matter, &new, FIRST, SYSTEM),
-        Some(heir) if request.link == FIRST => {
-            assign_request(work, &heir.object_id, &request.matter, FIRST);
-            work.matters.entry(request.matter).and_modify(|old| old.number = heir.request_no);
+        Some(successor) if request.link == FIRST => {
+            assign_request(work, &successor.object_id, &request.matter, FIRST);
+            work.matters.entry(request.matter).and_modify(|old| old.number = successor.request_no);
         }
         _ => {}
     }
@@ -62,16 +62,17 @@ pub(super) fn break_derived_links(work: &mut UnitOfWork<'_>, id: &str) {
     let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
     let all = work.requests_of(&matter.id);
     // Wait until the matter has its corrected citizen, or it would link the requests again.
-    let is_heard = |first: &PlatformRequest| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
-    let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
+    let is_up_to_date =
+        |first: &PlatformRequest| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
+    let Some(first) = all.iter().find(|one| one.link == FIRST && is_up_to_date(one)) else { return };
     let is_apart = |one: &&PlatformRequest| {
         one.link == DERIVED && (!one.person.is_empty() && one.person != first.person || one.is_answered_before(first))
     };
-    let loose = all.iter().copied().filter(is_apart).filter(|one| !all.iter().any(|other| are_stated(one, other)));
-    for request in loose.cloned().collect::<Vec<_>>() {
+    let detached = all.iter().copied().filter(is_apart).filter(|one| !all.iter().any(|other| are_stated(one, other)));
+    for request in detached.cloned().collect::<Vec<_>>() {
         move_to_new_matter(work, &request, FIRST, SYSTEM, String::new());
         // Reset the opening date. With the date of the departed request, the next version would merge the two matters again.
-        if let Some(at) = work.requests_of(&request.matter).first().map(|left| left.first_at) {
+        if let Some(at) = work.requests_of(&request.matter).first().map(|remaining| remaining.first_at) {
             work.matters.entry(request.matter).and_modify(|old| old.opened_at = at);
         }
     }
@@ -87,12 +88,12 @@ pub(super) fn break_stated_links(work: &mut UnitOfWork<'_>, id: &str) {
         return;
     }
     // Requests moved by a merge are also marked as stated. They stay if citizen and item match.
-    let is_held = |one: &PlatformRequest, other: &PlatformRequest| {
+    let is_linked = |one: &PlatformRequest, other: &PlatformRequest| {
         let is_same = !one.person.is_empty() && one.person == other.person && one.item == other.item;
         one.object_id != other.object_id && (is_same || one_names_other(one, other))
     };
-    let loose = all.iter().copied().filter(|one| one.link == STATED && !all.iter().any(|other| is_held(one, other)));
-    for request in loose.cloned().collect::<Vec<_>>() {
+    let detached = all.iter().copied().filter(|one| one.link == STATED && !all.iter().any(|other| is_linked(one, other)));
+    for request in detached.cloned().collect::<Vec<_>>() {
         move_to_new_matter(work, &request, FIRST, SYSTEM, String::new());
     }
 }
@@ -118,8 +119,8 @@ pub(super) fn move_to_new_matter(
     work.matters.insert(id.clone(), matter);
     assign_request(work, &request.object_id, &id, link);
     // The moved request may have been the old matter's last active request.
-    if let Some(left) = work.requests_of(&request.matter).first().copied().cloned() {
-        sync_from_request(work, &left);
+    if let Some(remaining) = work.requests_of(&request.matter).first().copied().cloned() {
+        sync_from_request(work, &remaining);
     }
     id
 }

@@ -30,15 +30,15 @@ const PERSON_CHANGE_OVERLAP_MS: i64 = 600_000;
 const STARTUP_LOOKBACK_MS: i64 = 7 * clock::DAY_MS;
 
 /// Runs the community services task until cancelled.
-pub async fn run(bus: Arc<dyn Bus>, desk: CommunityServices, cancel: CancellationToken) {
-    let (mut next_tick, mut has_news, mut reached_on) = (Instant::now(), false, None);
+pub async fn run(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) {
+    let (mut next_tick, mut has_changes, mut dispatched_on) = (Instant::now(), false, None);
     let failed = |error: Error| {
-        tracing::warn!(code = %error.fault().code, "community services are looked at again");
+        tracing::warn!(code = %error.fault().code, "community services pass failed, retrying");
         0
     };
     // Read this before sending anything, because sending changes it.
     let mut since = loop {
-        match last_ran(&desk.store).await.map_err(failed) {
+        match last_ran(&services.store).await.map_err(failed) {
             Ok(at) => break at - STARTUP_LOOKBACK_MS,
             Err(_) if cancel.is_cancelled() => return,
             Err(_) => clock::pause(PAUSE, &cancel).await,
@@ -48,24 +48,24 @@ pub async fn run(bus: Arc<dyn Bus>, desk: CommunityServices, cancel: Cancellatio
     while !cancel.is_cancelled() {
         // Agreements only take effect at the start of a day or of this task. Release held notifications before new ones.
         let today = Some(clock::today());
-        if released_on != today && publish::release_held(&desk).await.map_err(failed).is_err() {
+        if released_on != today && publish::release_held(&services).await.map_err(failed).is_err() {
             clock::pause(PAUSE, &cancel).await;
             continue;
         }
         released_on = today;
         // A failure here must not block the deadline checks below.
-        let mut done = step(bus.as_ref(), &desk).await.unwrap_or_else(failed);
-        has_news |= done > 0;
+        let mut done = step(bus.as_ref(), &services).await.unwrap_or_else(failed);
+        has_changes |= done > 0;
         // Newly ingested requests may already be overdue. Check once after all pages of an initial load.
-        if (has_news && done == 0) || Instant::now() >= next_tick {
+        if (has_changes && done == 0) || Instant::now() >= next_tick {
             let now = clock::millis();
-            match persons::apply_person_changes(&desk.store, &desk.keys, since).await {
+            match persons::apply_person_changes(&services.store, &services.keys, since).await {
                 Ok(()) => since = now - PERSON_CHANGE_OVERLAP_MS,
                 Err(error) => done += failed(error),
             }
-            let mut changed = apply_deadlines(&desk, now).await.unwrap_or_else(failed);
-            changed += dispatch_in_progress(&desk, &mut reached_on).await.unwrap_or_else(failed);
-            (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
+            let mut changed = apply_deadlines(&services, now).await.unwrap_or_else(failed);
+            changed += dispatch_in_progress(&services, &mut dispatched_on).await.unwrap_or_else(failed);
+            (next_tick, has_changes) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
             done += changed;
         }
         if done == 0 {
@@ -96,23 +96,27 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
 ///
 /// # Errors
 /// The database or the bus failed, or another process got there first. Completed work is kept.
-pub async fn step(bus: &dyn Bus, desk: &CommunityServices) -> Result<usize, Error> {
+pub async fn step(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
     // Send notifications even if processing the changes failed or lost a race.
-    page::combine_results([process_requests(desk).await, process_cases(desk).await, publish::publish_due(bus, desk).await])
+    page::combine_results([
+        process_requests(services).await,
+        process_cases(services).await,
+        publish::publish_due(bus, services).await,
+    ])
 }
 
-pub(super) async fn process_requests(desk: &CommunityServices) -> Result<usize, Error> {
-    page::process_page(&request::changed_ids(&desk.store).await?, |ids| link_requests(desk, ids)).await
+pub(super) async fn process_requests(services: &CommunityServices) -> Result<usize, Error> {
+    page::process_page(&request::changed_ids(&services.store).await?, |ids| link_requests(services, ids)).await
 }
 
-async fn link_requests(desk: &CommunityServices, ids: &[String]) -> Result<(), Error> {
-    let fresh = request::load_changed(&desk.store, ids).await?;
-    let left: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
-    let mut work = UnitOfWork::load_for_requests(desk, fresh).await?;
-    link_versions(&mut work, &left);
+async fn link_requests(services: &CommunityServices, ids: &[String]) -> Result<(), Error> {
+    let changed = request::load_changed(&services.store, ids).await?;
+    let changed_ids: Vec<String> = changed.iter().map(|one| one.object_id.clone()).collect();
+    let mut work = UnitOfWork::load_for_requests(services, changed).await?;
+    link_versions(&mut work, &changed_ids);
     let saved = work.save().await;
     if let (Err(_), [id]) = (&saved, ids) {
-        request::move_to_back(&desk.store, id).await?;
+        request::move_to_back(&services.store, id).await?;
     }
     saved
 }
@@ -125,23 +129,23 @@ const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status,
 const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
      AND sequence = CAST(value ->> 2 AS BIGINT) AND status = value ->> 3";
 
-pub(super) async fn process_cases(desk: &CommunityServices) -> Result<usize, Error> {
+pub(super) async fn process_cases(services: &CommunityServices) -> Result<usize, Error> {
     let after = vec![(6, Arg::Int(i64::MIN)), (0, "".into()), (1, "".into())];
-    let mut pages = Pages::new(&desk.store, CASES, &[], after, page::PAGE);
+    let mut pages = Pages::new(&services.store, CASES, &[], after, page::PAGE);
     while let Some(rows) = pages.read().await? {
-        let worked = page::process_page(&rows, |rows| follow_cases(desk, rows)).await;
-        pages.record_result(worked)?;
+        let result = page::process_page(&rows, |rows| follow_cases(services, rows)).await;
+        pages.record_result(result)?;
     }
     pages.end()
 }
 
-async fn follow_cases(desk: &CommunityServices, rows: &[Row]) -> Result<(), Error> {
+async fn follow_cases(services: &CommunityServices, rows: &[Row]) -> Result<(), Error> {
     let ids: Vec<String> = rows.iter().map(|row| row.text(1)).collect();
-    let mut work = UnitOfWork::of(desk, &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    let mut work = UnitOfWork::of(services, &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     for row in rows {
         let case = case(row);
         let Some(matter) = work.matters.get_mut(&row.text(1)) else { continue };
-        state_sync::apply_case(&desk.keys, matter, &case);
+        state_sync::apply_case(&services.keys, matter, &case);
         if row.int(9) == 0 && matter.is_open() {
             state_sync::detach_last_case(matter, &case);
             sync_withdrawals(&mut work, row.str(1));
@@ -150,7 +154,7 @@ async fn follow_cases(desk: &CommunityServices, rows: &[Row]) -> Result<(), Erro
     work.save().await?;
     let seen: Value = rows.iter().map(|row| json!([row.text(0), row.text(1), row.int(7), row.text(5)])).collect();
     // After a crash before this write, the same states are replayed without effect.
-    desk.store.write(SEEN, &[(&seen).into()]).await.map(drop)
+    services.store.write(SEEN, &[(&seen).into()]).await.map(drop)
 }
 
 fn case(row: &Row) -> state_sync::Case {
@@ -191,13 +195,13 @@ const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
 ///
 /// # Errors
 /// The database failed.
-pub async fn apply_deadlines(desk: &CommunityServices, now: i64) -> Result<usize, Error> {
+pub async fn apply_deadlines(services: &CommunityServices, now: i64) -> Result<usize, Error> {
     let today = clock::iso_date(deadlines::day(now));
-    let overdue = update_matching(desk, OVERDUE, ["".into(), today.as_str().into()], |matter| matter.escalate(now)).await;
+    let overdue = update_matching(services, OVERDUE, ["".into(), today.as_str().into()], |matter| matter.escalate(now)).await;
     let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
                AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
     let since = now - deadlines::EVALUATION_DAYS * clock::DAY_MS;
-    let silent = update_matching(desk, sql, [Arg::Int(i64::MIN), since.into()], |matter| {
+    let unscored = update_matching(services, sql, [Arg::Int(i64::MIN), since.into()], |matter| {
         // Keep an existing score, which survives an overturned rejection.
         if matter.score == 0 {
             (matter.score, matter.auto) = (5, 1);
@@ -205,28 +209,28 @@ pub async fn apply_deadlines(desk: &CommunityServices, now: i64) -> Result<usize
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());
     })
     .await;
-    page::combine_results([overdue, silent, dispatch_unassigned(desk, UNREACHED, &[]).await])
+    page::combine_results([overdue, unscored, dispatch_unassigned(services, UNREACHED, &[]).await])
 }
 
 /// Applies `change` to each matter that `sql` selects between two times. The query must return body, time and ID.
 async fn update_matching(
-    desk: &CommunityServices,
+    services: &CommunityServices,
     sql: &str,
     [from, to]: [Arg; 2],
     change: impl Fn(&mut Matter),
 ) -> Result<usize, Error> {
-    let mut pages = Pages::new(&desk.store, sql, std::slice::from_ref(&to), vec![(1, from), (2, "".into())], page::PAGE);
+    let mut pages = Pages::new(&services.store, sql, std::slice::from_ref(&to), vec![(1, from), (2, "".into())], page::PAGE);
     while let Some(rows) = pages.read().await? {
-        let worked = page::process_page(&rows, |rows| change_all(desk, rows, &change)).await;
-        pages.record_result(worked)?;
+        let result = page::process_page(&rows, |rows| change_all(services, rows, &change)).await;
+        pages.record_result(result)?;
     }
     pages.end()
 }
 
-async fn change_all(desk: &CommunityServices, rows: &[Row], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
+async fn change_all(services: &CommunityServices, rows: &[Row], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
     let found: Option<Vec<Matter>> = rows.iter().map(matter).collect();
     let found = found.ok_or_else(damaged)?;
-    let mut work = UnitOfWork::of(desk, &found.iter().map(|one| one.id.as_str()).collect::<Vec<_>>()).await?;
+    let mut work = UnitOfWork::of(services, &found.iter().map(|one| one.id.as_str()).collect::<Vec<_>>()).await?;
     // Leave a matter that has changed since the query for the next pass.
     for one in found.iter().filter(|one| work.matters.get(&one.id) == Some(*one)).collect::<Vec<_>>() {
         if let Some(matter) = work.matters.get_mut(&one.id) {
@@ -238,52 +242,53 @@ async fn change_all(desk: &CommunityServices, rows: &[Row], change: &impl Fn(&mu
 
 /// Dispatches in-progress matters whose department now has a partner.
 ///
-/// This scans all in-progress matters, so it stops for the day once none is left, and `reached_on` records that day. Partner
+/// This scans all in-progress matters, so it stops for the day once none is left, and `dispatched_on` records that day. Partner
 /// coverage only changes with the date or with the partner files, which restart the task.
-pub(super) async fn dispatch_in_progress(desk: &CommunityServices, reached_on: &mut Option<Date>) -> Result<usize, Error> {
+pub(super) async fn dispatch_in_progress(services: &CommunityServices, dispatched_on: &mut Option<Date>) -> Result<usize, Error> {
     let today = Some(clock::today());
-    if *reached_on == today {
+    if *dispatched_on == today {
         return Ok(0);
     }
-    let reached = dispatch_unassigned(desk, UNDER_WAY, &[BY_PLATFORM.into()]).await?;
-    if reached == 0 {
-        *reached_on = today;
+    let dispatched = dispatch_unassigned(services, UNDER_WAY, &[BY_PLATFORM.into()]).await?;
+    if dispatched == 0 {
+        *dispatched_on = today;
     }
-    Ok(reached)
+    Ok(dispatched)
 }
 
 /// Dispatches matters whose department had no partner file at first and has one now.
-async fn dispatch_unassigned(desk: &CommunityServices, sql: &str, more: &[Arg]) -> Result<usize, Error> {
-    let served =
-        Arg::rows(partners::department_coverage(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
+async fn dispatch_unassigned(services: &CommunityServices, sql: &str, extra_args: &[Arg]) -> Result<usize, Error> {
+    let served = Arg::rows(
+        partners::department_coverage(&services.agreements, clock::today()).map(|(_, no, prefix)| format!("{no}/{prefix}")),
+    );
     let mut args = vec![served];
-    args.extend_from_slice(more);
+    args.extend_from_slice(extra_args);
     let after = vec![(1, Arg::Int(i64::MIN)), (0, "".into())];
-    let mut pages = Pages::new(&desk.store, sql, &args, after, page::PAGE);
+    let mut pages = Pages::new(&services.store, sql, &args, after, page::PAGE);
     while let Some(rows) = pages.read().await? {
-        let worked = page::process_page(&rows, |rows| dispatch(desk, rows)).await;
-        pages.record_result(worked)?;
+        let result = page::process_page(&rows, |rows| dispatch(services, rows)).await;
+        pages.record_result(result)?;
     }
     pages.end()
 }
 
-async fn dispatch(desk: &CommunityServices, rows: &[Row]) -> Result<(), Error> {
-    let work = UnitOfWork::of(desk, &rows.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await?;
+async fn dispatch(services: &CommunityServices, rows: &[Row]) -> Result<(), Error> {
+    let work = UnitOfWork::of(services, &rows.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await?;
     // Fail on an unreadable matter. Counting it as done would cause a busy loop.
     if work.matters.len() < rows.len() { Err(damaged()) } else { work.save().await }
 }
 
 fn damaged() -> Error {
-    Error::Failed("a matter cannot be read".to_owned())
+    Error::Failed("a stored service request cannot be parsed".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// With 60,000 matters each look read all that were open, once for every 200 that it changed.
+    /// Without the indexes, every page of 200 changes would scan all open matters.
     #[tokio::test]
-    async fn the_clocks_read_only_matters_that_they_may_change() {
+    async fn deadline_queries_use_their_partial_indexes() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for (sql, index) in [(OVERDUE, "service_matter_overdue"), (UNREACHED, "service_matter_unreached")] {

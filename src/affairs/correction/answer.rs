@@ -39,14 +39,14 @@ pub enum AnswerOutcome {
 /// # Errors
 /// The dispute is unknown or already answered, a rejection has no reason, or the database failed.
 pub async fn answer(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     id: &str,
     answer: Answer,
     by: &str,
     reason: &str,
 ) -> Result<AnswerOutcome, Fault> {
-    answer_loaded(books, agreements, &list::find(&books.store, id).await?, answer, by, reason).await
+    answer_loaded(disputes, agreements, &list::find(&disputes.store, id).await?, answer, by, reason).await
 }
 
 /// Like [`answer`], for a dispute that the caller has already loaded. It never overrides an answer given since then.
@@ -54,7 +54,7 @@ pub async fn answer(
 /// # Errors
 /// As [`answer`].
 pub async fn answer_loaded(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
     answer: Answer,
@@ -68,64 +68,64 @@ pub async fn answer_loaded(
     if matches!(dispute.state.as_str(), "answered" | "closed") {
         return Err(answered());
     }
-    let mut tries = 1;
+    let mut attempt = 1;
     loop {
-        let done = match answer {
-            Answer::Rejected => reject(books, dispute, by, reason).await,
-            Answer::Upheld => uphold(books, agreements, dispute, by, reason).await,
+        let outcome = match answer {
+            Answer::Rejected => reject(disputes, dispute, by, reason).await,
+            Answer::Upheld => uphold(disputes, agreements, dispute, by, reason).await,
         };
-        match done {
-            Ok(Some(done)) => return Ok(done),
+        match outcome {
+            Ok(Some(outcome)) => return Ok(outcome),
             Ok(None) => return Err(answered()),
-            Err(error) if tries == TRIES => return Err(error.fault()),
-            Err(_) => tries += 1,
+            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(_) => attempt += 1,
         }
     }
 }
 
 fn answered() -> Fault {
-    Fault::new(ANSWERED, "the dispute is answered already")
-        .hint("`civilhub dispute show ID` has the answer; what is wrong with the new record is another dispute")
+    Fault::new(ANSWERED, "the dispute has already been answered")
+        .hint("`civilhub dispute show ID` shows the answer. Open a new dispute if the new record is also wrong")
 }
 
 /// Rejects the dispute. Returns `None` if someone else answered it first.
-async fn reject(books: &DisputeStore, dispute: &Dispute, by: &str, reason: &str) -> Result<Option<AnswerOutcome>, Error> {
-    let mut tx = books.store.begin().await?;
+async fn reject(disputes: &DisputeStore, dispute: &Dispute, by: &str, reason: &str) -> Result<Option<AnswerOutcome>, Error> {
+    let mut tx = disputes.store.begin().await?;
     let sql = "UPDATE dispute SET state = 'answered', outcome = 'rejected', reason = $2, answered_at = $3, answered_by = $4 \
                WHERE id = $1 AND state IN ('opened', 'sent') AND promised_at = $5";
-    let sealed = books.seal(&json!({ "reason": reason }));
+    let sealed = disputes.seal(&json!({ "reason": reason }));
     let args = [dispute.id.as_str().into(), sealed.into(), clock::millis().into(), by.into(), dispute.promised_at.into()];
     if tx.execute(sql, &args).await? == 0 {
         return Ok(None);
     }
     let body = json!({ "dispute": dispute.id, "outcome": "rejected", "by": by });
-    books.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
-    books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-reject", "").await?;
+    disputes.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
+    disputes.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-reject", "").await?;
     tx.commit().await?;
     Ok(Some(AnswerOutcome::Answered))
 }
 
 async fn uphold(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
     by: &str,
-    why: &str,
+    reason: &str,
 ) -> Result<Option<AnswerOutcome>, Error> {
-    match newer_version::check_for_correction(books, agreements, dispute).await? {
-        newer_version::NewerVersionCheck::Changed(news) | newer_version::NewerVersionCheck::Unknown(news) => {
-            Ok(newer_version::mark_corrected(books, agreements, dispute, &news, by, why)
+    match newer_version::check_for_correction(disputes, agreements, dispute).await? {
+        newer_version::NewerVersionCheck::Changed(newer) | newer_version::NewerVersionCheck::Unknown(newer) => {
+            Ok(newer_version::mark_corrected(disputes, agreements, dispute, &newer, by, reason)
                 .await?
                 .then_some(AnswerOutcome::Answered))
         }
-        look => {
-            let mut tx = books.store.begin().await?;
+        check => {
+            let mut tx = disputes.store.begin().await?;
             let sql = "UPDATE dispute SET promised_at = $2 WHERE id = $1 AND promised_at = 0 AND state IN ('opened', 'sent')";
-            let fresh = tx.execute(sql, &[dispute.id.as_str().into(), clock::millis().into()]).await?;
-            if fresh > 0 {
+            let updated = tx.execute(sql, &[dispute.id.as_str().into(), clock::millis().into()]).await?;
+            if updated > 0 {
                 let body = json!({ "dispute": dispute.id, "outcome": "upheld", "by": by });
-                books.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
-                books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-uphold", why).await?;
+                disputes.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
+                disputes.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-uphold", reason).await?;
                 tx.commit().await?;
             } else {
                 // Either it was already upheld, which is a no-op, or it was answered concurrently.
@@ -134,7 +134,7 @@ async fn uphold(
                     return Ok(None);
                 }
             }
-            Ok(Some(if matches!(look, newer_version::NewerVersionCheck::Unchanged(_)) {
+            Ok(Some(if matches!(check, newer_version::NewerVersionCheck::Unchanged(_)) {
                 AnswerOutcome::Unchanged
             } else {
                 AnswerOutcome::Awaited
@@ -148,19 +148,19 @@ async fn uphold(
 /// # Errors
 /// The dispute or receiver is unknown, the receiver already has the correct value, the reason is missing, or the database
 /// failed.
-pub async fn waive(books: &DisputeStore, id: &str, receiver: &str, reason: &str) -> Result<(), Fault> {
+pub async fn waive(disputes: &DisputeStore, id: &str, receiver: &str, reason: &str) -> Result<(), Fault> {
     validate_text(reason, "--reason")?;
-    let dispute = list::find(&books.store, id).await?;
-    let mut tx = books.store.begin().await.map_err(failed)?;
+    let dispute = list::find(&disputes.store, id).await?;
+    let mut tx = disputes.store.begin().await.map_err(failed)?;
     let sql = "UPDATE dispute_receiver SET state = 'waived', at = $3, reason = $4 \
                WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'sent')";
-    let sealed = books.seal(&json!({ "reason": reason }));
+    let sealed = disputes.seal(&json!({ "reason": reason }));
     if tx.execute(sql, &[id.into(), receiver.into(), clock::millis().into(), sealed.into()]).await.map_err(failed)? == 0 {
-        let fault = Fault::new(ANSWERED, "this receiver of the dispute is not waited for");
+        let fault = Fault::new(ANSWERED, "the dispute is not waiting for this receiver");
         return Err(fault.hint("`civilhub dispute show ID` lists the receivers"));
     }
     let body = json!({ "dispute": id, "decision": "waived", "subscription": receiver });
-    books.append_to_ledger(&mut tx, &[entry(Kind::Decided, dispute.about(), body)]).await.map_err(failed)?;
-    books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "waived", "").await.map_err(failed)?;
+    disputes.append_to_ledger(&mut tx, &[entry(Kind::Decided, dispute.about(), body)]).await.map_err(failed)?;
+    disputes.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "waived", "").await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }

@@ -21,9 +21,9 @@ pub(super) struct ReceiptBackoff(BTreeMap<String, (Instant, Instant)>);
 impl ReceiptBackoff {
     /// Returns the disputes in `all` that are due for a check, and forgets disputes that are no longer in `all`.
     pub(super) fn due(&mut self, mut all: Vec<Dispute>, now: Instant) -> Vec<Dispute> {
-        let mut before = std::mem::take(&mut self.0);
+        let mut previous = std::mem::take(&mut self.0);
         all.retain(|dispute| {
-            let (since, next) = before.remove(&dispute.id).unwrap_or((now, now));
+            let (since, next) = previous.remove(&dispute.id).unwrap_or((now, now));
             let is_due = next <= now;
             let next = if is_due { now + ((now - since) / BACKOFF_DIVISOR).min(LONGEST_PAUSE) } else { next };
             self.0.insert(dispute.id.clone(), (since, next));
@@ -37,16 +37,16 @@ impl ReceiptBackoff {
 mod tests {
     use super::*;
 
-    /// Each was read every second, for as long as its partner was paused.
+    /// A paused partner's disputes must not be checked every second.
     #[test]
-    fn who_has_waited_long_is_looked_at_once_a_minute_and_a_new_one_at_once() {
-        let (mut waiting, start) = (ReceiptBackoff::default(), Instant::now());
+    fn backs_off_to_one_check_a_minute_and_checks_new_disputes_at_once() {
+        let (mut backoff, start) = (ReceiptBackoff::default(), Instant::now());
         let dispute = |id: &str| Dispute { id: id.to_owned(), ..Dispute::default() };
         let at = |second| start + Duration::from_secs(second);
-        let looks: Vec<u64> = (0..3_600).filter(|second| !waiting.due(vec![dispute("old")], at(*second)).is_empty()).collect();
-        assert_eq!(looks[..10], [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-        assert!(looks.len() < 110 && looks.windows(2).all(|pair| pair[1] - pair[0] <= 60), "{looks:?}");
-        let due = waiting.due(vec![dispute("new")], at(3_600));
-        assert_eq!((due.len(), waiting.0.len()), (1, 1));
+        let checks: Vec<u64> = (0..3_600).filter(|second| !backoff.due(vec![dispute("old")], at(*second)).is_empty()).collect();
+        assert_eq!(checks[..10], [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        assert!(checks.len() < 110 && checks.windows(2).all(|pair| pair[1] - pair[0] <= 60), "{checks:?}");
+        let due = backoff.due(vec![dispute("new")], at(3_600));
+        assert_eq!((due.len(), backoff.0.len()), (1, 1));
     }
 }

@@ -69,8 +69,8 @@ pub(super) struct Field<'a> {
 }
 
 impl Field<'_> {
-    fn hash(&self, books: &DisputeStore, copy: &Event) -> String {
-        books.hash(self.dispute, self.value(copy))
+    fn hash(&self, disputes: &DisputeStore, copy: &Event) -> String {
+        disputes.hash(self.dispute, self.value(copy))
     }
 
     fn value<'a>(&self, copy: &'a Event) -> &'a Value {
@@ -78,12 +78,12 @@ impl Field<'_> {
     }
 
     fn lists(&self, copy: &Event) -> Vec<usize> {
-        let around = self.pointer.match_indices('/').filter_map(|(at, _)| copy.data.record.pointer(&self.pointer[..at]));
-        around.filter_map(Value::as_array).map(Vec::len).collect()
+        let ancestors = self.pointer.match_indices('/').filter_map(|(at, _)| copy.data.record.pointer(&self.pointer[..at]));
+        ancestors.filter_map(Value::as_array).map(Vec::len).collect()
     }
 
     /// Counts the elements of the enclosing arrays whose value in this field has the given hash.
-    fn count_matches(&self, books: &DisputeStore, copy: &Event, hash: &str) -> usize {
+    fn count_matches(&self, disputes: &DisputeStore, copy: &Event, hash: &str) -> usize {
         let mut values = vec![&copy.data.record];
         for name in self.pointer.split('/').skip(1) {
             for value in std::mem::take(&mut values) {
@@ -93,7 +93,7 @@ impl Field<'_> {
                 }
             }
         }
-        values.into_iter().filter(|value| books.hash(self.dispute, value) == hash).count()
+        values.into_iter().filter(|value| disputes.hash(self.dispute, value) == hash).count()
     }
 
     /// Returns whether a copy can be used for comparison. Since the copy was made, its agreement may have changed the field's
@@ -104,9 +104,10 @@ impl Field<'_> {
     }
 
     /// Returns whether a different array element may now be at the disputed index.
-    fn may_have_moved(&self, books: &DisputeStore, said: &DisputedValue, copy: &Event, known: Option<&String>) -> bool {
-        let is_still_there = said.times.zip(known).is_some_and(|(times, known)| self.count_matches(books, copy, known) >= times);
-        !said.lists.is_empty() && (self.lists(copy) != said.lists || is_still_there)
+    fn may_have_moved(&self, disputes: &DisputeStore, disputed: &DisputedValue, copy: &Event, known: Option<&String>) -> bool {
+        let is_still_there =
+            disputed.times.zip(known).is_some_and(|(times, known)| self.count_matches(disputes, copy, known) >= times);
+        !disputed.lists.is_empty() && (self.lists(copy) != disputed.lists || is_still_there)
     }
 }
 
@@ -147,68 +148,71 @@ pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointe
 
 /// Hashes the disputed field in each copy of `version` that was sent to a receiver.
 pub(super) async fn said(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     field: &Field<'_>,
     version: &Version,
 ) -> Result<DisputedValue, Error> {
     let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
-    let copies = versions::copies(books, &deliveries).await?;
-    let mut said = DisputedValue::default();
+    let copies = versions::copies(disputes, &deliveries).await?;
+    let mut disputed = DisputedValue::default();
     for to in &version.to {
         let Some((form, copy)) = form(agreements, to, field.pointer).zip(copies.get(&to.delivery())) else { continue };
         if !field.is_usable_copy(form, copy, &copies) {
             continue;
         }
-        let hash = field.hash(books, copy);
-        said.lists = field.lists(copy);
-        if matches!(form, Form::Plain | Form::Screened | Form::Hashed) && !said.lists.is_empty() {
-            said.times = Some(field.count_matches(books, copy, &hash)).filter(|times| *times > 0);
+        let hash = field.hash(disputes, copy);
+        disputed.lists = field.lists(copy);
+        if matches!(form, Form::Plain | Form::Screened | Form::Hashed) && !disputed.lists.is_empty() {
+            disputed.times = Some(field.count_matches(disputes, copy, &hash)).filter(|times| *times > 0);
         }
         if form == Form::Plain {
-            said.plain = Some(hash.clone());
+            disputed.plain = Some(hash.clone());
         }
-        said.by.insert(to.subscription.clone(), (form.as_str().to_owned(), hash));
+        disputed.by.insert(to.subscription.clone(), (form.as_str().to_owned(), hash));
     }
-    Ok(said)
+    Ok(disputed)
 }
 
 /// Compares the field in `version` with the disputed value.
 pub(super) async fn compare_version(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     field: &Field<'_>,
-    said: &DisputedValue,
+    disputed: &DisputedValue,
     version: &Version,
 ) -> Result<Verdict, Error> {
     if version.deleted {
         return Ok(Verdict::Changed(String::new()));
     }
     let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
-    let copies = versions::copies(books, &deliveries).await?;
-    let receipts = versions::receipts(&books.store, &deliveries).await?;
+    let copies = versions::copies(disputes, &deliveries).await?;
+    let receipts = versions::receipts(&disputes.store, &deliveries).await?;
     let sql = "SELECT subscription FROM dead WHERE event_id = $1 AND COALESCE(stage = 'deliver' AND state = 'discarded', FALSE)";
-    let given_up: Vec<String> =
-        books.store.read(sql, &[version.event_id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
+    let discarded: Vec<String> =
+        disputes.store.read(sql, &[version.event_id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
     let (mut same, mut pending) = (false, false);
     for to in &version.to {
         let Some(form) = form(agreements, to, field.pointer) else { continue };
         let delivery = to.delivery();
         let Some(copy) = copies.get(&delivery) else {
-            pending |= comparable(said, form, to)
+            pending |= comparable(disputed, form, to)
                 && !to.is_proven
                 && !receipts.contains_key(&delivery)
-                && !given_up.contains(&to.subscription);
+                && !discarded.contains(&to.subscription);
             continue;
         };
         let is_deleted = copy.is_deletion();
         if !is_deleted && !field.is_usable_copy(form, copy, &copies) {
             continue;
         }
-        let known = said.plain.as_ref().filter(|_| form == Form::Plain).or_else(|| Some(&said.by.get(&to.subscription)?.1));
-        match copy_differs(said, form, to, is_deleted, &field.hash(books, copy)) {
-            Some(true) if !is_deleted && field.may_have_moved(books, said, copy, known) => {}
-            Some(true) => return Ok(Verdict::Changed(if form == Form::Plain { field.hash(books, copy) } else { String::new() })),
+        let known =
+            disputed.plain.as_ref().filter(|_| form == Form::Plain).or_else(|| Some(&disputed.by.get(&to.subscription)?.1));
+        match copy_differs(disputed, form, to, is_deleted, &field.hash(disputes, copy)) {
+            Some(true) if !is_deleted && field.may_have_moved(disputes, disputed, copy, known) => {}
+            Some(true) => {
+                return Ok(Verdict::Changed(if form == Form::Plain { field.hash(disputes, copy) } else { String::new() }));
+            }
             Some(false) => same = true,
             None => {}
         }
@@ -223,23 +227,23 @@ pub(super) async fn compare_version(
 }
 
 /// Returns whether a copy sent to this receiver could be compared with the disputed value.
-fn comparable(said: &DisputedValue, form: Form, to: &Recipient) -> bool {
-    form == Form::Plain && said.plain.is_some()
+fn comparable(disputed: &DisputedValue, form: Form, to: &Recipient) -> bool {
+    form == Form::Plain && disputed.plain.is_some()
         || matches!(form, Form::Plain | Form::Screened | Form::Masked | Form::Hashed)
-            && said.by.get(&to.subscription).is_some_and(|(known, _)| known == form.as_str())
+            && disputed.by.get(&to.subscription).is_some_and(|(known, _)| known == form.as_str())
 }
 
 /// Returns whether a copy shows a different value, or `None` if the copy is inconclusive.
-fn copy_differs(said: &DisputedValue, form: Form, to: &Recipient, deleted: bool, hash: &str) -> Option<bool> {
+fn copy_differs(disputed: &DisputedValue, form: Form, to: &Recipient, deleted: bool, hash: &str) -> Option<bool> {
     if deleted {
         return Some(true);
     }
     if form == Form::Plain
-        && let Some(plain) = &said.plain
+        && let Some(plain) = &disputed.plain
     {
         return Some(plain != hash);
     }
-    let (_, known) = said.by.get(&to.subscription).filter(|(known, _)| known == form.as_str())?;
+    let (_, known) = disputed.by.get(&to.subscription).filter(|(known, _)| known == form.as_str())?;
     match form {
         Form::Encrypted | Form::Coarse => None,
         _ if known != hash => Some(true),

@@ -151,7 +151,7 @@ pub async fn find(store: &Store, id: &str) -> Result<Dispute, Fault> {
     let rows = store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await.map_err(failed)?;
     rows.first()
         .map(Dispute::of)
-        .ok_or_else(|| Fault::new(NO_DISPUTE, "there is no such dispute").hint("`civilhub dispute list` shows them"))
+        .ok_or_else(|| Fault::new(NO_DISPUTE, "dispute not found").hint("`civilhub dispute list` shows the disputes"))
 }
 
 /// Lists the partners that received the wrong value, sorted by name. The list is empty until the dispute is answered.
@@ -255,8 +255,8 @@ pub async fn of_partner(
 ///
 /// # Errors
 /// The text cannot be decrypted.
-pub fn reason(books: &DisputeStore, dispute: &Dispute) -> Result<String, Error> {
-    Ok(books.open(&dispute.reason)?["reason"].as_str().unwrap_or_default().to_owned())
+pub fn reason(disputes: &DisputeStore, dispute: &Dispute) -> Result<String, Error> {
+    Ok(disputes.open(&dispute.reason)?["reason"].as_str().unwrap_or_default().to_owned())
 }
 
 /// Decrypts the dispute's `problem`, `proposed` and `rejected_because`. A caller that displays them must first log the access
@@ -264,39 +264,39 @@ pub fn reason(books: &DisputeStore, dispute: &Dispute) -> Result<String, Error> 
 ///
 /// # Errors
 /// The text cannot be decrypted.
-pub fn claim(books: &DisputeStore, dispute: &Dispute) -> Result<Value, Error> {
-    let mut said = books.open(&dispute.body)?;
-    said["rejected_because"] = json!(reason(books, dispute)?);
-    Ok(said)
+pub fn claim(disputes: &DisputeStore, dispute: &Dispute) -> Result<Value, Error> {
+    let mut claim = disputes.open(&dispute.body)?;
+    claim["rejected_because"] = json!(reason(disputes, dispute)?);
+    Ok(claim)
 }
 
 /// Decrypts the dispute's problem, proposed value and reasons, and logs in the ledger who viewed them and why.
 ///
 /// # Errors
 /// The dispute does not exist, no reason for viewing is given, or the database failed.
-pub async fn reveal_claim(books: &DisputeStore, id: &str, by: &str, why: &str) -> Result<Value, Fault> {
-    super::open::validate_text(why, "--reason")?;
-    let dispute = find(&books.store, id).await?;
-    let mut said = claim(books, &dispute).map_err(failed)?;
+pub async fn reveal_claim(disputes: &DisputeStore, id: &str, by: &str, reason: &str) -> Result<Value, Fault> {
+    super::open::validate_text(reason, "--reason")?;
+    let dispute = find(&disputes.store, id).await?;
+    let mut revealed = claim(disputes, &dispute).map_err(failed)?;
     let sql = "SELECT subscription, reason FROM dispute_receiver WHERE dispute_id = $1 AND reason <> ''";
-    for row in books.store.read(sql, &[id.into()]).await.map_err(failed)? {
-        said["waived_because"][row.str(0)] = books.open(row.str(1)).map_err(failed)?["reason"].take();
+    for row in disputes.store.read(sql, &[id.into()]).await.map_err(failed)? {
+        revealed["waived_because"][row.str(0)] = disputes.open(row.str(1)).map_err(failed)?["reason"].take();
     }
-    let mut tx = books.store.begin().await.map_err(failed)?;
-    let body = json!({ "dispute": id, "what": "claim", "by": by, "role": "command", "reason": redact_numbers(why) });
-    let seen = entry(Kind::Seen, dispute.about(), body);
-    books.append_to_ledger(&mut tx, &[seen]).await.map_err(failed)?;
+    let mut tx = disputes.store.begin().await.map_err(failed)?;
+    let body = json!({ "dispute": id, "what": "claim", "by": by, "role": "command", "reason": redact_numbers(reason) });
+    let access = entry(Kind::Seen, dispute.about(), body);
+    disputes.append_to_ledger(&mut tx, &[access]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)?;
-    Ok(said)
+    Ok(revealed)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The desk counted those of one page.
+    /// The count must not be limited to one page.
     #[tokio::test]
-    async fn all_disputes_that_are_due_are_counted() {
+    async fn counts_all_due_disputes() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO dispute SELECT value ->> 0, '', '', '', '', '', '', '', '', $2, '', '', '', '', 0, $3, 0, '', '', '', '', \
@@ -312,25 +312,23 @@ mod tests {
         }
     }
 
-    /// On Saturday what was due on Friday was "overdue by 0".
+    /// A dispute that was due on Friday must not be "overdue by 0" on Saturday.
     #[test]
-    fn what_is_over_is_below_zero_on_a_free_day_too() {
+    fn an_overdue_dispute_is_negative_on_a_non_working_day() {
         let day = |day: u8| Date::from_calendar_date(2017, time::Month::July, day).unwrap();
         assert_eq!([6, 7, 8, 9, 10, 11].map(|today| workdays_until(&[day(7)], day(today))[0]), [1, 0, -1, -1, -1, -2]);
     }
 
-    /// Each row of a list went through the calendar by itself.
     #[test]
-    fn the_days_of_a_list_are_those_of_each_alone() {
+    fn computes_workdays_for_several_deadlines_at_once() {
         let day = |day: u8| Date::from_calendar_date(2017, time::Month::July, day).unwrap();
         // The 12th is a Wednesday.
         assert_eq!(workdays_until(&[17, 3, 12, 15, 9, 3].map(day), day(12)), [3, -7, 0, 2, -3, -7]);
-        assert_eq!(workdays_left(&[Dispute::default()]), [0], "without a last day");
+        assert_eq!(workdays_left(&[Dispute::default()]), [0], "a dispute without a deadline");
     }
 
-    /// The first page of the console looked for them among those of all years.
     #[tokio::test]
-    async fn open_disputes_are_listed_by_their_index() {
+    async fn listing_open_disputes_uses_the_state_index() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let open = Filter { state: Some("open".to_owned()), ..Filter::default() };

@@ -36,63 +36,63 @@ pub(super) enum NewerVersionCheck {
 
 /// Checks whether the disputed record has a newer version, and whether the disputed field changed in it.
 pub(super) async fn check_for_correction(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
 ) -> Result<NewerVersionCheck, Error> {
     let sql = "SELECT event_id FROM fence WHERE object_id = $1";
-    let rows = books.store.read(sql, &[dispute.object_id.as_str().into()]).await?;
+    let rows = disputes.store.read(sql, &[dispute.object_id.as_str().into()]).await?;
     let last = rows.first().map(|row| row.text(0)).unwrap_or_default();
-    let mut words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
-    let Some(fix) = words.pop().filter(|newest| newest.event_id != dispute.event_id) else {
+    let mut versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
+    let Some(fix) = versions.pop().filter(|newest| newest.event_id != dispute.event_id) else {
         return Ok(NewerVersionCheck::Nothing(last));
     };
     let field = Field { dispute: &dispute.id, pointer: &dispute.pointer };
-    let verdict = match compare::compare_version(books, agreements, &field, &dispute.said, &fix).await? {
+    let verdict = match compare::compare_version(disputes, agreements, &field, &dispute.said, &fix).await? {
         // Copies expire after seven days, but the owner's deadline is longer.
-        Verdict::Unknown if was_unchanged(books, dispute, &fix).await? => Verdict::Unchanged,
+        Verdict::Unknown if was_unchanged(disputes, dispute, &fix).await? => Verdict::Unchanged,
         verdict => verdict,
     };
-    let news = |value: String| NewerVersion { fix, before: words, value, last };
+    let newer_version = |value: String| NewerVersion { fix, before: versions, value, last };
     Ok(match verdict {
-        Verdict::Changed(value) => NewerVersionCheck::Changed(news(value)),
-        Verdict::Unchanged => NewerVersionCheck::Unchanged(news(String::new())),
-        Verdict::Unknown => NewerVersionCheck::Unknown(news(String::new())),
+        Verdict::Changed(value) => NewerVersionCheck::Changed(newer_version(value)),
+        Verdict::Unchanged => NewerVersionCheck::Unchanged(newer_version(String::new())),
+        Verdict::Unknown => NewerVersionCheck::Unknown(newer_version(String::new())),
         Verdict::Pending => NewerVersionCheck::Pending,
     })
 }
 
 /// Returns whether an earlier check found that the newest version, or a repeat of it, still has the disputed value.
-async fn was_unchanged(books: &DisputeStore, dispute: &Dispute, newest: &Version) -> Result<bool, Error> {
+async fn was_unchanged(disputes: &DisputeStore, dispute: &Dispute, newest: &Version) -> Result<bool, Error> {
     let sql = "SELECT id FROM dispute WHERE id = $1 AND checked = 'unchanged' AND (checked_event = $3 OR checked_event IN ( \
                SELECT event_id FROM fence WHERE object_id = $2 AND sequence > $4 \
                UNION ALL SELECT event_id FROM object_past WHERE object_id = $2 AND sequence > $4))";
     let args =
         [dispute.id.as_str().into(), dispute.object_id.as_str().into(), newest.event_id.as_str().into(), newest.sequence.into()];
-    Ok(!books.store.read(sql, &args).await?.is_empty())
+    Ok(!disputes.store.read(sql, &args).await?.is_empty())
 }
 
 /// Marks the dispute as answered by the newest version, and starts tracking each receiver of the wrong value. Returns false
 /// if it was already answered.
 pub(super) async fn mark_corrected(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
-    news: &NewerVersion,
+    newer: &NewerVersion,
     by: &str,
-    why: &str,
+    reason: &str,
 ) -> Result<bool, Error> {
-    let wrong = wrong(books, agreements, dispute, &news.before).await?;
-    let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, news)).collect();
-    let mut tx = books.store.begin().await?;
+    let wrong = wrong(disputes, agreements, dispute, &newer.before).await?;
+    let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, newer)).collect();
+    let mut tx = disputes.store.begin().await?;
     let sql = "UPDATE dispute SET state = 'answered', outcome = 'corrected', fix_event = $2, fix_said = $3, fix_sequence = $4, answered_at = $5, \
                answered_by = $6 WHERE id = $1 AND state IN ('opened', 'sent')";
     let (id, now) = (dispute.id.as_str(), clock::millis());
     let args = [
         id.into(),
-        news.fix.event_id.as_str().into(),
-        news.value.as_str().into(),
-        news.fix.sequence.into(),
+        newer.fix.event_id.as_str().into(),
+        newer.value.as_str().into(),
+        newer.fix.sequence.into(),
         now.into(),
         by.into(),
     ];
@@ -105,13 +105,13 @@ pub(super) async fn mark_corrected(
     tx.execute(sql, &[Value::from(receivers.clone()).to_string().into(), id.into(), now.into()]).await?;
     let to: Vec<Value> = receivers.iter().map(|one| json!([one["s"], one["k"]])).collect();
     let body =
-        json!({ "dispute": id, "outcome": "corrected", "by": by, "fix": news.fix.event_id, "value": news.value, "to": to });
+        json!({ "dispute": id, "outcome": "corrected", "by": by, "fix": newer.fix.event_id, "value": newer.value, "to": to });
     let (_, system, dataset) = dispute.about();
-    let corrects = json!({ "dispute": id, "corrects": dispute.event_id, "was": dispute.said.plain, "value": news.value });
+    let corrects = json!({ "dispute": id, "corrects": dispute.event_id, "was": dispute.said.plain, "value": newer.value });
     let rows =
-        [entry(Kind::Answered, dispute.about(), body), entry(Kind::Corrected, (&news.fix.event_id, system, dataset), corrects)];
-    books.append_to_ledger(&mut tx, &rows).await?;
-    books.audit(&mut tx, (id, system, dataset), "dispute-uphold", why).await?;
+        [entry(Kind::Answered, dispute.about(), body), entry(Kind::Corrected, (&newer.fix.event_id, system, dataset), corrects)];
+    disputes.append_to_ledger(&mut tx, &rows).await?;
+    disputes.audit(&mut tx, (id, system, dataset), "dispute-uphold", reason).await?;
     tx.commit().await?;
     Ok(true)
 }
@@ -119,20 +119,20 @@ pub(super) async fn mark_corrected(
 /// Returns the partners that were sent the wrong value, each with the last version that contained it. A version counts as
 /// wrong unless a copy shows a different value. Partners whose agreement does not list the field are excluded.
 async fn wrong<'a>(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
-    before: &'a [Version],
+    earlier: &'a [Version],
 ) -> Result<BTreeMap<&'a str, (&'a Version, &'a Recipient)>, Error> {
     let field = Field { dispute: &dispute.id, pointer: &dispute.pointer };
     let mut wrong = BTreeMap::new();
-    for version in before {
+    for version in earlier {
         let disputed = version.event_id == dispute.event_id;
         let differs =
-            matches!(compare::compare_version(books, agreements, &field, &dispute.said, version).await?, Verdict::Changed(_));
+            matches!(compare::compare_version(disputes, agreements, &field, &dispute.said, version).await?, Verdict::Changed(_));
         if disputed || !differs {
             let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
-            let copies = versions::copies(books, &deliveries).await?;
+            let copies = versions::copies(disputes, &deliveries).await?;
             let has = |to: &&Recipient| compare::receiver_has_field(agreements, to, &dispute.pointer, copies.get(&to.delivery()));
             wrong.extend(version.to.iter().filter(has).map(|to| (to.subscription.as_str(), (version, to))));
         }
@@ -142,8 +142,8 @@ async fn wrong<'a>(
 
 fn receiver(version: &Version, to: &Recipient, NewerVersion { fix, before, .. }: &NewerVersion) -> Value {
     // The record may have been withdrawn from this receiver before it was corrected.
-    let mut since_its_last = before.iter().chain([fix]).rev().take_while(|word| word.to(&to.subscription).is_none());
-    let withdrawn = since_its_last.find_map(|word| word.withdrawn.get(&to.subscription));
+    let mut since_last_delivery = before.iter().chain([fix]).rev().take_while(|later| later.to(&to.subscription).is_none());
+    let withdrawn = since_last_delivery.find_map(|later| later.withdrawn.get(&to.subscription));
     let (kind, state, delivery) = match (fix.to(&to.subscription), withdrawn) {
         (Some(to), _) => ("version", "sent", to.delivery()),
         (None, Some(delivery)) => ("withdrawal", "sent", delivery.clone()),

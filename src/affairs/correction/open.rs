@@ -40,7 +40,7 @@ struct DisputedObject {
 impl DisputedObject {
     /// Resolves the hub's object ID for a record. Without an event, tries both forms that the ID can have.
     async fn find(
-        books: &DisputeStore,
+        disputes: &DisputeStore,
         (source, dataschema, subject): (&str, &str, &str),
         event: Option<(String, i64)>,
     ) -> Result<Self, Fault> {
@@ -49,7 +49,7 @@ impl DisputedObject {
             None => {
                 let [hashed, placed] = objects_of(source, dataschema, subject);
                 let sql = "SELECT object_id FROM fence WHERE object_id IN ($1, $2)";
-                let found = books.store.read(sql, &[hashed.as_str().into(), placed.into()]).await.map_err(failed)?;
+                let found = disputes.store.read(sql, &[hashed.as_str().into(), placed.into()]).await.map_err(failed)?;
                 found.first().map_or(hashed, |row| row.text(0))
             }
         };
@@ -73,122 +73,127 @@ impl DisputedObject {
 /// # Errors
 /// The claim is empty, the record or the field was not received, or the database failed.
 pub async fn open(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
-    who: &Disputant,
-    what: &DisputeTarget,
+    disputant: &Disputant,
+    target: &DisputeTarget,
     claim: &Claim,
     workdays: u16,
 ) -> Result<Opened, Fault> {
     check(claim)?;
-    let (what, delivered_id) = what.with_stored_id();
-    let what = &what;
-    let meant = || resolve_version(books, agreements, who, what, claim);
-    let (object, version) = match who {
-        Disputant::Partner(partner) => receipt_wait::after_receipt_recorded(books, partner, what, meant).await?,
-        Disputant::Office => meant().await?,
+    let (target, delivered_id) = target.with_stored_id();
+    let target = &target;
+    let resolve = || resolve_version(disputes, agreements, disputant, target, claim);
+    let (object, version) = match disputant {
+        Disputant::Partner(partner) => receipt_wait::after_receipt_recorded(disputes, partner, target, resolve).await?,
+        Disputant::Office => resolve().await?,
     };
-    let id = id(who, &object.id, &version.event_id, &claim.pointer);
+    let id = id(disputant, &object.id, &version.event_id, &claim.pointer);
     let field = Field { dispute: &id, pointer: &claim.pointer };
-    let mut said = compare::said(books, agreements, &field, &version).await.map_err(failed)?;
-    said.partition = Box::pin(partition(books, &object.id, &version.event_id)).await.map_err(failed)?;
-    said.delivered_id = delivered_id.or_else(|| object.delivered_id.clone());
-    let mut tries = 1;
+    let mut disputed = compare::said(disputes, agreements, &field, &version).await.map_err(failed)?;
+    disputed.partition = Box::pin(partition(disputes, &object.id, &version.event_id)).await.map_err(failed)?;
+    disputed.delivered_id = delivered_id.or_else(|| object.delivered_id.clone());
+    let mut attempt = 1;
     loop {
-        match write(books, who, &object, &version, claim, (&id, &said), workdays).await {
-            Ok(fresh) => return Ok(Opened { id, fresh }),
-            Err(error) if tries == TRIES => return Err(error.fault()),
-            Err(_) => tries += 1,
+        match write(disputes, disputant, &object, &version, claim, (&id, &disputed), workdays).await {
+            Ok(created) => return Ok(Opened { id, fresh: created }),
+            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(_) => attempt += 1,
         }
     }
 }
 
 /// Returns the encrypted partition key of an event, if it is still the latest version. The key of a later version would
 /// reveal where the record belongs now.
-async fn partition(books: &DisputeStore, object: &str, event: &str) -> Result<Option<String>, Error> {
+async fn partition(disputes: &DisputeStore, object: &str, event: &str) -> Result<Option<String>, Error> {
     let objects = [object.to_owned()];
-    let last = latest::readable(&books.store, &books.keys, &objects).await?.pop();
-    Ok(last.filter(|last| last.id.as_str() == event).map(|last| books.keys.seal(last.partitionkey.as_str().as_bytes())))
+    let last = latest::readable(&disputes.store, &disputes.keys, &objects).await?.pop();
+    Ok(last.filter(|last| last.id.as_str() == event).map(|last| disputes.keys.seal(last.partitionkey.as_str().as_bytes())))
 }
 
 /// Finds the disputed version and checks that it was received.
 async fn resolve_version(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
-    who: &Disputant,
-    what: &DisputeTarget,
+    disputant: &Disputant,
+    target: &DisputeTarget,
     claim: &Claim,
 ) -> Result<(DisputedObject, Version), Fault> {
-    let object = find(books, agreements, who, what).await?;
+    let object = find(disputes, agreements, disputant, target).await?;
     let also = object.event.as_ref().map(|(event, sequence)| (event.as_str(), *sequence));
     // An event ID supplied by the caller does not prove that the event belongs to this record.
-    let proven = if matches!(what, DisputeTarget::Delivery(_)) { also } else { None };
-    let words = versions::load_delivered(&books.store, &object.id, proven).await.map_err(failed)?;
+    let proven = if matches!(target, DisputeTarget::Delivery(_)) { also } else { None };
+    let versions = versions::load_delivered(&disputes.store, &object.id, proven).await.map_err(failed)?;
     let version = match also {
-        Some((event, _)) => words.into_iter().find(|version| version.event_id == event),
-        None => words.into_iter().next_back(),
+        Some((event, _)) => versions.into_iter().find(|version| version.event_id == event),
+        None => versions.into_iter().next_back(),
     };
     let version = version.ok_or_else(not_received)?;
-    ensure_received(books, agreements, who, (object.dataset(), &version), claim).await?;
+    ensure_received(disputes, agreements, disputant, (object.dataset(), &version), claim).await?;
     Ok((object, version))
 }
 
 fn check(claim: &Claim) -> Result<(), Fault> {
     if !claim.pointer.starts_with('/') || claim.pointer.len() > 200 {
-        return Err(Fault::new(NO_FIELD, "the field is none")
+        return Err(Fault::new(NO_FIELD, "the field pointer is invalid")
             .at_pointer("/pointer")
             .expected("a JSON pointer into the record, like /amount"));
     }
     validate_text(&claim.problem, "/problem")
 }
 
-/// Checks that user-entered text is not blank and not too long. `place` names the input in the error.
-pub(super) fn validate_text(text: &str, place: &str) -> Result<(), Fault> {
+/// Checks that user-entered text is not blank and not too long. `pointer` names the input in the error.
+pub(super) fn validate_text(text: &str, pointer: &str) -> Result<(), Fault> {
     if text.trim().is_empty() || text.chars().count() > MAX_TEXT_CHARS {
-        return Err(Fault::new(INVALID_TEXT, "a text is missing or too long").at_pointer(place).expected("1 to 1000 characters"));
+        return Err(Fault::new(INVALID_TEXT, "the text is missing or too long")
+            .at_pointer(pointer)
+            .expected("1 to 1000 characters"));
     }
     Ok(())
 }
 
 fn not_received() -> Fault {
     // Use the same message whether the delivery is unknown, belongs to another partner or has an expired receipt.
-    Fault::new(NOT_RECEIVED, "nothing like this was delivered to you")
+    Fault::new(NOT_RECEIVED, "no such delivery was made to you")
         .at_pointer("/delivery_id")
-        .hint("GET /v1/deliveries lists what was; of a delivery that is too old for that list, name the record instead")
+        .hint("GET /v1/deliveries lists your deliveries. If a delivery is too old for that list, name the record instead")
 }
 
 async fn find(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
-    who: &Disputant,
-    what: &DisputeTarget,
+    disputant: &Disputant,
+    target: &DisputeTarget,
 ) -> Result<DisputedObject, Fault> {
-    match what {
+    match target {
         DisputeTarget::Record { source, dataschema, subject, event } => {
-            let schema =
-                versions::resolve_schema(&books.store, (source, dataschema, subject), event.as_deref()).await.map_err(failed)?;
-            DisputedObject::find(books, (source, &schema, subject), event.clone().map(|event| (event, 0))).await
+            let schema = versions::resolve_schema(&disputes.store, (source, dataschema, subject), event.as_deref())
+                .await
+                .map_err(failed)?;
+            DisputedObject::find(disputes, (source, &schema, subject), event.clone().map(|event| (event, 0))).await
         }
         DisputeTarget::Delivery(id) => {
-            let copies = versions::copies(books, std::slice::from_ref(id)).await.map_err(failed)?;
-            let own = |copy: &&Event| {
-                matches!(who, Disputant::Office) || copy.subscription.as_ref().map(|one| one.as_str()) == Some(who.as_str())
+            let copies = versions::copies(disputes, std::slice::from_ref(id)).await.map_err(failed)?;
+            let is_own = |copy: &&Event| {
+                matches!(disputant, Disputant::Office)
+                    || copy.subscription.as_ref().map(|one| one.as_str()) == Some(disputant.as_str())
             };
-            if let Some(copy) = copies.get(id).filter(own) {
+            if let Some(copy) = copies.get(id).filter(is_own) {
                 let event = Some((copy.id.as_str().to_owned(), copy.sequence));
                 let schema = copy.object_schema().into_owned();
                 let receiver = copy.subscription.as_ref().map(|slug| slug.as_str()).unwrap_or_default();
                 let scope = Scope::Subject { source: &copy.source, dataset: copy.dataset_name() };
                 let subject = agreements.source_key(receiver, scope, &copy.subject);
-                let object = DisputedObject::find(books, (&copy.source, &schema, &subject), event).await?;
+                let object = DisputedObject::find(disputes, (&copy.source, &schema, &subject), event).await?;
                 return Ok(DisputedObject { delivered_id: Some(copy.delivered_id().to_string()), ..object });
             }
             let sql = "SELECT subscription FROM receipt WHERE delivery_id = $1";
-            let rows = books.store.read(sql, &[id.as_str().into()]).await.map_err(failed)?;
-            let had = rows.first().is_some_and(|row| matches!(who, Disputant::Office) || row.text(0) == who.as_str());
-            if had && copies.is_empty() {
-                let fault = Fault::new(NO_COPY, "the copy of this delivery is no longer kept").at_pointer("/delivery_id");
-                return Err(fault.hint("name the record instead: id, source, dataschema and subject of its event"));
+            let rows = disputes.store.read(sql, &[id.as_str().into()]).await.map_err(failed)?;
+            let was_delivered =
+                rows.first().is_some_and(|row| matches!(disputant, Disputant::Office) || row.text(0) == disputant.as_str());
+            if was_delivered && copies.is_empty() {
+                let fault = Fault::new(NO_COPY, "the copy of this delivery has expired").at_pointer("/delivery_id");
+                return Err(fault.hint("name the record instead, by the id, source, dataschema and subject of its event"));
             }
             Err(not_received())
         }
@@ -197,23 +202,23 @@ async fn find(
 
 /// Checks that the disputed field was delivered: to the partner itself, or to any partner if an officer disputes it.
 async fn ensure_received(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
-    who: &Disputant,
+    disputant: &Disputant,
     (dataset, version): (&str, &Version),
     claim: &Claim,
 ) -> Result<(), Fault> {
-    let to: Vec<&Recipient> = match who {
+    let to: Vec<&Recipient> = match disputant {
         Disputant::Partner(slug) => version.to(slug).into_iter().collect(),
         Disputant::Office => version.to.iter().collect(),
     };
     let deliveries: Vec<String> = to.iter().map(|to| to.delivery()).collect();
-    let receipts = versions::receipts(&books.store, &deliveries).await.map_err(failed)?;
-    let has_it = !receipts.is_empty() || to.iter().any(|to| to.is_proven);
-    if matches!(who, Disputant::Partner(_)) && !has_it || to.is_empty() {
+    let receipts = versions::receipts(&disputes.store, &deliveries).await.map_err(failed)?;
+    let was_received = !receipts.is_empty() || to.iter().any(|to| to.is_proven);
+    if matches!(disputant, Disputant::Partner(_)) && !was_received || to.is_empty() {
         return Err(not_received());
     }
-    let copies = versions::copies(books, &deliveries).await.map_err(failed)?;
+    let copies = versions::copies(disputes, &deliveries).await.map_err(failed)?;
     // Prefer the delivered copy, and fall back to the agreement.
     let has = |to: &&Recipient| match copies.get(&to.delivery()) {
         Some(copy) => copy.data.record.pointer(&claim.pointer).is_some_and(|value| !value.is_object() && !value.is_array()),
@@ -227,22 +232,22 @@ async fn ensure_received(
     }
     let fault = Fault::new(NO_FIELD, "the field was not received").at_pointer("/pointer");
     Err(fault
-        .expected("a field with a value of the delivered record")
+        .expected("a field that has a value in the delivered record")
         .hint("GET /v1/meta/allowed lists the fields of an agreement"))
 }
 
-fn id(who: &Disputant, object: &str, event: &str, pointer: &str) -> String {
-    format!("ds_{}", unlike_numbers(&digest(["dispute", who.as_str(), object, event, pointer])[..12]))
+fn id(disputant: &Disputant, object: &str, event: &str, pointer: &str) -> String {
+    format!("ds_{}", unlike_numbers(&digest(["dispute", disputant.as_str(), object, event, pointer])[..12]))
 }
 
 /// Inserts the dispute with its ledger entries. Returns false if it already exists.
 async fn write(
-    books: &DisputeStore,
-    who: &Disputant,
+    disputes: &DisputeStore,
+    disputant: &Disputant,
     object: &DisputedObject,
     version: &Version,
     claim: &Claim,
-    (id, said): (&str, &DisputedValue),
+    (id, disputed): (&str, &DisputedValue),
     workdays: u16,
 ) -> Result<bool, Error> {
     let now = clock::millis();
@@ -250,14 +255,14 @@ async fn write(
     let system = object.source.strip_prefix("/systems/").unwrap_or(&object.source);
     let dataset = object.dataset();
     let body = json!({ "problem": claim.problem, "proposed": claim.proposed });
-    let mut tx = books.store.begin().await?;
+    let mut tx = disputes.store.begin().await?;
     let sql = "INSERT INTO dispute (id, opened_by, system, dataset, dataschema, subject, object_id, event_id, pointer, state, outcome, said, body, \
                reason, opened_at, due_on, promised_at, checked_event, checked, fix_event, fix_said, fix_sequence, answered_at, answered_by, closed_at) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 'opened', '', $10, $11, '', $12, $13, 0, '', '', '', '', 0, 0, '', 0) \
                ON CONFLICT DO NOTHING";
     let args = [
         id.into(),
-        who.as_str().into(),
+        disputant.as_str().into(),
         system.into(),
         dataset.into(),
         object.dataschema.as_str().into(),
@@ -265,8 +270,8 @@ async fn write(
         object.id.as_str().into(),
         version.event_id.as_str().into(),
         claim.pointer.as_str().into(),
-        serde_json::to_string(said).unwrap_or_default().into(),
-        books.seal(&body).into(),
+        serde_json::to_string(disputed).unwrap_or_default().into(),
+        disputes.seal(&body).into(),
         now.into(),
         due.as_str().into(),
     ];
@@ -274,9 +279,9 @@ async fn write(
         return Ok(false);
     }
     let field = dotted(&claim.pointer);
-    let proof: Value = json!({ "dispute": id, "by": who.as_str(), "field": field, "value": said.plain, "due": due });
-    books.append_to_ledger(&mut tx, &[entry(Kind::Disputed, (&version.event_id, system, dataset), proof)]).await?;
-    books.audit(&mut tx, (id, system, dataset), "dispute-open", "").await?;
+    let proof: Value = json!({ "dispute": id, "by": disputant.as_str(), "field": field, "value": disputed.plain, "due": due });
+    disputes.append_to_ledger(&mut tx, &[entry(Kind::Disputed, (&version.event_id, system, dataset), proof)]).await?;
+    disputes.audit(&mut tx, (id, system, dataset), "dispute-open", "").await?;
     tx.commit().await?;
     Ok(true)
 }
@@ -288,23 +293,23 @@ mod tests {
     use store::Store;
 
     #[tokio::test]
-    async fn the_partition_key_is_taken_from_the_disputed_word_only() {
+    async fn takes_the_partition_key_only_from_the_disputed_version() {
         let dir = tempfile::tempdir().unwrap();
-        let books = DisputeStore { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
+        let disputes = DisputeStore { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
         let event = Event { partitionkey: "household".into(), ..placeholder_event(b"") };
-        let (mut tx, body) = (books.store.begin().await.unwrap(), event.to_bytes());
-        let places = latest::Packer::new(0).keep(&mut tx, &books.keys, &[body.as_slice()]).await.unwrap();
+        let (mut tx, body) = (disputes.store.begin().await.unwrap(), event.to_bytes());
+        let locations = latest::Packer::new(0).keep(&mut tx, &disputes.keys, &[body.as_slice()]).await.unwrap();
         tx.commit().await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ('o', 1, '', '', $1, $2)";
-        books.store.write(sql, &[places[0].pack.into(), places[0].slot.into()]).await.unwrap();
-        let sealed = partition(&books, "o", event.id.as_str()).await.unwrap().unwrap();
-        assert_eq!(books.keys.open(&sealed).unwrap(), b"household");
-        assert_eq!(partition(&books, "o", "an earlier one").await.unwrap(), None);
+        disputes.store.write(sql, &[locations[0].pack.into(), locations[0].slot.into()]).await.unwrap();
+        let sealed = partition(&disputes, "o", event.id.as_str()).await.unwrap().unwrap();
+        assert_eq!(disputes.keys.open(&sealed).unwrap(), b"household");
+        assert_eq!(partition(&disputes, "o", "an earlier one").await.unwrap(), None);
     }
 
-    /// After a renewal under another id the partner was told that it had not received what it held.
+    /// An agreement may be renewed under another ID.
     #[tokio::test]
-    async fn what_came_under_a_former_id_of_the_agreement_can_be_disputed() {
+    async fn a_delivery_under_a_former_agreement_id_can_be_disputed() {
         let dir = tempfile::tempdir().unwrap();
         let text = "slug = 'p'\nname = 'x'\n[transport]\nkind = 'mailbox'\n[[agreement]]\nid = 'renewed'\ndataset = 'person'\n\
                     purpose = 'test'\nlegal_basis = 'x'\nvalid_from = '2017-07-01'\nvalid_to = '2099-12-31'\ndivisions = ['22']\n\
@@ -313,9 +318,9 @@ mod tests {
                     fields = { sex = 'plain' }\n";
         std::fs::write(dir.path().join("p.toml"), text).unwrap();
         let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap();
-        let books = DisputeStore { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
-        let who = Disputant::Partner("p".to_owned());
-        for (dataset, purpose, pointer, refusal) in [
+        let disputes = DisputeStore { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
+        let disputant = Disputant::Partner("p".to_owned());
+        for (dataset, purpose, pointer, expected) in [
             ("person", "test", "/name", None),
             ("person", "test", "/sex", Some(NO_FIELD)),
             ("person", "other", "/name", Some(NO_FIELD)),
@@ -325,8 +330,8 @@ mod tests {
             let mut version = Version::default();
             version.to.push(Recipient { subscription, agreement, purpose, occurrence, is_proven: true });
             let claim = Claim { pointer: pointer.to_owned(), problem: "x".to_owned(), proposed: None };
-            let found = ensure_received(&books, &agreements, &who, (dataset, &version), &claim).await;
-            assert_eq!(found.err().map(|fault| fault.code), refusal, "{dataset} {pointer}");
+            let found = ensure_received(&disputes, &agreements, &disputant, (dataset, &version), &claim).await;
+            assert_eq!(found.err().map(|fault| fault.code), expected, "{dataset} {pointer}");
         }
     }
 }

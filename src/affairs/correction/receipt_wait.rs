@@ -27,34 +27,35 @@ const MAILBOX_RECEIPT_WINDOW_MS: i64 = 3_600_000;
 /// keys without digits.
 pub(super) const ARRIVALS: i64 = 1_000;
 
-/// Runs the lookup `look` once the disputed delivery has been recorded. Retries once if the lookup reports `NOT_RECEIVED`.
+/// Runs the lookup `lookup` once the disputed delivery has been recorded. Retries once if the lookup reports `NOT_RECEIVED`.
 pub(super) async fn after_receipt_recorded<T, F: Future<Output = Result<T, Fault>>>(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     partner: &str,
-    what: &DisputeTarget,
-    look: impl Fn() -> F,
+    target: &DisputeTarget,
+    lookup: impl Fn() -> F,
 ) -> Result<T, Fault> {
-    wait(books, partner, what).await?;
-    match look().await {
+    wait(disputes, partner, target).await?;
+    match lookup().await {
         Err(fault) if fault.code == NOT_RECEIVED => tokio::time::sleep(RETRY_DELAY).await,
         found => return found,
     }
-    wait(books, partner, what).await?;
-    look().await
+    wait(disputes, partner, target).await?;
+    lookup().await
 }
 
 /// Waits until the disputed delivery has been recorded, for at most `RECEIPT_TIMEOUT`. Returns immediately if nothing is pending.
-async fn wait(books: &DisputeStore, partner: &str, what: &DisputeTarget) -> Result<(), Fault> {
-    let Some(named) = resolve_delivery(books, partner, what).await.map_err(failed)? else { return Ok(()) };
-    if !is_receipt_pending(books, partner, &named).await.map_err(failed)? || is_query(books, &named).await.map_err(failed)? {
+async fn wait(disputes: &DisputeStore, partner: &str, target: &DisputeTarget) -> Result<(), Fault> {
+    let Some(reference) = resolve_delivery(disputes, partner, target).await.map_err(failed)? else { return Ok(()) };
+    if !is_receipt_pending(disputes, partner, &reference).await.map_err(failed)?
+        || is_query(disputes, &reference).await.map_err(failed)?
+    {
         return Ok(());
     }
     let began = Instant::now();
-    while is_receipt_pending(books, partner, &named).await.map_err(failed)? {
+    while is_receipt_pending(disputes, partner, &reference).await.map_err(failed)? {
         if began.elapsed() > RECEIPT_TIMEOUT {
-            return Err(
-                Fault::new(RECEIPT_PENDING, "the delivery is not in the books yet").hint("send the same again in some seconds")
-            );
+            return Err(Fault::new(RECEIPT_PENDING, "the delivery has not been recorded yet")
+                .hint("retry the same request in a few seconds"));
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -67,56 +68,56 @@ struct DeliveryRef {
     begins: Option<String>,
 }
 
-async fn resolve_delivery(books: &DisputeStore, partner: &str, what: &DisputeTarget) -> Result<Option<DeliveryRef>, Error> {
-    match what {
+async fn resolve_delivery(disputes: &DisputeStore, partner: &str, target: &DisputeTarget) -> Result<Option<DeliveryRef>, Error> {
+    match target {
         DisputeTarget::Delivery(id) => {
             Ok(Some(DeliveryRef { delivery: id.clone(), begins: DeliveryId::from(id.as_str()).place().map(str::to_owned) }))
         }
         DisputeTarget::Record { event: None, .. } => Ok(None),
         DisputeTarget::Record { source, dataschema, subject, event: Some(event) } => {
-            let schema = versions::resolve_schema(&books.store, (source, dataschema, subject), Some(event.as_str())).await?;
-            let words = versions::load_delivered(&books.store, &object_of(event, source, &schema, subject), None).await?;
-            let to = words.iter().find(|word| word.event_id == *event).and_then(|word| word.to(partner));
+            let schema = versions::resolve_schema(&disputes.store, (source, dataschema, subject), Some(event.as_str())).await?;
+            let versions = versions::load_delivered(&disputes.store, &object_of(event, source, &schema, subject), None).await?;
+            let to = versions.iter().find(|version| version.event_id == *event).and_then(|version| version.to(partner));
             Ok(to.map(|to| DeliveryRef { delivery: to.delivery(), begins: Some(to.occurrence.clone()) }))
         }
     }
 }
 
-async fn is_receipt_pending(books: &DisputeStore, partner: &str, named: &DeliveryRef) -> Result<bool, Error> {
-    let (store, delivery) = (&books.store, named.delivery.as_str());
+async fn is_receipt_pending(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
+    let (store, delivery) = (&disputes.store, reference.delivery.as_str());
     let sql = "SELECT at FROM receipt WHERE delivery_id = $1 AND subscription = $2";
     if !store.read(sql, &[delivery.into(), partner.into()]).await?.is_empty() {
-        let Some(copy) = versions::copies(books, &[delivery.to_owned()]).await?.remove(delivery) else { return Ok(false) };
+        let Some(copy) = versions::copies(disputes, &[delivery.to_owned()]).await?.remove(delivery) else { return Ok(false) };
         let sql = "SELECT open FROM arrival WHERE occurrence = $1 AND state = 'early'";
         return Ok(!store.read(sql, &[copy.occurrence.as_str().into()]).await?.is_empty());
     }
     let sql = "SELECT at FROM mailbox WHERE delivery_id = $1 AND partner = $2 AND at > $3";
     let args = [delivery.into(), partner.into(), (clock::millis() - MAILBOX_RECEIPT_WINDOW_MS).into()];
-    Ok(!store.read(sql, &args).await?.is_empty() || is_open(books, partner, named).await?)
+    Ok(!store.read(sql, &args).await?.is_empty() || is_open(disputes, partner, reference).await?)
 }
 
 /// Returns whether the delivery is a verification query, which also goes to a mailbox but never gets a receipt. The search
 /// uses the indexed send time, which is recorded just before the query enters the mailbox.
-async fn is_query(books: &DisputeStore, named: &DeliveryRef) -> Result<bool, Error> {
+async fn is_query(disputes: &DisputeStore, reference: &DeliveryRef) -> Result<bool, Error> {
     let sql = "SELECT query_no FROM verification_query WHERE sent_at > $2 AND delivery_id = $1 LIMIT 1";
-    Ok(!books
+    Ok(!disputes
         .store
-        .read(sql, &[named.delivery.as_str().into(), (clock::millis() - 2 * MAILBOX_RECEIPT_WINDOW_MS).into()])
+        .read(sql, &[reference.delivery.as_str().into(), (clock::millis() - 2 * MAILBOX_RECEIPT_WINDOW_MS).into()])
         .await?
         .is_empty())
 }
 
 /// Returns whether the delivery is still queued for the partner's lane or in flight.
-async fn is_open(books: &DisputeStore, partner: &str, named: &DeliveryRef) -> Result<bool, Error> {
-    let Some(place) = named.begins.as_deref() else { return Ok(false) };
+async fn is_open(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
+    let Some(prefix) = reference.begins.as_deref() else { return Ok(false) };
     let sql = "SELECT occurrence FROM arrival WHERE occurrence > $3 AND occurrence < $1 AND open > 0 \
                AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $2) \
                ORDER BY occurrence LIMIT $4";
-    let args = [Arg::from(format!("{place}z")), Arg::from(partner)];
-    let mut pages = Pages::new(&books.store, sql, &args, vec![(0, Arg::from(place))], ARRIVALS);
+    let args = [Arg::from(format!("{prefix}z")), Arg::from(partner)];
+    let mut pages = Pages::new(&disputes.store, sql, &args, vec![(0, Arg::from(prefix))], ARRIVALS);
     let partner = SubscriptionId::from(partner);
     while let Some(rows) = pages.read().await? {
-        if rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == named.delivery) {
+        if rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == reference.delivery) {
             return Ok(true);
         }
     }

@@ -33,11 +33,11 @@ impl DisputeStore {
         chain::append_shared(&self.keys.ledger, tx, CHAIN, rows).await
     }
 
-    /// Audits an officer's decision in the same transaction as the decision. Callers pass an empty `why` when the reason is
+    /// Audits an officer's decision in the same transaction as the decision. Callers pass an empty `reason` when the reason is
     /// stored encrypted with the dispute, because it may contain personal data and the ledger is permanent.
-    pub(super) async fn audit(&self, tx: &mut Tx, about: (&str, &str, &str), decision: &str, why: &str) -> Result<(), Error> {
+    pub(super) async fn audit(&self, tx: &mut Tx, about: (&str, &str, &str), decision: &str, reason: &str) -> Result<(), Error> {
         let Some(by) = &self.officer else { return Ok(()) };
-        let body = json!({ "decision": decision, "by": by, "reason": redact_numbers(why) });
+        let body = json!({ "decision": decision, "by": by, "reason": redact_numbers(reason) });
         chain::append_shared(&self.keys.ledger, tx, AUDIT, &[entry(Kind::Decided, about, body)]).await
     }
 

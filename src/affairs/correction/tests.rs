@@ -49,7 +49,8 @@ impl World {
         Self { books: DisputeStore { store, keys, officer: None }, agreements, _dir: dir }
     }
 
-    /// A word that was passed on to some, and of which some have a copy, with what stands in it.
+    /// Records a version that was routed to the partners in `to`. `copies` has the partners that got a copy, each with the name
+    /// in it.
     async fn word(&self, event: &str, sequence: i64, to: &[&str], copies: &[(&str, &str)]) {
         let store = &self.books.store;
         let object = object_of("", "/systems/tekun", "person/v1", "k1");
@@ -83,10 +84,10 @@ impl World {
     }
 
     async fn open(&self, slug: &str) -> String {
-        let what = DisputeTarget::Delivery(delivery("e1", slug));
+        let target = DisputeTarget::Delivery(delivery("e1", slug));
         let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
-        let who = Disputant::Partner(slug.to_owned());
-        open::open(&self.books, &self.agreements, &who, &what, &claim, 10).await.unwrap().id
+        let disputant = Disputant::Partner(slug.to_owned());
+        open::open(&self.books, &self.agreements, &disputant, &target, &claim, 10).await.unwrap().id
     }
 
     async fn verdict(&self, id: &str) -> &'static str {
@@ -107,17 +108,17 @@ fn delivery(event: &str, slug: &str) -> String {
 }
 
 #[test]
-fn pointers_as_agreements_write_fields() {
+fn converts_pointers_to_agreement_field_paths() {
     for (pointer, field) in [("/amount", "amount"), ("/members/0/name", "members.name"), ("/a~1b/c", "a/b.c")] {
         assert_eq!(dotted(pointer), field);
     }
 }
 
 #[tokio::test]
-async fn what_a_newer_word_says_in_each_form() {
+async fn compares_a_newer_version_in_each_disclosure_form() {
     let (one, other) = ("ab".repeat(32), "cd".repeat(32));
-    // Who disputes, what it had and has now, and what that proves.
-    for (slug, before, now, expected) in [
+    // The disputing partner, its old and new values, and the expected verdict.
+    for (slug, before, after, expected) in [
         ("p", "张伟", "张玮", "changed"),
         ("p", "张伟", "张伟", "unchanged"),
         ("m", "张*", "李*", "changed"),
@@ -134,13 +135,13 @@ async fn what_a_newer_word_says_in_each_form() {
         world.word("e1", 1, &[slug], &[(slug, before)]).await;
         let id = world.open(slug).await;
         assert_eq!(world.verdict(&id).await, "nothing");
-        world.word("e2", 2, &[slug], &[(slug, now)]).await;
-        assert_eq!(world.verdict(&id).await, expected, "{slug} {before} {now}");
+        world.word("e2", 2, &[slug], &[(slug, after)]).await;
+        assert_eq!(world.verdict(&id).await, expected, "{slug} {before} {after}");
     }
 }
 
 #[tokio::test]
-async fn a_plain_copy_of_anybody_tells_and_one_on_its_way_is_waited_for() {
+async fn waits_for_and_uses_the_plain_copy_of_any_receiver() {
     let world = World::new().await;
     world.word("e1", 1, &["m", "p"], &[("m", "张*"), ("p", "张伟")]).await;
     let id = world.open("m").await;
@@ -153,7 +154,7 @@ async fn a_plain_copy_of_anybody_tells_and_one_on_its_way_is_waited_for() {
 }
 
 #[tokio::test]
-async fn a_copy_that_was_discarded_is_not_waited_for() {
+async fn does_not_wait_for_a_discarded_copy() {
     let world = World::new().await;
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
@@ -164,60 +165,61 @@ async fn a_copy_that_was_discarded_is_not_waited_for() {
     assert_eq!(world.verdict(&id).await, "unknown");
 }
 
-/// A member died, the next took the place, and her name counted as corrected.
+/// When a member is removed, the next member moves to the disputed index. That must not count as a correction.
 #[tokio::test]
-async fn another_member_in_the_disputed_place_is_no_correction() {
+async fn another_member_at_the_disputed_index_is_not_a_correction() {
     let world = World::new().await;
     let field = Field { dispute: "d", pointer: "/name/1" };
-    let mut said = None;
-    let words = [json!(["甲", "乙", "丙"]), json!(["乙", "丙"]), json!(["甲", "丁", "丙"])];
-    for ((sequence, names), is_changed) in (1..).zip(words).zip([false, false, true]) {
+    let mut disputed = None;
+    let lists = [json!(["甲", "乙", "丙"]), json!(["乙", "丙"]), json!(["甲", "丁", "丙"])];
+    for ((sequence, names), is_changed) in (1..).zip(lists).zip([false, false, true]) {
         let (event, mut copy) = (format!("e{sequence}"), placeholder_event(b""));
         world.word(&event, sequence, &["p"], &[]).await;
         copy.data.record = json!({ "name": names });
         world.deliver(&event, "p", &copy).await;
         let object = object_of("", "/systems/tekun", "person/v1", "k1");
-        let word = versions::load_delivered(&world.books.store, &object, None).await.unwrap().pop().unwrap();
-        if said.is_none() {
-            said = Some(super::compare::said(&world.books, &world.agreements, &field, &word).await.unwrap());
+        let version = versions::load_delivered(&world.books.store, &object, None).await.unwrap().pop().unwrap();
+        if disputed.is_none() {
+            disputed = Some(super::compare::said(&world.books, &world.agreements, &field, &version).await.unwrap());
         }
-        let verdict = compare_version(&world.books, &world.agreements, &field, said.as_ref().unwrap(), &word).await.unwrap();
+        let verdict =
+            compare_version(&world.books, &world.agreements, &field, disputed.as_ref().unwrap(), &version).await.unwrap();
         assert_eq!(matches!(verdict, Verdict::Changed(_)), is_changed, "{sequence}: {verdict:?}");
     }
 }
 
 #[tokio::test]
-async fn words_are_in_order_and_a_repetition_that_went_to_nobody_is_none() {
+async fn loads_versions_in_order_and_skips_undelivered_repeats() {
     let world = World::new().await;
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     world.word("e2", 2, &["p", "m"], &[]).await;
     world.word("e3", 3, &[], &[]).await;
-    // The source says the first once more: that took its persons away, and its withdrawal named nobody.
+    // The source repeats the first version. The repeat has no persons, and must not clear those of the original.
     let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
                VALUES ('r', 4, 4, 'received', 'e1', 'tekun', '', 'person', $1, '')";
     let repeat = json!({ "occurrence": "again", "to": [], "persons": [] });
     world.books.store.write(sql, &[repeat.to_string().into()]).await.unwrap();
     let object = object_of("", "/systems/tekun", "person/v1", "k1");
-    let words = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
-    assert_eq!(words.iter().map(|word| word.event_id.as_str()).collect::<Vec<_>>(), ["e1", "e2"]);
-    assert_eq!(words[1].to("m").map(Recipient::delivery), Some(delivery("e2", "m")));
-    assert_eq!(words[0].persons, ["key-1"]);
+    let versions = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
+    assert_eq!(versions.iter().map(|word| word.event_id.as_str()).collect::<Vec<_>>(), ["e1", "e2"]);
+    assert_eq!(versions[1].to("m").map(Recipient::delivery), Some(delivery("e2", "m")));
+    assert_eq!(versions[0].persons, ["key-1"]);
 }
 
 #[tokio::test]
-async fn a_copy_that_is_gone_is_told_apart_and_the_event_can_be_named() {
+async fn reports_an_expired_copy_and_accepts_the_event_instead() {
     let world = World::new().await;
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     world.books.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
-    let ask = async |who: &str, what: DisputeTarget, claim: &Claim| {
-        open::open(&world.books, &world.agreements, &Disputant::Partner(who.to_owned()), &what, claim, 10).await
+    let dispute = async |disputant: &str, target: DisputeTarget, claim: &Claim| {
+        open::open(&world.books, &world.agreements, &Disputant::Partner(disputant.to_owned()), &target, claim, 10).await
     };
     let gone = DisputeTarget::Delivery(delivery("e1", "p"));
-    assert_eq!(ask("p", gone.clone(), &claim).await.unwrap_err().code, NO_COPY);
-    assert_eq!(ask("m", gone, &claim).await.unwrap_err().code, NOT_RECEIVED, "somebody else's");
-    let forgotten = ask("p", DisputeTarget::Delivery(delivery("e0", "p")), &claim).await.unwrap_err();
-    assert!(forgotten.hint.is_some_and(|hint| hint.contains("name the record")), "no receipt is left of an old delivery");
+    assert_eq!(dispute("p", gone.clone(), &claim).await.unwrap_err().code, NO_COPY);
+    assert_eq!(dispute("m", gone, &claim).await.unwrap_err().code, NOT_RECEIVED, "the delivery belongs to another partner");
+    let expired = dispute("p", DisputeTarget::Delivery(delivery("e0", "p")), &claim).await.unwrap_err();
+    assert!(expired.hint.is_some_and(|hint| hint.contains("name the record")), "the receipt of an old delivery has expired");
     let named = DisputeTarget::Record {
         source: "/systems/tekun".to_owned(),
         dataschema: "person/v1".to_owned(),
@@ -225,12 +227,12 @@ async fn a_copy_that_is_gone_is_told_apart_and_the_event_can_be_named() {
         event: Some("e1".to_owned()),
     };
     let other = Claim { pointer: "/phone".to_owned(), ..claim.clone() };
-    assert_eq!(ask("p", named.clone(), &other).await.unwrap_err().code, NO_FIELD);
-    assert!(ask("p", named, &claim).await.unwrap().fresh);
+    assert_eq!(dispute("p", named.clone(), &other).await.unwrap_err().code, NO_FIELD);
+    assert!(dispute("p", named, &claim).await.unwrap().fresh);
 }
 
 #[tokio::test]
-async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
+async fn the_ledger_proves_a_delivery_whose_receipt_has_expired() {
     let world = World::new().await;
     world.word("e1", 1, &["p", "m"], &[]).await;
     let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
@@ -239,30 +241,30 @@ async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
     let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
     let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
-    let ask = async |who: &str| {
-        open::open(&world.books, &world.agreements, &Disputant::Partner(who.to_owned()), &named, &claim, 10).await
+    let dispute = async |disputant: &str| {
+        open::open(&world.books, &world.agreements, &Disputant::Partner(disputant.to_owned()), &named, &claim, 10).await
     };
-    assert!(ask("p").await.unwrap().fresh);
-    assert_eq!(ask("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent, and has not arrived");
+    assert!(dispute("p").await.unwrap().fresh);
+    assert_eq!(dispute("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent but not received");
 }
 
-/// The row came in a transaction of its own: a death lost it, and a form that was sent twice wrote two.
+/// The audit entry commits with the step, so a crash cannot lose it and a resubmitted form cannot duplicate it.
 #[tokio::test]
-async fn each_step_of_an_officer_is_in_the_audit_log_once() {
+async fn audits_each_officer_action_once() {
     let mut world = World::new().await;
     world.books.officer = Some("li.wei".to_owned());
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
     world.open("p").await;
-    for said in [answer::Answer::Upheld, answer::Answer::Upheld, answer::Answer::Rejected] {
-        answer::answer(&world.books, &world.agreements, &id, said, "li.wei", "x").await.unwrap();
+    for decision in [answer::Answer::Upheld, answer::Answer::Upheld, answer::Answer::Rejected] {
+        answer::answer(&world.books, &world.agreements, &id, decision, "li.wei", "x").await.unwrap();
     }
     let rows = world.books.store.read("SELECT event_id FROM ledger WHERE chain = 'console'", &[]).await.unwrap();
     assert_eq!(rows.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [id.as_str(); 3]);
 }
 
 #[tokio::test]
-async fn a_later_version_names_its_own_object_or_that_of_the_first() {
+async fn resolves_a_later_schema_version_to_the_stored_object() {
     let world = World::new().await;
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
@@ -277,71 +279,75 @@ async fn a_later_version_names_its_own_object_or_that_of_the_first() {
     }
 }
 
-/// A mailbox shows a delivery, and a webhook is called, before the lane writes the receipt; the router may be later still.
+/// A partner can get a delivery before the lane writes the receipt, and even before the router commits.
 #[tokio::test]
-async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {
+async fn a_dispute_waits_for_a_delivery_that_is_not_recorded_yet() {
     let occurrence = Occurrence::at(&IdPrefix::of_row("file#1").unwrap(), &"e1".into(), "file#1");
-    let placed = DeliveryId::derive(&occurrence, &"p".into()).to_string();
+    let prefixed_id = DeliveryId::derive(&occurrence, &"p".into()).to_string();
     let arrival =
         "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'tekun', 'd', 'routed', 1, 0)";
     let mailbox = "INSERT INTO mailbox (partner, cursor, delivery_id, at, size, body) VALUES ('p', 1, $1, $2, 1, '')";
     let (world, id) = (World::new().await, delivery("e1", "p"));
     let store = &world.books.store;
-    // Behind a thousand others of its place it was not seen.
+    // The delivery must be found after a full page of other arrivals with the same prefix.
     let others = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                   SELECT value ->> 0, 'tekun', 'd', 'routed', 1, 0 FROM {rows}";
-    let place = IdPrefix::of_row("file#1").unwrap();
-    let before = (0..super::receipt_wait::ARRIVALS).map(|one| format!("{}-0{one}", place.as_str()));
+    let prefix = IdPrefix::of_row("file#1").unwrap();
+    let before = (0..super::receipt_wait::ARRIVALS).map(|one| format!("{}-0{one}", prefix.as_str()));
     store.write(others, &[store::Arg::rows(before)]).await.unwrap();
     store.write(arrival, &[occurrence.as_str().into()]).await.unwrap();
     store.write(mailbox, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
-    let ask = async |who: &str, id: &str| {
-        let (who, what) = (Disputant::Partner(who.to_owned()), DisputeTarget::Delivery(id.to_owned()));
-        open::open(&world.books, &world.agreements, &who, &what, &claim, 10)
+    let dispute = async |disputant: &str, id: &str| {
+        let (disputant, target) = (Disputant::Partner(disputant.to_owned()), DisputeTarget::Delivery(id.to_owned()));
+        open::open(&world.books, &world.agreements, &disputant, &target, &claim, 10)
             .await
             .map(|opened| opened.fresh)
             .map_err(|fault| fault.code)
     };
-    assert_eq!([ask("m", &id).await, ask("m", &placed).await], [Err(NOT_RECEIVED); 2], "somebody else's");
-    assert_eq!(tokio::join!(ask("p", &id), ask("p", &placed)), (Err(RECEIPT_PENDING), Err(RECEIPT_PENDING)));
-    // For the receipt of a query it waited an hour.
+    assert_eq!(
+        [dispute("m", &id).await, dispute("m", &prefixed_id).await],
+        [Err(NOT_RECEIVED); 2],
+        "the deliveries belong to another partner"
+    );
+    assert_eq!(tokio::join!(dispute("p", &id), dispute("p", &prefixed_id)), (Err(RECEIPT_PENDING), Err(RECEIPT_PENDING)));
+    // A verification query never gets a receipt, so the dispute must not wait for one.
     let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, \
                  attempts, sent_at, answered_at, delivery_id) VALUES ('Q', 'HD1', 0, 'P', 'ACKED', '', '', '', 0, 0, 1, $2, 0, $1)";
     store.write(query, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
-    assert_eq!(ask("p", &id).await, Err(NOT_RECEIVED));
+    assert_eq!(dispute("p", &id).await, Err(NOT_RECEIVED));
     store.write("DELETE FROM verification_query", &[]).await.unwrap();
     let late = async {
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     };
-    assert_eq!(tokio::join!(ask("p", &id), late).0, Ok(true));
+    assert_eq!(tokio::join!(dispute("p", &id), late).0, Ok(true));
 }
 
 #[tokio::test]
-async fn an_event_that_the_router_has_not_noted_yet_is_looked_for_again() {
+async fn retries_the_lookup_of_an_event_that_is_not_recorded_yet() {
     let world = World::new().await;
     let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
     let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
-    let (who, claim) =
+    let (disputant, claim) =
         (Disputant::Partner("p".to_owned()), Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None });
-    // The word comes at the end of the first look, however slow the machine is.
-    let looks = AtomicUsize::new(0);
-    let look = || async {
+    // Record the version at the end of the first lookup, so that the test does not depend on timing.
+    let lookups = AtomicUsize::new(0);
+    let lookup = || async {
         let found = versions::load_delivered(&world.books.store, &object_of("", "/systems/tekun", "person/v1", "k1"), None)
             .await
             .unwrap();
-        if looks.fetch_add(1, Ordering::Relaxed) == 0 {
+        if lookups.fetch_add(1, Ordering::Relaxed) == 0 {
             world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
         }
-        found.into_iter().find(|word| word.event_id == "e1").ok_or_else(|| base::error::Fault::new(NOT_RECEIVED, ""))
+        found.into_iter().find(|version| version.event_id == "e1").ok_or_else(|| base::error::Fault::new(NOT_RECEIVED, ""))
     };
-    assert!(receipt_wait::after_receipt_recorded(&world.books, "p", &named, look).await.is_ok());
-    assert!(open::open(&world.books, &world.agreements, &who, &named, &claim, 10).await.unwrap().fresh);
+    assert!(receipt_wait::after_receipt_recorded(&world.books, "p", &named, lookup).await.is_ok());
+    assert!(open::open(&world.books, &world.agreements, &disputant, &named, &claim, 10).await.unwrap().fresh);
 }
 
 #[tokio::test]
-async fn the_value_is_kept_as_a_hash_of_this_dispute_only() {
+async fn the_value_hash_differs_for_each_dispute() {
     let world = World::new().await;
     world.word("e1", 1, &["p", "h"], &[("p", "张伟"), ("h", "张伟")]).await;
     let (one, other) = (world.open("p").await, world.open("h").await);
@@ -350,14 +356,14 @@ async fn the_value_is_kept_as_a_hash_of_this_dispute_only() {
     assert!(one.said.plain.is_some() && one.said.plain != other.said.plain);
     let empty = DisputedValue::default();
     let object = object_of("", "/systems/tekun", "person/v1", "k1");
-    let words = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
+    let versions = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
     let field = Field { dispute: &one.id, pointer: "/name" };
-    let verdict = compare_version(&world.books, &world.agreements, &field, &empty, &words[0]).await.unwrap();
+    let verdict = compare_version(&world.books, &world.agreements, &field, &empty, &versions[0]).await.unwrap();
     assert_eq!(verdict, Verdict::Unknown, "nothing to compare with");
 }
 
 #[tokio::test]
-async fn workdays_until_the_deadline() {
+async fn counts_workdays_until_the_deadline() {
     let world = World::new().await;
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
@@ -369,7 +375,7 @@ async fn workdays_until_the_deadline() {
     assert!(!list::Dispute { state: "closed".to_owned(), ..late }.is_overdue());
 }
 
-/// Counts what is published, and answers always the same.
+/// A fake bus that counts published messages and always returns the same confirmation.
 struct Broker(AtomicUsize, Confirm);
 
 #[async_trait]
@@ -394,9 +400,9 @@ impl Bus for Broker {
     async fn close(&self) {}
 }
 
-/// It became a dead letter, the receiver kept the wrong value, and the dispute stayed open.
+/// Otherwise the receiver would keep the wrong value, and the dispute would stay open.
 #[tokio::test]
-async fn a_lost_withdrawal_goes_again_until_its_receiver_has_a_right_record() {
+async fn a_lost_withdrawal_is_rebuilt_until_the_receiver_is_corrected() {
     let world = World::new().await;
     world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     let id = world.open("p").await;
@@ -405,10 +411,10 @@ async fn a_lost_withdrawal_goes_again_until_its_receiver_has_a_right_record() {
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
     worker::step(&broker, &world.books, &world.agreements).await.unwrap();
     let first = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
-    let again = withdraw::rebuild_withdrawal(&world.books, &world.agreements, &id, "m").await.unwrap().unwrap();
-    let copy: Event = serde_json::from_slice(&again.body).unwrap();
-    assert_eq!((again.id, copy.kind.as_str(), copy.subject.as_str()), (first.delivery_id, "person.delete", "k1"));
-    // A back-fill brings the corrected record itself, whose sequence is that of the withdrawal.
+    let rebuilt = withdraw::rebuild_withdrawal(&world.books, &world.agreements, &id, "m").await.unwrap().unwrap();
+    let copy: Event = serde_json::from_slice(&rebuilt.body).unwrap();
+    assert_eq!((rebuilt.id, copy.kind.as_str(), copy.subject.as_str()), (first.delivery_id, "person.delete", "k1"));
+    // A backfill delivers the corrected record, which has the same sequence as the withdrawal.
     let sql = "UPDATE ledger SET body = $1 WHERE event_id = 'e2' AND kind = 'received'";
     let body = json!({ "occurrence": "o-e2", "to": [["p", "a", "test"], ["m", "a", "test"]] });
     world.books.store.write(sql, &[body.to_string().into()]).await.unwrap();
@@ -417,9 +423,9 @@ async fn a_lost_withdrawal_goes_again_until_its_receiver_has_a_right_record() {
     assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
 }
 
-/// It stood in the view of the namesake with whom its person had been merged.
+/// It must not appear under the namesake with whom its person had been merged.
 #[tokio::test]
-async fn a_withdrawal_is_filed_where_a_split_has_taken_the_wrong_record() {
+async fn a_withdrawal_follows_the_wrong_record_after_a_split() {
     let world = World::new().await;
     let store = &world.books.store;
     world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
@@ -436,7 +442,7 @@ async fn a_withdrawal_is_filed_where_a_split_has_taken_the_wrong_record() {
 }
 
 #[tokio::test]
-async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
+async fn does_not_repeat_a_withdrawal_that_the_router_sent() {
     let world = World::new().await;
     world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     let id = world.open("p").await;
@@ -447,9 +453,9 @@ async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
     answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
     worker::step(&broker, &world.books, &world.agreements).await.unwrap();
-    let told = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
-    assert_eq!((told.kind.as_str(), told.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
-    // The store had forgotten both receipts before the answer came: the dispute stayed open for ever.
+    let receiver = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
+    assert_eq!((receiver.kind.as_str(), receiver.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
+    // Both receipts expired before the answer. The dispute must still close, using the ledger.
     let sql =
         "INSERT INTO ledger VALUES ('d', $1, 3, 'delivered', $2, '', '', '', json_object('delivery', $3, 'receipt', 'r'), '')";
     let gone = EventId::new("e2").withdrawal("o-e2", "m").to_string();
@@ -459,9 +465,9 @@ async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
     assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
 }
 
-/// One officer upheld and another rejected at the same moment, and both were told that it was done.
+/// One officer upholds while another rejects. Only the first may succeed.
 #[tokio::test]
-async fn of_two_answers_at_once_the_second_is_refused() {
+async fn rejects_the_second_of_two_concurrent_answers() {
     use answer::Answer::{Rejected, Upheld};
     let world = World::new().await;
     world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;

@@ -67,18 +67,18 @@ impl Version {
 /// Loads the versions that were sent to at least one partner, oldest first. `also` adds an event that the caller knows about,
 /// because only the latest version is indexed for records routed before version history was kept.
 pub(super) async fn load_delivered(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
-    let mut words = with_withdrawals(store, object, also).await?;
-    words.retain(|word| !word.to.is_empty());
-    Ok(words)
+    let mut versions = with_withdrawals(store, object, also).await?;
+    versions.retain(|version| !version.to.is_empty());
+    Ok(versions)
 }
 
 /// Like [`load_delivered`], but also includes versions that were sent to nobody and only triggered withdrawals.
 pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
     let mut found: BTreeMap<String, Version> = BTreeMap::new();
-    let mut add = |event: String, sequence: i64, said: &str, newest: bool| {
+    let mut add = |event: String, sequence: i64, content_key: &str, newest: bool| {
         let one = found.entry(event.clone()).or_insert_with(|| Version { event_id: event, sequence, ..Version::default() });
         one.newest |= newest;
-        one.deleted |= said.starts_with("delete:");
+        one.deleted |= content_key.starts_with("delete:");
     };
     for row in store.read(EVENTS, &[object.into()]).await? {
         add(row.text(0), row.int(1), &row.text(2), row.int(3) == 1);
@@ -119,8 +119,8 @@ pub(super) async fn resolve_schema(
     let first = first_version(dataschema).into_owned();
     if first != dataschema {
         for object in objects_of(source, dataschema, subject) {
-            let words = store.read(EVENTS, &[object.into()]).await?;
-            if words.iter().any(|word| event.is_none_or(|event| word.str(0) == event)) {
+            let versions = store.read(EVENTS, &[object.into()]).await?;
+            if versions.iter().any(|version| event.is_none_or(|event| version.str(0) == event)) {
                 return Ok(dataschema.to_owned());
             }
         }
@@ -153,9 +153,9 @@ fn apply_received_entry(version: &mut Version, at: (i64, i64), body: &Value) {
 }
 
 /// Loads the events sent under these delivery IDs, for those copies that are still retained.
-pub(super) async fn copies(books: &DisputeStore, deliveries: &[String]) -> Result<BTreeMap<String, Event>, Error> {
+pub(super) async fn copies(disputes: &DisputeStore, deliveries: &[String]) -> Result<BTreeMap<String, Event>, Error> {
     let ids: Vec<&str> = deliveries.iter().map(String::as_str).collect();
-    let copies = DeliveryTable::Sent.read(&books.store, &books.keys, &ids).await?;
+    let copies = DeliveryTable::Sent.read(&disputes.store, &disputes.keys, &ids).await?;
     Ok(copies.into_iter().filter_map(|(id, body)| Some((id, serde_json::from_slice(&body).ok()?))).collect())
 }
 
@@ -170,14 +170,14 @@ pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTr
 /// queried again only for withdrawals, which are separate events.
 pub(super) async fn receipts_from_ledger(
     store: &Store,
-    words: &[Version],
+    versions: &[Version],
     deliveries: &[String],
 ) -> Result<BTreeMap<String, (i64, String)>, Error> {
     let (mut receipts, mut events) = (Vec::new(), Vec::new());
-    for word in words {
-        receipts.extend_from_slice(&word.receipts);
+    for version in versions {
+        receipts.extend_from_slice(&version.receipts);
         events.extend(
-            word.withdrawals.iter().filter(|(delivery, _)| deliveries.contains(delivery)).map(|(_, event)| event.clone()),
+            version.withdrawals.iter().filter(|(delivery, _)| deliveries.contains(delivery)).map(|(_, event)| event.clone()),
         );
     }
     receipts.extend(receipt::proven(store, events).await?);

@@ -36,36 +36,36 @@ const SAME_RECORDS: &str = "UPDATE person_event SET records = COALESCE((SELECT w
 /// with the same IDs.
 pub(super) async fn publish_due(
     bus: &dyn Bus,
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
 ) -> Result<(), Error> {
-    let mut due = list::receivers(&books.store, &dispute.id).await?;
+    let mut due = list::receivers(&disputes.store, &dispute.id).await?;
     // A partner whose file was removed has no queue. Its withdrawal stays due until it is waived.
     due.retain(|one| one.state == "due" && agreements.partner(&one.subscription).is_some());
     if due.is_empty() {
         return Ok(());
     }
-    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
+    let versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
     let wrong: Vec<String> = due.iter().map(|one| one.wrong_delivery.clone()).collect();
-    let copies = versions::copies(books, &wrong).await?;
+    let copies = versions::copies(disputes, &wrong).await?;
     for one in &due {
         // If the partner has since been sent a newer version, a deletion would remove the correct value. The exception is a
         // withdrawal that may already be on the bus: it must be counted, and its sequence is older than that version's.
-        if let Some(to) = newer(&words, dispute, one).filter(|_| one.delivery_id.is_empty()) {
-            await_newer_delivery(books, dispute, one, &to.delivery()).await?;
+        if let Some(to) = newer(&versions, dispute, one).filter(|_| one.delivery_id.is_empty()) {
+            await_newer_delivery(disputes, dispute, one, &to.delivery()).await?;
             continue;
         }
-        let copy = withdrawal(&books.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
+        let copy = withdrawal(&disputes.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
         let Some(delivery) = copy.deliveryid.clone() else { continue };
-        if !record_attempt(books, dispute, one, delivery.as_str()).await? {
+        if !record_attempt(disputes, dispute, one, delivery.as_str()).await? {
             continue;
         }
         let message = Message::delivery(&SubscriptionId::from(one.subscription.as_str()), &delivery, &copy);
         match bus.publish(vec![message]).await.first() {
-            Some(Confirm::Stored) => record_sent(books, dispute, one, &copy, &words).await?,
+            Some(Confirm::Stored) => record_sent(disputes, dispute, one, &copy, &versions).await?,
             Some(Confirm::Returned) => {}
-            _ => return Err(Error::Unreachable("the bus has not confirmed a withdrawal".to_owned())),
+            _ => return Err(Error::Unreachable("the message bus did not confirm a withdrawal".to_owned())),
         }
     }
     Ok(())
@@ -77,38 +77,38 @@ pub(super) async fn publish_due(
 /// # Errors
 /// The database failed, the dispute or receiver is unknown, or part of the archive or the wrong copy cannot be read.
 pub async fn rebuild_withdrawal(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     agreements: &Agreements,
     id: &str,
     subscription: &str,
 ) -> Result<Option<Message>, Error> {
-    let found = books.store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await?.first().map(Dispute::of);
-    let receivers = list::receivers(&books.store, id).await?;
+    let found = disputes.store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await?.first().map(Dispute::of);
+    let receivers = list::receivers(&disputes.store, id).await?;
     let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
-        return Err(Error::Unfit(Box::new(Fault::new(NO_DISPUTE, "there is no such dispute"))));
+        return Err(Error::Unfit(Box::new(Fault::new(NO_DISPUTE, "dispute not found"))));
     };
-    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
-    if let Some(to) = newer(&words, &dispute, &one) {
-        await_newer_delivery(books, &dispute, &one, &to.delivery()).await?;
+    let versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
+    if let Some(to) = newer(&versions, &dispute, &one) {
+        await_newer_delivery(disputes, &dispute, &one, &to.delivery()).await?;
         return Ok(None);
     }
-    let copies = versions::copies(books, std::slice::from_ref(&one.wrong_delivery)).await?;
-    let copy = withdrawal(&books.keys, agreements, &dispute, &one, copies.get(&one.wrong_delivery));
+    let copies = versions::copies(disputes, std::slice::from_ref(&one.wrong_delivery)).await?;
+    let copy = withdrawal(&disputes.keys, agreements, &dispute, &one, copies.get(&one.wrong_delivery));
     Ok(copy.deliveryid.as_ref().map(|delivery| Message::delivery(&SubscriptionId::from(subscription), delivery, &copy)))
 }
 
 /// Returns the latest delivery to a receiver of the corrected version or a later one. A backfill may have delivered the
 /// corrected version itself.
-fn newer<'a>(words: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&'a Recipient> {
-    let since = words.iter().position(|word| word.event_id == dispute.fix_event)?;
-    words[since..].iter().rev().find_map(|word| word.to(&to.subscription))
+fn newer<'a>(versions: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&'a Recipient> {
+    let since = versions.iter().position(|version| version.event_id == dispute.fix_event)?;
+    versions[since..].iter().rev().find_map(|version| version.to(&to.subscription))
 }
 
 /// Records that the withdrawal may be on the bus from now on. Returns false if it has been waived or handled by another
 /// router.
-async fn record_attempt(books: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<bool, Error> {
+async fn record_attempt(disputes: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
-    books
+    disputes
         .store
         .write(sql, &[dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()])
         .await
@@ -116,11 +116,11 @@ async fn record_attempt(books: &DisputeStore, dispute: &Dispute, to: &Receiver, 
 }
 
 /// Switches the receiver from a withdrawal to awaiting the receipt of a newer version that it was sent.
-async fn await_newer_delivery(books: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
+async fn await_newer_delivery(disputes: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
     let sql = "UPDATE dispute_receiver SET kind = 'version', state = 'sent', delivery_id = $3 \
                WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent') AND delivery_id = $5";
     let args = [dispute.id.as_str(), &to.subscription, delivery, &to.state, &to.delivery_id].map(Arg::from);
-    books.store.write(sql, &args).await.map(|_| ())
+    disputes.store.write(sql, &args).await.map(|_| ())
 }
 
 /// Builds the deletion event for a receiver, with the identifiers under which it knows the record.
@@ -179,23 +179,27 @@ fn stored_partition_key(keys: &Keys, dispute: &Dispute, to: &Receiver) -> Option
 fn key(agreements: &Agreements, dataset: &str, to: &Receiver, wrong: Option<&Event>) -> Value {
     let terms = compare::applicable_agreements(agreements, &to.subscription, &to.agreement, dataset, &to.purpose);
     let fields: Vec<String> = terms.iter().flat_map(|one| agreements.delete_key_fields(&to.subscription, &one.id)).collect();
-    let had = wrong.and_then(|wrong| wrong.data.record.as_object());
-    let kept = had.into_iter().flatten().filter(|(name, _)| fields.contains(name));
-    Value::Object(kept.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>())
+    let delivered = wrong.and_then(|wrong| wrong.data.record.as_object());
+    let key_fields = delivered.into_iter().flatten().filter(|(name, _)| fields.contains(name));
+    Value::Object(key_fields.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>())
 }
 
 /// Records a published withdrawal in one transaction: its state, the reconciliation counts and the ledger entry.
 async fn record_sent(
-    books: &DisputeStore,
+    disputes: &DisputeStore,
     dispute: &Dispute,
     to: &Receiver,
     copy: &Event,
-    words: &[Version],
+    versions: &[Version],
 ) -> Result<(), Error> {
     let delivery = copy.deliveryid.as_ref().map(DeliveryId::as_str).unwrap_or_default();
-    let persons = words.iter().find(|word| word.event_id == to.wrong_event).map(|word| word.persons.clone()).unwrap_or_default();
-    let persons = current_keys::filed_under(&books.store, &to.wrong_event, &persons).await?;
-    let mut tx = books.store.begin().await?;
+    let persons = versions
+        .iter()
+        .find(|version| version.event_id == to.wrong_event)
+        .map(|version| version.persons.clone())
+        .unwrap_or_default();
+    let persons = current_keys::filed_under(&disputes.store, &to.wrong_event, &persons).await?;
+    let mut tx = disputes.store.begin().await?;
     // The withdrawal is already on the bus, even if its receiver has been waived since.
     let sql = "UPDATE dispute_receiver SET state = CASE state WHEN 'due' THEN 'sent' ELSE state END, delivery_id = $3 \
                WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'waived')";
@@ -213,7 +217,7 @@ async fn record_sent(
     let body = json!({ "occurrence": copy.occurrence, "to": [[to.subscription, to.agreement, to.purpose]], "persons": persons,
         "dispute": dispute.id, "withdraws": to.wrong_event, "division": copy.division });
     let row = entry(Kind::Received, (copy.id.as_str(), system, &dispute.dataset), body);
-    books.append_to_ledger(&mut tx, &[store::ledger::Entry { bookdate: day.to_owned(), ..row }]).await?;
+    disputes.append_to_ledger(&mut tx, &[store::ledger::Entry { bookdate: day.to_owned(), ..row }]).await?;
     tx.commit().await
 }
 
@@ -245,12 +249,12 @@ mod tests {
         sex = "plain"
     "#;
 
-    /// It opened only with the id of the delivery that is taken back, which a withdrawal does not name.
+    /// A withdrawal does not name the original delivery, so its fields must be re-encrypted for its own ID.
     #[test]
-    fn an_encrypted_key_opens_with_the_id_of_the_withdrawal() {
-        let (dir, govern) = (tempfile::tempdir().unwrap(), AgreementKeys::new([7; 32]));
+    fn encrypted_key_fields_decrypt_with_the_withdrawal_id() {
+        let (dir, agreement_keys) = (tempfile::tempdir().unwrap(), AgreementKeys::new([7; 32]));
         std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
-        let agreements = Agreements::load(dir.path(), &govern).unwrap();
+        let agreements = Agreements::load(dir.path(), &agreement_keys).unwrap();
         let mut event = placeholder_event(b"");
         (event.kind, event.dataschema) = ("person.upsert".to_owned(), "person/v1".to_owned());
         (event.division, event.data.record) = (PROVINCE.to_owned(), json!({ "no": "A1", "cards": ["C1"], "sex": "1" }));
@@ -258,31 +262,33 @@ mod tests {
         let (subscription, wrong_delivery) = ("e".to_owned(), wrong.delivery.to_string());
         let to = Receiver { subscription, agreement: wrong.agreement, wrong_delivery, ..Receiver::default() };
         let dispute = Dispute { system: "tekun".to_owned(), dataset: "person".to_owned(), ..Dispute::default() };
-        let [copy, again] = [(); 2].map(|()| withdrawal(&Keys::dry_run(), &agreements, &dispute, &to, Some(&wrong.event)));
+        let [copy, rebuilt] = [(); 2].map(|()| withdrawal(&Keys::dry_run(), &agreements, &dispute, &to, Some(&wrong.event)));
         let (id, record) = (copy.deliveryid.as_ref().unwrap(), &copy.data.record);
-        let open = |field: &str, value: &Value| decrypt(&govern.data_key("e"), &format!("{id}/{field}"), value.as_str().unwrap());
+        let open = |field: &str, value: &Value| {
+            decrypt(&agreement_keys.data_key("e"), &format!("{id}/{field}"), value.as_str().unwrap())
+        };
         assert_eq!(open("no", &record["no"]).as_deref(), Some("A1"));
         assert_eq!(open("cards", &record["cards"][0]).as_deref(), Some("C1"));
         assert_eq!(record["sex"], "1");
-        assert_eq!(copy.to_bytes(), again.to_bytes());
+        assert_eq!(copy.to_bytes(), rebuilt.to_bytes());
     }
 
-    /// Without a copy it went under a key of its own. Replayed, it came after a back-fill and took the corrected record away.
+    /// With another partition key, a replayed withdrawal could overtake a backfill and delete the corrected record.
     #[test]
-    fn a_withdrawal_without_a_copy_keeps_its_place_among_the_versions() {
+    fn a_withdrawal_without_a_copy_keeps_the_partition_key() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
         let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap();
-        // The keys are changed while the dispute is open.
+        // The keys are rotated while the dispute is open.
         let old = Keys::dry_run();
-        let said = compare::DisputedValue { partition: Some(old.seal(b"household")), ..compare::DisputedValue::default() };
+        let disputed = compare::DisputedValue { partition: Some(old.seal(b"household")), ..compare::DisputedValue::default() };
         let changing = old.next().unwrap();
-        let stored = store::reseal::reencrypt_text(&changing, &serde_json::to_string(&said).unwrap(), &[]).unwrap();
-        let (said, new) = (serde_json::from_str(&stored).unwrap(), Keys { before: None, ..changing });
+        let stored = store::reseal::reencrypt_text(&changing, &serde_json::to_string(&disputed).unwrap(), &[]).unwrap();
+        let (disputed, new) = (serde_json::from_str(&stored).unwrap(), Keys { before: None, ..changing });
         let [system, dataset, object_id, event_id] = ["tekun", "person", "object", "e2"].map(str::to_owned);
-        let dispute = Dispute { system, dataset, object_id, event_id, said, ..Dispute::default() };
-        for (keys, had, expected) in [(&new, "e2", "household"), (&new, "e1", "object"), (&old, "e2", "object")] {
-            let to = Receiver { subscription: "e".to_owned(), wrong_event: had.to_owned(), ..Receiver::default() };
+        let dispute = Dispute { system, dataset, object_id, event_id, said: disputed, ..Dispute::default() };
+        for (keys, received, expected) in [(&new, "e2", "household"), (&new, "e1", "object"), (&old, "e2", "object")] {
+            let to = Receiver { subscription: "e".to_owned(), wrong_event: received.to_owned(), ..Receiver::default() };
             // This partner has opaque keys, so it gets a hash of the partition key.
             let mut concealed = placeholder_event(b"");
             (concealed.kind, concealed.dataschema) = ("person.delete".to_owned(), "person/v1".to_owned());
@@ -292,9 +298,8 @@ mod tests {
         }
     }
 
-    /// After a renewal under another id a withdrawal had no key field.
     #[test]
-    fn the_key_fields_outlive_the_id_of_the_agreement() {
+    fn key_fields_survive_a_renewal_under_another_agreement_id() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
         let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap();

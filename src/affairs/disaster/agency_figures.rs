@@ -40,23 +40,24 @@ pub struct AgencyFigures {
 /// # Errors
 /// The file is invalid.
 pub fn read(text: &str, event_no: Option<&str>) -> Result<(String, Vec<AgencyFigures>), Fault> {
-    let wrong = |message: &'static str, pointer: &str| Fault::new(BAD_FIGURES, message).at_pointer(pointer.to_owned());
+    let invalid = |message: &'static str, pointer: &str| Fault::new(BAD_FIGURES, message).at_pointer(pointer.to_owned());
     let file: Value = serde_json::from_str(text)
-        .map_err(|error| base::text_file::at_json(Fault::new(BAD_FIGURES, "the file is not JSON"), text, &error))?;
+        .map_err(|error| base::text_file::at_json(Fault::new(BAD_FIGURES, "the file is not valid JSON"), text, &error))?;
     let event_no = match event_no {
         Some(number) => number.to_owned(),
         None => number_of(&file["event"]).ok_or_else(|| {
-            wrong("the event cannot be numbered", "/event")
+            invalid("cannot derive the event number", "/event")
                 .expected("hazard, start and core_divisions")
-                .hint("or give the number")
+                .hint("or give the event number explicitly")
         })?,
     };
     let reports = file["reports"].as_array().filter(|reports| !reports.is_empty());
-    let reports = reports.ok_or_else(|| wrong("there are no reports", "/reports"))?;
-    let published = reports.iter().enumerate().map(|(place, report)| {
-        let one = report.as_object().and_then(published);
-        one.ok_or_else(|| {
-            wrong("a report has no source or no time", &format!("/reports/{place}")).expected("source, and as_of with a zone")
+    let reports = reports.ok_or_else(|| invalid("there are no reports", "/reports"))?;
+    let published = reports.iter().enumerate().map(|(index, report)| {
+        let figures = report.as_object().and_then(published);
+        figures.ok_or_else(|| {
+            invalid("a report has no source or no time", &format!("/reports/{index}"))
+                .expected("source, and as_of with a time zone")
         })
     });
     Ok((event_no, published.collect::<Result<_, _>>()?))
@@ -73,9 +74,9 @@ fn number_of(event: &Value) -> Option<String> {
 fn published(report: &Map<String, Value>) -> Option<AgencyFigures> {
     let source = report.get("source")?.as_str()?.to_owned();
     let as_of = report::millis(report.get("as_of")?.as_str()?);
-    let known = |name: &str| NAMES.iter().find(|(own, _)| *own == name).map_or(name, |(_, code)| code).to_owned();
+    let indicator_code = |name: &str| NAMES.iter().find(|(field, _)| *field == name).map_or(name, |(_, code)| code).to_owned();
     let figures = report.iter().filter(|(name, _)| *name != "source" && *name != "as_of");
-    let figures = figures.map(|(name, value)| (known(name), value.clone())).collect();
+    let figures = figures.map(|(name, value)| (indicator_code(name), value.clone())).collect();
     (as_of > 0).then(|| AgencyFigures { source, as_of: clock::rfc3339_of(as_of), figures })
 }
 
@@ -115,8 +116,8 @@ pub async fn remove(store: &Store, event_no: &str, all: &[AgencyFigures], by: Ac
         removed += tx.execute(sql, &args).await.map_err(|error| error.fault())?;
     }
     if removed == 0 {
-        let fault = Fault::new(BAD_FIGURES, "no figures of these sources and times are kept for the event");
-        return Err(fault.hint("give the number and the file with which they were entered"));
+        let fault = Fault::new(BAD_FIGURES, "the event has no stored figures for these sources and times");
+        return Err(fault.hint("give the event number and the file that were used to import them"));
     }
     report_actions::audit_decision(&mut tx, by, "disaster-figures-remove", &[event_no]).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
@@ -150,9 +151,9 @@ pub fn conflicts(own: &BTreeMap<String, Value>, published: &[AgencyFigures]) -> 
     for (source, figures) in all {
         last.extend(figures.iter().filter_map(|(code, value)| Some(((code, source), number(value)?))));
     }
-    let mut said: BTreeMap<&String, BTreeSet<Decimal>> = BTreeMap::new();
+    let mut values_by_code: BTreeMap<&String, BTreeSet<Decimal>> = BTreeMap::new();
     for ((code, _), number) in last {
-        said.entry(code).or_default().insert(number.normalize());
+        values_by_code.entry(code).or_default().insert(number.normalize());
     }
-    said.into_iter().filter(|(_, values)| values.len() > 1).map(|(code, _)| code.clone()).collect()
+    values_by_code.into_iter().filter(|(_, values)| values.len() > 1).map(|(code, _)| code.clone()).collect()
 }

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn two_hours_and_nine_ten_and_twelve() {
+    fn computes_the_deadline_of_each_level_and_report_type() {
         let began = at(datetime!(2017-07-13 18:00 +8));
         assert_eq!(due("INITIAL", Level::County, began + HOUR, began), Some(began + 2 * HOUR));
         let midnight = at(datetime!(2017-07-15 0:00 +8));
@@ -104,14 +104,14 @@ mod tests {
         assert_eq!(seconds_late(due("CORRECTION", Level::County, 0, 0), midnight), 0);
     }
 
-    /// The schema allows it, and nobody could see or return the report.
+    /// The schema allows this date, so it must not break the views or the workflow.
     #[test]
-    fn figures_of_the_last_day_of_all_have_a_clock() {
+    fn computes_a_deadline_on_the_maximum_date() {
         let last = at(datetime!(9999-12-31 23:00 +8));
         assert_eq!(due("CONTINUING", Level::County, last, 0), Some(last + 10 * HOUR));
     }
 
-    /// Whether the report after this one is missing.
+    /// Returns whether the next report is overdue.
     fn is_stale(report_type: &str, hazard: &str, as_of: i64, at: i64) -> bool {
         next_due(report_type, Level::County, hazard, as_of).is_some_and(|due| at >= due)
     }
@@ -123,7 +123,7 @@ mod tests {
         assert!(is_stale("CONTINUING", "010200", midnight, midnight + 33 * HOUR));
         assert!(!is_stale("FINAL", "010200", midnight, midnight + 99 * DAY_MS));
         assert!(!is_stale("CONTINUING", "010100", midnight, midnight + 9 * DAY_MS));
-        // The first report of an evening is followed by figures to 24:00, told by 9:00.
+        // After an initial report in the evening, the figures up to 24:00 are due by 9:00.
         for evening in [midnight - 5 * HOUR, midnight - 2 * MINUTE] {
             assert!(!is_stale("INITIAL", "010200", evening, midnight + 9 * HOUR - 1));
             assert!(is_stale("INITIAL", "010200", evening, midnight + 9 * HOUR));

@@ -30,22 +30,22 @@ pub async fn store_reports<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<I
 /// Groups the events by report, dropping stale versions. All other versions are kept, because resubmitting a report resets
 /// its approvals.
 fn versions_by_report<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
-    let mut words = BTreeMap::<&str, Vec<&Event>>::new();
+    let mut versions = BTreeMap::<&str, Vec<&Event>>::new();
     for &event in reports {
-        let words = words.entry(key_of(event)).or_default();
-        words.extend(words.last().is_none_or(|known| known.sequence <= event.sequence).then_some(event));
+        let versions = versions.entry(key_of(event)).or_default();
+        versions.extend(versions.last().is_none_or(|previous| previous.sequence <= event.sequence).then_some(event));
     }
-    words.into_values().collect()
+    versions.into_values().collect()
 }
 
-async fn store(tx: &mut Tx, words: Vec<&Event>) -> Result<(), Error> {
-    let (gone, kept): (Vec<&Event>, Vec<&Event>) = words.into_iter().partition(|event| event.is_deletion());
-    if !kept.is_empty() {
-        let rows: Vec<Value> = kept.into_iter().map(row).collect();
+async fn store(tx: &mut Tx, versions: Vec<&Event>) -> Result<(), Error> {
+    let (deletions, upserts): (Vec<&Event>, Vec<&Event>) = versions.into_iter().partition(|event| event.is_deletion());
+    if !upserts.is_empty() {
+        let rows: Vec<Value> = upserts.into_iter().map(row).collect();
         tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
     }
-    if !gone.is_empty() {
-        let rows: Vec<Value> = gone.into_iter().map(|event| json!([key_of(event)])).collect();
+    if !deletions.is_empty() {
+        let rows: Vec<Value> = deletions.into_iter().map(|event| json!([key_of(event)])).collect();
         let sql = "DELETE FROM disaster_report WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
         tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
     }
@@ -115,9 +115,9 @@ mod tests {
     use crate::disaster::{ministry_report, report};
     use store::Store;
 
-    /// The workbook for the ministry said that nothing had been reported, and a corrected place stayed where it was.
+    /// The workbook for the ministry must still show the figures that were submitted.
     #[tokio::test]
-    async fn a_report_that_is_entered_again_has_its_new_place_and_what_was_sent_of_it() {
+    async fn a_resubmitted_report_updates_its_division_and_keeps_the_sent_figures() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for (sequence, (status, dead)) in (1..).zip([("REPORTED", 12), ("ENTERED", 13), ("PROV_CHECKED", 14)]) {
@@ -129,13 +129,13 @@ mod tests {
             tx.commit().await.unwrap();
         }
         let reports = report::load(&store, "e", "220221103").await.unwrap();
-        let told = ministry_report::ministry_overview("e", &reports, "220000000000", clock::millis());
-        assert_eq!((&told.verified.totals["A03"], &told.reported.totals["A03"]), (&json!(14), &json!(12)));
+        let overview = ministry_report::ministry_overview("e", &reports, "220000000000", clock::millis());
+        assert_eq!((&overview.verified.totals["A03"], &overview.reported.totals["A03"]), (&json!(14), &json!(12)));
     }
 
-    /// Report `1.0` became report 0, which never counts, and the people of a village were not known.
+    /// Otherwise report `1.0` would become report 0, which never counts.
     #[tokio::test]
-    async fn an_integer_with_a_point_is_that_integer() {
+    async fn parses_integers_written_as_floats() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let events = [
@@ -152,16 +152,16 @@ mod tests {
         assert_eq!((rows[0].int(0), rows[0].int(1)), (1, 730));
     }
 
-    /// It stayed returned, and its dead were in no sum.
+    /// Otherwise it would stay returned, and its deaths would be missing from the totals.
     #[tokio::test]
-    async fn a_report_that_is_changed_and_back_within_a_batch_is_entered_again() {
+    async fn a_report_changed_and_reverted_in_one_batch_is_resubmitted() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let word = |dead: u8| {
+        let version = |dead: u8| {
             let record = json!({ "report_key": "r", "status": "ENTERED", "indicators": { "A03": dead } });
             Event::new("toy", format!("e{dead}").into(), "disaster-report", record)
         };
-        for batch in [vec![word(3)], vec![word(4), word(3)]] {
+        for batch in [vec![version(3)], vec![version(4), version(3)]] {
             store.write("UPDATE disaster_report SET status = 'RETURNED'", &[]).await.unwrap();
             let mut tx = store.begin().await.unwrap();
             store_reports(&mut tx, &keys, batch.iter()).await.unwrap();

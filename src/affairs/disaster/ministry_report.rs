@@ -37,27 +37,30 @@ pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str
     let states = if province { &BY_PROVINCE[..] } else { &BY_COUNTY[..] };
     let all = roll_up(event_no, reports, office, at);
     // Decide exclusion over all reports. A report is out of order whether or not its predecessor is verified.
-    let refused: BTreeSet<&str> = all.places.refused.iter().map(|refused| refused.report.as_str()).collect();
-    let counts = |report: &Report| report.as_of <= at && !refused.contains(report.key.as_str());
+    let excluded: BTreeSet<&str> = all.places.refused.iter().map(|excluded| excluded.report.as_str()).collect();
+    let counts = |report: &Report| report.as_of <= at && !excluded.contains(report.key.as_str());
     let is_verified = |report: &Report| states.contains(&report.status.as_str()) && counts(report);
-    let may = province || all.direct.iter().any(|county| county.county == office);
+    let may_report = province || all.direct.iter().any(|county| county.county == office);
     let sendable = |report: &&Report| counts(report) && report_actions::may_act(report, ReportAction::Report, office);
-    let waits = |report: &&Report| report.division.starts_with(stem(office)) && !is_verified(report);
-    let mut left_out: Vec<(String, Option<&Report>)> =
-        newest(reports, is_verified).into_iter().filter(waits).map(|report| (report.division.clone(), Some(report))).collect();
-    left_out.extend(all.places.silent.iter().map(|place| (place.clone(), None)));
+    let is_unverified = |report: &&Report| report.division.starts_with(stem(office)) && !is_verified(report);
+    let mut left_out: Vec<(String, Option<&Report>)> = newest(reports, is_verified)
+        .into_iter()
+        .filter(is_unverified)
+        .map(|report| (report.division.clone(), Some(report)))
+        .collect();
+    left_out.extend(all.places.silent.iter().map(|area| (area.clone(), None)));
     // A township whose only report does not count is also silent. List it once, with that report.
     let mut named = BTreeSet::new();
-    left_out.retain(|(place, _)| named.insert(place.clone()));
+    left_out.retain(|(area, _)| named.insert(area.clone()));
     // List first the areas that have a report that the office can act on.
     left_out.sort_by(|one, other| (one.1.is_none(), &one.0).cmp(&(other.1.is_none(), &other.0)));
     MinistryOverview {
-        ready: if may { reports.iter().filter(sendable).collect() } else { Vec::new() },
+        ready: if may_report { reports.iter().filter(sendable).collect() } else { Vec::new() },
         reported: roll_up(event_no, &as_sent(reports), office, at),
         verified: roll_up(event_no, &exclude_others(reports, is_verified), office, at),
         uncounted: reports.iter().filter(|report| !counts(report)).map(|report| report.key.as_str()).collect(),
         left_out,
-        may,
+        may: may_report,
     }
 }
 
@@ -87,11 +90,11 @@ fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Rep
     let mut last: Vec<&Report> = Vec::new();
     for report in reports {
         match last.last_mut() {
-            Some(known) if known.division == report.division => {
-                let waits = known.report_type != "ZERO" && !is_verified(known);
-                let is_later = known.event_no == report.event_no || known.as_of <= report.as_of;
-                if is_later && !(waits && report.report_type == "ZERO") {
-                    *known = report;
+            Some(previous) if previous.division == report.division => {
+                let is_unverified = previous.report_type != "ZERO" && !is_verified(previous);
+                let is_later = previous.event_no == report.event_no || previous.as_of <= report.as_of;
+                if is_later && !(is_unverified && report.report_type == "ZERO") {
+                    *previous = report;
                 }
             }
             _ => last.push(report),
@@ -119,7 +122,7 @@ pub struct MinistrySubmission {
 ///
 /// # Errors
 /// The database failed.
-pub async fn sent(store: &Store, event_no: &str, stem: &str) -> Result<Vec<MinistrySubmission>, Error> {
+pub async fn sent(store: &Store, event_no: &str, prefix: &str) -> Result<Vec<MinistrySubmission>, Error> {
     let sql = "SELECT a.at, a.office, a.officer, a.reason, COUNT(*), \
                CAST(SUM(CASE WHEN r.revision + r.again <> a.revision THEN 1 ELSE 0 END) AS BIGINT), MAX(a.late) \
                FROM disaster_report r JOIN disaster_act a ON a.report_key = r.report_key \
@@ -138,5 +141,5 @@ pub async fn sent(store: &Store, event_no: &str, stem: &str) -> Result<Vec<Minis
             late: row.int(6),
         }
     };
-    Ok(store.read(sql, &[event_no.into(), stem.into()]).await?.iter().map(sent).collect())
+    Ok(store.read(sql, &[event_no.into(), prefix.into()]).await?.iter().map(sent).collect())
 }

@@ -72,14 +72,14 @@ fn canonical_prefix(code: &str) -> &str {
     base::domain::division::stem_in(code, i32::MAX)
 }
 
-/// Returns the [`canonical_prefix`] of the county that contains `place`.
-fn county_of(place: &str) -> &str {
-    canonical_prefix(place.get(..6).unwrap_or(place))
+/// Returns the [`canonical_prefix`] of the county that contains `division`.
+fn county_of(division: &str) -> &str {
+    canonical_prefix(division.get(..6).unwrap_or(division))
 }
 
-/// Returns whether `place` is inside `division`. A county matches under both its old and its new code.
-fn is_within(place: &str, division: &str) -> bool {
-    place.starts_with(stem(division)) || (level(division) == 3 && county_of(place) == canonical_prefix(division))
+/// Returns whether `code` is inside `division`. A county matches under both its old and its new code.
+fn is_within(code: &str, division: &str) -> bool {
+    code.starts_with(stem(division)) || (level(division) == 3 && county_of(code) == canonical_prefix(division))
 }
 
 /// Pads a division code with zeros to twelve digits.

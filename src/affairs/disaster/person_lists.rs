@@ -52,31 +52,33 @@ pub(super) async fn store_lists(tx: &mut Tx, keys: &Keys, reports: &[&Event]) ->
     Ok(())
 }
 
-/// Loads a report's person lists. With `whole`, names and ID numbers are unmasked and the required reason is recorded.
+/// Loads a report's person lists. With `unmasked`, names and ID numbers are unmasked and the required reason is recorded.
 ///
 /// # Errors
 /// The report has no lists, or the database failed.
-pub async fn read(store: &Store, keys: &Keys, report: &str, whole: bool, reason: &str) -> Result<Vec<PersonList>, Fault> {
-    if whole && reason.trim().is_empty() {
-        return Err(Fault::new(NO_REASON, "names and numbers are shown with a reason only").hint("say with --reason what for"));
+pub async fn read(store: &Store, keys: &Keys, report: &str, unmasked: bool, reason: &str) -> Result<Vec<PersonList>, Fault> {
+    if unmasked && reason.trim().is_empty() {
+        return Err(
+            Fault::new(NO_REASON, "a reason is required to show names and ID numbers").hint("give the purpose with --reason")
+        );
     }
     let sql = "SELECT kind, entries, body FROM disaster_ledger WHERE report_key = $1 ORDER BY kind";
     let rows = store.read(sql, &[report.into()]).await.map_err(|error| error.fault())?;
     if rows.is_empty() {
-        let fault = Fault::new(NO_REPORT, "there are no lists beside a report of this key");
-        return Err(fault.hint("they come with verified reports; `civilhub disaster reports EVENT` shows them"));
+        let fault = Fault::new(NO_REPORT, "the report with this key has no person lists");
+        return Err(fault.hint("person lists come with verified reports. `civilhub disaster reports EVENT` shows the reports"));
     }
-    if whole {
+    if unmasked {
         let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'read-ledger', '', $2, $3, 0)";
         let reason = super::reason::redact_reason(reason);
         store.write(sql, &[report.into(), reason.into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
     }
-    let ledger = |row: &store::Row| {
+    let list = |row: &store::Row| {
         let persons: Vec<Value> = store::sealed::json(keys, row.str(2)).map_err(|error| error.fault())?;
-        let persons = persons.into_iter().map(|person| if whole { person } else { masked(person) }).collect();
+        let persons = persons.into_iter().map(|person| if unmasked { person } else { masked(person) }).collect();
         Ok(PersonList { report: report.to_owned(), kind: row.text(0), entries: row.int(1), persons })
     };
-    rows.iter().map(ledger).collect()
+    rows.iter().map(list).collect()
 }
 
 /// Masks a person for anyone who may see the report. Drops the note, because it may state a cause of death.
@@ -89,9 +91,8 @@ fn masked(person: Value) -> Value {
 mod tests {
     use super::*;
 
-    /// The last one took the place of the others.
     #[tokio::test]
-    async fn lists_of_one_kind_keep_all_their_persons() {
+    async fn combines_lists_of_the_same_kind() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let record = json!({ "ledgers": [
@@ -108,9 +109,9 @@ mod tests {
         assert_eq!(sizes, [("collapsed", 1, 1), ("deaths", 3, 3)]);
     }
 
-    /// The deletion of a system with keys of its own left the report standing, though it named it.
+    /// A source may use its own row keys as subjects.
     #[tokio::test]
-    async fn every_deletion_takes_the_lists_and_one_that_names_the_report_takes_that() {
+    async fn a_deletion_removes_the_lists_and_the_report_that_it_names() {
         let whole = json!({ "report_key": "r", "ledgers": [{ "kind": "deaths", "persons": [{ "name": "孙立" }] }] });
         for (deletion, reports) in [(json!({ "report_key": "r" }), 0), (json!({}), 1)] {
             let dir = tempfile::tempdir().unwrap();
@@ -118,7 +119,7 @@ mod tests {
             let mut batch = Vec::new();
             for (op, record, expected) in [("upsert", whole.clone(), (1, 1)), ("delete", deletion, (reports, 0))] {
                 let event = Event::new("new-reports", op.into(), "disaster-report", record);
-                // The report comes once more with its deletion: in one batch the lists stayed.
+                // The report is sent again in the same batch as its deletion.
                 batch.push(Event { subject: "17".to_owned(), kind: format!("disaster-report.{op}"), ..event });
                 let mut tx = store.begin().await.unwrap();
                 crate::disaster::store_reports(&mut tx, &keys, batch.iter()).await.unwrap();
@@ -131,14 +132,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_list_under_newer_keys_is_not_one_without_persons() {
+    async fn an_undecryptable_list_is_an_error_and_not_empty() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let newer = Keys::dry_run().next().unwrap();
         let sql = "INSERT INTO disaster_ledger (report_key, kind, entries, body) VALUES ('r', 'deaths', 1, $1)";
         store.write(sql, &[newer.seal(b"[{}]").into()]).await.unwrap();
-        let shut = read(&store, &Keys::dry_run(), "r", false, "").await.err().map(|fault| fault.code);
-        assert_eq!(shut, Some(store::sealed::UNDECRYPTABLE));
+        let error_code = read(&store, &Keys::dry_run(), "r", false, "").await.err().map(|fault| fault.code);
+        assert_eq!(error_code, Some(store::sealed::UNDECRYPTABLE));
         assert_eq!(read(&store, &newer, "r", false, "").await.unwrap()[0].persons.len(), 1);
     }
 }

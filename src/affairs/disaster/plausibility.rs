@@ -37,29 +37,29 @@ pub type Figures = BTreeMap<String, Decimal>;
 type PartOfWholeRule = (Code, &'static [&'static str], &'static str, &'static str);
 
 const PARTS: [PartOfWholeRule; 23] = [
-    (PEOPLE, &["A03", "A04", "A05"], "A02", "dead, missing and injured people are affected ones"),
-    (PEOPLE, &["A06"], "A02", "relocated people are affected ones"),
-    (PEOPLE, &["A09"], "A02", "people in need of emergency aid are affected ones"),
-    (PEOPLE, &["A10"], "A02", "people in need of transitional aid are affected ones"),
-    (PEOPLE, &["A11"], "A02", "people in need because of drought are affected ones"),
-    (PEOPLE, &["A12"], "A11", "people short of drinking water are in need because of drought"),
-    (RELOCATED, &["A07"], "A06", "people in shelters are relocated ones"),
-    (RELOCATED, &["A08"], "A06", "people relocated elsewhere are relocated ones"),
-    (ROOMS, &["B01"], "B02", "a collapsed house has a room or more"),
-    (ROOMS, &["B05"], "B06", "a severely damaged house has a room or more"),
-    (ROOMS, &["B09"], "B10", "a damaged house has a room or more"),
-    (ROOMS, &["B03"], "B04", "a collapsed rural house has a room or more"),
-    (ROOMS, &["B07"], "B08", "a severely damaged rural house has a room or more"),
-    (ROOMS, &["B11"], "B12", "a damaged rural house has a room or more"),
-    (ROOMS, &["B03"], "B01", "rural households are part of all"),
-    (ROOMS, &["B04"], "B02", "rural rooms are part of all"),
-    (ROOMS, &["B07"], "B05", "rural households are part of all"),
-    (ROOMS, &["B08"], "B06", "rural rooms are part of all"),
-    (ROOMS, &["B11"], "B09", "rural households are part of all"),
-    (ROOMS, &["B12"], "B10", "rural rooms are part of all"),
-    (CROPS, &["C02"], "C01", "damaged crops are affected ones"),
-    (CROPS, &["C03"], "C02", "lost crops are damaged ones"),
-    (CROPS, &["C03"], "C01", "lost crops are affected ones"),
+    (PEOPLE, &["A03", "A04", "A05"], "A02", "dead, missing and injured people also count as affected"),
+    (PEOPLE, &["A06"], "A02", "relocated people also count as affected"),
+    (PEOPLE, &["A09"], "A02", "people in need of emergency aid also count as affected"),
+    (PEOPLE, &["A10"], "A02", "people in need of transitional aid also count as affected"),
+    (PEOPLE, &["A11"], "A02", "people in need because of drought also count as affected"),
+    (PEOPLE, &["A12"], "A11", "people short of drinking water also count as in need because of drought"),
+    (RELOCATED, &["A07"], "A06", "people in shelters also count as relocated"),
+    (RELOCATED, &["A08"], "A06", "people housed elsewhere also count as relocated"),
+    (ROOMS, &["B01"], "B02", "a collapsed house has at least one room"),
+    (ROOMS, &["B05"], "B06", "a severely damaged house has at least one room"),
+    (ROOMS, &["B09"], "B10", "a damaged house has at least one room"),
+    (ROOMS, &["B03"], "B04", "a collapsed rural house has at least one room"),
+    (ROOMS, &["B07"], "B08", "a severely damaged rural house has at least one room"),
+    (ROOMS, &["B11"], "B12", "a damaged rural house has at least one room"),
+    (ROOMS, &["B03"], "B01", "rural households are included in the total"),
+    (ROOMS, &["B04"], "B02", "rural rooms are included in the total"),
+    (ROOMS, &["B07"], "B05", "rural households are included in the total"),
+    (ROOMS, &["B08"], "B06", "rural rooms are included in the total"),
+    (ROOMS, &["B11"], "B09", "rural households are included in the total"),
+    (ROOMS, &["B12"], "B10", "rural rooms are included in the total"),
+    (CROPS, &["C02"], "C01", "damaged crops also count as affected"),
+    (CROPS, &["C03"], "C02", "lost crops also count as damaged"),
+    (CROPS, &["C03"], "C01", "lost crops also count as affected"),
 ];
 
 /// The indicators that add up to the total economic loss.
@@ -73,7 +73,7 @@ const UNIT_ERRORS: [(i64, &str, bool); 4] = [
     (10, "a digit too many or too few", false),
     (15, "亩 instead of 公顷", true),
     (1_000, "公顷 instead of 千公顷", true),
-    (10_000, "single ones instead of 万, or 万元 instead of 亿元", false),
+    (10_000, "a plain count instead of 万, or 万元 instead of 亿元", false),
 ];
 
 /// Runs the plausibility checks and returns the findings by report key. Each report is compared with the earlier reports of
@@ -88,17 +88,17 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
         let mut events: BTreeMap<&str, (Figures, Figures)> = BTreeMap::new();
         let mut counted = Figures::new();
         for report in in_order(reports) {
-            let (before, known) = events.entry(report.event_no.as_str()).or_default();
-            if !report.has_new_figures(before) {
+            let (previous, known) = events.entry(report.event_no.as_str()).or_default();
+            if !report.has_new_figures(previous) {
                 continue;
             }
-            let now = report.apply_to_figures(before);
+            let current = report.apply_to_figures(previous);
             // After a merge, this report also replaces the figures reported under the other event number.
-            for (code, value) in std::mem::replace(&mut counted, now.clone()) {
-                let most = known.entry(code).or_insert(value);
-                *most = value.max(*most);
+            for (code, value) in std::mem::replace(&mut counted, current.clone()) {
+                let highest = known.entry(code).or_insert(value);
+                *highest = value.max(*highest);
             }
-            let questions = check_report(report, &now, known);
+            let questions = check_report(report, &current, known);
             if !questions.is_empty() {
                 all.insert(report.key.as_str(), questions);
             }
@@ -106,8 +106,8 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
             if !report.is_unchecked() || is_explained(report) {
                 known.clear();
             }
-            known.extend(now.clone());
-            *before = now;
+            known.extend(current.clone());
+            *previous = current;
         }
     }
     all
@@ -127,89 +127,93 @@ fn in_order(mut reports: Vec<&Report>) -> Vec<&Report> {
     timed.into_iter().map(|(_, report)| report).collect()
 }
 
-fn check_report(report: &Report, now: &Figures, before: &Figures) -> Vec<Fault> {
-    let mut asked: Vec<Fault> = PARTS.iter().filter_map(|part| within(part, now)).collect();
-    asked.extend(relocated(now));
-    asked.extend(loss(now));
-    asked.extend(population(report));
-    for (code, earlier) in before {
-        asked.extend(match now.get(code) {
+fn check_report(report: &Report, current: &Figures, previous: &Figures) -> Vec<Fault> {
+    let mut findings: Vec<Fault> = PARTS.iter().filter_map(|part| within(part, current)).collect();
+    findings.extend(relocated(current));
+    findings.extend(loss(current));
+    findings.extend(population(report));
+    for (code, earlier) in previous {
+        findings.extend(match current.get(code) {
             Some(value) => unit_error(code, *earlier, *value).or_else(|| fallen(report, code, *earlier, *value)),
             None => left_out(report, code, *earlier),
         });
     }
-    asked
+    findings
 }
 
 fn ask(code: Code, indicator: &str, message: String) -> Fault {
     Fault::new(code, message)
         .at_pointer(format!("/indicators/{indicator}"))
-        .hint("return the report, so that it is entered again, or check it with a reason if the figure is right")
+        .hint("return the report for correction, or approve it (`check`) with a reason if the figure is right")
 }
 
-fn within((code, parts, whole, why): &PartOfWholeRule, now: &Figures) -> Option<Fault> {
-    let limit = now.get(*whole)?;
-    let sum: Decimal = parts.iter().filter_map(|part| now.get(*part)).sum();
+fn within((code, parts, whole, reason): &PartOfWholeRule, figures: &Figures) -> Option<Fault> {
+    let limit = figures.get(*whole)?;
+    let sum: Decimal = parts.iter().filter_map(|part| figures.get(*part)).sum();
     let stated = parts.join(" + ");
     let fault = || ask(*code, parts[0], format!("{stated} is {sum}, {whole} is {limit}"));
-    (sum > *limit).then(|| fault().expected(format!("{stated} of at most {whole}: {why}")))
+    (sum > *limit).then(|| fault().expected(format!("{stated} no greater than {whole}: {reason}")))
 }
 
-fn relocated(now: &Figures) -> Option<Fault> {
-    let [all, sheltered, elsewhere] = ["A06", "A07", "A08"].map(|code| now.get(code).copied());
+fn relocated(figures: &Figures) -> Option<Fault> {
+    let [all, sheltered, elsewhere] = ["A06", "A07", "A08"].map(|code| figures.get(code).copied());
     let (all, sum) = (all?, sheltered? + elsewhere?);
     let fault = || ask(RELOCATED, "A06", format!("A06 is {all}, A07 + A08 is {sum}"));
     // A single part that exceeds the total is already reported by `PARTS`.
     (sum != all && sheltered <= Some(all) && elsewhere <= Some(all)).then(|| fault().expected("A06 = A07 + A08"))
 }
 
-fn loss(now: &Figures) -> Option<Fault> {
-    let all = *now.get("D01")?;
-    let parts: Vec<Decimal> = LOSSES.iter().filter_map(|code| now.get(*code).copied()).collect();
+fn loss(figures: &Figures) -> Option<Fault> {
+    let all = *figures.get("D01")?;
+    let parts: Vec<Decimal> = LOSSES.iter().filter_map(|code| figures.get(*code).copied()).collect();
     let sum: Decimal = parts.iter().sum();
     let cent = Decimal::new(1, 2);
-    let whole = parts.len() == LOSSES.len();
-    let fault = || ask(LOSS, "D01", format!("D01 is {all}, its parts are {sum}"));
-    let expected = if whole { "D01 = D02 + D03 + D04 + D05 + D06" } else { "D01 of at least its stated parts" };
-    (sum - all > cent || whole && all - sum > cent).then(|| fault().expected(expected))
+    let has_all_parts = parts.len() == LOSSES.len();
+    let fault = || ask(LOSS, "D01", format!("D01 is {all}, but its parts add up to {sum}"));
+    let expected =
+        if has_all_parts { "D01 = D02 + D03 + D04 + D05 + D06" } else { "D01 no less than the sum of its reported parts" };
+    (sum - all > cent || has_all_parts && all - sum > cent).then(|| fault().expected(expected))
 }
 
 fn population(report: &Report) -> Option<Fault> {
     let affected = *report.indicators.get("A02")?;
     let people = Decimal::from(report.population);
-    let fault = || ask(POPULATION, "A02", format!("A02 is {affected}, about {people} people live there"));
+    let fault = || ask(POPULATION, "A02", format!("A02 is {affected}, but the population is about {people}"));
     (report.population > 0 && affected > people * Decimal::new(12, 1))
         .then(|| fault().expected("at most 1.2 times the population"))
 }
 
 /// Flags a figure that changed by roughly a unit conversion factor, with some tolerance for real growth.
-fn unit_error(code: &str, before: Decimal, now: Decimal) -> Option<Fault> {
-    if before <= Decimal::ZERO || now <= Decimal::ZERO {
+fn unit_error(code: &str, previous: Decimal, current: Decimal) -> Option<Fault> {
+    if previous <= Decimal::ZERO || current <= Decimal::ZERO {
         return None;
     }
-    let (ratio, more) = if now > before { (now / before, "more") } else { (before / now, "less") };
+    let (ratio, direction) = if current > previous { (current / previous, "more") } else { (previous / current, "less") };
     let near = |times: i64| ratio >= Decimal::from(times * 9) / Decimal::TEN && ratio <= Decimal::from(times * 13) / Decimal::TEN;
     let (times, units, of_areas) = UNIT_ERRORS.iter().rev().find(|(times, ..)| near(*times))?;
     let units = if *of_areas && !AREAS.contains(&code) { "a typing error" } else { *units };
-    let fault = ask(UNIT, code, format!("{code} was {before} and is {now}: about {times} times {more}"));
-    Some(fault.expected(format!("the unit of the report before; perhaps {units}")))
+    let fault = ask(UNIT, code, format!("{code} was {previous} and is {current}: about {times} times {direction}"));
+    Some(fault.expected(format!("the same unit as in the previous report (possibly {units})")))
 }
 
-fn fallen(report: &Report, code: &str, before: Decimal, now: Decimal) -> Option<Fault> {
+fn fallen(report: &Report, code: &str, previous: Decimal, current: Decimal) -> Option<Fault> {
     let verified = is_verified(report);
-    if now >= before || FLUCTUATING.contains(&code) || is_explained(report) {
+    if current >= previous || FLUCTUATING.contains(&code) || is_explained(report) {
         return None;
     }
-    let expected =
-        if verified { "a reason in the narrative" } else { "no fall before the verified report; a correction says why" };
-    Some(ask(FALLEN, code, format!("{code} was {before} and is {now}")).expected(expected))
+    let expected = if verified {
+        "a reason in the narrative"
+    } else {
+        "no decrease before the verified report, or a correction that explains it"
+    };
+    Some(ask(FALLEN, code, format!("{code} was {previous} and is {current}")).expected(expected))
 }
 
 /// Flags an omitted cumulative figure, which would lower the totals as if it were zero.
-fn left_out(report: &Report, code: &str, before: Decimal) -> Option<Fault> {
-    let fault = || ask(LEFT_OUT, code, format!("{code} was {before} and is not stated"));
-    (before > Decimal::ZERO && !FLUCTUATING.contains(&code) && !is_explained(report))
-        .then(|| fault().expected("the figure, also if it has not changed"))
+fn left_out(report: &Report, code: &str, previous: Decimal) -> Option<Fault> {
+    let fault = || ask(LEFT_OUT, code, format!("{code} was {previous} and is now missing"));
+    (previous > Decimal::ZERO && !FLUCTUATING.contains(&code) && !is_explained(report))
+        .then(|| fault().expected("the figure, even if it has not changed"))
 }
 
 fn is_verified(report: &Report) -> bool {

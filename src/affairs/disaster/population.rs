@@ -39,7 +39,7 @@ fn row(event: &Event) -> Option<(&str, Value)> {
 pub(super) async fn township_populations(store: &Store, places: &BTreeSet<&String>) -> Result<BTreeMap<String, i64>, Error> {
     let sql = "SELECT township, COUNT(*), CAST(SUM(population) AS BIGINT) FROM unit_population \
                WHERE unit <> township AND township IN (SELECT value ->> 0 FROM {rows}) GROUP BY township";
-    let rows: Vec<Value> = places.iter().map(|place| json!([place])).collect();
+    let rows: Vec<Value> = places.iter().map(|area| json!([area])).collect();
     let read = store.read(sql, &[Value::Array(rows).to_string().into()]).await?;
     let known = read.iter().map(|row| (row.text(0), row.int(1), row.int(2)));
     let all = known.filter(|(township, units, _)| UNITS.get(township).is_some_and(|all| units >= all));

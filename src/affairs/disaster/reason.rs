@@ -29,9 +29,9 @@ fn is_event_no(digits: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// A report that was returned as a double did not say of which.
+    /// The reason for returning a duplicate must be able to name the original report.
     #[test]
-    fn a_reason_keeps_the_number_of_a_disaster_and_none_of_a_person() {
+    fn redacts_personal_numbers_but_keeps_event_numbers() {
         let whole = "与0102002017071322017101-220171002000-6重复，见0102002017071322017102，2017-07-13 损失 1,234,567.00 元";
         assert_eq!(redact_reason(whole), whole);
         let mixed = " 220171197001010053 in 0102002017071322017101, 13800001111, 2201711970010100531234 ";

@@ -53,12 +53,12 @@ impl Report {
     pub fn seconds_late(&self) -> i64 {
         let due_at = |level: Level, since: i64| deadlines::due(&self.report_type, level, self.as_of, since);
         let county = due_at(Level::County, if self.report_type == "FINAL" { self.as_of } else { self.occurred_at });
-        let own = match self.deadline_level() {
+        let due = match self.deadline_level() {
             // We do not know when the prefecture got its counties' reports, so assume that they used all their time.
             Level::Prefecture => county.and_then(|since| due_at(Level::Prefecture, since)),
             _ => county,
         };
-        deadlines::seconds_late(own, self.submitted_at)
+        deadlines::seconds_late(due, self.submitted_at)
     }
 
     /// Returns whether no higher office has approved the report yet, so that its questions are still open. A report that a
@@ -68,19 +68,19 @@ impl Report {
     }
 
     /// Returns whether the report brings figures of its own. A "no change" (`ZERO`) report does so only if it has non-zero
-    /// values that differ from `before`.
-    pub(super) fn has_new_figures(&self, before: &Figures) -> bool {
+    /// values that differ from `previous`.
+    pub(super) fn has_new_figures(&self, previous: &Figures) -> bool {
         self.report_type != "ZERO"
-            || self.indicators.iter().any(|(code, value)| !value.is_zero() && before.get(code) != Some(value))
+            || self.indicators.iter().any(|(code, value)| !value.is_zero() && previous.get(code) != Some(value))
     }
 
-    /// Returns the division's figures after applying this report to `before`.
-    pub(super) fn apply_to_figures(&self, before: &Figures) -> Figures {
+    /// Returns the division's figures after applying this report to `previous`.
+    pub(super) fn apply_to_figures(&self, previous: &Figures) -> Figures {
         let mut figures = self.indicators.clone();
         if self.report_type == "ZERO" {
             // Some senders write zeros for "no change". Those zeros do not replace earlier figures.
-            let stands = |code: &String| self.indicators.get(code).is_none_or(Decimal::is_zero);
-            figures.extend(before.iter().filter(|(code, _)| stands(code)).map(|(code, value)| (code.clone(), *value)));
+            let is_unchanged = |code: &String| self.indicators.get(code).is_none_or(Decimal::is_zero);
+            figures.extend(previous.iter().filter(|(code, _)| is_unchanged(code)).map(|(code, value)| (code.clone(), *value)));
         }
         figures
     }
@@ -94,18 +94,18 @@ pub(super) fn millis(text: &str) -> i64 {
 const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, revision + again, \
      status, indicators, county_at, pref_at, reason, explained, sent";
 
-/// Loads the reports of an event, and of the events merged into it, from divisions whose code starts with `stem`.
+/// Loads the reports of an event, and of the events merged into it, from divisions whose code starts with `prefix`.
 ///
 /// # Errors
 /// The database failed.
-pub async fn load(store: &Store, event_no: &str, stem: &str) -> Result<Vec<Report>, Error> {
+pub async fn load(store: &Store, event_no: &str, prefix: &str) -> Result<Vec<Report>, Error> {
     // Use one `IN` list, because with `OR` PostgreSQL scans the reports of all disasters. Use a range, because each of
     // hundreds of reports submitted together queries for its own division.
     let sql = format!(
         "SELECT {COLUMNS} FROM disaster_report WHERE division BETWEEN $2 AND $2 || '999999999999' AND event_no IN \
          (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) ORDER BY division, event_no, seq"
     );
-    let mut reports: Vec<Report> = store.read(&sql, &[event_no.into(), stem.into()]).await?.iter().map(read).collect();
+    let mut reports: Vec<Report> = store.read(&sql, &[event_no.into(), prefix.into()]).await?.iter().map(read).collect();
     let places = reports.iter().map(|report| &report.division).collect();
     let people = population::township_populations(store, &places).await?;
     for report in &mut reports {
@@ -195,12 +195,12 @@ const EVENTS: &str = "WITH stems AS MATERIALIZED (SELECT value ->> 0 AS stem FRO
      COALESCE((SELECT m.into_event FROM disaster_merge m WHERE m.event_no = p.event_no), '') FROM places p \
      WHERE EXISTS (SELECT 1 FROM stems WHERE substr(p.division, 1, length(stem)) = stem) GROUP BY p.event_no ORDER BY 5 DESC, 1";
 
-/// Lists the events reported by divisions whose code starts with one of `stems`, most recently updated first.
+/// Lists the events reported by divisions whose code starts with one of `prefixes`, most recently updated first.
 ///
 /// # Errors
 /// The database failed.
-pub async fn events_below(store: &Store, stems: &[&str]) -> Result<Vec<EventSummary>, Error> {
-    let rows = store.read(EVENTS, &[store::Arg::rows(stems)]).await?;
+pub async fn events_below(store: &Store, prefixes: &[&str]) -> Result<Vec<EventSummary>, Error> {
+    let rows = store.read(EVENTS, &[store::Arg::rows(prefixes)]).await?;
     Ok(rows
         .iter()
         .map(|row| EventSummary {
@@ -218,17 +218,16 @@ pub async fn events_below(store: &Store, stems: &[&str]) -> Result<Vec<EventSumm
 mod tests {
     use super::*;
 
-    /// `7e28` is an integer to the schema; its share in a curve, or the sum of two, is no decimal.
+    /// The schema accepts `7e28` as an integer, but sums and shares of it would overflow a decimal.
     #[test]
-    fn a_count_leaves_room_for_sums() {
+    fn caps_counts_so_that_sums_cannot_overflow() {
         let read = indicators(r#"{"A02": 7e28, "A03": 2, "A04": 1e40, "D01": "12.50"}"#);
-        let most = Decimal::from(i64::MAX);
-        assert_eq!(read.into_values().collect::<Vec<_>>(), [most, Decimal::TWO, most, Decimal::new(1_250, 2)]);
+        let max = Decimal::from(i64::MAX);
+        assert_eq!(read.into_values().collect::<Vec<_>>(), [max, Decimal::TWO, max, Decimal::new(1_250, 2)]);
     }
 
-    /// The list read the reports of all years, with their figures.
     #[tokio::test]
-    async fn events_are_listed_from_an_index_alone() {
+    async fn listing_events_uses_a_covering_index() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {EVENTS}"), &[]).await.unwrap();

@@ -61,12 +61,12 @@ pub struct StepOutcome {
 pub async fn apply_step(store: &Store, key: &str, step: &Step<'_>) -> Result<StepOutcome, Fault> {
     let (act, office) = (step.act, pad_division_code(step.office));
     if act == ReportAction::Return && step.reason.trim().is_empty() {
-        return Err(Fault::new(NO_REASON, "a report is returned with a reason only").hint("say with --reason what is wrong"));
+        return Err(Fault::new(NO_REASON, "a reason is required to return a report").hint("describe the problem with --reason"));
     }
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     let found = report::find(&mut tx, key).await.map_err(|error| error.fault())?;
     let report = found.ok_or_else(|| {
-        Fault::new(NO_REPORT, "there is no disaster report of this key").hint("`civilhub disaster reports EVENT` shows them")
+        Fault::new(NO_REPORT, "no disaster report has this key").hint("`civilhub disaster reports EVENT` shows the reports")
     })?;
     if step.officer.and_then(|officer| officer.revision).is_some_and(|seen| seen != report.revision) {
         return Err(changed());
@@ -98,12 +98,12 @@ pub async fn apply_step(store: &Store, key: &str, step: &Step<'_>) -> Result<Ste
 }
 
 fn changed() -> Fault {
-    Fault::new(ILLEGAL_ACT, "the report has changed meanwhile").hint("look at it again")
+    Fault::new(ILLEGAL_ACT, "the report has changed since it was loaded").hint("reload it and check again")
 }
 
 async fn save_step(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, step: &Step<'_>) -> Result<(), store::Error> {
-    let blanked = super::reason::redact_reason(step.reason);
-    let (reason, at) = (blanked.as_str(), step.at);
+    let redacted = super::reason::redact_reason(step.reason);
+    let (reason, at) = (redacted.as_str(), step.at);
     let sql = "UPDATE disaster_report SET status = $2, reason = $3, \
                county_at = CASE WHEN $2 = 'COUNTY_CHECKED' THEN $4 ELSE county_at END, \
                pref_at = CASE WHEN $2 = 'PREF_CHECKED' THEN $4 ELSE pref_at END, \
@@ -183,7 +183,8 @@ pub async fn taken(store: &Store, key: &str) -> Result<Vec<RecordedStep>, store:
 /// The reason is missing, `into` is the same event or is itself merged, or the database failed.
 pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Actor<'_>) -> Result<bool, Fault> {
     if reason.trim().is_empty() {
-        return Err(Fault::new(NO_REASON, "events are merged with a reason only").hint("say with --reason why they are one"));
+        return Err(Fault::new(NO_REASON, "a reason is required to merge events")
+            .hint("use --reason to explain why they are the same disaster"));
     }
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     // Serialize merges, because two concurrent merges could form a cycle or a chain.
@@ -192,11 +193,13 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Acto
                (SELECT COUNT(*) FROM disaster_merge WHERE event_no = $2 OR into_event = $1), \
                (SELECT COUNT(*) FROM disaster_report WHERE event_no = $2)";
     let rows = tx.read(sql, &[from.into(), into.into()]).await.map_err(|error| error.fault())?;
-    let (reports, chained, own) = rows.first().map_or((0, 0, 0), |row| (row.int(0), row.int(1), row.int(2)));
+    let (reports, chained, target_reports) = rows.first().map_or((0, 0, 0), |row| (row.int(0), row.int(1), row.int(2)));
     if reports == 0 || from == into || chained > 0 {
         let fault = Fault::new(NO_EVENT, "these two events cannot be merged");
-        let fault = fault.expected("two events, the first with reports, neither of them merged the other way before");
-        return Err(fault.hint("`civilhub disaster separate` takes a merge back"));
+        let fault = fault.expected(
+            "two different events, where the first has reports and is not a merge target, and the second is not itself merged",
+        );
+        return Err(fault.hint("`civilhub disaster separate` undoes a merge"));
     }
     tx.execute(FORMER_MERGE, &[from.into()]).await.map_err(|error| error.fault())?;
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
@@ -205,7 +208,7 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Acto
     tx.execute(sql, &args).await.map_err(|error| error.fault())?;
     audit_decision(&mut tx, by, "disaster-merge", &[from, into]).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
-    Ok(own > 0)
+    Ok(target_reports > 0)
 }
 
 /// Undoes the merge of an event and returns the event that it was merged into. Totals are never stored, so nothing else needs
@@ -215,14 +218,16 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Acto
 /// The reason is missing, the event is not merged, or the database failed.
 pub async fn separate(store: &Store, event_no: &str, reason: &str, by: Actor<'_>) -> Result<String, Fault> {
     if reason.trim().is_empty() {
-        return Err(Fault::new(NO_REASON, "a merge is taken back with a reason only").hint("say with --reason why they are two"));
+        return Err(Fault::new(NO_REASON, "a reason is required to undo a merge")
+            .hint("use --reason to explain why they are different disasters"));
     }
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     tx.lock_named("disaster merge").await.map_err(|error| error.fault())?;
     let sql = "SELECT into_event FROM disaster_merge WHERE event_no = $1";
     let rows = tx.read(sql, &[event_no.into()]).await.map_err(|error| error.fault())?;
     let into = rows.first().map(|row| row.text(0)).ok_or_else(|| {
-        Fault::new(NO_EVENT, "this event is not merged into another").hint("`civilhub disaster list` shows which are")
+        Fault::new(NO_EVENT, "this event is not merged into another")
+            .hint("`civilhub disaster list` shows which events are merged")
     })?;
     tx.execute(FORMER_MERGE, &[event_no.into()]).await.map_err(|error| error.fault())?;
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'separate', '', $2, $3, 0)";

@@ -39,8 +39,7 @@ pub struct ReportingStatus {
     pub due: BTreeMap<String, i64>,
 }
 
-/// The dead plus missing that a county or prefecture entered (`typed`), and the lower total of the areas below it
-/// (`counted`).
+/// The dead plus missing that a county or prefecture entered (`typed`), and the lower total of the areas below it (`counted`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CasualtyShortfall {
     pub division: String,

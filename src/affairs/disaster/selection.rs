@@ -56,15 +56,15 @@ pub(super) fn newest<'a>(
         chains.entry((report.division.as_str(), report.event_no.as_str())).or_default().push(report);
     }
     let mut newest: BTreeMap<&str, EffectiveFigures<'a>> = BTreeMap::new();
-    for ((place, _), mut chain) in chains {
+    for ((area, _), mut chain) in chains {
         chain.sort_by_key(|report| report.seq);
         let Some(counted) = last_of(&chain, at, places) else { continue };
         // Count an area once, even if it appears in two merged events or under two codes.
-        let counted = match newest.remove(canonical_prefix(place)) {
+        let counted = match newest.remove(canonical_prefix(area)) {
             Some(known) => known.or_newer(counted),
             None => counted,
         };
-        newest.insert(canonical_prefix(place), counted);
+        newest.insert(canonical_prefix(area), counted);
     }
     newest.into_values().map(|counted| (counted.report.division.clone(), counted)).collect()
 }
@@ -75,9 +75,9 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut ReportingStatus) -> O
     // The earliest `as_of` seen so far that is later than `at`.
     let mut ahead = i64::MAX;
     for report in chain.iter().copied() {
-        let refused = |why| ExcludedReport { report: report.key.clone(), why };
+        let excluded = |reason| ExcludedReport { report: report.key.clone(), why: reason };
         if report.seq != expected {
-            places.refused.push(refused("a report before it is missing"));
+            places.refused.push(excluded("an earlier report is missing"));
             continue;
         }
         // Even an invalid report fills its sequence number, so that later reports can count.
@@ -96,7 +96,7 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut ReportingStatus) -> O
         // future-dated when this one was sent (a wrong year, say) excludes nothing. The submission time comes from the sender
         // and may have the wrong year too.
         if report.as_of < newest_as_of || ahead <= report.submitted_at && ahead <= clock::millis() {
-            places.refused.push(refused("its figures are older than those of the report before it"));
+            places.refused.push(excluded("its figures are older than those of the previous report"));
             continue;
         }
         newest_as_of = report.as_of;
@@ -121,7 +121,7 @@ pub(super) fn without_proxies(mut counted: BTreeMap<String, EffectiveFigures<'_>
     // A division that has only reported "no change" has no figures to replace them with.
     let stating = counted.values().filter(|one| one.stated.has_new_figures(&BTreeMap::new()));
     let codes: Vec<&str> = stating.flat_map(|one| one.codes.iter().copied()).collect();
-    let covered = |place: &str| level(place) < 4 && codes.iter().any(|code| is_within(code, place) && level(code) > level(place));
-    counted.retain(|place, _| !covered(place));
+    let covered = |area: &str| level(area) < 4 && codes.iter().any(|code| is_within(code, area) && level(code) > level(area));
+    counted.retain(|area, _| !covered(area));
     counted
 }

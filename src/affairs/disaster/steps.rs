@@ -57,21 +57,21 @@ pub(super) fn next_status(report: &Report, act: ReportAction, office: &str) -> R
         _ => 1,
     };
     // The province submits to the ministry, and a county may do so directly. A prefecture only forwards.
-    let lies = match (act, level(office)) {
+    let is_holder = match (act, level(office)) {
         (ReportAction::Report, 2) => false,
         (ReportAction::Report, 3) if report.status == "COUNTY_CHECKED" => true,
-        (_, own) => own == holder,
+        (_, office_level) => office_level == holder,
     };
-    if !above || !lies {
-        let fault = Fault::new(NOT_ABOVE, "the report does not lie with this office");
-        return Err(fault.expected("the office above the level that checked it last, of the report's own area"));
+    if !above || !is_holder {
+        let fault = Fault::new(NOT_ABOVE, "this office is not responsible for the report now");
+        return Err(fault.expected("the office of the report's area that is one level above the last approval"));
     }
-    let legal = cases::machines().get("disaster").map(|machine| machine.classify(&report.status, to));
-    if matches!(legal, Some(cases::TransitionVerdict::Legal(_))) {
+    let verdict = cases::machines().get("disaster").map(|machine| machine.classify(&report.status, to));
+    if matches!(verdict, Some(cases::TransitionVerdict::Legal(_))) {
         return Ok(to);
     }
-    Err(Fault::new(ILLEGAL_ACT, format!("a report in the state {} cannot become {to}", report.status))
-        .hint("docs/disaster.md has the steps"))
+    Err(Fault::new(ILLEGAL_ACT, format!("a report in state {} cannot change to {to}", report.status))
+        .hint("docs/disaster.md describes the allowed steps"))
 }
 
 /// Checks that a step's time is between the report's figures and now. That time determines this office's lateness and the
@@ -83,8 +83,8 @@ pub(super) fn validate_step_time(report: &Report, at: i64, now: i64) -> Result<(
     if (first - SKEW..=now + SKEW).contains(&at) {
         return Ok(());
     }
-    let fault = Fault::new(ILLEGAL_ACT, "the step cannot have been taken at that time");
-    Err(fault.expected(format!("a time from {}, that of the report's figures, until now", clock::rfc3339_of(first))))
+    let fault = Fault::new(ILLEGAL_ACT, "the time of the step is out of range");
+    Err(fault.expected(format!("a time between {} (the time of the report's figures) and now", clock::rfc3339_of(first))))
 }
 
 /// Fails if the report has open plausibility questions. The county must then return it or approve it with a reason.
@@ -93,10 +93,12 @@ pub(super) async fn ensure_no_questions(store: &Store, report: &Report) -> Resul
     let reports = report::load(store, &event, stem(&report.division)).await.map_err(|error| error.fault())?;
     let questions = plausibility::questions(&reports);
     let Some(first) = questions.get(report.key.as_str()).and_then(|questions| questions.first()) else { return Ok(()) };
-    let fault =
-        Fault::new(OPEN_QUESTIONS, format!("there are questions about the report, first {}: {}", first.code, first.message));
+    let fault = Fault::new(
+        OPEN_QUESTIONS,
+        format!("the report has open plausibility questions, starting with {}: {}", first.code, first.message),
+    );
     let expected = first.expected.clone().unwrap_or_default();
-    Err(fault.expected(expected).hint("return it, or say with --reason why its figures are right"))
+    Err(fault.expected(expected).hint("return the report, or use --reason to explain why its figures are right"))
 }
 
 /// Fails if the report is excluded from the totals. Such a report does not reach the ministry, and marking it as submitted
@@ -106,8 +108,11 @@ pub(super) async fn ensure_counted(store: &Store, report: &Report) -> Result<(),
     let (now, mut places) = (clock::millis(), ReportingStatus::default());
     selection::newest(&reports.iter().collect::<Vec<_>>(), now, &mut places);
     let refused = places.refused.iter().find(|refused| refused.report == report.key).map(|refused| refused.why);
-    let Some(why) = refused.or_else(|| (report.as_of > now).then_some("its figures are of a later time")) else { return Ok(()) };
-    Err(Fault::new(ILLEGAL_ACT, format!("the report does not count: {why}")).hint("report it when it counts"))
+    let Some(reason) = refused.or_else(|| (report.as_of > now).then_some("its figures are dated in the future")) else {
+        return Ok(());
+    };
+    Err(Fault::new(ILLEGAL_ACT, format!("the report is excluded from the totals: {reason}"))
+        .hint("submit it once it is included in the totals"))
 }
 
 pub(super) async fn above_threshold(store: &Store, report: &Report, office: &str) -> Result<(), Fault> {
@@ -120,8 +125,8 @@ pub(super) async fn above_threshold(store: &Store, report: &Report, office: &str
     if is_above(clock::millis()) || is_above(newest) {
         return Ok(());
     }
-    let fault = Fault::new(BELOW_THRESHOLD, "the county has fewer dead and missing than a direct report takes");
-    Err(fault.expected(format!("{DIRECT_REPORT_THRESHOLD} or more")).hint("the prefecture checks it"))
+    let fault = Fault::new(BELOW_THRESHOLD, "the county's dead and missing are below the threshold for a direct report");
+    Err(fault.expected(format!("{DIRECT_REPORT_THRESHOLD} or more")).hint("the prefecture must approve the report instead"))
 }
 
 pub(super) fn lateness(report: &Report, act: ReportAction, office: &str, at: i64) -> i64 {

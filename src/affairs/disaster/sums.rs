@@ -16,14 +16,14 @@ pub(super) fn sum<'a>(
 ) -> (Sums, BTreeMap<String, usize>) {
     let (mut sums, mut stated, mut townships) = (Sums::new(), BTreeMap::<String, usize>::new(), 0_usize);
     let mut affected = Decimal::ZERO;
-    for (place, EffectiveFigures { figures, .. }) in counted {
+    for (area, EffectiveFigures { figures, .. }) in counted {
         townships += 1;
         for (code, value) in figures.iter().filter(|(code, _)| *code != "A01") {
             *sums.entry(code.clone()).or_default() += *value;
             *stated.entry(code.clone()).or_default() += 1;
         }
         affected += match figures.get("A01") {
-            Some(typed) if level(place) < 4 => *typed,
+            Some(entered) if level(area) < 4 => *entered,
             _ if figures.values().any(|value| !value.is_zero()) => Decimal::ONE,
             _ => Decimal::ZERO,
         };
@@ -57,9 +57,11 @@ pub(super) fn emergency(sums: &Sums) -> Option<&'static str> {
         ("III", 50, 500_000, 100_000),
         ("IV", 20, 100_000, 10_000),
     ];
-    let reached = |most: i64, value: Decimal| value >= Decimal::from(most);
+    let reached = |threshold: i64, value: Decimal| value >= Decimal::from(threshold);
     steps
         .into_iter()
-        .find(|(_, deaths, people, ruins)| reached(*deaths, dead) || reached(*people, in_need) || reached(*ruins, rooms))
+        .find(|(_, deaths, people, destroyed_rooms)| {
+            reached(*deaths, dead) || reached(*people, in_need) || reached(*destroyed_rooms, rooms)
+        })
         .map(|(name, ..)| name)
 }

@@ -25,12 +25,12 @@ const TOWN: &str = "220221100000";
 const OTHER: &str = "220221101000";
 const COUNTY: &str = "220221000000";
 
-fn report(place: &str, seq: i64, kind: &str, as_of: &str, stated: serde_json::Value) -> Report {
+fn report(area: &str, seq: i64, kind: &str, as_of: &str, stated: serde_json::Value) -> Report {
     let as_of = millis(&format!("2017-07-{as_of}+08:00"));
     Report {
-        key: format!("{EVENT}-{place}-{seq}"),
+        key: format!("{EVENT}-{area}-{seq}"),
         event_no: EVENT.to_owned(),
-        division: place.to_owned(),
+        division: area.to_owned(),
         seq,
         report_type: kind.to_owned(),
         hazard: "010200".to_owned(),
@@ -54,13 +54,13 @@ fn at(reports: &[Report], of: &str, time: &str) -> View {
 }
 
 #[test]
-fn levels_of_divisions() {
+fn derives_the_level_from_the_division_code() {
     let codes = ["220000000000", "220200000000", COUNTY, TOWN, "220221100201"];
     assert_eq!(codes.map(level), [1, 2, 3, 4, 5]);
 }
 
 #[test]
-fn what_is_missing_is_not_zero() {
+fn a_missing_indicator_is_not_counted_as_zero() {
     let reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A06": 20, "C01": "1.5", "D01": "10.20" })),
         report(OTHER, 1, "INITIAL", "13T19:30:00", json!({ "A02": 7, "C01": "0.5" })),
@@ -73,7 +73,7 @@ fn what_is_missing_is_not_zero() {
 }
 
 #[test]
-fn the_newest_counts_and_a_zero_report_changes_nothing() {
+fn uses_the_newest_report_and_ignores_zero_reports() {
     let reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 150, "A03": 1 })),
@@ -88,7 +88,7 @@ fn the_newest_counts_and_a_zero_report_changes_nothing() {
 }
 
 #[test]
-fn a_gap_is_refused_until_it_is_filled() {
+fn excludes_reports_after_a_gap_until_it_is_filled() {
     let mut reports = vec![
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })),
         report(TOWN, 3, "CONTINUING", "15T00:00:00", json!({ "A02": 300 })),
@@ -99,14 +99,14 @@ fn a_gap_is_refused_until_it_is_filled() {
     let view = at(&reports, COUNTY, "15T08:00:00");
     assert_eq!((view.totals["A02"].clone(), view.places.refused.len()), (json!(300), 0));
     reports.push(report(TOWN, 4, "CONTINUING", "14T12:00:00", json!({ "A02": 400 })));
-    assert_eq!(at(&reports, COUNTY, "15T08:00:00").totals["A02"], 300, "figures do not go back in time");
+    assert_eq!(at(&reports, COUNTY, "15T08:00:00").totals["A02"], 300, "a report with older figures is excluded");
     reports.push(report(TOWN, 5, "CONTINUING", "16T00:00:00", json!({ "A02": 500 })));
     let view = at(&reports, COUNTY, "16T08:00:00");
     assert_eq!((view.totals["A02"].clone(), view.places.refused.len()), (json!(500), 1));
 }
 
 #[test]
-fn a_returned_report_counts_again_when_it_is_entered_again() {
+fn a_returned_report_counts_after_resubmission() {
     let mut reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 1500 })),
@@ -119,18 +119,18 @@ fn a_returned_report_counts_again_when_it_is_entered_again() {
 }
 
 #[test]
-fn a_typed_county_figure_gives_way_to_its_townships() {
-    let typed = report(COUNTY, 1, "INITIAL", "13T19:00:00", json!({ "A01": 5, "A02": 900 }));
-    let view = at(std::slice::from_ref(&typed), "220200000000", "13T20:00:00");
+fn township_reports_supersede_county_figures() {
+    let entered = report(COUNTY, 1, "INITIAL", "13T19:00:00", json!({ "A01": 5, "A02": 900 }));
+    let view = at(std::slice::from_ref(&entered), "220200000000", "13T20:00:00");
     assert_eq!(json!(view.totals), json!({ "A01": 5, "A02": 900 }));
-    let reports = [typed, report(TOWN, 1, "INITIAL", "13T19:10:00", json!({ "A02": 40 }))];
+    let reports = [entered, report(TOWN, 1, "INITIAL", "13T19:10:00", json!({ "A02": 40 }))];
     assert_eq!(json!(at(&reports, "220200000000", "13T20:00:00").totals), json!({ "A01": 1, "A02": 40 }));
 }
 
-/// Gongzhuling counted once for each of its codes, and its dead were held against the threshold in two halves.
+/// Gongzhuling has two codes. Its deaths must be counted once, and compared with the threshold as one total.
 #[test]
-fn a_county_is_one_under_its_old_and_its_new_code() {
-    let dead = |place: &str, time: &str, dead: i64| report(place, 1, "INITIAL", time, json!({ "A03": dead }));
+fn counts_a_county_once_under_its_old_and_new_codes() {
+    let dead = |area: &str, time: &str, dead: i64| report(area, 1, "INITIAL", time, json!({ "A03": dead }));
     let reports = [
         dead("220184000000", "13T19:00:00", 7),
         dead("220381000000", "13T20:00:00", 8),
@@ -138,23 +138,23 @@ fn a_county_is_one_under_its_old_and_its_new_code() {
         dead("220381100000", "13T22:00:00", 5),
         dead("220184100000", "13T23:00:00", 1),
     ];
-    let seen = |time: &str| {
+    let summary = |time: &str| {
         let view = at(&reports, "220000000000", time);
         json!([view.totals["A03"], view.places.higher.len(), view.direct.len(), view.places.twice])
     };
-    assert_eq!(seen("13T20:00:00"), json!([8, 0, 0, []]));
-    assert_eq!(seen("13T21:00:00"), json!([6, 1, 0, []]));
-    assert_eq!(seen("13T22:00:00"), json!([11, 0, 1, []]));
-    assert_eq!(seen("13T23:00:00"), json!([12, 0, 1, [["220184100000", "220381100000"]]]));
-    // What Changchun typed has given way, and does not come back when the county reports under its other code.
+    assert_eq!(summary("13T20:00:00"), json!([8, 0, 0, []]));
+    assert_eq!(summary("13T21:00:00"), json!([6, 1, 0, []]));
+    assert_eq!(summary("13T22:00:00"), json!([11, 0, 1, []]));
+    assert_eq!(summary("13T23:00:00"), json!([12, 0, 1, [["220184100000", "220381100000"]]]));
+    // Changchun's own figures are superseded, and stay so when the county reports under its other code.
     let reports = [dead("220100000000", "13T18:30:00", 7), reports[0].clone(), reports[1].clone()];
     assert_eq!(at(&reports, "220000000000", "13T20:00:00").totals["A03"], 8);
 }
 
-/// The dead fell from 12 to 2 with the first township, and nothing said so.
+/// The first township report lowers the deaths from 12 to 2, and officers must see that.
 #[test]
-fn more_dead_in_the_report_of_a_county_stay_in_sight() {
-    let dead = |place: &str, time: &str, dead: i64| report(place, 1, "INITIAL", time, json!({ "A03": dead }));
+fn shows_when_township_casualties_are_below_the_county_figure() {
+    let dead = |area: &str, time: &str, dead: i64| report(area, 1, "INITIAL", time, json!({ "A03": dead }));
     let reports = [dead(COUNTY, "13T19:00:00", 12), dead(TOWN, "13T20:00:00", 2), dead(OTHER, "13T21:00:00", 10)];
     let higher = |time: &str| {
         let all = at(&reports, "220200000000", time).places.higher;
@@ -164,7 +164,7 @@ fn more_dead_in_the_report_of_a_county_stay_in_sight() {
 }
 
 #[test]
-fn one_place_in_two_events_that_are_one_counts_once() {
+fn counts_an_area_once_across_merged_events() {
     let mut other = report(TOWN, 1, "INITIAL", "13T21:00:00", json!({ "A02": 120 }));
     other.event_no = "0104002017071322022101".to_owned();
     let reports = [report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })), other];
@@ -176,7 +176,7 @@ fn one_place_in_two_events_that_are_one_counts_once() {
 }
 
 #[test]
-fn ten_dead_and_missing_are_reported_directly_and_level_iv_is_known() {
+fn detects_direct_reports_and_emergency_level_iv() {
     let reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 7, "A04": 1, "A06": 106_000 })),
         report(OTHER, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1, "A04": 1 })),
@@ -188,26 +188,26 @@ fn ten_dead_and_missing_are_reported_directly_and_level_iv_is_known() {
 }
 
 #[test]
-fn the_agencies_of_2017_stand_side_by_side() {
+fn compares_the_agency_figures_of_the_2017_flood() {
     let text = include_str!("../../../tests/fixtures/scenario_flood_2017.json");
     let (event, published) = agency_figures::read(text, None).unwrap();
     assert_eq!((event.as_str(), published.len()), (EVENT, 2));
     assert_eq!((&published[0].figures["A03"], &published[1].figures["A03"]), (&json!(7), &json!(19)));
     let conflicts = agency_figures::conflicts(&BTreeMap::new(), &published);
     assert!(["A02", "A03", "A04", "A06", "D01"].iter().all(|code| conflicts.contains(&(*code).to_owned())), "{conflicts:?}");
-    // An agency that counted on contradicted itself, and the hub with which it agreed.
-    let mut again: Vec<_> =
+    // An agency's updated count must not conflict with its own earlier count.
+    let mut updates: Vec<_> =
         published.into_iter().map(|one| agency_figures::AgencyFigures { source: "one".to_owned(), ..one }).collect();
-    // A cell that it leaves empty takes nothing back.
-    again[1].figures.insert("B01".to_owned(), json!(null));
+    // An empty cell does not remove the earlier value.
+    updates[1].figures.insert("B01".to_owned(), json!(null));
     let own = BTreeMap::from([("A03".to_owned(), json!(19)), ("B01".to_owned(), json!(740))]);
-    assert_eq!(agency_figures::conflicts(&own, &again), ["B01"]);
+    assert_eq!(agency_figures::conflicts(&own, &updates), ["B01"]);
     assert!(agency_figures::read("{}", None).is_err());
     assert_eq!(agency_figures::read("{\n“reports”: []}", None).unwrap_err().place.row, Some(2));
     assert!(agency_figures::read(r#"{"reports":[{"source":"a"}]}"#, Some(EVENT)).is_err());
 }
 
-/// The questions about the last of these reports, as `code indicator`.
+/// Returns the plausibility findings for the last report, as `code indicator`.
 fn asked(reports: &[Report]) -> Vec<String> {
     let questions = plausibility::questions(reports);
     let last = questions.get(reports.last().unwrap().key.as_str()).into_iter().flatten();
@@ -219,23 +219,23 @@ fn asked(reports: &[Report]) -> Vec<String> {
 }
 
 #[test]
-fn figures_that_do_not_fit_one_another_are_asked_back() {
-    let one = |stated: serde_json::Value| asked(&[report(TOWN, 1, "INITIAL", "13T19:00:00", stated)]);
+fn flags_figures_that_contradict_each_other() {
+    let check = |stated: serde_json::Value| asked(&[report(TOWN, 1, "INITIAL", "13T19:00:00", stated)]);
     let good = json!({ "A02": 100, "A03": 1, "A04": 1, "A05": 98, "A06": 100, "A07": 40, "A08": 60, "B01": 3, "B02": 3,
         "C01": "3.0", "C02": "3.0", "C03": "0.0", "D01": "5.00", "D02": "2.00", "D06": "3.00" });
-    assert!(one(good).is_empty());
-    assert_eq!(one(json!({ "A02": 100, "A03": 1, "A04": 1, "A05": 99 })), ["CH-7552 A03"]);
-    assert_eq!(one(json!({ "A02": 100, "A06": 101 })), ["CH-7552 A06"]);
-    assert_eq!(one(json!({ "A06": 100, "A07": 40, "A08": 59 })), ["CH-7553 A06"]);
-    assert!(one(json!({ "A06": 100, "A07": 40 })).is_empty());
-    assert_eq!(one(json!({ "B01": 4, "B02": 3 })), ["CH-7554 B01"]);
-    assert_eq!(one(json!({ "B01": 4, "B02": 9, "B03": 5, "B04": 8 })), ["CH-7554 B03"]);
-    assert_eq!(one(json!({ "C01": "3.0", "C03": "3.1" })), ["CH-7555 C03"]);
+    assert!(check(good).is_empty());
+    assert_eq!(check(json!({ "A02": 100, "A03": 1, "A04": 1, "A05": 99 })), ["CH-7552 A03"]);
+    assert_eq!(check(json!({ "A02": 100, "A06": 101 })), ["CH-7552 A06"]);
+    assert_eq!(check(json!({ "A06": 100, "A07": 40, "A08": 59 })), ["CH-7553 A06"]);
+    assert!(check(json!({ "A06": 100, "A07": 40 })).is_empty());
+    assert_eq!(check(json!({ "B01": 4, "B02": 3 })), ["CH-7554 B01"]);
+    assert_eq!(check(json!({ "B01": 4, "B02": 9, "B03": 5, "B04": 8 })), ["CH-7554 B03"]);
+    assert_eq!(check(json!({ "C01": "3.0", "C03": "3.1" })), ["CH-7555 C03"]);
     let losses = |all: &str| json!({ "D01": all, "D02": "1.00", "D03": "1.00", "D04": "1.00", "D05": "1.00", "D06": "1.00" });
-    assert!(one(losses("5.01")).is_empty());
-    assert_eq!(one(losses("5.02")), ["CH-7556 D01"]);
-    assert!(one(json!({ "D01": "5.02", "D02": "1.00" })).is_empty());
-    assert_eq!(one(json!({ "D01": "0.50", "D02": "1.00" })), ["CH-7556 D01"]);
+    assert!(check(losses("5.01")).is_empty());
+    assert_eq!(check(losses("5.02")), ["CH-7556 D01"]);
+    assert!(check(json!({ "D01": "5.02", "D02": "1.00" })).is_empty());
+    assert_eq!(check(json!({ "D01": "0.50", "D02": "1.00" })), ["CH-7556 D01"]);
     let mut many = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 1_201 }));
     many.population = 1_000;
     assert_eq!(asked(std::slice::from_ref(&many)), ["CH-7557 A02"]);
@@ -244,15 +244,15 @@ fn figures_that_do_not_fit_one_another_are_asked_back() {
 }
 
 #[test]
-fn figures_that_do_not_fit_the_report_before_are_asked_back() {
-    let next = |kind: &str, before: serde_json::Value, now: serde_json::Value| {
-        [report(TOWN, 1, "INITIAL", "13T19:00:00", before), report(TOWN, 2, kind, "14T00:00:00", now)]
+fn flags_figures_that_contradict_the_previous_report() {
+    let next = |kind: &str, before: serde_json::Value, after: serde_json::Value| {
+        [report(TOWN, 1, "INITIAL", "13T19:00:00", before), report(TOWN, 2, kind, "14T00:00:00", after)]
     };
-    for (before, now) in [("12.0", "120.0"), ("12.0", "180.0"), ("12.0", "12000.0"), ("12000.0", "12.5"), ("1.0", "11000.0")] {
+    for (before, after) in [("12.0", "120.0"), ("12.0", "180.0"), ("12.0", "12000.0"), ("12000.0", "12.5"), ("1.0", "11000.0")] {
         assert_eq!(
-            asked(&next("CONTINUING", json!({ "C01": before }), json!({ "C01": now }))),
+            asked(&next("CONTINUING", json!({ "C01": before }), json!({ "C01": after }))),
             ["CH-7560 C01"],
-            "{before} {now}"
+            "{before} {after}"
         );
     }
     assert!(asked(&next("CONTINUING", json!({ "C01": "12.0", "A02": 5 }), json!({ "C01": "60.0", "A02": 500 }))).is_empty());
@@ -261,16 +261,16 @@ fn figures_that_do_not_fit_the_report_before_are_asked_back() {
     assert_eq!(asked(&verified), ["CH-7558 A02"]);
     verified[1].explained = true;
     assert!(asked(&verified).is_empty());
-    // What was returned is nothing to compare with.
-    let mut slip = next("CONTINUING", json!({ "A02": 100 }), json!({ "A02": 1_000 })).to_vec();
-    slip[1].status = "RETURNED".to_owned();
-    slip.push(report(TOWN, 3, "CONTINUING", "15T00:00:00", json!({ "A02": 110 })));
-    assert!(asked(&slip).is_empty());
+    // A returned report is not used for comparison.
+    let mut mistyped = next("CONTINUING", json!({ "A02": 100 }), json!({ "A02": 1_000 })).to_vec();
+    mistyped[1].status = "RETURNED".to_owned();
+    mistyped.push(report(TOWN, 3, "CONTINUING", "15T00:00:00", json!({ "A02": 110 })));
+    assert!(asked(&mistyped).is_empty());
 }
 
-/// Fifteen times as many people were "perhaps 亩 instead of 公顷".
+/// A fifteenfold increase in people must not suggest "亩 instead of 公顷".
 #[test]
-fn units_of_area_are_suggested_for_areas_only() {
+fn suggests_area_units_only_for_areas() {
     let reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "C01": "2.0", "D01": "2.00" })),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 1_500, "C01": "30.0", "D01": "2000.00" })),
@@ -280,9 +280,9 @@ fn units_of_area_are_suggested_for_areas_only() {
     assert_eq!(of_area, [false, true, false]);
 }
 
-/// Twelve dead left the sums, and the county passed the report with all those without questions.
+/// An omitted figure drops out of the totals, so the county must be asked about it.
 #[test]
-fn a_figure_that_is_left_out_is_asked_for_until_the_county_has_answered() {
+fn flags_an_omitted_figure_until_the_county_approves() {
     let mut reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 12, "A05": 0, "A09": 5 })),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 150 })),
@@ -297,7 +297,7 @@ fn a_figure_that_is_left_out_is_asked_for_until_the_county_has_answered() {
 }
 
 #[test]
-fn an_open_question_stands_in_the_view_until_the_county_has_answered() {
+fn the_view_shows_open_questions_until_the_county_approves() {
     let mut reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A06": 200 })),
         report(TOWN, 2, "ZERO", "14T00:00:00", json!({})),
@@ -309,9 +309,9 @@ fn an_open_question_stands_in_the_view_until_the_county_has_answered() {
     assert!(at(&reports, COUNTY, "14T08:00:00").places.asked.is_empty());
 }
 
-/// They counted, and the county could pass them without a word.
+/// Such figures count in the totals, so they need the same checks.
 #[test]
-fn figures_in_a_report_of_nothing_new_are_asked_back_too() {
+fn checks_the_figures_of_a_zero_report() {
     let reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 1 })),
         report(TOWN, 2, "ZERO", "14T00:00:00", json!({ "A02": 0, "A03": 500 })),
@@ -334,7 +334,7 @@ fn no_daily_report_is_due_after_verified_figures_were_corrected() {
 }
 
 #[test]
-fn a_missing_report_is_late_since_its_clock() {
+fn a_missing_report_is_late_from_its_deadline() {
     let reports = [report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 }))];
     let places = at(&reports, COUNTY, "15T09:30:00").places;
     assert_eq!(places.due[OTHER], millis("2017-07-13T20:00:00+08:00"), "two hours after the disaster");
@@ -344,7 +344,7 @@ fn a_missing_report_is_late_since_its_clock() {
 }
 
 #[test]
-fn the_days_of_a_disaster_make_a_curve() {
+fn computes_the_daily_trend() {
     let reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "C01": "1.5" })),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 150, "C01": "3.0" })),
@@ -357,12 +357,12 @@ fn the_days_of_a_disaster_make_a_curve() {
     let curve = |code| trend::curve(&days, code).into_iter().map(|point| (point.value, point.share)).collect::<Vec<_>>();
     assert_eq!(curve("A02"), [(json!(150), 500), (json!(150), 500), (json!(300), 1000)]);
     assert_eq!(curve("C01")[0], (json!("3.0"), 1000));
-    assert!(curve("A03").is_empty(), "what nobody states is not zero");
+    assert!(curve("A03").is_empty(), "an unreported indicator is not zero");
     assert!(trend::days(&[], COUNTY, now).is_empty());
 }
 
 #[test]
-fn the_ministry_is_told_what_is_verified() {
+fn the_ministry_overview_uses_verified_reports() {
     let mut reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 150 })),
@@ -372,17 +372,17 @@ fn the_ministry_is_told_what_is_verified() {
     for (report, status) in reports.iter_mut().zip(["REPORTED", "PROV_CHECKED", "PREF_CHECKED"]) {
         report.status = status.to_owned();
     }
-    let told = ministry_report::ministry_overview(EVENT, &reports, province, now);
-    assert_eq!((&told.verified.totals["A02"], &told.reported.totals["A02"]), (&json!(150), &json!(100)));
-    assert_eq!(told.ready.iter().map(|report| report.key.as_str()).collect::<Vec<_>>(), [reports[1].key.as_str()]);
-    assert_eq!(told.left_out[0], (OTHER.to_owned(), Some(&reports[2])), "it lies with the province");
-    assert!(told.left_out.len() > 5 && told.left_out[1..].iter().all(|(_, report)| report.is_none()));
-    // A county reports at once from ten dead and missing on, a prefecture never.
+    let overview = ministry_report::ministry_overview(EVENT, &reports, province, now);
+    assert_eq!((&overview.verified.totals["A02"], &overview.reported.totals["A02"]), (&json!(150), &json!(100)));
+    assert_eq!(overview.ready.iter().map(|report| report.key.as_str()).collect::<Vec<_>>(), [reports[1].key.as_str()]);
+    assert_eq!(overview.left_out[0], (OTHER.to_owned(), Some(&reports[2])), "it is waiting for the province");
+    assert!(overview.left_out.len() > 5 && overview.left_out[1..].iter().all(|(_, report)| report.is_none()));
+    // A county reports directly once it has ten dead and missing. A prefecture never does.
     reports[2].status = "COUNTY_CHECKED".to_owned();
     assert!(ministry_report::ministry_overview(EVENT, &reports, COUNTY, now).ready.is_empty());
     reports[2].indicators = indicators("{\"A03\": 10}");
-    let told = ministry_report::ministry_overview(EVENT, &reports, COUNTY, now);
-    assert!(told.may && told.ready.len() == 1 && told.ready[0].division == OTHER);
+    let overview = ministry_report::ministry_overview(EVENT, &reports, COUNTY, now);
+    assert!(overview.may && overview.ready.len() == 1 && overview.ready[0].division == OTHER);
     assert!(
         !report_actions::may_act(&reports[2], ReportAction::Report, "220200000000")
             && report_actions::may_act(&reports[2], ReportAction::Check, "220200000000")
@@ -390,25 +390,25 @@ fn the_ministry_is_told_what_is_verified() {
 }
 
 #[test]
-fn that_nothing_is_new_does_not_hide_figures_that_wait() {
+fn a_zero_report_does_not_hide_unverified_figures() {
     let verified = |report: Report| Report { status: "PROV_CHECKED".to_owned(), ..report };
     let reports = [
         verified(report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 0 }))),
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A03": 12 })),
         verified(report(TOWN, 3, "ZERO", "15T00:00:00", json!({}))),
     ];
-    let told = ministry_report::ministry_overview(EVENT, &reports, "220000000000", millis("2017-07-15T08:00:00+08:00"));
-    assert_eq!(told.left_out[0], (TOWN.to_owned(), Some(&reports[1])));
+    let overview = ministry_report::ministry_overview(EVENT, &reports, "220000000000", millis("2017-07-15T08:00:00+08:00"));
+    assert_eq!(overview.left_out[0], (TOWN.to_owned(), Some(&reports[1])));
 }
 
 #[tokio::test]
-async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
+async fn deaths_of_merged_events_count_towards_a_direct_report() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let one = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({}));
-    for (event, place) in [("a", TOWN), ("b", OTHER)] {
+    for (event, area) in [("a", TOWN), ("b", OTHER)] {
         let first = Stored::first(event, one.as_of, r#"{"A03": 6}"#);
-        Stored { place, occurred_at: one.occurred_at, status: "COUNTY_CHECKED", ..first }.put(&store).await;
+        Stored { place: area, occurred_at: one.occurred_at, status: "COUNTY_CHECKED", ..first }.put(&store).await;
     }
     let step = Step { act: ReportAction::Report, office: COUNTY, reason: "", at: one.as_of + 1, officer: None };
     assert_eq!(report_actions::apply_step(&store, "a", &step).await.unwrap_err().code, super::BELOW_THRESHOLD);
@@ -416,22 +416,25 @@ async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
     assert_eq!(report_actions::apply_step(&store, "a", &step).await.unwrap().status, "REPORTED");
     let (_, published) = agency_figures::read(include_str!("../../../tests/fixtures/scenario_flood_2017.json"), None).unwrap();
     agency_figures::save_figures(&store, "a", &published, Actor::unrecorded("")).await.unwrap();
-    assert_eq!(agency_figures::load_figures(&store, "b", i64::MAX).await.unwrap().len(), 2, "what others published goes along");
+    assert_eq!(agency_figures::load_figures(&store, "b", i64::MAX).await.unwrap().len(), 2, "agency figures follow the merge");
     assert!(
         !report_actions::merge(&store, "a", "mistyped", "one", Actor::unrecorded("")).await.unwrap(),
-        "a number without reports is told"
+        "a target without reports is flagged"
     );
-    assert!(report_actions::merge(&store, "a", "b", "one", Actor::unrecorded("")).await.unwrap(), "and can be corrected");
+    assert!(
+        report_actions::merge(&store, "a", "b", "one", Actor::unrecorded("")).await.unwrap(),
+        "a wrong target can be corrected"
+    );
     store.write("DELETE FROM disaster_merge", &[]).await.unwrap();
-    let (there, back) = tokio::join!(
+    let (forward, backward) = tokio::join!(
         Box::pin(report_actions::merge(&store, "a", "b", "one", Actor::unrecorded(""))),
         Box::pin(report_actions::merge(&store, "b", "a", "one", Actor::unrecorded("")))
     );
-    assert_ne!(there.is_ok(), back.is_ok(), "two at once must not make a circle");
+    assert_ne!(forward.is_ok(), backward.is_ok(), "concurrent merges must not form a cycle");
 }
 
 #[tokio::test]
-async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
+async fn a_step_needs_the_current_revision_and_is_audited() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let (keys, one) = (Keys::dry_run(), report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })));
@@ -444,7 +447,7 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
         at: one.as_of + 1,
         officer: Some(Officer { name: "li.wei", keys: &keys, revision: Some(revision) }),
     };
-    // A check that was dated before the report was never late.
+    // A backdated approval would never be late.
     for at in [one.as_of - 3_600_000, base::clock::millis() + 3_600_000] {
         let fault = report_actions::apply_step(&store, &one.key, &Step { at, ..step(ReportAction::Check, 7) }).await.unwrap_err();
         assert_eq!(fault.code, ILLEGAL_ACT);
@@ -452,7 +455,7 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
     let entered_later = Report { submitted_at: one.as_of + 7_200_000, county_at: one.as_of + 7_200_000, ..one.clone() };
     super::steps::validate_step_time(&entered_later, one.as_of + 1, base::clock::millis()).unwrap();
     let fault = report_actions::apply_step(&store, &one.key, &step(ReportAction::Return, 6)).await.unwrap_err();
-    assert_eq!(fault.code, ILLEGAL_ACT, "the township entered it again meanwhile");
+    assert_eq!(fault.code, ILLEGAL_ACT, "the township has resubmitted it since");
     assert_eq!(report_actions::apply_step(&store, &one.key, &step(ReportAction::Return, 7)).await.unwrap().status, "RETURNED");
     let taken = report_actions::taken(&store, &one.key).await.unwrap();
     assert_eq!((taken.len(), taken[0].act.as_str(), taken[0].reason.as_str()), (1, "return", "数字有误"));
@@ -461,9 +464,8 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
     assert!(rows.len() == 1 && rows[0].text(0) == "console" && rows[0].text(1).contains("li.wei"));
 }
 
-/// They stood as the database kept them.
 #[tokio::test]
-async fn steps_of_one_moment_have_the_order_of_the_way_up() {
+async fn orders_simultaneous_steps_by_workflow_order() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES \
@@ -474,13 +476,15 @@ async fn steps_of_one_moment_have_the_order_of_the_way_up() {
     assert_eq!(order, ["3", "2", "1", "0"]);
 }
 
-/// A place corrected its figures and left the time of submission: the check of the old figures passed the new ones.
+/// An area may correct its figures without changing the submission time. An approval of the old figures must not apply to the new
+/// ones.
 #[tokio::test]
-async fn other_figures_under_the_same_sequence_are_another_revision() {
+async fn changed_figures_with_the_same_sequence_are_a_new_revision() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
-    // The same again, two corrections, the next sequence, and one that is late.
-    for (sequence, dead, revision, kept) in [(7, 1, 7, 1), (7, 1, 7, 1), (7, 2, 8, 2), (7, 3, 9, 3), (8, 4, 10, 4), (7, 5, 10, 4)]
+    // A duplicate, two corrections, the next sequence, and a stale version.
+    for (sequence, dead, revision, expected_dead) in
+        [(7, 1, 7, 1), (7, 1, 7, 1), (7, 2, 8, 2), (7, 3, 9, 3), (8, 4, 10, 4), (7, 5, 10, 4)]
     {
         let record = json!({ "report_key": "r", "event_no": EVENT, "division_code": TOWN, "indicators": { "A03": dead } });
         let id = EventId::new(format!("e{dead}"));
@@ -489,8 +493,8 @@ async fn other_figures_under_the_same_sequence_are_another_revision() {
         super::store_reports(&mut tx, &Keys::dry_run(), std::iter::once(&event)).await.unwrap();
         tx.commit().await.unwrap();
         let found = super::load(&store, EVENT, "22").await.unwrap().remove(0);
-        assert_eq!((found.revision, found.indicators["A03"].to_string()), (revision, kept.to_string()));
+        assert_eq!((found.revision, found.indicators["A03"].to_string()), (revision, expected_dead.to_string()));
     }
     let stored = store.read("SELECT revision FROM disaster_report", &[]).await.unwrap()[0].int(0);
-    assert_eq!(stored, 8, "an earlier version would drop the next correction");
+    assert_eq!(stored, 8, "an older release would otherwise drop the next correction");
 }

@@ -70,21 +70,21 @@ pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     let mut places = ReportingStatus::default();
     let below: Vec<&Report> = reports.iter().filter(|report| report.division.starts_with(stem(of))).collect();
     let all = newest(&below, at, &mut places);
-    let typed = all.iter().filter(|(place, _)| level(place) < 4).map(|(place, one)| (place.clone(), one.dead_and_missing()));
-    let typed: Vec<(String, Decimal)> = typed.collect();
+    let entered = all.iter().filter(|(area, _)| level(area) < 4).map(|(area, one)| (area.clone(), one.dead_and_missing()));
+    let entered: Vec<(String, Decimal)> = entered.collect();
     let counted = without_proxies(all);
-    places.higher = typed.into_iter().filter_map(|(place, typed)| casualty_shortfall(place, typed, &counted)).collect();
+    places.higher = entered.into_iter().filter_map(|(area, entered)| casualty_shortfall(area, entered, &counted)).collect();
     places.twice = possible_duplicates(&counted);
     let townships: Vec<&String> = TOWNSHIPS.iter().filter(|code| code.starts_with(stem(of))).collect();
     note_silent(&below, &counted, &townships, at, &mut places);
     note_late(&counted, at, &mut places);
     let questions = plausibility::questions(below.iter().copied().filter(|report| report.as_of <= at));
     let open = counted.values().map(|counted| counted.stated).filter(|report| report.is_unchecked());
-    let asked = open.filter_map(|report| {
+    let open_questions = open.filter_map(|report| {
         let questions = questions.get(report.key.as_str())?.clone();
         Some(OpenQuestions { report: report.key.clone(), questions })
     });
-    places.asked = asked.collect();
+    places.asked = open_questions.collect();
     let (totals, not_stated) = sum(&counted);
     View {
         event_no: event_no.to_owned(),
@@ -114,7 +114,7 @@ fn casualty_shortfall(
     typed: Decimal,
     all: &BTreeMap<String, EffectiveFigures<'_>>,
 ) -> Option<CasualtyShortfall> {
-    let below = all.iter().filter(|(place, _)| is_within(place, &division));
+    let below = all.iter().filter(|(area, _)| is_within(area, &division));
     let counted: Decimal = below.map(|(_, one)| one.dead_and_missing()).sum();
     (typed > counted).then_some(CasualtyShortfall { division, typed, counted })
 }
@@ -124,9 +124,9 @@ fn casualty_shortfall(
 fn possible_duplicates(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> Vec<[String; 2]> {
     let mut seen = BTreeMap::new();
     let mut pairs = Vec::new();
-    for place in counted.keys() {
-        if let Some(other) = seen.insert((county_of(place), place.get(6..)), place) {
-            pairs.push([other.clone(), place.clone()]);
+    for area in counted.keys() {
+        if let Some(other) = seen.insert((county_of(area), area.get(6..)), area) {
+            pairs.push([other.clone(), area.clone()]);
         }
     }
     pairs
@@ -141,23 +141,23 @@ fn note_silent(
     at: i64,
     places: &mut ReportingStatus,
 ) {
-    let unlisted = counted.keys().filter(|place| level(place) == 4 && division::is_unlisted(place));
+    let unlisted = counted.keys().filter(|area| level(area) == 4 && division::is_unlisted(area));
     places.townships = dedup_divisions(townships.iter().copied().chain(unlisted)).len();
     places.counted = counted.len();
-    let heard: BTreeSet<&str> = counted.keys().map(String::as_str).map(canonical_prefix).collect();
+    let reported: BTreeSet<&str> = counted.keys().map(String::as_str).map(canonical_prefix).collect();
     // The deadline for an initial report runs from the disaster's onset in the county. Take the onset from counted reports if
     // there are any under either county code, because returning a report is the fix for a township that reported under both.
     let counting: BTreeSet<&str> = counted.keys().map(String::as_str).map(county_of).collect();
     let uncounted =
         reports.iter().copied().filter(|report| report.as_of <= at && !counting.contains(county_of(&report.division)));
-    let mut began = onset_by_county(uncounted);
-    began.extend(onset_by_county(counted.values().map(|one| one.report)));
-    for place in dedup_divisions(
-        townships.iter().copied().filter(|code| began.contains_key(&code[..6]) && !heard.contains(canonical_prefix(code))),
+    let mut onset = onset_by_county(uncounted);
+    onset.extend(onset_by_county(counted.values().map(|one| one.report)));
+    for area in dedup_divisions(
+        townships.iter().copied().filter(|code| onset.contains_key(&code[..6]) && !reported.contains(canonical_prefix(code))),
     ) {
-        let Some(&began) = began.get(&place[..6]) else { continue };
-        places.silent.push(place.clone());
-        places.due.extend(deadlines::due("INITIAL", Level::County, began, began).map(|due| (place.clone(), due)));
+        let Some(&onset) = onset.get(&area[..6]) else { continue };
+        places.silent.push(area.clone());
+        places.due.extend(deadlines::due("INITIAL", Level::County, onset, onset).map(|due| (area.clone(), due)));
     }
 }
 
@@ -165,9 +165,9 @@ fn note_silent(
 fn dedup_divisions<'a>(codes: impl Iterator<Item = &'a String>) -> Vec<&'a String> {
     let mut places: BTreeMap<&str, &String> = BTreeMap::new();
     for code in codes {
-        let place = canonical_prefix(code);
-        if stem(code) == place || !places.contains_key(place) {
-            places.insert(place, code);
+        let area = canonical_prefix(code);
+        if stem(code) == area || !places.contains_key(area) {
+            places.insert(area, code);
         }
     }
     places.into_values().collect()
@@ -175,20 +175,20 @@ fn dedup_divisions<'a>(codes: impl Iterator<Item = &'a String>) -> Vec<&'a Strin
 
 /// Returns the earliest onset time among each county's townships, by six-digit county code.
 fn onset_by_county<'a>(reports: impl Iterator<Item = &'a Report>) -> BTreeMap<&'a str, i64> {
-    let mut began = BTreeMap::new();
+    let mut onsets = BTreeMap::new();
     for report in reports.filter(|report| level(&report.division) == 4) {
-        let first = began.entry(&report.division[..6]).or_insert(report.occurred_at);
+        let first = onsets.entry(&report.division[..6]).or_insert(report.occurred_at);
         *first = report.occurred_at.min(*first);
     }
-    began
+    onsets
 }
 
 fn note_late(counted: &BTreeMap<String, EffectiveFigures<'_>>, at: i64, places: &mut ReportingStatus) {
-    for (place, EffectiveFigures { report, is_verified, .. }) in counted {
+    for (area, EffectiveFigures { report, is_verified, .. }) in counted {
         let next = deadlines::next_due(&report.report_type, report.deadline_level(), &report.hazard, report.as_of);
         if let Some(due) = next.filter(|due| !*is_verified && at >= *due) {
-            places.stale.push(place.clone());
-            places.due.insert(place.clone(), due);
+            places.stale.push(area.clone());
+            places.due.insert(area.clone(), due);
         }
         let late = report.seconds_late();
         if late > 0 {
@@ -207,8 +207,8 @@ fn main_hazard(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> String {
 
 fn direct(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> Vec<DirectReportCounty> {
     let mut counties: BTreeMap<&str, (String, Decimal)> = BTreeMap::new();
-    for (place, one) in counted.iter().filter(|(place, _)| level(place) >= 3) {
-        counties.entry(county_of(place)).or_insert_with(|| (pad_division_code(&place[..6]), Decimal::ZERO)).1 +=
+    for (area, one) in counted.iter().filter(|(area, _)| level(area) >= 3) {
+        counties.entry(county_of(area)).or_insert_with(|| (pad_division_code(&area[..6]), Decimal::ZERO)).1 +=
             one.dead_and_missing();
     }
     counties
@@ -226,8 +226,8 @@ fn subdivision_totals(counted: &BTreeMap<String, EffectiveFigures<'_>>, of: &str
         _ => 9,
     };
     let mut below: BTreeMap<&str, Vec<(&String, &EffectiveFigures<'_>)>> = BTreeMap::new();
-    for (place, figures) in counted.iter().filter(|(place, _)| place.len() >= length && stem(place) != stem(of)) {
-        below.entry(&place[..length]).or_default().push((place, figures));
+    for (area, figures) in counted.iter().filter(|(area, _)| area.len() >= length && stem(area) != stem(of)) {
+        below.entry(&area[..length]).or_default().push((area, figures));
     }
     below
         .into_iter()
@@ -248,9 +248,9 @@ fn subdivision_totals(counted: &BTreeMap<String, EffectiveFigures<'_>>, of: &str
 mod tests {
     use super::*;
 
-    /// A township with an old and a new code was two townships, and silent twice. Only counties are built in.
+    /// Otherwise it would count twice and be listed as silent twice. The test uses counties, because only those are built in.
     #[test]
-    fn a_place_with_two_codes_is_named_once() {
+    fn deduplicates_an_area_with_two_codes() {
         let codes = ["220113", "220181", "220184", "220381", "220724"].map(pad_division_code);
         assert_eq!(dedup_divisions(codes.iter()), [&codes[0], &codes[2], &codes[4]]);
         assert_eq!(dedup_divisions(codes.iter().rev()), [&codes[0], &codes[2], &codes[4]]);

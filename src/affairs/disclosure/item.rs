@@ -66,16 +66,17 @@ impl NoticeItem {
 /// Returns the text if it is exactly one personal name, and [`WITHHELD`] otherwise.
 fn publishable_name(text: &str) -> String {
     let plain = (2..=MAX_NAME_CHARS).contains(&text.chars().count()) && text.chars().all(|c| is_ideograph(c) || c == '·');
-    let more = SENSITIVE_TERMS.split(' ').chain(KINSHIP_TERMS).any(|word| text.contains(word)) || kin::names_a_relative(text);
+    let is_sensitive =
+        SENSITIVE_TERMS.split(' ').chain(KINSHIP_TERMS).any(|term| text.contains(term)) || kin::names_a_relative(text);
     // A name without a middle dot has at most four characters. Anything longer is two names or a remark.
-    let one = match text.chars().collect::<Vec<_>>()[..] {
+    let is_single_name = match text.chars().collect::<Vec<_>>()[..] {
         // 苏龙高娃 is a single Mongolian female name.
         [_, _] | [_, _, _] | [_, _, '高', '娃'] => true,
         // Adapters remove the space from two names such as 张伟 李娜.
         [first, _, third, _] => !SURNAMES.contains(first) || !SURNAMES.contains(third),
         _ => text.contains('·'),
     };
-    if plain && one && !more { text.to_owned() } else { WITHHELD.to_owned() }
+    if plain && is_single_name && !is_sensitive { text.to_owned() } else { WITHHELD.to_owned() }
 }
 
 /// Strips leading zeros. The schema allows them for fixed-width files, and they must not make an amount look like a phone
@@ -94,11 +95,12 @@ fn is_amount(text: &str) -> bool {
 
 /// Returns the text if it is an office phone number: digits and hyphens, too short for an ID number, and not a mobile number.
 pub(super) fn publishable_hotline(text: &str) -> Option<&str> {
-    let good = (5..=14).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+    let is_well_formed = (5..=14).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
     // A mobile number is personal, even with a digit too many or too few. 010 is Beijing's area code.
-    let is_mobile = |number: &str, least: usize| number.len() >= least && number.starts_with('1') && !number.starts_with("10");
+    let is_mobile =
+        |number: &str, min_length: usize| number.len() >= min_length && number.starts_with('1') && !number.starts_with("10");
     let digits = text.replace('-', "");
     let bare = digits.trim_start_matches('0');
     // An office number may also start with 861 and have an extension.
-    (good && !is_mobile(bare, 10) && !bare.strip_prefix("86").is_some_and(|rest| is_mobile(rest, 11))).then_some(text)
+    (is_well_formed && !is_mobile(bare, 10) && !bare.strip_prefix("86").is_some_and(|rest| is_mobile(rest, 11))).then_some(text)
 }

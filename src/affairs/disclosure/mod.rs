@@ -38,10 +38,10 @@ pub struct Notice {
 }
 
 /// Builds a title from the division's name and the notice kind, such as `吉林省长春市…社区 审核公示`.
-fn title(kind: &str, place: &str) -> String {
+fn title(kind: &str, code: &str) -> String {
     let list = CodeLists::embedded().get("notice_kind");
     let name = list.and_then(|list| list.find(kind)).map_or("公示", |entry| entry.zh.as_str());
-    format!("{}{name}", division::full_name(place).unwrap_or_default())
+    format!("{}{name}", division::full_name(code).unwrap_or_default())
 }
 
 #[cfg(test)]

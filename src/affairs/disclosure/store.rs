@@ -32,13 +32,13 @@ pub async fn store_notices<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<I
         }
     }
     suppression::store_applicants(tx, keys, &cases).await?;
-    let (gone, kept): (Vec<_>, Vec<_>) = last.iter().partition(|(_, event)| event.is_deletion());
-    if !kept.is_empty() {
-        let rows: Vec<Value> = kept.iter().map(|(object, event)| row(keys, object, event)).collect();
+    let (deletions, upserts): (Vec<_>, Vec<_>) = last.iter().partition(|(_, event)| event.is_deletion());
+    if !upserts.is_empty() {
+        let rows: Vec<Value> = upserts.iter().map(|(object, event)| row(keys, object, event)).collect();
         tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
     }
-    if !gone.is_empty() {
-        let rows: Vec<Value> = gone.iter().map(|(object, _)| json!([object])).collect();
+    if !deletions.is_empty() {
+        let rows: Vec<Value> = deletions.iter().map(|(object, _)| json!([object])).collect();
         let sql = "DELETE FROM public_notice WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
         tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
     }
@@ -63,7 +63,7 @@ pub async fn current_notices(
     store: &Store,
     keys: &Keys,
     day: Date,
-    stem: &str,
+    prefix: &str,
     after: (&str, &str),
     limit: i64,
 ) -> Result<Vec<Notice>, Error> {
@@ -75,27 +75,27 @@ pub async fn current_notices(
                WHERE to_date >= $3 AND division >= $1 AND division <= $2 AND from_date <= $3 \
                AND (division > $4 OR division = $4 AND object_id > $5) ORDER BY division, object_id LIMIT $6";
     let day = clock::iso_date(day);
-    let [first, last] = division::range(stem);
+    let [first, last] = division::range(prefix);
     let args: [Arg; 3] = [first.as_str().into(), last.as_str().into(), day.as_str().into()];
     let mut pages = Pages::new(store, sql, &args, vec![(2, after.0.into()), (0, after.1.into())], limit);
-    let (mut notices, mut shut) = (Vec::new(), None);
+    let (mut notices, mut decrypt_error) = (Vec::new(), None);
     while let Some(rows) = pages.read().await? {
-        let mut opened = Vec::new();
+        let mut decrypted = Vec::new();
         for row in rows {
             match notice(keys, &row) {
-                Ok(one) => opened.push(one),
-                Err(error) => shut = Some(error),
+                Ok(decrypted_notice) => decrypted.push(decrypted_notice),
+                Err(error) => decrypt_error = Some(error),
             }
         }
-        let shown = suppression::apply_suppression(store, keys, &day, opened).await?;
+        let shown = suppression::apply_suppression(store, keys, &day, decrypted).await?;
         pages.record_result(Ok(shown.len()))?;
         notices.extend(shown);
     }
-    if let Some(error) = shut {
+    if let Some(error) = decrypt_error {
         if notices.is_empty() {
             return Err(error);
         }
-        tracing::warn!(code = %error.fault().code, "a notice that cannot be opened is not shown");
+        tracing::warn!(code = %error.fault().code, "skipped a notice that cannot be decrypted");
     }
     notices.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
     Ok(notices)

@@ -138,17 +138,17 @@ struct CaseFacts {
 
 async fn known(store: &Store, heads: &BTreeSet<String>) -> Result<BTreeMap<String, CaseFacts>, Error> {
     let rows = store.read(CASES_BY_HOUSEHOLD, &[Arg::rows(heads)]).await?;
-    let today: BTreeSet<&str> = rows.iter().map(|row| row.str(3)).collect();
-    let in_dibao = store.read(IN_DIBAO, &[Arg::rows(today)]).await?;
+    let current_keys: BTreeSet<&str> = rows.iter().map(|row| row.str(3)).collect();
+    let in_dibao = store.read(IN_DIBAO, &[Arg::rows(current_keys)]).await?;
     let in_dibao: BTreeSet<&str> = in_dibao.iter().map(|row| row.str(0)).collect();
-    let mut known: BTreeMap<String, CaseFacts> = BTreeMap::new();
+    let mut facts: BTreeMap<String, CaseFacts> = BTreeMap::new();
     for row in &rows {
-        let cases = known.entry(row.text(0)).or_default();
+        let cases = facts.entry(row.text(0)).or_default();
         cases.left_on.insert(row.text(1));
         cases.child_until = row.str(2).max(&cases.child_until).to_owned();
         cases.in_dibao |= in_dibao.contains(row.str(3));
     }
-    Ok(known)
+    Ok(facts)
 }
 
 /// Filters notices for display on `day` (`yyyy-mm-dd`): hides children's names and removes households that have left dibao. A
@@ -169,14 +169,14 @@ pub(super) async fn apply_suppression(
     if heads.is_empty() {
         return Ok(notices);
     }
-    let known = known(store, &heads).await?;
+    let facts = known(store, &heads).await?;
     let year = day.get(..4).unwrap_or_default();
     notices.retain_mut(|notice| {
         let had_lines = !notice.items.is_empty();
         let codes = equivalent_village_codes(&notice.division);
         notice.items.retain_mut(|item| {
-            let own = known.get(&household_key(&hash, &notice.division, &item.head_name));
-            let mut near = codes.iter().filter_map(|village| known.get(&household_key(&hash, village, &item.head_name)));
+            let own = facts.get(&household_key(&hash, &notice.division, &item.head_name));
+            let mut near = codes.iter().filter_map(|village| facts.get(&household_key(&hash, village, &item.head_name)));
             let is_child = near.any(|cases| cases.child_until.as_str() >= year);
             if is_child {
                 WITHHELD.clone_into(&mut item.head_name);

@@ -9,7 +9,7 @@ use base::{
     envelope::{event::placeholder_event, object_of},
 };
 
-/// A notice as an event, with some fields put in place of others.
+/// Builds a notice event, with the fields in `change` overridden.
 fn event(change: Value, op: &str, sequence: i64) -> base::envelope::Event {
     let mut record = json!({
         "notice_no": "GS1", "kind": "REVIEW", "division_code": "220171001001", "title": "王小明尿毒症救助公示", "from_date": "2017-07-03",
@@ -25,7 +25,7 @@ fn event(change: Value, op: &str, sequence: i64) -> base::envelope::Event {
     event
 }
 
-/// A case of rural dibao of 王建国, with some fields put in place of others.
+/// Builds a rural dibao case of 王建国, with the fields in `change` overridden.
 fn case(change: &Value) -> base::envelope::Event {
     let mut event = placeholder_event(b"");
     let mut record = json!({ "category": "RD", "status": "IN_BENEFIT", "division_code": "220171001001",
@@ -64,21 +64,21 @@ impl World {
         self.note(object, &case(&change)).await;
     }
 
-    async fn on(&self, day: time::Date, stem: &str) -> Vec<Notice> {
-        current_notices(&self.store, &self.keys, day, stem, ("", ""), 100).await.unwrap()
+    async fn on(&self, day: time::Date, prefix: &str) -> Vec<Notice> {
+        current_notices(&self.store, &self.keys, day, prefix, ("", ""), 100).await.unwrap()
     }
 }
 
 #[tokio::test]
-async fn it_stands_from_its_first_day_to_its_last_and_a_list_until_it_is_deleted() {
+async fn publishes_notices_between_their_dates_and_lists_until_deleted() {
     let world = World::new().await;
     world.note("a", &event(json!({}), "upsert", 1)).await;
     let mut list = event(json!({ "kind": "LIST" }), "upsert", 1);
     list.data.record.as_object_mut().unwrap().remove("to_date");
     world.note("b", &list).await;
-    let named = |id: &str| ["a", "b"].into_iter().find(|name| object_of("", "", "", name) == id).unwrap().to_owned();
+    let name_of = |id: &str| ["a", "b"].into_iter().find(|name| object_of("", "", "", name) == id).unwrap().to_owned();
     let ids = async |day| {
-        let mut names: Vec<String> = world.on(day, "22").await.iter().map(|one| named(&one.id)).collect();
+        let mut names: Vec<String> = world.on(day, "22").await.iter().map(|one| name_of(&one.id)).collect();
         names.sort();
         names
     };
@@ -87,7 +87,7 @@ async fn it_stands_from_its_first_day_to_its_last_and_a_list_until_it_is_deleted
     assert_eq!(ids(date!(2017 - 07 - 10)).await, ["a", "b"], "the last day counts");
     assert_eq!(ids(date!(2017 - 07 - 11)).await, ["b"]);
     assert_eq!(world.on(date!(2017 - 07 - 05), "220172").await, []);
-    // An older word does not bring it back to life, a deletion takes it away.
+    // A stale version does not revive a notice, and a deletion removes it.
     world.note("a", &event(json!({ "to_date": "2017-07-04" }), "upsert", 2)).await;
     world.note("a", &event(json!({}), "upsert", 1)).await;
     assert_eq!(ids(date!(2017 - 07 - 05)).await, ["b"]);
@@ -96,7 +96,7 @@ async fn it_stands_from_its_first_day_to_its_last_and_a_list_until_it_is_deleted
 }
 
 #[tokio::test]
-async fn only_what_a_notice_may_show_is_shown_or_kept() {
+async fn shows_and_stores_only_publishable_fields() {
     let world = World::new().await;
     world.note("a", &event(json!({}), "upsert", 1)).await;
     let shown = serde_json::to_value(&world.on(date!(2017 - 07 - 05), "22").await[0]).unwrap();
@@ -114,15 +114,19 @@ async fn only_what_a_notice_may_show_is_shown_or_kept() {
         .read("SELECT kind || division || from_date || to_date || hotline || body FROM public_notice", &[])
         .await
         .unwrap()[0];
-    assert!(!row.text(0).contains("王建国"), "names are sealed");
+    assert!(!row.text(0).contains("王建国"), "names are encrypted");
     let earlier = json!([{ "head_name": "李四艾滋", "covered_count": 1, "amount_month": "480.00" }]).to_string();
     world.store.write("UPDATE public_notice SET body = $1", &[world.keys.seal(earlier.as_bytes()).into()]).await.unwrap();
-    assert_eq!(world.on(date!(2017 - 07 - 05), "22").await[0].items[0].head_name, WITHHELD, "what an earlier version kept");
+    assert_eq!(
+        world.on(date!(2017 - 07 - 05), "22").await[0].items[0].head_name,
+        WITHHELD,
+        "lines stored by an earlier release are revalidated"
+    );
 }
 
-/// A list without a last day named it for ever.
+/// A list has no end date, so it would otherwise name the household forever.
 #[tokio::test]
-async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
+async fn removes_a_household_that_left_dibao_from_earlier_lists() {
     let world = World::new().await;
     let ended = |category: &str| {
         let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
@@ -134,11 +138,11 @@ async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
     assert_eq!((world.on(last, "22").await.len(), world.on(end, "22").await.len()), (1, 0));
     world.note("elsewhere", &event(json!({ "kind": "LIST", "division_code": "220171002200" }), "upsert", 1)).await;
     let page = current_notices(&world.store, &world.keys, next, "22", ("", ""), 1).await.unwrap();
-    assert_eq!(page[0].division, "220171002200", "the page is full all the same");
+    assert_eq!(page[0].division, "220171002200", "the page is still full");
     world.note("anew", &event(json!({ "kind": "LIST", "from_date": "2017-07-06" }), "upsert", 1)).await;
     world.note("change", &event(json!({ "kind": "CHANGE" }), "upsert", 1)).await;
     assert_eq!(world.on(next, "22").await.len(), 3);
-    // A household that has moved from one dibao to the other, or a namesake, was taken off the list too.
+    // A household that moved to the other kind of dibao, or a namesake who has it, stays on the list.
     for (status, shown) in [("SUBMITTED", 3), ("IN_BENEFIT", 4)] {
         world.case("urban", json!({ "category": "UD", "status": status })).await;
         assert_eq!(world.on(next, "22").await.len(), shown, "{status}");
@@ -155,10 +159,10 @@ async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
     }
 }
 
-/// It was named again on every day on which a clerk touched the ended case, and for good once it had applied anew.
+/// Neither an edit of the ended case nor a new application puts the household back on the list.
 #[tokio::test]
-async fn only_dibao_brings_a_household_back_that_has_left() {
-    let said = |&(status, day): &(&str, u8)| {
+async fn only_granted_dibao_puts_a_household_back_on_a_list() {
+    let version = |&(status, day): &(&str, u8)| {
         case(&json!({ "status": status, "history": [{ "step": status, "at": format!("2017-07-{day:02}T10:00:00+08:00") }] }))
     };
     for (later, shown) in [
@@ -168,10 +172,10 @@ async fn only_dibao_brings_a_household_back_that_has_left() {
         (vec![("IN_BENEFIT", 10), ("SUBMITTED", 12)], 1),
         (vec![("SUBMITTED", 10), ("APPROVED", 12)], 1),
         (vec![("IN_BENEFIT", 10), ("TERMINATED", 20)], 0),
-        // The day of the end was a slip.
+        // The end date was a mistake.
         (vec![("TERMINATED", 31)], 1),
     ] {
-        let records: Vec<_> = [("TERMINATED", 5)].iter().chain(&later).map(said).collect();
+        let records: Vec<_> = [("TERMINATED", 5)].iter().chain(&later).map(version).collect();
         for first in 1..=records.len() {
             let world = World::new().await;
             world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
@@ -186,7 +190,7 @@ async fn only_dibao_brings_a_household_back_that_has_left() {
 }
 
 #[tokio::test]
-async fn a_head_who_is_a_child_is_not_named() {
+async fn withholds_the_name_of_a_child() {
     let world = World::new().await;
     let today = base::clock::today();
     world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
@@ -196,9 +200,9 @@ async fn a_head_who_is_a_child_is_not_named() {
     }
 }
 
-/// A system ends a case without the number of its applicant: the list named the child again.
+/// A system may end a case without sending the applicant's ID number.
 #[tokio::test]
-async fn a_version_without_a_number_leaves_a_child_a_child() {
+async fn a_version_without_an_id_number_keeps_a_child_withheld() {
     let today = base::clock::today();
     let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) }));
     for batch in [1, 2] {
@@ -213,9 +217,9 @@ async fn a_version_without_a_number_leaves_a_child_a_child() {
     }
 }
 
-/// The list had the new code of the county and the case still the old one, or the other way round: the child was named.
+/// The list may have the county's new code while the case has the old one, or the reverse.
 #[tokio::test]
-async fn a_child_is_not_named_under_the_other_code_of_its_county() {
+async fn withholds_a_child_under_either_county_code() {
     let (world, today) = (World::new().await, base::clock::today());
     let number = format!("220171{}01010053", today.year() - 12);
     for (list, home, shown) in [
@@ -229,9 +233,9 @@ async fn a_child_is_not_named_under_the_other_code_of_its_county() {
     }
 }
 
-/// When the case went to another village, or to a guardian, the list named the child again, and went on naming who had left.
+/// A case may move to another village or to a guardian, while the list keeps the old village and name.
 #[tokio::test]
-async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {
+async fn a_case_applies_to_its_former_villages_and_names() {
     let today = base::clock::today();
     let child = json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) });
     let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
@@ -249,22 +253,22 @@ async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {
         let ended = json!({ field: other, "status": "TERMINATED", "history": history });
         assert_eq!(after(&[case(&child), case(&json!({ field: other }))]).await, WITHHELD, "{field}");
         assert_eq!(after(&[case(&ended)]).await, "", "{field}");
-        assert_eq!(after(&[case(&json!({ field: other }))]).await, WITHHELD, "{field}: the end is taken back");
+        assert_eq!(after(&[case(&json!({ field: other }))]).await, WITHHELD, "{field}: the end was undone");
         world.case("urban", json!({ field: other, "category": "UD" })).await;
-        assert_eq!(after(&[case(&ended)]).await, WITHHELD, "{field}: it has the other dibao");
+        assert_eq!(after(&[case(&ended)]).await, WITHHELD, "{field}: it has the other kind of dibao");
     }
 }
 
-/// Under another paper it was named: where a guardian had stood in within one batch, and in a village that it had between two others.
+/// Within one batch, the case passes through a guardian's name or another village, and has no ID number.
 #[tokio::test]
-async fn a_child_stays_one_through_the_versions_of_a_batch() {
+async fn a_child_stays_withheld_across_the_versions_of_a_batch() {
     let bare = |village: &str| json!({ "applicant_id_number": null, "division_code": village });
     let (listed, other) = ("220171001001", "220171002200");
     assert_eq!(shown_after(listed, [json!({ "applicant_name": "李桂芝" }), bare(listed)]).await, WITHHELD);
     assert_eq!(shown_after(other, [bare(listed), bare(other)]).await, WITHHELD);
 }
 
-/// What a list shows of a child that was stored in a village, after a batch with two more versions.
+/// Stores a child's case in a village, applies a batch of two more versions, and returns the name that the list shows.
 async fn shown_after(village: &str, changes: [Value; 2]) -> String {
     let (world, today) = (World::new().await, base::clock::today());
     world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
@@ -277,9 +281,9 @@ async fn shown_after(village: &str, changes: [Value; 2]) -> String {
     world.on(today, "22").await[0].items[0].head_name.clone()
 }
 
-/// An end in the first hours of a list was dated before it, and the household stayed on it.
+/// By its UTC date, an end early on the list's first day would precede the list.
 #[tokio::test]
-async fn an_end_that_is_told_in_utc_has_its_day_in_china() {
+async fn converts_an_end_time_in_utc_to_the_date_in_china() {
     let world = World::new().await;
     world.note("list", &event(json!({ "kind": "LIST" }), "upsert", 1)).await;
     assert_eq!(world.on(date!(2017 - 07 - 05), "22").await.len(), 1);
@@ -289,9 +293,9 @@ async fn an_end_that_is_told_in_utc_has_its_day_in_china() {
     assert!(world.on(date!(2017 - 07 - 05), "22").await.is_empty());
 }
 
-/// They counted as digits of a telephone number, and the household was missing from the list.
+/// Leading zeros must not make an amount look like a phone number.
 #[test]
-fn zeros_before_an_amount_hide_no_line() {
+fn accepts_amounts_with_leading_zeros() {
     let line = |amount: &str| json!({ "head_name": "王建国", "covered_count": 2, "per_capita_income": "0000000.00", "amount_month": amount });
     let item = NoticeItem::of(&line("0000000660.00")).unwrap().revalidate("LIST").unwrap();
     assert_eq!((item.per_capita_income.as_deref(), item.amount_month.as_str()), (Some("0.00"), "660.00"));
@@ -301,7 +305,7 @@ fn zeros_before_an_amount_hide_no_line() {
 }
 
 #[test]
-fn a_telephone_number_is_no_amount() {
+fn rejects_a_phone_number_as_an_amount() {
     let shown = |kind: &str, income: &str, amount: &str| {
         let line = json!({ "head_name": "王建国", "covered_count": 2, "per_capita_income": income, "amount_month": amount });
         NoticeItem::of(&line).unwrap().revalidate(kind).map(|item| item.per_capita_income.is_some())
@@ -313,34 +317,30 @@ fn a_telephone_number_is_no_amount() {
 }
 
 #[tokio::test]
-async fn a_damaged_notice_hides_no_other() {
+async fn a_damaged_notice_does_not_hide_the_others() {
     let world = World::new().await;
     for object in ["a", "b", "c", "d"] {
         world.note(object, &event(json!({}), "upsert", 1)).await;
     }
     let day = date!(2017 - 07 - 05);
     let all = current_notices(&world.store, &world.keys, day, "22", ("", ""), -1).await.unwrap();
-    assert_eq!(all.len(), 4, "to SQLite that is no limit");
+    assert_eq!(all.len(), 4, "SQLite treats -1 as no limit");
     world
         .store
         .write("UPDATE public_notice SET body = 'damaged' WHERE object_id = $1", &[all[0].id.as_str().into()])
         .await
         .unwrap();
     let page = current_notices(&world.store, &world.keys, day, "22", ("", ""), 2).await.unwrap();
-    assert_eq!(
-        page.iter().map(|notice| &notice.id).collect::<Vec<_>>(),
-        [&all[1].id, &all[2].id],
-        "the page is full all the same"
-    );
+    assert_eq!(page.iter().map(|notice| &notice.id).collect::<Vec<_>>(), [&all[1].id, &all[2].id], "the page is still full");
     world.store.write("UPDATE public_notice SET body = 'damaged'", &[]).await.unwrap();
     assert!(
         current_notices(&world.store, &world.keys, day, "22", ("", ""), 2).await.is_err(),
-        "that is no place without notices"
+        "damaged notices must not look like an empty result"
     );
 }
 
 #[test]
-fn what_only_looks_like_a_name_is_withheld() {
+fn withholds_text_that_is_not_a_single_name() {
     for (given, shown) in [
         ("王建国", "王建国"),
         ("欧阳建国", "欧阳建国"),
@@ -397,9 +397,9 @@ fn what_only_looks_like_a_name_is_withheld() {
 }
 
 proptest! {
-    /// Whatever a source writes into whatever field: no long number, and no text of its own but a name of ideographs.
+    /// Whatever a source writes in any field, the output has no long number and no text other than a Chinese name.
     #[test]
-    fn nothing_of_a_source_but_names_and_amounts_gets_out(
+    fn only_names_and_amounts_are_published(
         name in "\\PC{0,30}", income in "\\PC{0,20}", amount in "[0-9.]{0,20}", number in "[1-9][0-9]{16}[0-9X]", where_ in 0_usize..3,
     ) {
         let mut fields = [name, income, amount];
@@ -414,9 +414,9 @@ proptest! {
     }
 }
 
-/// The schema takes `2.0` for a count, and the household was on no list.
+/// The schema accepts `2.0` as an integer.
 #[test]
-fn a_count_with_a_point_keeps_its_line() {
+fn accepts_a_count_written_as_a_float() {
     let count = |count: Value| {
         NoticeItem::of(&json!({ "head_name": "王建国", "covered_count": count, "amount_month": "660.00" }))
             .map(|item| item.covered_count)

@@ -22,23 +22,23 @@ pub(super) fn consistent_amount(
     inputs: &[&Map<String, Value>],
     names: [&str; 2],
     pointer: &str,
-    turned: bool,
+    negated: bool,
 ) -> Result<Option<Decimal>, Fault> {
     // The empty name means "no alias". It must not match a column that an export left without a heading.
     let is_name = |name: &&str| !name.is_empty();
     let all = inputs.iter().flat_map(|input| names.into_iter().filter(is_name).filter_map(move |name| input.get(name)));
-    let mut all: Vec<&Value> = all.filter(|given| !given.is_null()).collect();
+    let mut all: Vec<&Value> = all.filter(|value| !value.is_null()).collect();
     if !all.iter().copied().all(is_blank) {
-        all.retain(|given| !is_blank(given));
+        all.retain(|value| !is_blank(value));
     }
     let mut found = None;
-    for given in all {
-        let this = amount(given, pointer, turned)?;
+    for value in all {
+        let this = amount(value, pointer, negated)?;
         match found.filter(|other: &Decimal| !other.is_zero()) {
             None => found = Some(this),
             Some(other) if this.is_zero() || this == other => {}
             Some(_) => {
-                let fault = Fault::new(BAD_AMOUNT, "the amount is given twice, and differently").at_pointer(pointer);
+                let fault = Fault::new(BAD_AMOUNT, "the amount is given twice with different values").at_pointer(pointer);
                 return Err(fault.expected("each amount once"));
             }
         }
@@ -46,9 +46,9 @@ pub(super) fn consistent_amount(
     Ok(found)
 }
 
-/// Parses an amount from a number or string, exact to the fen. With `turned`, requires a negative or zero amount and returns
+/// Parses an amount from a number or string, exact to the fen. With `negated`, requires a negative or zero amount and returns
 /// its absolute value.
-pub(super) fn amount(value: &Value, pointer: &str, turned: bool) -> Result<Decimal, Fault> {
+pub(super) fn amount(value: &Value, pointer: &str, negated: bool) -> Result<Decimal, Fault> {
     let bad = |message: String| Fault::new(BAD_AMOUNT, message).at_pointer(pointer.to_owned());
     let text = match value {
         Value::Number(number) => to_decimal_string(number),
@@ -57,15 +57,19 @@ pub(super) fn amount(value: &Value, pointer: &str, turned: bool) -> Result<Decim
             text.trim().parse::<serde_json::Number>().map_or_else(|_| text.clone(), |number| to_decimal_string(&number))
         }
         Value::String(text) => text.clone(),
-        _ => return Err(bad("the amount is neither number nor text".to_owned()).expected("an amount in yuan, such as 3000.20")),
+        _ => {
+            return Err(
+                bad("the amount is neither a number nor a string".to_owned()).expected("an amount in yuan, such as 3000.20")
+            );
+        }
     };
-    let yuan = money::yuan(&text).map_err(|refusal| bad(refusal.message.into_owned()).expected(refusal.expected))?;
+    let yuan = money::yuan(&text).map_err(|rejection| bad(rejection.message.into_owned()).expected(rejection.expected))?;
     let amount: Decimal = yuan.parse().map_err(|_| bad("the amount is not a decimal number".to_owned()))?;
-    if !turned {
+    if !negated {
         return Ok(amount);
     }
     if amount.is_sign_positive() && !amount.is_zero() {
-        return Err(bad("a reversal has the negatives of the original".to_owned()).expected("0 or less"));
+        return Err(bad("a reversal must have the negated amounts of the original".to_owned()).expected("0 or less"));
     }
     Ok(amount.abs())
 }

@@ -58,17 +58,17 @@ impl BillAmounts {
     pub fn read(case: &Map<String, Value>, input: &Map<String, Value>, at: &str, reversal: bool) -> Result<Self, Fault> {
         reject_misspelt(input, at)?;
         let is_needed = |key: &str| FIELDS.iter().any(|(name, alias, required, _)| *required && (key == *name || key == *alias));
-        let mut beside = case.clone();
-        beside.retain(|key, _| !at.is_empty() && is_amount(key) && !is_needed(key));
-        Self::of(&[input, &beside], at, reversal)
+        let mut top_level = case.clone();
+        top_level.retain(|key, _| !at.is_empty() && is_amount(key) && !is_needed(key));
+        Self::of(&[input, &top_level], at, reversal)
     }
 
     /// Strictly parses the amounts of a bill that will be paid. Rejects every field that is neither an amount nor listed in
-    /// `beside`, because an unrecognized amount would increase the aid.
+    /// `other_fields`, because an unrecognized amount would increase the aid.
     ///
     /// # Errors
     /// As [`Self::read`], or a field is unknown.
-    pub fn of_bill(bill: &Map<String, Value>, beside: &[&str]) -> Result<Self, Fault> {
+    pub fn of_bill(bill: &Map<String, Value>, other_fields: &[&str]) -> Result<Self, Fault> {
         let (input, at) = match bill.get("input") {
             Some(Value::Object(input)) => (input, "/input"),
             Some(other) if has_figure(other) => return Err(no_object()),
@@ -76,10 +76,10 @@ impl BillAmounts {
         };
         let mut amounts: Vec<&str> = FIELDS.iter().flat_map(|(name, alias, ..)| [*name, *alias]).collect();
         // A field with an empty name is allowed only if it holds no amount.
-        if [bill, input].into_iter().any(|given| given.get("").is_some_and(has_figure)) {
+        if [bill, input].into_iter().any(|object| object.get("").is_some_and(has_figure)) {
             amounts.retain(|name| !name.is_empty());
         }
-        let known = [&amounts[..], beside].concat();
+        let known = [&amounts[..], other_fields].concat();
         let fields = if at.is_empty() {
             bill.keys().map(|key| ("", key)).collect::<Vec<_>>()
         } else {
@@ -87,25 +87,25 @@ impl BillAmounts {
             own.chain(bill.keys().filter(|key| *key != "input").map(|key| ("", key))).collect()
         };
         if let Some((at, key)) = fields.into_iter().find(|(at, key)| !at.is_empty() || !known.contains(&key.as_str())) {
-            let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("{at}/{key}"));
+            let fault = Fault::new(BAD_CASE, "unknown field").at_pointer(format!("{at}/{key}"));
             return Err(with_hint(fault, key, known));
         }
         // Amounts outside `input` count too. Year-to-date usage comes from the hub's own records, never from the caller.
         let [mut bill, mut input] = [bill.clone(), input.clone()];
-        for given in [&mut bill, &mut input] {
-            given.retain(|name, _| !name.ends_with("_ytd"));
+        for object in [&mut bill, &mut input] {
+            object.retain(|name, _| !name.ends_with("_ytd"));
         }
         Self::of(&[&bill, &input], at, false)
     }
 
     fn of(inputs: &[&Map<String, Value>], at: &str, reversal: bool) -> Result<Self, Fault> {
         let mut values = [Decimal::ZERO; FIELDS.len()];
-        for (value, (name, alias, required, turns)) in values.iter_mut().zip(FIELDS) {
+        for (value, (name, alias, required, is_negated)) in values.iter_mut().zip(FIELDS) {
             let pointer = format!("{at}/{name}");
-            *value = match consistent_amount(inputs, [name, alias], &pointer, reversal && turns)? {
-                Some(given) => given,
+            *value = match consistent_amount(inputs, [name, alias], &pointer, reversal && is_negated)? {
+                Some(amount) => amount,
                 None if required => {
-                    return Err(Fault::new(MISSING, "a needed amount is missing")
+                    return Err(Fault::new(MISSING, "a required amount is missing")
                         .at_pointer(pointer)
                         .expected("an amount in yuan"));
                 }
@@ -174,7 +174,7 @@ impl BillAmounts {
                 .expected("0 or more"));
         }
         if self.in_scope > self.total {
-            return Err(Fault::new(BAD_AMOUNT, "more is in scope than was billed")
+            return Err(Fault::new(BAD_AMOUNT, "the in-scope amount exceeds the total")
                 .at_pointer("/input/in_scope")
                 .expected("at most the total"));
         }
@@ -206,7 +206,7 @@ fn reject_misspelt(input: &Map<String, Value>, at: &str) -> Result<(), Fault> {
         let near = FIELDS.iter().find(|(name, ..)| strsim::damerau_levenshtein(key, name) <= 2 || bare(key) == bare(name));
         let of_soap = || SOAP_ALIASES.into_iter().find(|(soap, _)| bare(key) == *soap).map(|(_, name)| name);
         if let Some(name) = near.map(|(name, ..)| *name).or_else(of_soap) {
-            let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("{at}/{key}"));
+            let fault = Fault::new(BAD_CASE, "unknown field").at_pointer(format!("{at}/{key}"));
             return Err(fault.hint(format!("did you mean `{name}`?")));
         }
     }

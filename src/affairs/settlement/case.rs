@@ -61,7 +61,7 @@ impl AidCase {
         let admitted = day(either(&["admit_date", "admission_date", "admitted_on", "date"]), "/admit_date")?;
         let discharged = day(either(&["discharge_date"]), "/discharge_date")?;
         if admitted.zip(discharged).is_some_and(|(admitted, discharged)| discharged < admitted) {
-            return Err(Fault::new(BAD_DAY, "the discharge lies before the admission").at_pointer("/discharge_date"));
+            return Err(Fault::new(BAD_DAY, "the discharge date is before the admission date").at_pointer("/discharge_date"));
         }
         let reverses = either(&["reverses"]).is_some_and(|of| !is_blank(of) && *of != Value::Bool(false));
         let reversal = reverses || either(&["reversal"]) == Some(&Value::Bool(true));
@@ -108,20 +108,22 @@ impl Quote {
 /// Parses the patient's category. From a list, picks the category with the highest priority in the policy.
 fn category(value: Option<&Value>, policy: &Policy) -> Result<String, Fault> {
     let Some(Value::Array(list)) = value else { return resolve_code("med_category", &text(value, "/category")?, "/category") };
-    let code = |(place, code): (usize, &Value)| {
-        resolve_code("med_category", &text(Some(code), "/category")?, &format!("/category/{place}"))
+    let code = |(index, code): (usize, &Value)| {
+        resolve_code("med_category", &text(Some(code), "/category")?, &format!("/category/{index}"))
     };
     let codes = list.iter().enumerate().map(code).collect::<Result<Vec<_>, _>>()?;
     let names: Vec<&str> = codes.iter().map(String::as_str).collect();
-    let foremost = policy.highest_priority(&names).map(str::to_owned);
-    foremost.or_else(|| codes.first().cloned()).ok_or_else(|| missing("/category"))
+    let highest = policy.highest_priority(&names).map(str::to_owned);
+    highest.or_else(|| codes.first().cloned()).ok_or_else(|| missing("/category"))
 }
 
 fn text(value: Option<&Value>, pointer: &str) -> Result<String, Fault> {
     match value {
         Some(Value::String(text)) if !text.trim().is_empty() => Ok(text.trim().to_owned()),
         Some(Value::String(_)) | None => Err(missing(pointer)),
-        Some(_) => Err(Fault::new(BAD_CASE, "not a text").at_pointer(pointer.to_owned()).expected("a code as text")),
+        Some(_) => {
+            Err(Fault::new(BAD_CASE, "the value is not a string").at_pointer(pointer.to_owned()).expected("a code as a string"))
+        }
     }
 }
 
@@ -134,7 +136,7 @@ fn code(value: &Value, pointer: &str) -> Result<String, Fault> {
 }
 
 fn missing(pointer: &str) -> Fault {
-    Fault::new(MISSING, "a needed field is missing").at_pointer(pointer.to_owned())
+    Fault::new(MISSING, "a required field is missing").at_pointer(pointer.to_owned())
 }
 
 fn day(value: Option<&Value>, pointer: &str) -> Result<Option<Date>, Fault> {
@@ -142,5 +144,5 @@ fn day(value: Option<&Value>, pointer: &str) -> Result<Option<Date>, Fault> {
     let text = text(Some(value), pointer)?;
     date::cn_date(&text)
         .map(Some)
-        .map_err(|refusal| Fault::new(BAD_DAY, refusal.message).at_pointer(pointer.to_owned()).expected(refusal.expected))
+        .map_err(|rejection| Fault::new(BAD_DAY, rejection.message).at_pointer(pointer.to_owned()).expected(rejection.expected))
 }

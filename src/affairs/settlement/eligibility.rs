@@ -40,7 +40,8 @@ const CACHE_CAPACITY: u64 = 200_000;
 /// Cases per query when listing residents. All cases of a large county at once would approach the statement timeout.
 const CASES_AT_ONCE: usize = 1_000;
 /// The error message for an 18-digit number that starts with 9, which is a foreigner's permanent residence card.
-const FOREIGNER: &str = "a permanent residence card of a foreigner is not settled at the window, but by the county";
+const FOREIGNER: &str =
+    "holders of a foreigner's permanent residence card cannot settle at the institution and must apply to the county";
 
 /// Looks up and caches persons' eligibility for medical aid.
 #[derive(Clone)]
@@ -111,28 +112,28 @@ impl EligibilityRegister {
     pub(super) async fn look_up(&self, number: &str, day: Date) -> Result<(String, Arc<Snapshot>), Error> {
         let number = normalize_id_number(number)?;
         let found = self.look_up_all(&[(number.clone(), day)]).await?.into_iter().next();
-        // `all` returns one result per input, so this cannot fail.
-        let found = found.ok_or_else(|| store::Error::Failed("nobody was looked up".to_owned()))?;
+        // `look_up_all` returns one result per input, so this cannot fail.
+        let found = found.ok_or_else(|| store::Error::Failed("the eligibility lookup returned no result".to_owned()))?;
         Ok((number, found))
     }
 
     /// Returns the eligibility for each pair of normalized ID number and date. Uses at most three database queries for any
     /// number of pairs.
-    pub(super) async fn look_up_all(&self, asked: &[(String, Date)]) -> Result<Vec<Arc<Snapshot>>, store::Error> {
+    pub(super) async fn look_up_all(&self, queries: &[(String, Date)]) -> Result<Vec<Arc<Snapshot>>, store::Error> {
         // Placeholder numbers map to the empty hash, which matches nobody.
         let hash_of = |number: &str| if is_dummy(number) { String::new() } else { self.identity.number_hash(number) };
-        let keys: Vec<(String, Date)> = asked.iter().map(|(number, day)| (hash_of(number), *day)).collect();
+        let keys: Vec<(String, Date)> = queries.iter().map(|(number, day)| (hash_of(number), *day)).collect();
         let mut found: Vec<Option<Arc<Snapshot>>> = keys.iter().map(|key| self.cache.get(key)).collect();
         let missing: Vec<Value> =
             keys.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((hash, _), _)| json!([hash])).collect();
         if !missing.is_empty() {
             let numbers: Vec<&str> =
-                asked.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((number, _), _)| number.as_str()).collect();
+                queries.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((number, _), _)| number.as_str()).collect();
             let known = self.read(&Value::Array(missing).to_string(), &numbers).await?;
             for (key, slot) in keys.into_iter().zip(&mut found).filter(|(_, slot)| slot.is_none()) {
-                let fresh = Arc::new(Snapshot::of(known.get(&key.0), key.1));
-                self.cache.insert(key, Arc::clone(&fresh));
-                *slot = Some(fresh);
+                let snapshot = Arc::new(Snapshot::of(known.get(&key.0), key.1));
+                self.cache.insert(key, Arc::clone(&snapshot));
+                *slot = Some(snapshot);
             }
         }
         Ok(found.into_iter().flatten().collect())
@@ -148,46 +149,47 @@ impl EligibilityRegister {
         }
         let number = |row: &Row| self.identity.number(row.str(0)).or_else(|| zeros::of_profile(&self.identity, row.str(1)));
         let mut numbers = BTreeSet::new();
-        for some in cases.chunks(CASES_AT_ONCE) {
-            let rows = self.store.read(RESIDENTS, &[Arg::rows(some)]).await?;
+        for chunk in cases.chunks(CASES_AT_ONCE) {
+            let rows = self.store.read(RESIDENTS, &[Arg::rows(chunk)]).await?;
             numbers.extend(rows.iter().filter_map(number));
         }
         Ok(numbers.into_iter().collect())
     }
 
     async fn read(&self, hashes: &str, numbers: &[&str]) -> Result<FxHashMap<String, PersonRecords>, store::Error> {
-        let mut known: FxHashMap<String, PersonRecords> = FxHashMap::default();
+        let mut persons_by_hash: FxHashMap<String, PersonRecords> = FxHashMap::default();
         for row in self.store.read(PERSONS, &[hashes.into()]).await? {
             let name = self.identity.name(&row.text(2)).unwrap_or_default();
-            known.insert(row.text(0), PersonRecords { person: row.text(1), name: mask(&name), ..PersonRecords::default() });
+            persons_by_hash
+                .insert(row.text(0), PersonRecords { person: row.text(1), name: mask(&name), ..PersonRecords::default() });
         }
         for bearer in zeros::bearers(&self.store, &self.identity, numbers).await? {
-            known.entry(bearer.hash).or_insert_with(|| PersonRecords {
+            persons_by_hash.entry(bearer.hash).or_insert_with(|| PersonRecords {
                 person: bearer.key,
                 name: mask(&bearer.name),
                 ..PersonRecords::default()
             });
         }
-        if known.is_empty() {
-            return Ok(known);
+        if persons_by_hash.is_empty() {
+            return Ok(persons_by_hash);
         }
-        let persons: Vec<Value> = known.values().map(|one| json!([one.person])).collect();
+        let persons: Vec<Value> = persons_by_hash.values().map(|one| json!([one.person])).collect();
         let mut records: FxHashMap<String, Vec<Row>> = FxHashMap::default();
         for row in self.store.read(RECORDS, &[Value::Array(persons).to_string().into()]).await? {
             records.entry(row.text(0)).or_default().push(row);
         }
         // Two ID numbers may belong to one person.
-        for one in known.values_mut() {
+        for one in persons_by_hash.values_mut() {
             self.open(one, records.get(&one.person).map_or(&[], Vec::as_slice))?;
         }
-        Ok(known)
+        Ok(persons_by_hash)
     }
 
-    /// Decrypts the records that apply to a person and adds them to `known`.
+    /// Decrypts the records that apply to a person and adds them to `person`.
     ///
     /// A household's cases do not apply to a person who has left it or whom it does not cover. Tekun is individual, so it
     /// applies regardless.
-    fn open(&self, known: &mut PersonRecords, records: &[Row]) -> Result<(), store::Error> {
+    fn open(&self, person: &mut PersonRecords, records: &[Row]) -> Result<(), store::Error> {
         let body = |row: &Row| store::sealed::json::<Value>(&self.keys, row.str(4));
         let (households, others): (Vec<&Row>, Vec<&Row>) = records.iter().partition(|row| row.str(2) == "household");
         let mut uncovered = Vec::new();
@@ -197,8 +199,8 @@ impl EligibilityRegister {
             }
         }
         let is_own = |row: &Row| !row.str(6).is_empty();
-        let kept = records.iter().filter(|row| row.str(8).is_empty());
-        let homes = residence::households_of_person(kept.map(|row| HouseholdRecord {
+        let live = records.iter().filter(|row| row.str(8).is_empty());
+        let homes = residence::households_of_person(live.map(|row| HouseholdRecord {
             household: row.str(7),
             dataset: row.str(2),
             own: is_own(row),
@@ -212,18 +214,18 @@ impl EligibilityRegister {
                 // A damaged deleted case must not fail the lookup, because no later version would replace it.
                 (Some(_), _) => continue,
             };
-            let mark = format!("{} {};", row.text(1), row.int(3));
+            let version_tag = format!("{} {};", row.text(1), row.int(3));
             let earlier = past::earlier_cases(&mut body);
             let facts = std::iter::once(body).chain(earlier).map(|body| EligibilityFact {
                 dataset: row.text(2),
                 own: is_own(row),
                 division: body["division"].as_str().unwrap_or_else(|| row.str(5)).to_owned(),
                 body,
-                mark: mark.clone(),
+                mark: version_tag.clone(),
                 deleted_on: deleted_on.clone(),
             });
             let is_covered = !uncovered.contains(&row.str(7));
-            known
+            person
                 .facts
                 .extend(facts.filter(|fact| is_covered || fact.dataset != "assistance-case" || fact.body["category"] == "TK"));
         }
@@ -233,12 +235,12 @@ impl EligibilityRegister {
 
 /// Validates a resident ID number and returns its 18-character form.
 pub(super) fn normalize_id_number(number: &str) -> Result<String, Fault> {
-    let read = ResidentId::parse(number).map_err(|refusal| {
+    let read = ResidentId::parse(number).map_err(|rejection| {
         // Cases and settlements only support resident ID numbers. Say so, or the clerk would look for a typo in a valid
         // foreigner's card.
-        let is_card = refusal.message == NO_SUCH_DIVISION && number.trim().len() == 18 && number.trim().starts_with('9');
-        let message = if is_card { FOREIGNER.into() } else { refusal.message };
-        Fault::new(BAD_REQUEST, message).at_pointer("/id_number").expected(refusal.expected)
+        let is_card = rejection.message == NO_SUCH_DIVISION && number.trim().len() == 18 && number.trim().starts_with('9');
+        let message = if is_card { FOREIGNER.into() } else { rejection.message };
+        Fault::new(BAD_REQUEST, message).at_pointer("/id_number").expected(rejection.expected)
     })?;
     Ok(read.as_str().to_owned())
 }
@@ -253,7 +255,7 @@ mod tests {
 
     const NUMBER: &str = "220171197001010053";
 
-    /// A store that knows the bearer of [`NUMBER`] as `p`.
+    /// Creates a database in which [`NUMBER`] belongs to the person `p`.
     async fn with_person(folder: &std::path::Path) -> Store {
         let store = Box::pin(Store::scratch(folder)).await.unwrap();
         let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
@@ -278,16 +280,16 @@ mod tests {
         store.write(sql, &[object.into(), on.into()]).await.unwrap();
     }
 
-    /// Category and version, read anew.
+    /// Returns the category and snapshot version, bypassing the cache.
     async fn told(store: &Store, day: Date) -> (Option<&'static str>, String) {
         let register = EligibilityRegister::new(store.clone(), Keys::dry_run());
         let found = Box::pin(register.look_up_all(&[(NUMBER.to_owned(), day)])).await.unwrap();
         (found[0].category, found[0].version.clone())
     }
 
-    /// The household applied again under its old row, and had never got dibao before.
+    /// A household may apply again under its old row. The earlier case must still count for its own period.
     #[tokio::test]
-    async fn a_case_that_ended_under_the_same_key_counts_for_its_days() {
+    async fn an_earlier_case_under_the_same_key_counts_for_its_period() {
         let dir = tempfile::tempdir().unwrap();
         let store = with_person(dir.path()).await;
         let (keys, hash) = (Keys::dry_run(), KeyedHash::new(b"key"));
@@ -308,7 +310,7 @@ mod tests {
         }
     }
 
-    /// Who had died in hospital, and was registered late, got a lower category or nothing.
+    /// A patient who died in hospital may be registered after the case was deleted.
     #[tokio::test]
     async fn deleted_tekun_counts_for_the_days_before_its_deletion() {
         let dir = tempfile::tempdir().unwrap();
@@ -325,13 +327,13 @@ mod tests {
         assert_eq!(told(&store, before).await, with);
         assert_eq!(told(&store, first).await, without);
         assert_eq!(told(&store, today).await, without);
-        assert_eq!(told(&store, date!(2016 - 01 - 04)).await.0, None, "it had not begun");
+        assert_eq!(told(&store, date!(2016 - 01 - 04)).await.0, None, "the case had not started");
         for unknown in ["", "9999-01-01"] {
             delete(&store, "tekun", unknown).await;
             assert_eq!(told(&store, before).await, without, "{unknown}");
             assert_eq!(told(&store, today).await, without, "{unknown}");
         }
-        // A case that is back keeps the day in its row.
+        // A restored case keeps the deletion date in its row.
         store.write("UPDATE fact SET deleted = 0, deleted_on = '2017-09-01'", &[]).await.unwrap();
         assert_eq!(told(&store, today).await, with);
         delete(&store, "tekun", "2017-09-01").await;
@@ -340,7 +342,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_deleted_case_gives_nothing_and_holds_nobody_to_its_household() {
+    async fn other_deleted_cases_grant_nothing_and_link_no_household() {
         let dir = tempfile::tempdir().unwrap();
         let store = with_person(dir.path()).await;
         let day = date!(2017 - 08 - 31);
@@ -351,11 +353,11 @@ mod tests {
         assert_eq!(told(&store, day).await.0, None);
     }
 
-    /// It was told that the division of the number never existed.
+    /// The error must not claim that the number's division does not exist.
     #[test]
-    fn a_card_of_a_foreigner_is_called_so() {
+    fn names_a_foreigners_card_in_the_error() {
         let message = |number: &str| normalize_id_number(number).unwrap_err().message;
         assert_eq!(message("922410196106270130"), FOREIGNER);
-        assert_ne!(message("920171197001010053"), FOREIGNER, "a slip in the first digit");
+        assert_ne!(message("920171197001010053"), FOREIGNER, "a typo in the first digit");
     }
 }

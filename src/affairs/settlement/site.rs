@@ -71,8 +71,8 @@ impl InstitutionConnections {
         ];
         let mut tx = self.store.begin().await?;
         tx.execute(sql, &args).await?;
-        let said = json!({ "decision": "site-connect", "partner": partner, "institution": institution, "networks": networks });
-        Actor::new(by, &self.keys).record_decision(&mut tx, "", said).await?;
+        let entry = json!({ "decision": "site-connect", "partner": partner, "institution": institution, "networks": networks });
+        Actor::new(by, &self.keys).record_decision(&mut tx, "", entry).await?;
         tx.commit().await
     }
 
@@ -103,8 +103,8 @@ impl InstitutionConnections {
         let mut tx = self.store.begin().await?;
         let rows = tx.read(sql, &[institution.into(), clock::millis().into()]).await?;
         let Some(partner) = rows.first().map(|row| row.text(0)) else { return Ok(false) };
-        let said = json!({ "decision": "site-end", "partner": partner, "institution": institution });
-        Actor::new(by, &self.keys).record_decision(&mut tx, "", said).await?;
+        let entry = json!({ "decision": "site-end", "partner": partner, "institution": institution });
+        Actor::new(by, &self.keys).record_decision(&mut tx, "", entry).await?;
         tx.commit().await.map(|()| true)
     }
 

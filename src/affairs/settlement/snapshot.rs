@@ -29,7 +29,7 @@ pub struct EligibilityResponse {
     pub date: String,
     /// A version derived from the underlying records. It changes only when they do.
     pub snapshot: String,
-    /// Seconds since the records were read, at most [`BOUND`](super::eligibility::BOUND).
+    /// Seconds since the records were read, at most `eligibility::CACHE_TTL`.
     pub age_seconds: u64,
     /// The remaining annual cap by service. Services without a cap are omitted.
     pub cap_left: BTreeMap<String, String>,
@@ -74,18 +74,18 @@ impl Snapshot {
         }
     }
 
-    pub(super) fn of(known: Option<&PersonRecords>, day: Date) -> Self {
-        let read = Instant::now();
-        let Some(known) = known else {
-            let reason = Some("nobody is known by this number");
+    pub(super) fn of(records: Option<&PersonRecords>, day: Date) -> Self {
+        let read_at = Instant::now();
+        let Some(records) = records else {
+            let reason = Some("no person has this ID number");
             let (home, name, person, version) = (String::new(), String::new(), String::new(), "none".to_owned());
-            return Self { category: None, reason, home, name, person, version, read };
+            return Self { category: None, reason, home, name, person, version, read: read_at };
         };
-        let (found, reason) = determine_category(&known.facts, day);
-        let marks: String = applicable_facts(&known.facts, day).map(|fact| fact.mark.as_str()).collect();
-        let version = format!("s{}", unlike_numbers(&Sha256::digest(marks.as_bytes())[..8]));
+        let (found, reason) = determine_category(&records.facts, day);
+        let tags: String = applicable_facts(&records.facts, day).map(|fact| fact.mark.as_str()).collect();
+        let version = format!("s{}", unlike_numbers(&Sha256::digest(tags.as_bytes())[..8]));
         let (category, home) = found.map_or((None, String::new()), |(category, home)| (Some(category), home.to_owned()));
-        Self { category, reason, home, name: known.name.clone(), person: known.person.clone(), version, read }
+        Self { category, reason, home, name: records.name.clone(), person: records.person.clone(), version, read: read_at }
     }
 }
 

@@ -53,15 +53,17 @@ pub(super) fn determine_category(facts: &[EligibilityFact], day: Date) -> (Optio
     if facts.iter().any(died) {
         return (None, Some("the person died before this day"));
     }
-    let held: Vec<_> = applicable_facts(facts, day).filter_map(|fact| Some((category(fact, &date)?, fact))).collect();
+    let entitlements: Vec<_> = applicable_facts(facts, day).filter_map(|fact| Some((category(fact, &date)?, fact))).collect();
     // A case first known after this date replaced an ended case, and must not take over that case's period.
     let has_ended = |fact: &EligibilityFact| fact.body["status"] == "TERMINATED";
     let is_later = |fact: &EligibilityFact| fact.body["known_from"].as_str().is_some_and(|on| date.as_str() < on);
-    let is_replaced = held.iter().any(|(_, fact)| has_ended(fact) && !is_later(fact));
-    let held = held.into_iter().filter(|(_, fact)| !(is_replaced && is_later(fact)));
-    match held.min_by_key(|(category, fact)| (PRIORITY.iter().position(|known| known == category), Reverse(began(&fact.body)))) {
+    let is_replaced = entitlements.iter().any(|(_, fact)| has_ended(fact) && !is_later(fact));
+    let entitlements = entitlements.into_iter().filter(|(_, fact)| !(is_replaced && is_later(fact)));
+    match entitlements
+        .min_by_key(|(category, fact)| (PRIORITY.iter().position(|known| known == category), Reverse(began(&fact.body))))
+    {
         Some((category, fact)) => (Some((category, fact.division.as_str())), None),
-        None => (None, Some("no status of assistance holds on this day")),
+        None => (None, Some("the person has no assistance status on this day")),
     }
 }
 
@@ -93,7 +95,7 @@ fn category(fact: &EligibilityFact, date: &str) -> Option<&'static str> {
         ("welfare-entitlement", _, "VETERAN") if fact.own => "YF",
         _ => return None,
     };
-    let holds = match fact.dataset.as_str() {
+    let applies = match fact.dataset.as_str() {
         "assistance-case" => in_benefit(&fact.body, date),
         _ if text("status") == "active" || date < text("ended_on") => true,
         // An ended entitlement applies until its last month. A planned last month, such as coming of age, does not extend it
@@ -104,7 +106,7 @@ fn category(fact: &EligibilityFact, date: &str) -> Option<&'static str> {
                 && text("ended_on").get(..7).is_none_or(|end| date.get(..7) <= Some(end))
         }
     };
-    (within && holds).then_some(category)
+    (within && applies).then_some(category)
 }
 
 /// Returns whether a case granted benefits on `date`.
@@ -128,21 +130,21 @@ fn in_benefit(case: &Value, date: &str) -> bool {
     });
     let mut steps: Vec<(&str, &str, &str)> = dated.collect();
     steps.sort_by_key(|(_, at, _)| *at);
-    let now = benefit(case["status"].as_str().unwrap_or_default());
+    let is_active = benefit(case["status"].as_str().unwrap_or_default());
     let gave = case["gave_until"].as_str().is_some_and(|until| date < until);
     let given = match steps.iter().rev().find(|(day, ..)| *day <= date) {
         Some((.., state)) if benefit(state) => true,
         Some((.., state)) if over(state) => false,
         // Either the first month is stated and has been reached, or the case is active and has no steps after this date.
-        _ if case["begin_month"].is_string() || now && steps.last().is_some_and(|(day, ..)| *day <= date) => true,
+        _ if case["begin_month"].is_string() || is_active && steps.last().is_some_and(|(day, ..)| *day <= date) => true,
         // Otherwise the source may send only the first and the current step.
         _ => {
-            (now || !undated || gave)
-                && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || now && benefit(state))
+            (is_active || !undated || gave)
+                && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || is_active && benefit(state))
         }
     };
     // An inactive case applied on this date only if it ended later.
-    applied && given && (now || steps.iter().any(|(day, _, state)| *day > date && over(state)))
+    applied && given && (is_active || steps.iter().any(|(day, _, state)| *day > date && over(state)))
 }
 
 #[cfg(test)]
@@ -167,9 +169,9 @@ mod tests {
         determine_category(facts, day).0.map(|(category, _)| category)
     }
 
-    /// A refused application gave until it was closed, and a case without a day of application lost its years when it ended.
+    /// A rejected application grants nothing, and an undated case keeps the period in which it was seen to be active.
     #[test]
-    fn an_ended_case_gave_as_the_hub_has_seen_it() {
+    fn an_ended_case_applies_for_its_observed_benefit_period() {
         let ended = |applied: &str, seen: &str, value: Value| {
             let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
             let history = [step("SUBMITTED", applied), step("TERMINATED", "2017-09-01")];
@@ -185,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_day_of_admission_decides() {
+    fn entitlement_depends_on_the_admission_date() {
         let day = date!(2017 - 07 - 03);
         let dibao = |status: &str, more: Value| {
             let mut body = json!({ "category": "RD", "status": status, "apply_date": "2017-01-05" });
@@ -210,26 +212,26 @@ mod tests {
         let steps = json!([{ "step": "IN_BENEFIT", "at": "2017-02-01T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-03T09:00:00+08:00" }]);
         assert_eq!(dibao("TERMINATED", json!({ "history": steps })), None);
         assert_eq!(dibao("VERIFYING", json!({})), None);
-        let told = |steps: &[(&str, &str)]| -> Value {
+        let history = |steps: &[(&str, &str)]| -> Value {
             steps.iter().map(|(step, day)| json!({ "step": step, "at": format!("2017-{day}T09:00:00+08:00") })).collect()
         };
-        // Most sources tell the first step and the present one only.
-        let ended = |day: &str| json!({ "history": told(&[("SUBMITTED", "01-05"), ("TERMINATED", day)]) });
+        // Most sources send only the first and the current step.
+        let ended = |day: &str| json!({ "history": history(&[("SUBMITTED", "01-05"), ("TERMINATED", day)]) });
         assert_eq!((dibao("TERMINATED", ended("07-04")), dibao("TERMINATED", ended("07-03"))), (Some("DB"), None));
-        // One that tells more says that the case was not decided yet; a stated first month is the better word.
-        let steps = told(&[("SUBMITTED", "01-05"), ("VERIFYING", "06-20"), ("IN_BENEFIT", "07-10")]);
+        // A fuller history shows that the case was not decided yet, unless a stated first month overrides it.
+        let steps = history(&[("SUBMITTED", "01-05"), ("VERIFYING", "06-20"), ("IN_BENEFIT", "07-10")]);
         assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), None);
         assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps, "begin_month": "201707" })), Some("DB"));
-        let steps = told(&[("SUBMITTED", "01-05"), ("APPROVED", "06-20")]);
-        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), Some("DB"), "the present state is no step");
-        let steps = told(&[("IN_BENEFIT", "02-01"), ("SUSPENDED", "03-01"), ("IN_BENEFIT", "04-01"), ("TERMINATED", "08-01")]);
-        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"), "it had gone on");
+        let steps = history(&[("SUBMITTED", "01-05"), ("APPROVED", "06-20")]);
+        assert_eq!(dibao("IN_BENEFIT", json!({ "history": steps })), Some("DB"), "the current state is not in the history");
+        let steps = history(&[("IN_BENEFIT", "02-01"), ("SUSPENDED", "03-01"), ("IN_BENEFIT", "04-01"), ("TERMINATED", "08-01")]);
+        assert_eq!(dibao("TERMINATED", json!({ "history": steps })), Some("DB"), "the case had resumed");
         let changed = "2017-07-10T09:00:00+08:00";
         let steps = json!([{ "step": "SUBMITTED", "at": changed }, { "step": "IN_BENEFIT", "at": changed }]);
         assert_eq!(dibao("IN_BENEFIT", json!({ "apply_date": "2017-07-10", "history": steps })), Some("DB"));
     }
 
-    /// The county whose record had the lower id paid, with its cap.
+    /// The result must not depend on the order of the records.
     #[test]
     fn after_a_move_the_new_county_pays() {
         let case = |division: &str, applied: &str, history: Value| {
@@ -249,9 +251,9 @@ mod tests {
         }
     }
 
-    /// A row that was taken back after a month gave for every day since 2006.
+    /// Otherwise a row that existed for a month would grant aid for every day since 2006.
     #[test]
-    fn deleted_tekun_counts_only_from_the_day_on_which_it_is_known() {
+    fn deleted_tekun_counts_only_from_its_known_date() {
         let step = json!({ "step": "IN_BENEFIT", "at": "2017-07-01T00:00:00+08:00" });
         for body in [
             json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": "2006-01-01", "known_from": "2017-07-01" }),
@@ -265,9 +267,9 @@ mod tests {
         }
     }
 
-    /// A late bill of the months of dibao was paid in full.
+    /// A late bill from the dibao period must be paid at the dibao rate.
     #[test]
-    fn tekun_without_a_beginning_does_not_take_the_days_of_the_dibao_before_it() {
+    fn undated_tekun_does_not_cover_the_earlier_dibao_period() {
         let tekun = json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": "2006-01-01", "known_from": "2017-07-01" });
         let steps = json!([{ "step": "SUBMITTED", "at": "2016-01-05T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-20T09:00:00+08:00" }]);
         let dibao = json!({ "category": "RD", "status": "TERMINATED", "apply_date": "2016-01-05", "history": steps });
@@ -275,9 +277,9 @@ mod tests {
         assert_eq!([date!(2017 - 06 - 30), date!(2017 - 07 - 01)].map(|day| foremost(&facts, day)), [Some("DB"), Some("TK")]);
     }
 
-    /// A veteran who died in hospital and was registered late got nothing.
+    /// A veteran who died in hospital may be registered after the allowance has ended.
     #[test]
-    fn an_allowance_gave_until_the_hub_heard_of_its_end() {
+    fn an_allowance_applies_until_its_recorded_end() {
         let facts =
             [fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "ended", "ended_on": "2017-07-03" }))];
         assert_eq!([date!(2017 - 07 - 02), date!(2017 - 07 - 03)].map(|day| foremost(&facts, day)), [Some("YF"), None]);
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_foremost_category_of_a_living_person() {
+    fn picks_the_highest_category_of_a_living_person() {
         let day = date!(2017 - 07 - 03);
         let benefit = |category: &str| json!({ "category": category, "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
         let mut facts = vec![
@@ -297,7 +299,7 @@ mod tests {
         assert_eq!((foremost(&facts[..1], day), foremost(&facts, day)), (Some("YF"), Some("LI")));
         facts.push(fact("assistance-case", false, benefit("UD")));
         assert_eq!(foremost(&facts, day), Some("DB"));
-        // Tekun support is a person's, not the household's.
+        // Tekun support applies to a person, not to the household.
         facts.push(fact("assistance-case", false, benefit("TK")));
         assert_eq!(foremost(&facts, day), Some("DB"));
         facts.push(fact("assistance-case", true, benefit("TK")));
@@ -309,6 +311,6 @@ mod tests {
         assert_eq!(foremost(&[], day), None);
         let orphan = |to: &str| fact("welfare-entitlement", true, json!({ "kind": "ORPHAN", "status": "ended", "to_month": to }));
         assert_eq!((foremost(&[orphan("201707")], day), foremost(&[orphan("201706")], day)), (Some("TK"), None));
-        assert_eq!(foremost(&[orphan("")], day), None, "it has ended, and nobody knows when");
+        assert_eq!(foremost(&[orphan("")], day), None, "it ended on an unknown date");
     }
 }

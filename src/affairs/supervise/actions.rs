@@ -34,7 +34,7 @@ pub enum AlertAction {
 
 impl AlertAction {
     pub fn parse(text: &str) -> Option<Self> {
-        [Self::Take, Self::Hand, Self::Close, Self::SetAside, Self::OpenAgain].into_iter().find(|deed| deed.as_str() == text)
+        [Self::Take, Self::Hand, Self::Close, Self::SetAside, Self::OpenAgain].into_iter().find(|action| action.as_str() == text)
     }
 
     pub fn as_str(self) -> &'static str {
@@ -92,14 +92,15 @@ pub struct ActionRequest<'a> {
 ///
 /// # Errors
 /// The alert's state does not allow the action, its assignee or causes differ from `task`, or the database failed.
-pub async fn apply_action(store: &Store, keys: &Keys, task: &AlertTask, doing: &ActionRequest<'_>) -> Result<(), Fault> {
-    let done = write(store, keys, task, doing).await.map_err(|error| error.fault())?;
-    if done { Ok(()) } else { Err(conflict_error()) }
+pub async fn apply_action(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionRequest<'_>) -> Result<(), Fault> {
+    let applied = write(store, keys, task, request).await.map_err(|error| error.fault())?;
+    if applied { Ok(()) } else { Err(conflict_error()) }
 }
 
 /// Builds the error for an alert that has changed since it was loaded.
 pub fn conflict_error() -> Fault {
-    Fault::new(ALERT_CONFLICT, "the alert is over, or somebody else was quicker").hint("open it again and see what was done")
+    Fault::new(ALERT_CONFLICT, "the alert is no longer open, or someone else changed it first")
+        .hint("reload the alert to see its current state")
 }
 
 /// Suppresses an alert by ID. Returns false if it was already suppressed, in which case its reason is unchanged. Without
@@ -117,7 +118,7 @@ pub async fn suppress(store: &Store, keys: Option<&Keys>, id: &str, officer: &st
         }
         Ok(found) if found.state == "suppressed" => Ok(false),
         Err(fault) if fault.code != NO_ALERT => Err(fault),
-        _ => Err(Fault::new(NO_ALERT, "there is no open alert of this id").hint("`civilhub supervise alerts` shows them")),
+        _ => Err(Fault::new(NO_ALERT, "no open alert has this id").hint("`civilhub supervise alerts` shows the alerts")),
     }
 }
 
@@ -136,20 +137,20 @@ async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
     Ok(task.causes.as_ref().is_none_or(|shown| rows.iter().all(|row| causes::digest(row.str(0)) == *shown)))
 }
 
-async fn write(store: &Store, keys: &Keys, task: &AlertTask, doing: &ActionRequest<'_>) -> Result<bool, Error> {
-    let ((from, to), now) = (doing.deed.steps(), clock::millis());
-    let (officer, handed) = match doing.deed {
-        AlertAction::Take => (doing.officer, task.handed.as_str()),
-        AlertAction::Hand => ("", doing.to),
+async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionRequest<'_>) -> Result<bool, Error> {
+    let ((from, to), now) = (request.deed.steps(), clock::millis());
+    let (officer, delegated_to) = match request.deed {
+        AlertAction::Take => (request.officer, task.handed.as_str()),
+        AlertAction::Hand => ("", request.to),
         _ => (task.officer.as_str(), task.handed.as_str()),
     };
-    let note = redact_numbers(doing.note);
+    let note = redact_numbers(request.note);
     let sql = format!(
         "UPDATE alert SET state = $2, officer = $3, handed = $4, changed_at = $5, reason = $6 \
          WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
     );
     let mut tx = store.begin().await?;
-    if matches!(doing.deed, AlertAction::Close | AlertAction::SetAside) && !has_same_causes(&mut tx, task).await? {
+    if matches!(request.deed, AlertAction::Close | AlertAction::SetAside) && !has_same_causes(&mut tx, task).await? {
         return Ok(false);
     }
     let id = Arg::from(task.id.as_str());
@@ -157,7 +158,7 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, doing: &ActionReque
         id.clone(),
         to.into(),
         officer.into(),
-        handed.into(),
+        delegated_to.into(),
         now.into(),
         note.as_str().into(),
         task.officer.as_str().into(),
@@ -168,10 +169,10 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, doing: &ActionReque
     }
     let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
                SELECT $1, COALESCE(MAX(seq), 0) + 1, CAST($2 AS BIGINT), $3, $4, $5 FROM alert_act WHERE alert_id = $1";
-    let sealed = keys.seal(doing.note.as_bytes());
-    tx.execute(sql, &[id, now.into(), doing.officer.into(), doing.deed.as_str().into(), sealed.into()]).await?;
-    let body: Value = json!({"decision": doing.deed.as_str(), "alert": task.id, "rule": task.rule, "by": doing.officer,
-        "to": doing.to, "reason": note});
+    let sealed = keys.seal(request.note.as_bytes());
+    tx.execute(sql, &[id, now.into(), request.officer.into(), request.deed.as_str().into(), sealed.into()]).await?;
+    let body: Value = json!({"decision": request.deed.as_str(), "alert": task.id, "rule": task.rule, "by": request.officer,
+        "to": request.to, "reason": note});
     let entry = Entry {
         kind: Kind::Decided,
         event_id: task.id.clone(),
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_alert_is_taken_handed_on_and_closed_once() {
+    async fn an_alert_is_claimed_delegated_and_closed_once() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let keys = Keys::dry_run();
@@ -215,36 +216,44 @@ mod tests {
         assert_eq!((of("").await.len(), of("2201").await, of("220105001").await.len()), (2, vec!["a".to_owned()], 0));
         assert!(
             backfill_due_dates(&store).await.unwrap() && !backfill_due_dates(&store).await.unwrap(),
-            "alerts of earlier versions get their last day, once"
+            "alerts from earlier releases get their due date once"
         );
         let day = store.read("SELECT due_on, at FROM alert WHERE id = 'a'", &[]).await.unwrap();
         assert_eq!(day[0].text(0), due_date("high", day[0].int(1)));
-        let doing = |deed, to| ActionRequest { deed, officer: "li.wei", to, note: "核对 220171197001010053" };
+        let request = |action, to| ActionRequest { deed: action, officer: "li.wei", to, note: "核对 220171197001010053" };
         let first = task(&store, "a").await.unwrap();
-        apply_action(&store, &keys, &first, &doing(AlertAction::Take, "")).await.unwrap();
-        let second = ActionRequest { officer: "wang.fang", ..doing(AlertAction::Take, "") };
-        assert_eq!(apply_action(&store, &keys, &first, &second).await.unwrap_err().code, ALERT_CONFLICT, "two take it at once");
-        let taken = task(&store, "a").await.unwrap();
-        assert_eq!(taken.officer, "li.wei");
-        apply_action(&store, &keys, &taken, &doing(AlertAction::Hand, "220105001")).await.unwrap();
-        assert_eq!(of("220105001").await, ["a"], "the township sees what was handed to it");
-        let handed = async |division: &str| {
+        apply_action(&store, &keys, &first, &request(AlertAction::Take, "")).await.unwrap();
+        let second = ActionRequest { officer: "wang.fang", ..request(AlertAction::Take, "") };
+        assert_eq!(
+            apply_action(&store, &keys, &first, &second).await.unwrap_err().code,
+            ALERT_CONFLICT,
+            "two officers claim it concurrently"
+        );
+        let claimed = task(&store, "a").await.unwrap();
+        assert_eq!(claimed.officer, "li.wei");
+        apply_action(&store, &keys, &claimed, &request(AlertAction::Hand, "220105001")).await.unwrap();
+        assert_eq!(of("220105001").await, ["a"], "the township sees the alert that was delegated to it");
+        let delegated_to = async |division: &str| {
             let found = store::facts::alert::Alert { id: "a".to_owned(), division: division.to_owned(), ..Default::default() };
             let mut tx = store.begin().await.unwrap();
             store::facts::alert::file(&mut tx, &[found]).await.unwrap();
             tx.read("SELECT handed FROM alert WHERE id = 'a'", &[]).await.unwrap()[0].text(0)
         };
-        assert_eq!([handed("220105002000").await, handed("220202000000").await], ["220105001", ""], "but not of another county");
-        apply_action(&store, &keys, &task(&store, "a").await.unwrap(), &doing(AlertAction::Close, "")).await.unwrap();
-        let fault = apply_action(&store, &keys, &first, &doing(AlertAction::Close, "")).await.unwrap_err();
-        assert_eq!(fault.code, ALERT_CONFLICT, "the same form twice");
+        assert_eq!(
+            [delegated_to("220105002000").await, delegated_to("220202000000").await],
+            ["220105001", ""],
+            "the delegation ends when the alert moves to another county"
+        );
+        apply_action(&store, &keys, &task(&store, "a").await.unwrap(), &request(AlertAction::Close, "")).await.unwrap();
+        let fault = apply_action(&store, &keys, &first, &request(AlertAction::Close, "")).await.unwrap_err();
+        assert_eq!(fault.code, ALERT_CONFLICT, "the same form is submitted twice");
         let acts = history(&store, &keys, "a").await.unwrap();
         assert_eq!(acts.iter().map(|act| act.act.as_str()).collect::<Vec<_>>(), ["taken", "handed", "closed"]);
-        assert!(acts[0].note.contains("220171"), "what officers write is kept, sealed");
+        assert!(acts[0].note.contains("220171"), "the officer's note is stored in full, encrypted");
         let rows = store.read("SELECT body FROM ledger", &[]).await.unwrap();
         assert!(rows.len() == 3 && rows.iter().all(|row| !row.text(0).contains("220171197001010053")));
         store.write("UPDATE alert_act SET note = $1", &[keys.next().unwrap().seal(b"seen").into()]).await.unwrap();
-        let shut = super::history(&store, &keys, "a").await.err().map(|error| error.fault().code);
-        assert_eq!(shut, Some(store::sealed::UNDECRYPTABLE), "under newer keys it is no act without a note");
+        let error_code = super::history(&store, &keys, "a").await.err().map(|error| error.fault().code);
+        assert_eq!(error_code, Some(store::sealed::UNDECRYPTABLE), "an undecryptable note is an error, not an empty note");
     }
 }

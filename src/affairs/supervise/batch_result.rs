@@ -58,8 +58,8 @@ impl BatchResult {
         alert::file(&mut tx, &self.alerts).await?;
         alert::mark_gone(&mut tx, &self.gone).await?;
         alert::resolve_unmatched_id_alerts(&mut tx, self.unfound).await?;
-        let unless = if tx.backend() == Backend::Postgres { SKIP_LOCKED_FACTS } else { "" };
-        let marked = tx.execute(&format!("{MARK_EVALUATED}{unless}"), &[self.done]).await?;
+        let skip_locked = if tx.backend() == Backend::Postgres { SKIP_LOCKED_FACTS } else { "" };
+        let marked = tx.execute(&format!("{MARK_EVALUATED}{skip_locked}"), &[self.done]).await?;
         tx.commit().await?;
         Ok(marked > 0)
     }

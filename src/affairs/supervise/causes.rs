@@ -23,10 +23,10 @@ const PARTS: [&str; 3] = ["dataset", "system", "subject"];
 pub(super) fn join(evidence: &mut Value, more: &Value) {
     for cause in each(more) {
         if !contains_cause(evidence, cause)
-            && let Some(named) = evidence.as_array_mut()
-            && named.len() < MAX_CAUSES
+            && let Some(causes) = evidence.as_array_mut()
+            && causes.len() < MAX_CAUSES
         {
-            named.push(cause.clone());
+            causes.push(cause.clone());
         }
     }
 }
@@ -45,17 +45,17 @@ pub(super) async fn merge_with_stored(
     let sql = "SELECT id, state, evidence, changed_at FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
     for row in store.read(sql, &[ids.into()]).await? {
         let Some(alert) = found.alerts.get_mut(row.str(0)) else { continue };
-        let before = serde_json::from_str::<Value>(row.str(2)).unwrap_or_default();
-        let is_news = |cause: &Value| !contains_cause(&before, cause) && came_since(batch, cause, row.int(3));
+        let stored = serde_json::from_str::<Value>(row.str(2)).unwrap_or_default();
+        let is_new = |cause: &Value| !contains_cause(&stored, cause) && came_since(batch, cause, row.int(3));
         match row.str(1) {
             "gone" => {}
-            "closed" if each(&alert.evidence).any(is_news) => {
+            "closed" if each(&alert.evidence).any(is_new) => {
                 reopened.push(row.text(0));
-                join(&mut alert.evidence, &before);
+                join(&mut alert.evidence, &stored);
             }
             // A closed alert keeps the evidence that it was closed with.
-            "closed" => alert.evidence = before,
-            _ => join(&mut alert.evidence, &each(&before).filter(|cause| !is_withdrawn(batch, cause)).cloned().collect()),
+            "closed" => alert.evidence = stored,
+            _ => join(&mut alert.evidence, &each(&stored).filter(|cause| !is_withdrawn(batch, cause)).cloned().collect()),
         }
     }
     Ok(reopened)

@@ -14,8 +14,9 @@ pub(super) type FactView<'a> = (&'a LoadedFact, Value);
 
 /// Returns the current versions of a person's facts.
 pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
-    let facts = unit.facts.iter().map(|&(place, tie)| (&batch.facts[place], tie));
-    let mut facts: Vec<FactView<'a>> = facts.map(|(fact, tie)| (fact, fact_view(fact, &fact.body, tie, unit))).collect();
+    let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
+    let mut facts: Vec<FactView<'a>> =
+        facts.map(|(fact, relation)| (fact, fact_view(fact, &fact.body, relation, unit))).collect();
     add_reversals(&mut facts);
     add_former_holders(&mut facts);
     facts
@@ -23,20 +24,22 @@ pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec
 
 /// Returns the earlier, ended cases that were stored under the same keys as the person's facts.
 pub(super) fn earlier_cases<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
-    let facts = unit.facts.iter().map(|&(place, tie)| (&batch.facts[place], tie));
-    facts.flat_map(|(fact, tie)| fact.earlier.iter().map(move |body| (fact, fact_view(fact, body, tie, unit)))).collect()
+    let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
+    facts
+        .flat_map(|(fact, relation)| fact.earlier.iter().map(move |body| (fact, fact_view(fact, body, relation, unit))))
+        .collect()
 }
 
 /// Builds the JSON for a fact's current or earlier `body`, with the fields that the hub adds.
-fn fact_view(fact: &LoadedFact, body: &Value, tie: FactRelation, unit: &PersonFacts) -> Value {
+fn fact_view(fact: &LoadedFact, body: &Value, relation: FactRelation, unit: &PersonFacts) -> Value {
     let mut body = body.clone();
-    let covered = tie.member && !body["household"].as_str().is_some_and(|household| unit.uncovered.contains(household));
+    let covered = relation.member && !body["household"].as_str().is_some_and(|household| unit.uncovered.contains(household));
     if let Value::Object(fields) = &mut body {
         fields.insert("id".to_owned(), json!(fact.object_id));
         fields.insert("system".to_owned(), json!(fact.system));
         fields.entry("division").or_insert_with(|| json!(fact.division));
-        fields.insert("own".to_owned(), json!(tie.own));
-        fields.insert("member".to_owned(), json!(tie.member));
+        fields.insert("own".to_owned(), json!(relation.own));
+        fields.insert("member".to_owned(), json!(relation.member));
         fields.insert("covered".to_owned(), json!(covered));
         fields.insert("deleted".to_owned(), json!(fact.deleted));
     }
@@ -51,9 +54,9 @@ fn add_reversals(facts: &mut [FactView<'_>]) {
             reversals.entry((fact.system.as_str(), subject)).or_default().push(&fact.body);
         }
     }
-    for (fact, seen) in facts.iter_mut().filter(|(fact, _)| fact.dataset == "medical-settlement") {
+    for (fact, view) in facts.iter_mut().filter(|(fact, _)| fact.dataset == "medical-settlement") {
         if let Some(found) = reversals.get(&(fact.system.as_str(), fact.subject.as_str())) {
-            seen["reversals"] = json!(found);
+            view["reversals"] = json!(found);
         }
     }
 }
@@ -61,17 +64,17 @@ fn add_reversals(facts: &mut [FactView<'_>]) {
 /// Adds to each payment the allowances that used its account in that month but use another account now.
 fn add_former_holders(facts: &mut [FactView<'_>]) {
     let mut former: BTreeMap<&str, Vec<(&String, Value)>> = BTreeMap::new();
-    for (fact, seen) in &*facts {
+    for (fact, view) in &*facts {
         for [account, until] in &fact.former_accounts {
-            let mut allowance = seen.clone();
+            let mut allowance = view.clone();
             allowance["account"] = json!(account);
             former.entry(account).or_default().push((until, allowance));
         }
     }
-    for (_, seen) in facts.iter_mut().filter(|(fact, _)| !former.is_empty() && fact.dataset == "assistance-payment") {
-        let is_then = |until: &str| seen["period"].as_str().is_some_and(|period| period <= until);
-        let of_account = seen["account"].as_str().and_then(|account| former.get(account));
-        let holders = of_account.into_iter().flatten().filter(|(until, _)| is_then(until));
-        seen["former_holders"] = holders.map(|(_, allowance)| allowance.clone()).collect();
+    for (_, view) in facts.iter_mut().filter(|(fact, _)| !former.is_empty() && fact.dataset == "assistance-payment") {
+        let was_holder = |until: &str| view["period"].as_str().is_some_and(|period| period <= until);
+        let of_account = view["account"].as_str().and_then(|account| former.get(account));
+        let holders = of_account.into_iter().flatten().filter(|(until, _)| was_holder(until));
+        view["former_holders"] = holders.map(|(_, allowance)| allowance.clone()).collect();
     }
 }

@@ -68,7 +68,7 @@ impl RuleEngine {
     pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
         while !cancel.is_cancelled() {
             let pause = self.run_batch().await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "supervision is tried again");
+                tracing::warn!(%error, "supervision batch failed, retrying");
                 record::upkeep_failed("supervision");
                 PAUSE
             });
@@ -84,11 +84,12 @@ impl RuleEngine {
     /// - After reading a crowd for only a few new facts, unless other facts are waiting. The crowd would otherwise be reread
     ///   endlessly while its records trickle in.
     pub(super) async fn run_batch(&self) -> Result<Duration, Error> {
-        let (began, since) = (Instant::now(), clock::millis());
-        let Some(was_dear) = self.step().await? else { return Ok(PAUSE) };
-        let took = began.elapsed();
-        let rests = books::waiting(&self.store).await? > BACKLOG_THRESHOLD || was_dear && !self.is_due_since(since).await?;
-        Ok(if rests { (took * THROTTLE_FACTOR).min(MAX_THROTTLE_PAUSE) } else { Duration::ZERO })
+        let (started, since) = (Instant::now(), clock::millis());
+        let Some(was_expensive) = self.step().await? else { return Ok(PAUSE) };
+        let elapsed = started.elapsed();
+        let should_throttle =
+            books::waiting(&self.store).await? > BACKLOG_THRESHOLD || was_expensive && !self.is_due_since(since).await?;
+        Ok(if should_throttle { (elapsed * THROTTLE_FACTOR).min(MAX_THROTTLE_PAUSE) } else { Duration::ZERO })
     }
 
     async fn is_due_since(&self, time: i64) -> Result<bool, Error> {
@@ -105,24 +106,23 @@ impl RuleEngine {
         Ok(())
     }
 
-    /// Processes one batch of changed facts. Returns `None` if none is due, and otherwise whether the batch [was
-    /// expensive](Verdict::is_dear).
+    /// Processes one batch of changed facts. Returns `None` if none is due, and otherwise whether the batch was expensive.
     async fn step(&self) -> Result<Option<bool>, Error> {
-        let _alone = self.batch.lock().await;
+        let _guard = self.batch.lock().await;
         self.follow_merges().await?;
         self.follow_splits().await?;
-        let Some(verdict) = self.evaluate_due().await? else { return Ok(None) };
-        let BatchResult { is_whole, is_dear, .. } = verdict;
-        if !verdict.file(&self.store).await? {
+        let Some(result) = self.evaluate_due().await? else { return Ok(None) };
+        let BatchResult { is_whole: all_decrypted, is_dear: is_expensive, .. } = result;
+        if !result.file(&self.store).await? {
             tokio::time::sleep(CONFLICT_PAUSE).await;
         }
-        if is_whole { Ok(Some(is_dear)) } else { Err(sealed::decryption_error()) }
+        if all_decrypted { Ok(Some(is_expensive)) } else { Err(sealed::decryption_error()) }
     }
 
     /// Evaluates the rules on the facts that have been due longest, without saving the result. Returns `None` if nothing is
     /// due.
     pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
-        let turn = batch_result::current_revision(&self.store).await?;
+        let revision = batch_result::current_revision(&self.store).await?;
         let sql = "SELECT object_id, due FROM fact WHERE due > 0 ORDER BY due, object_id LIMIT $1";
         let first: Vec<(String, i64)> =
             self.store.read(sql, &[BATCH_SIZE.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
@@ -143,25 +143,26 @@ impl RuleEngine {
         }
         let mut found = self.evaluate_batch(&batch);
         let reopened = causes::merge_with_stored(&self.store, &self.rules, &batch, &mut found).await?;
-        let (gone, unfound) = self.resolved_alerts(&batch, &objects, &reopened, &mut found).await?;
+        let (gone, unmatched) = self.resolved_alerts(&batch, &objects, &reopened, &mut found).await?;
         // Facts that cannot be decrypted go to the back of the queue, so that they block nothing else.
         let now = clock::millis();
-        let done = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
-        let is_whole = batch.shut.is_empty();
-        let is_dear = batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
+        let evaluated = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
+        let all_decrypted = batch.shut.is_empty();
+        let is_expensive =
+            batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
         for (rule, fault) in &found.failed {
-            tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
+            tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule failed: run `civilhub supervise backtest` for details");
             record::upkeep_failed("supervision");
         }
         Ok(Some(BatchResult {
-            turn,
+            turn: revision,
             reopened,
             alerts: found.alerts.into_values().collect(),
             gone,
-            unfound,
-            done,
-            is_whole,
-            is_dear,
+            unfound: unmatched,
+            done: evaluated,
+            is_whole: all_decrypted,
+            is_dear: is_expensive,
         }))
     }
 
@@ -188,8 +189,8 @@ impl RuleEngine {
         }
         let mut tx = self.store.begin().await?;
         mark_due(&mut tx, split.iter().flat_map(|row| [row.str(1), row.str(2)]).collect()).await?;
-        let unless = if tx.backend() == Backend::Postgres { SKIP_LOCKED_EVENTS } else { "" };
-        tx.execute(&format!("{MARK_SPLITS_PROCESSED}{unless}"), &[Arg::rows(split.iter().map(|row| row.str(0)))]).await?;
+        let skip_locked = if tx.backend() == Backend::Postgres { SKIP_LOCKED_EVENTS } else { "" };
+        tx.execute(&format!("{MARK_SPLITS_PROCESSED}{skip_locked}"), &[Arg::rows(split.iter().map(|row| row.str(0)))]).await?;
         tx.commit().await
     }
 
@@ -206,33 +207,33 @@ impl RuleEngine {
     ) -> Result<(Vec<String>, Rows), Error> {
         let sql = "SELECT id, rule, object_id, state FROM alert WHERE object_id IN (SELECT value ->> 0 FROM {rows}) \
                    AND COALESCE(state IN ('open', 'closed'), FALSE)";
-        let looked = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
-        let mut open = self.store.read(sql, &[Arg::rows(looked)]).await?;
+        let evaluated = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
+        let mut open = self.store.read(sql, &[Arg::rows(evaluated)]).await?;
         open.retain(|row| row.str(3) == "open" || reopened.iter().any(|id| id == row.str(0)));
-        let ours = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
+        let is_evaluated = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
         // Recheck alerts that accumulate causes too. A cause may no longer apply, such as a namesake's death, and part of a
         // household is not enough to tell.
-        let is_in_doubt = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::accumulates_causes(&self.rules, alert));
-        let mut over: Vec<_> = open.iter().filter(|row| ours(row.str(1)) && is_in_doubt(row.str(0))).collect();
-        if !over.is_empty() {
+        let needs_recheck = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::accumulates_causes(&self.rules, alert));
+        let mut candidates: Vec<_> = open.iter().filter(|row| is_evaluated(row.str(1)) && needs_recheck(row.str(0))).collect();
+        if !candidates.is_empty() {
             // The alert may still hold with the facts of a person outside this batch.
-            let objects: Vec<String> = over.iter().map(|row| row.text(2)).collect();
+            let objects: Vec<String> = candidates.iter().map(|row| row.text(2)).collect();
             let all = gather_around(&self.store, &self.keys, &objects).await?;
-            let again = self.evaluate_batch(&all);
-            over.retain(|row| !all.shut.contains(row.str(2)));
+            let rechecked = self.evaluate_batch(&all);
+            candidates.retain(|row| !all.shut.contains(row.str(2)));
             // An alert that still holds is updated to its current causes.
-            let holding = over
+            let holding = candidates
                 .iter()
-                .filter_map(|row| again.alerts.get(row.str(0)))
+                .filter_map(|row| rechecked.alerts.get(row.str(0)))
                 .filter(|alert| causes::accumulates_causes(&self.rules, alert));
             found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
-            over.retain(|row| {
-                let holds = found.alerts.contains_key(row.str(0)) || again.alerts.contains_key(row.str(0));
-                !holds && !again.failed.contains_key(row.str(1)) && !again.unjudged.contains(row.str(0))
+            candidates.retain(|row| {
+                let holds = found.alerts.contains_key(row.str(0)) || rechecked.alerts.contains_key(row.str(0));
+                !holds && !rechecked.failed.contains_key(row.str(1)) && !rechecked.unjudged.contains(row.str(0))
             });
         }
-        let unfound: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();
-        Ok((over.into_iter().map(|row| row.text(0)).collect(), unfound))
+        let unmatched: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();
+        Ok((candidates.into_iter().map(|row| row.text(0)).collect(), unmatched))
     }
 
     /// Evaluates the rules against all stored facts without raising alerts.
@@ -258,8 +259,9 @@ impl RuleEngine {
         }
         // Report this as an error, because a CLI command has no log.
         if !all.unjudged.is_empty() {
-            let message = format!("{} records are left out: the steps for their persons have run out", all.unjudged.len());
-            let hint = "let the condition go over fewer facts, as by `sharing` or `pairwise`";
+            let message =
+                format!("{} records were skipped because the step budget for their persons ran out", all.unjudged.len());
+            let hint = "make the condition scan fewer facts, for example with `sharing` or `pairwise`";
             all.failed.insert(String::new(), Fault::new(TOO_MANY_FACTS, message).hint(hint));
         }
         Ok(all)
@@ -288,12 +290,12 @@ impl RuleEngine {
         for unit in &batch.units {
             if let Some((first, _)) = unit.facts.first().filter(|_| unit.left_over > 0) {
                 let (event_id, records) = (batch.facts[*first].event_id.as_str(), unit.left_over);
-                tracing::warn!(code = %TOO_MANY_FACTS, event_id, records, "rules leave out records of a person who has too many");
+                tracing::warn!(code = %TOO_MANY_FACTS, event_id, records, "rules skipped some records of a person who has too many");
             }
             let present: FxHashSet<&str> = unit
                 .facts
                 .iter()
-                .map(|(place, _)| &batch.facts[*place])
+                .map(|(index, _)| &batch.facts[*index])
                 .filter(|fact| !fact.deleted)
                 .map(|fact| fact.dataset.as_str())
                 .collect();

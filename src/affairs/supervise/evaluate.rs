@@ -52,25 +52,25 @@ pub(super) fn evaluate_unit(
 ) {
     let (facts, earlier) = (condition_input::current_facts(batch, unit), condition_input::earlier_cases(batch, unit));
     let mut all = ConditionFacts::default();
-    for (fact, seen) in facts.iter().chain(&earlier) {
-        all.by_dataset.entry(&fact.dataset).or_default().push(seen);
+    for (fact, view) in facts.iter().chain(&earlier) {
+        all.by_dataset.entry(&fact.dataset).or_default().push(view);
     }
-    let places = facts.iter().enumerate().map(|(place, (fact, _))| (fact.object_id.as_str(), place)).collect();
-    let mut trial = UnitEvaluator { unit, facts: &facts, places, runtime, found, last_step: 0 };
+    let indexes = facts.iter().enumerate().map(|(index, (fact, _))| (fact.object_id.as_str(), index)).collect();
+    let mut evaluator = UnitEvaluator { unit, facts: &facts, places: indexes, runtime, found, last_step: 0 };
     for rule in rules {
         let mut open: Vec<&FactView<'_>> =
             facts.iter().filter(|(fact, _)| fact.dataset == rule.form.of && !fact.deleted).collect();
         // Evaluate new records first. If the budget runs out, the others have been evaluated before.
         open.sort_by_key(|(fact, _)| !fact.is_new);
-        trial.found.looked += open.len();
-        trial.last_step = trial.runtime.steps().saturating_add(steps);
+        evaluator.found.looked += open.len();
+        evaluator.last_step = evaluator.runtime.steps().saturating_add(steps);
         if rule.form.pairwise {
             for mut sample in all.samples(&rule.form.of) {
-                trial.evaluate_records(rule, &mut sample, &mut open);
+                evaluator.evaluate_records(rule, &mut sample, &mut open);
             }
         }
-        let unjudged = trial.evaluate_records(rule, &mut all, &mut open);
-        trial.leave_out(rule, &unjudged);
+        let skipped = evaluator.evaluate_records(rule, &mut all, &mut open);
+        evaluator.leave_out(rule, &skipped);
     }
 }
 
@@ -97,24 +97,24 @@ impl UnitEvaluator<'_> {
     ) -> Vec<&'f LoadedFact> {
         // Cache results for records that look the same to the condition, because each run scans all of the person's facts,
         // which may be thousands.
-        let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
+        let mut results: FxHashMap<String, Option<Value>> = FxHashMap::default();
         let mut sharers = if open.is_empty() { None } else { SharingIndex::among(view, rule) };
-        let shared = |seen: &Value| rule.form.sharing.iter().flat_map(|by| by.of(seen)).collect::<String>();
+        let shared = |record: &Value| rule.form.sharing.iter().flat_map(|by| by.of(record)).collect::<String>();
         if sharers.is_some() {
-            open.sort_by_cached_key(|(_, seen)| shared(seen));
+            open.sort_by_cached_key(|(_, record)| shared(record));
         }
-        let mut unjudged = Vec::new();
-        open.retain(|(fact, seen)| {
-            let alike = rule.result_cache_key(seen) + &shared(seen);
-            if self.runtime.steps() >= self.last_step && !answers.contains_key(&alike) {
-                unjudged.push(*fact);
+        let mut skipped = Vec::new();
+        open.retain(|(fact, record)| {
+            let cache_key = rule.result_cache_key(record) + &shared(record);
+            if self.runtime.steps() >= self.last_step && !results.contains_key(&cache_key) {
+                skipped.push(*fact);
                 return true;
             }
-            let ask = || match &mut sharers {
-                Some(sharers) => self.run_condition(rule, sharers.view_for(view, rule, seen), seen),
-                None => self.run_condition(rule, view, seen),
+            let run = || match &mut sharers {
+                Some(sharers) => self.run_condition(rule, sharers.view_for(view, rule, record), record),
+                None => self.run_condition(rule, view, record),
             };
-            let Some(evidence) = answers.entry(alike).or_insert_with(ask) else { return true };
+            let Some(evidence) = results.entry(cache_key).or_insert_with(run) else { return true };
             let alert = alert_of(rule, fact, self.unit, evidence.clone());
             let first = self.found.alerts.entry(alert.id.clone()).or_insert(alert);
             if rule.form.reopens {
@@ -122,15 +122,15 @@ impl UnitEvaluator<'_> {
             }
             false
         });
-        unjudged
+        skipped
     }
 
-    fn leave_out(&mut self, rule: &Rule, unjudged: &[&LoadedFact]) {
-        let Some(first) = unjudged.first() else { return };
-        let (object, event_id, records) = (rule.form.id.as_str(), first.event_id.as_str(), unjudged.len());
-        tracing::warn!(code = %TOO_MANY_FACTS, object, event_id, records, "a rule leaves out records of a person who has too many");
+    fn leave_out(&mut self, rule: &Rule, skipped: &[&LoadedFact]) {
+        let Some(first) = skipped.first() else { return };
+        let (object, event_id, records) = (rule.form.id.as_str(), first.event_id.as_str(), skipped.len());
+        tracing::warn!(code = %TOO_MANY_FACTS, object, event_id, records, "a rule skipped some records of a person who has too many");
         self.found.looked -= records;
-        self.found.unjudged.extend(unjudged.iter().map(|fact| id_of(object, &fact.object_id)));
+        self.found.unjudged.extend(skipped.iter().map(|fact| id_of(object, &fact.object_id)));
     }
 
     /// Runs the condition on one record, and returns the evidence if it matches.
@@ -150,7 +150,7 @@ impl UnitEvaluator<'_> {
     fn evidence_of(&self, rule: &Rule, hit: &[Value]) -> Value {
         let named: BTreeSet<usize> = if hit.is_empty() {
             (0..self.facts.len())
-                .filter(|place| rule.form.evidence.contains(&self.facts[*place].0.dataset))
+                .filter(|index| rule.form.evidence.contains(&self.facts[*index].0.dataset))
                 .take(causes::MAX_CAUSES)
                 .collect()
         } else {
@@ -159,7 +159,7 @@ impl UnitEvaluator<'_> {
         named
             .into_iter()
             .take(if rule.form.reopens { causes::MAX_CAUSES } else { MAX_EVIDENCE })
-            .map(|place| self.facts[place].0)
+            .map(|index| self.facts[index].0)
             .map(|fact| json!({ "dataset": fact.dataset, "system": fact.system, "subject": fact.subject, "event_id": fact.event_id }))
             .collect()
     }
@@ -196,9 +196,9 @@ fn fen(amount: &Value) -> i64 {
 mod tests {
     use super::*;
 
-    /// A rule may name any field as its amount, also one that holds a long number of an account.
+    /// A rule may name any field as its amount, even one that holds a long account number.
     #[test]
-    fn what_is_no_amount_counts_nothing() {
+    fn invalid_amounts_count_as_zero() {
         let amounts = [json!("480.00"), json!("无"), json!("9".repeat(28)), json!("6".repeat(16))];
         assert_eq!(amounts.each_ref().map(fen), [48_000, 0, 0, 0]);
     }

@@ -28,16 +28,16 @@ pub(super) struct FactBatch {
 
 /// Loads all facts of the persons affected by these objects, and of those objects that name no person.
 pub(super) async fn gather_around(store: &Store, keys: &Keys, objects: &[String]) -> Result<FactBatch, Error> {
-    let (mut near, mut links) = (LinkedObjects::default(), Links::default());
+    let (mut linked, mut links) = (LinkedObjects::default(), Links::default());
     links.read(store, objects, true).await?;
-    load_linked_objects(store, links.all.values().flatten(), &mut near).await?;
-    let (persons, nameless) = (affected_persons(store, objects, &near).await?, objects_without_persons(store, objects).await?);
-    gather_with(store, keys, (&persons, &nameless), near).await
+    load_linked_objects(store, links.all.values().flatten(), &mut linked).await?;
+    let (persons, nameless) = (affected_persons(store, objects, &linked).await?, objects_without_persons(store, objects).await?);
+    gather_with(store, keys, (&persons, &nameless), linked).await
 }
 
 /// Returns the persons that these objects, or objects linked to them, name or used to name.
-async fn affected_persons(store: &Store, objects: &[String], near: &LinkedObjects) -> Result<Vec<String>, Error> {
-    let all: BTreeSet<&String> = objects.iter().chain(near.values().flatten()).collect();
+async fn affected_persons(store: &Store, objects: &[String], linked: &LinkedObjects) -> Result<Vec<String>, Error> {
+    let all: BTreeSet<&String> = objects.iter().chain(linked.values().flatten()).collect();
     // `CROSS JOIN` forces SQLite to start with the few requested objects instead of all person links.
     let sql = "SELECT DISTINCT COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
                LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.kind = 'person'";
@@ -53,16 +53,16 @@ pub(super) async fn due_of_same_persons(store: &Store, first: Vec<(String, i64)>
                  CROSS JOIN fact_link l WHERE l.object_id = g.id AND l.kind = 'person' AND l.gone = 0) p \
                CROSS JOIN fact_link o CROSS JOIN fact f \
                WHERE o.kind = 'person' AND o.value = p.value AND f.object_id = o.object_id AND COALESCE(f.due > 0, FALSE) LIMIT $2";
-    let most = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
-    let beside = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), most.into()]).await?;
-    Ok(beside.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
+    let limit = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
+    let related = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), limit.into()]).await?;
+    Ok(related.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
 }
 
 /// Returns the changed facts of units with more than `crowd` facts. This also finds bank lines, which name nobody and are
 /// linked only by account.
 pub(super) async fn due_of_crowds(store: &Store, batch: &FactBatch, crowd: usize) -> Result<Vec<(String, i64)>, Error> {
     let of_crowds = batch.units.iter().filter(|unit| unit.facts.len() > crowd).flat_map(|unit| &unit.facts);
-    let objects: Rows = of_crowds.map(|(place, _)| &batch.facts[*place].object_id).take(MAX_FACTS_PER_PERSON).collect();
+    let objects: Rows = of_crowds.map(|(index, _)| &batch.facts[*index].object_id).take(MAX_FACTS_PER_PERSON).collect();
     if objects.is_empty() {
         return Ok(Vec::new());
     }
@@ -87,26 +87,29 @@ async fn gather_with(
     store: &Store,
     keys: &Keys,
     (persons, objects): (&[String], &[String]),
-    mut near: LinkedObjects,
+    mut linked: LinkedObjects,
 ) -> Result<FactBatch, Error> {
     let own = own(store, persons).await?;
     let ids: BTreeSet<&String> = own.values().flat_map(|own| &own.objects).chain(objects).collect();
     let mut links = Links::default();
     links.read(store, ids.iter().copied(), false).await?;
     let holding: BTreeSet<&Link> = links.all.values().flatten().collect();
-    load_linked_objects(store, holding.iter().copied(), &mut near).await?;
-    let beside = holding.into_iter().filter_map(|link| near.get(link)).flatten();
-    let beside: BTreeSet<&String> = beside.filter(|id| !ids.contains(id)).collect();
-    links.read(store, beside.iter().copied(), false).await?;
-    let ids: BTreeSet<&String> = ids.into_iter().chain(beside).collect();
+    load_linked_objects(store, holding.iter().copied(), &mut linked).await?;
+    let related = holding.into_iter().filter_map(|link| linked.get(link)).flatten();
+    let related: BTreeSet<&String> = related.filter(|id| !ids.contains(id)).collect();
+    links.read(store, related.iter().copied(), false).await?;
+    let ids: BTreeSet<&String> = ids.into_iter().chain(related).collect();
     let facts = facts(store, keys, &ids, &links).await?;
-    let places: FxHashMap<&str, usize> = facts.iter().enumerate().map(|(place, fact)| (fact.object_id.as_str(), place)).collect();
+    let indexes: FxHashMap<&str, usize> =
+        facts.iter().enumerate().map(|(index, fact)| (fact.object_id.as_str(), index)).collect();
     let alone =
         objects.iter().map(|object| (String::new(), PersonObjects { objects: vec![object.clone()], ..PersonObjects::default() }));
-    let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &places, &links.all, &near));
-    let (shut, units): (Vec<PersonFacts>, _) = units.partition(|unit| unit.facts.iter().any(|(place, _)| facts[*place].is_shut));
-    let shut = shut.iter().flat_map(|unit| &unit.facts).map(|(place, _)| facts[*place].object_id.clone()).collect();
-    Ok(FactBatch { units, facts, shut })
+    let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &indexes, &links.all, &linked));
+    let (undecryptable, units): (Vec<PersonFacts>, _) =
+        units.partition(|unit| unit.facts.iter().any(|(index, _)| facts[*index].is_shut));
+    let undecryptable =
+        undecryptable.iter().flat_map(|unit| &unit.facts).map(|(index, _)| facts[*index].object_id.clone()).collect();
+    Ok(FactBatch { units, facts, shut: undecryptable })
 }
 
 /// Returns the objects that name each person under any current or former key, including possible duplicates with the same ID
@@ -118,9 +121,9 @@ async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, Perso
                WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
     let (pairs, wanted) = (shared::pairs(store, persons).await?, persons.iter().collect::<BTreeSet<_>>());
     let others = pairs.iter().flat_map(|[one, other]| [(one, other), (other, one)]).filter(|(one, _)| wanted.contains(one));
-    let asked = Arg::rows(persons.iter().zip(persons).chain(others));
+    let keys = Arg::rows(persons.iter().zip(persons).chain(others));
     let mut own: BTreeMap<String, PersonObjects> = BTreeMap::new();
-    for row in store.read(sql, &[asked]).await? {
+    for row in store.read(sql, &[keys]).await? {
         let person = own.entry(row.text(0)).or_default();
         person.keys.insert(row.text(1));
         person.objects.push(row.text(2));
@@ -132,9 +135,9 @@ async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Link
     let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted, at, due, deleted_on FROM fact \
                WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
     let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
-    let seen = |row: &store::Row| {
-        let opened = store::sealed::json::<Value>(keys, row.str(6));
-        let (is_shut, mut body) = (opened.is_err(), opened.unwrap_or_default());
+    let load = |row: &store::Row| {
+        let decrypted = store::sealed::json::<Value>(keys, row.str(6));
+        let (is_undecryptable, mut body) = (decrypted.is_err(), decrypted.unwrap_or_default());
         let [all, former] = [&links.all, &links.former].map(|links| links.get(row.str(0)).map_or(&[][..], Vec::as_slice));
         let present: Vec<&Link> = all.iter().filter(|link| !former.contains(link)).collect();
         let mut earlier = past::earlier_cases(&mut body);
@@ -144,7 +147,7 @@ async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Link
             body["deleted_on"] = Value::String(row.text(10));
         }
         LoadedFact {
-            is_shut,
+            is_shut: is_undecryptable,
             object_id: row.text(0),
             dataset: row.text(1),
             system: row.text(2),
@@ -159,7 +162,7 @@ async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Link
             is_new: row.int(9) == row.int(8),
         }
     };
-    Ok(read.iter().map(seen).collect())
+    Ok(read.iter().map(load).collect())
 }
 
 /// Adds derived fields for rule conditions: keyed hashes of the account, household and certificates, and the name's

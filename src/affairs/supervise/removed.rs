@@ -77,9 +77,8 @@ mod tests {
     };
     use store::facts::alert::{self, Alert};
 
-    /// They stayed on the desks for ever, and no list had their rule.
     #[tokio::test]
-    async fn alerts_of_a_removed_rule_are_told_and_end_with_a_reason() {
+    async fn lists_and_retires_the_alerts_of_a_removed_rule() {
         let folder = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
         let rules = rule::load("no such folder".as_ref()).unwrap();
@@ -105,10 +104,6 @@ mod tests {
         assert_eq!(store.read("SELECT body FROM ledger", &[]).await.unwrap().len(), 1);
 
         file().await;
-        assert_eq!(
-            orphaned_alert_counts(&store, &rules).await.unwrap(),
-            [("old".to_owned(), 2)],
-            "a rule that is back opens them again"
-        );
+        assert_eq!(orphaned_alert_counts(&store, &rules).await.unwrap(), [("old".to_owned(), 2)], "a restored rule reopens them");
     }
 }

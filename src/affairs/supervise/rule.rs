@@ -119,16 +119,18 @@ impl Rule {
     /// # Errors
     /// All errors in the file.
     pub fn parse(text: &str, file: &str) -> Result<Self, Vec<Fault>> {
-        let form: RuleDefinition = toml::from_str(text)
+        let definition: RuleDefinition = toml::from_str(text)
             .map_err(|error| vec![base::text_file::at_toml(Fault::new(BAD_RULE, error.message()).in_file(file), text, &error)])?;
-        let unknown =
-            std::iter::once(&form.of).chain(&form.evidence).chain(&form.whole).find(|dataset| fields_of(dataset).is_none());
+        let unknown = std::iter::once(&definition.of)
+            .chain(&definition.evidence)
+            .chain(&definition.whole)
+            .find(|dataset| fields_of(dataset).is_none());
         if let Some(dataset) = unknown {
-            let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);
+            let fault = Fault::new(BAD_RULE, format!("the hub stores no facts for `{dataset}`")).in_file(file);
             return Err(vec![fault.suggest_closest(dataset, FIELDS.map(|(name, _)| name), FIELDS_DOC_HINT)]);
         }
-        let rule = Self { form, file: file.to_owned(), condition: OnceLock::new() };
-        if BUILT_IN.iter().all(|(_, delivered)| *delivered != text) {
+        let rule = Self { form: definition, file: file.to_owned(), condition: OnceLock::new() };
+        if BUILT_IN.iter().all(|(_, built_in)| *built_in != text) {
             rule.condition().map_err(Vec::clone)?;
         }
         Ok(rule)
@@ -140,7 +142,7 @@ impl Rule {
         // Built-in rules are known to be valid, so do not compile them just for this.
         let Some(Ok(condition)) = self.condition.get() else { return Vec::new() };
         let unknown = condition.reads_of.iter().flatten().filter(|dataset| fields_of(dataset).is_none()).map(|dataset| {
-            let message = format!("no facts are kept of `{dataset}`: the condition never sees any");
+            let message = format!("the hub stores no facts for `{dataset}`, so the condition never sees any");
             Fault::new(BAD_RULE, message).suggest_closest(dataset, FIELDS.map(|(name, _)| name), FIELDS_DOC_HINT)
         });
         let misspelt = rule_lint::warnings(&self.form.when, &self.form.of, registry);
@@ -152,7 +154,7 @@ impl Rule {
     /// including the hub's own.
     fn taken_id(&self) -> Option<Fault> {
         let id = BUILT_IN_FINDINGS.iter().find(|own| **own == self.form.id)?;
-        let message = format!("the hub has a finding `{id}` itself: this rule ends the alerts about it");
+        let message = format!("`{id}` is a built-in finding, and this rule would end its alerts");
         Some(Fault::new(BAD_RULE, message).hint("give the rule another `id`"))
     }
 
@@ -160,7 +162,10 @@ impl Rule {
     fn unknown_amount(&self) -> Option<Fault> {
         let fields = fields_of(&self.form.of)?;
         let name = self.form.amount.as_deref().filter(|name| !name.is_empty() && !fields.contains(name))?;
-        let message = format!("`amount` names `{name}`, which is not kept of `{}`: the alerts count no money", self.form.of);
+        let message = format!(
+            "`amount` names `{name}`, which is not a stored field of `{}`, so the alerts will have no amount",
+            self.form.of
+        );
         Some(Fault::new(BAD_RULE, message).expected(format!("one of {}", fields.join(", "))).suggest_closest(
             name,
             fields,
@@ -209,7 +214,7 @@ impl Rule {
         };
         Ok(match condition.program.evaluate(runtime, input).map_err(failed)? {
             Value::Bool(true) => Some(Vec::new()),
-            Value::Array(shown) if !shown.is_empty() => Some(shown),
+            Value::Array(evidence) if !evidence.is_empty() => Some(evidence),
             _ => None,
         })
     }
@@ -231,15 +236,15 @@ impl Rule {
 /// # Errors
 /// All errors in all files.
 pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
-    let unread = |path: &Path, error: std::io::Error| {
-        vec![Fault::new(BAD_RULE, format!("it cannot be read: {error}")).in_file(path.display().to_string())]
+    let unreadable = |path: &Path, error: std::io::Error| {
+        vec![Fault::new(BAD_RULE, format!("cannot be read: {error}")).in_file(path.display().to_string())]
     };
     let read = |path: &Path| {
-        Rule::parse(&base::text_file::read(path).map_err(|error| unread(path, error))?, &path.display().to_string())
+        Rule::parse(&base::text_file::read(path).map_err(|error| unreadable(path, error))?, &path.display().to_string())
     };
     let parsed: Vec<_> = match base::text_file::tomls(folder) {
         Ok(paths) => paths.iter().map(|path| read(path)).collect(),
-        Err(error) if !base::text_file::is_missing(folder) => return Err(unread(folder, error)),
+        Err(error) if !base::text_file::is_missing(folder) => return Err(unreadable(folder, error)),
         Err(_) => BUILT_IN.iter().map(|(file, text)| Rule::parse(text, &format!("config/rules/{file}"))).collect(),
     };
     let (mut rules, mut faults) = (Vec::new(), Vec::new());
@@ -250,8 +255,8 @@ pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
         }
     }
     rules.sort_by_key(|rule| (rule.form.id.len(), rule.form.id.clone()));
-    let twice = rules.windows(2).find(|pair| pair[0].form.id == pair[1].form.id);
-    faults.extend(twice.map(|pair| Fault::new(BAD_RULE, format!("two files are of rule `{}`", pair[0].form.id))));
+    let duplicate = rules.windows(2).find(|pair| pair[0].form.id == pair[1].form.id);
+    faults.extend(duplicate.map(|pair| Fault::new(BAD_RULE, format!("two files define the rule `{}`", pair[0].form.id))));
     if faults.is_empty() { Ok(rules) } else { Err(faults) }
 }
 
@@ -261,7 +266,7 @@ mod tests {
     use crate::supervise::tests::schemas;
 
     #[test]
-    fn a_delivered_rule_compiles_when_it_is_needed_and_a_changed_one_at_once() {
+    fn built_in_rules_compile_lazily_and_modified_rules_eagerly() {
         let registry = schemas();
         for (file, text) in BUILT_IN {
             let rule = Rule::parse(text, file).unwrap();
@@ -274,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_that_cannot_be_reached_are_not_replaced_by_the_built_in_ones() {
+    fn an_unreadable_rules_folder_does_not_fall_back_to_built_in_rules() {
         let dir = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink("config", dir.path().join("config")).unwrap();
         assert!(load(&dir.path().join("config/rules")).is_err());
@@ -282,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_that_reads_by_get_is_given_what_it_may_read() {
+    fn a_condition_that_uses_get_receives_every_dataset() {
         let of = |when: &str| {
             let text = format!("id = 'own'\nname = ''\nseverity = 'low'\nowner = 'county'\nof = 'household'\nwhen = '{when}'");
             Rule::parse(&text, "own.toml").unwrap().reads_dataset("funeral-record")
@@ -292,21 +297,21 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_amount_loads_and_is_named() {
+    fn warns_of_a_misspelt_amount_field() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"amount = "amount""#, r#"amount = "amont""#), "R1.toml").unwrap();
         assert!(rule.warnings(&schemas())[0].message.contains("`amont`"));
     }
 
-    /// It ended the hub's own alerts of that name without a word.
+    /// Such a rule would end the hub's own alerts with that ID.
     #[test]
-    fn the_id_of_a_finding_of_the_hub_loads_and_is_named() {
+    fn warns_of_an_id_that_a_built_in_finding_uses() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"id = "R1""#, r#"id = "publicity-short""#), "own.toml").unwrap();
         assert!(rule.warnings(&schemas())[0].message.contains("`publicity-short`"));
     }
 
-    /// The rule found nobody, and a backtest said no more than that.
+    /// Such a rule would silently match nothing.
     #[test]
-    fn a_misspelt_dataset_loads_and_is_named() {
+    fn warns_of_a_misspelt_dataset() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#".facts."funeral-record""#, ".facts.funeral_record"), "R1.toml").unwrap();
         let warnings = rule.warnings(&schemas());
         assert_eq!(warnings.len(), 1);

@@ -48,7 +48,7 @@ pub(super) fn warnings(when: &str, of: &str, registry: &SchemaRegistry) -> Vec<F
 /// Checks one reference in a condition. If it has several possible paths, as in a loop over two datasets, one valid path is
 /// enough.
 fn warning(mention: &InputUse, of: &str, registry: &SchemaRegistry) -> Option<Fault> {
-    let (mut lacking, mut field) = (None, None);
+    let (mut unknown, mut field) = (None, None);
     let (mut names, mut codes): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
     for path in &mention.paths {
         match resolve_path(&path.iter().map(String::as_str).collect::<Vec<_>>(), of) {
@@ -57,20 +57,20 @@ fn warning(mention: &InputUse, of: &str, registry: &SchemaRegistry) -> Option<Fa
                 codes.extend(codes_of(registry, dataset, &path)?);
                 field = path.into_iter().rfind(|name| *name != ANY).map(|name| (dataset, name));
             }
-            PathTarget::Nothing(whole, name, known) => {
-                lacking = Some((whole, name));
+            PathTarget::Nothing(parent, name, known) => {
+                unknown = Some((parent, name));
                 names.extend(known);
             }
         }
     }
     let Some((dataset, name)) = field else {
-        let (whole, name) = lacking?;
-        let message = format!("`{whole}` has no field `{name}` for rules: the condition reads `null` there");
+        let (parent, name) = unknown?;
+        let message = format!("`{parent}` has no field `{name}` for rules, so the condition reads `null`");
         return Some(Fault::new(BAD_RULE, message).suggest_closest(name, names, FIELDS_DOC_HINT));
     };
     let text = mention.text.as_deref().filter(|text| !codes.contains(text))?;
-    let message = format!("`{name}` of `{dataset}` is never `{text}`, with which the condition compares it");
-    Some(Fault::new(BAD_RULE, message).suggest_closest(text, &codes, &format!("it is one of {}", codes.join(", "))))
+    let message = format!("the condition compares `{name}` of `{dataset}` with `{text}`, a value that it never has");
+    Some(Fault::new(BAD_RULE, message).suggest_closest(text, &codes, &format!("the valid values are {}", codes.join(", "))))
 }
 
 fn resolve_path<'a>(path: &[&'a str], of: &'a str) -> PathTarget<'a> {
@@ -83,9 +83,9 @@ fn resolve_path<'a>(path: &[&'a str], of: &'a str) -> PathTarget<'a> {
 }
 
 fn within<'a>(dataset: &'a str, path: &[&'a str]) -> PathTarget<'a> {
-    let Some(kept) = fields_of(dataset) else { return PathTarget::Any };
+    let Some(stored) = fields_of(dataset) else { return PathTarget::Any };
     let added = ADDED_TO.into_iter().filter(|(to, _)| *to == dataset).map(|(_, name)| name);
-    let known: Vec<&'static str> = kept.iter().copied().chain(ADDED).chain(added).collect();
+    let known: Vec<&'static str> = stored.iter().copied().chain(ADDED).chain(added).collect();
     match *path {
         [] | [ANY, ..] => PathTarget::Any,
         [name, ..] if !known.contains(&name) => PathTarget::Nothing(dataset, name, known),
@@ -118,9 +118,9 @@ mod tests {
     use super::*;
     use crate::supervise::tests::schemas;
 
-    /// The rule found nobody, and `check` found it good.
+    /// Such a rule would silently match nothing.
     #[test]
-    fn a_misspelt_field_or_code_is_named_with_the_nearest() {
+    fn warns_of_a_misspelt_field_or_code_with_a_suggestion() {
         let registry = schemas();
         let of_cases = |test: &str| format!("filter(array(.facts.\"assistance-case\") ?? []) -> |_i, case| {{ {test} }}");
         for (when, wrong, meant) in [
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_right_is_not_named() {
+    fn does_not_warn_of_references_that_may_be_valid() {
         let registry = schemas();
         for when in [
             r#"(string(.fact.status) ?? "none") == "none""#,

@@ -70,16 +70,17 @@ pub fn score(alerts: &[Alert], province: &Path, hash: &KeyedHash) -> Result<Vec<
 
 /// Reads four columns of a ground truth CSV file.
 fn read(path: &Path, columns: [usize; 4]) -> Result<Vec<[String; 4]>, Fault> {
-    let unread = |reason: String| {
-        let fault = Fault::new(BAD_TRUTH, format!("the truth cannot be read: {reason}")).in_file(path.display().to_string());
+    let unreadable = |reason: String| {
+        let fault =
+            Fault::new(BAD_TRUTH, format!("the ground truth cannot be read: {reason}")).in_file(path.display().to_string());
         fault.hint("name the folder that `civilhub simulate` wrote")
     };
-    let mut reader = csv::Reader::from_path(path).map_err(|error| unread(error.to_string()))?;
+    let mut reader = csv::Reader::from_path(path).map_err(|error| unreadable(error.to_string()))?;
     let mut rows = Vec::new();
     for row in reader.records() {
-        let row = row.map_err(|error| unread(error.to_string()))?;
+        let row = row.map_err(|error| unreadable(error.to_string()))?;
         if columns.iter().any(|column| row.get(*column).is_none()) {
-            return Err(unread("a row has too few columns".to_owned()));
+            return Err(unreadable("a row has too few columns".to_owned()));
         }
         rows.push(columns.map(|column| row.get(column).unwrap_or_default().to_owned()));
     }
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_and_what_is_too_much_is_told() {
+    fn reports_false_positives_and_false_negatives() {
         let dir = tempfile::tempdir().unwrap();
         let hash = KeyedHash::new(b"test");
         assert_eq!(score(&[], dir.path(), &hash).unwrap_err().code, BAD_TRUTH);
@@ -177,7 +178,7 @@ mod tests {
         let persons = "person,name,number,birth_date,system,object,key,as_recorded\n\
                        4,王丽,,,disclosure,GS,GS2201052017071000000017,\n4,王丽,,,disclosure,GS,GS2201052017071100000017,\n";
         std::fs::write(dir.path().join("truth/persons.csv"), persons).unwrap();
-        // Of such numbers one in eleven has the form of somebody's: the hub hides it.
+        // One in eleven such keys looks like an ID number, and the hub hashes those.
         let notices = ["GS2201052017071000000017", "GS2201052017071100000017"].map(|key| {
             let key = format!("{key}-{}", &hash.hex("王丽")[..12]);
             if has_identity_number(&key) { hash.hex(&key) } else { key }

@@ -95,5 +95,5 @@ pub async fn task(store: &Store, id: &str) -> Result<AlertTask, Fault> {
     let rows = store.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
     rows.first()
         .map(|row| AlertTask { causes: Some(causes::digest(row.str(13))), acts: row.int(14), ..AlertTask::of(row) })
-        .ok_or_else(|| Fault::new(NO_ALERT, "there is no such alert"))
+        .ok_or_else(|| Fault::new(NO_ALERT, "alert not found"))
 }

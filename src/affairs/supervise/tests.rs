@@ -19,12 +19,12 @@ mod later;
 mod strangers;
 mod turns;
 
-/// The schemas of the repository.
+/// Loads the repository's schemas.
 pub(super) fn schemas() -> SchemaRegistry {
     SchemaRegistry::load("../../schemas".as_ref(), std::sync::Arc::new(base::domain::codes::has)).unwrap()
 }
 
-/// A store with facts of invented persons.
+/// A database with facts about fictional persons.
 struct World {
     store: Store,
     _dir: TempDir,
@@ -37,7 +37,7 @@ impl World {
         Self { store, _dir: dir }
     }
 
-    /// One record of a system, about these persons.
+    /// Stores one record of a system as a fact about these persons.
     async fn tell(&self, system: &str, dataset: &str, subject: &str, persons: &[&str], record: Value) {
         let mut event = placeholder_event(b"");
         event.data.quality = serde_json::from_value(record["quality"].clone()).unwrap_or_default();
@@ -64,7 +64,7 @@ impl World {
         RuleEngine::new(self.store.clone(), Keys::dry_run(), delivered::rules(only))
     }
 
-    /// Alerts that are open after the rules have run, as `rule subject`.
+    /// Runs the rules and returns the open alerts as `rule subject`.
     async fn open(&self) -> Vec<String> {
         self.engine(None).drain().await.unwrap();
         let filter = Filter { state: Some("open".to_owned()), limit: 100, ..Filter::default() };
@@ -85,18 +85,18 @@ fn case(category: &str, status: &str) -> Value {
 }
 
 #[test]
-fn the_rules_as_delivered_are_built_in() {
+fn the_shipped_rules_are_built_in() {
     let [rules, built_in] = ["../../config/rules", "no such folder"].map(|folder| rule::load(folder.as_ref()).unwrap());
     let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.form.id.clone()).collect::<Vec<_>>();
-    let delivered = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R3-living", "R7-unfiled"];
-    assert_eq!(ids(&rules)[..12], delivered);
+    let shipped = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R3-living", "R7-unfiled"];
+    assert_eq!(ids(&rules)[..12], shipped);
     assert_eq!(ids(&rules)[12..], ["review-wage", "review-death", "review-vehicle"]);
     assert_eq!(ids(&rules), ids(&built_in));
     assert_eq!(rules[0].owner_of("220105004001"), "220105000000");
 }
 
 #[tokio::test]
-async fn r1_finds_payments_after_death_through_the_account_too() {
+async fn r1_finds_payments_after_death_including_by_account() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-payment", "before", &["p1"], payment("201705", "PAID", "622", "王丽")).await;
     world.tell("urban-dibao", "assistance-payment", "after", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
@@ -109,13 +109,13 @@ async fn r1_finds_payments_after_death_through_the_account_too() {
     let found = world.engine(Some("R1")).backtest().await.unwrap();
     assert_eq!((found.alerts.len(), found.alerts.values().map(|alert| alert.amount).sum::<i64>()), (2, 96_000));
     assert!(found.failed.is_empty() && found.alerts.values().all(|alert| alert.evidence[0]["dataset"] == "funeral-record"));
-    // The record of the death was another person's.
+    // The date of death is corrected.
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-08-20" })).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
-async fn r2_finds_who_is_covered_twice_through_the_household_too() {
+async fn r2_finds_double_coverage_including_by_household() {
     let world = World::new().await;
     world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
     let with_house = |mut case: Value| {
@@ -131,7 +131,7 @@ async fn r2_finds_who_is_covered_twice_through_the_household_too() {
 }
 
 #[tokio::test]
-async fn r3_r4_r5_and_r7_hold_records_of_one_person_together() {
+async fn r3_r4_r5_and_r7_compare_the_records_of_one_person() {
     let world = World::new().await;
     world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
     let subsidy = |kind: &str| json!({ "kind": kind, "status": "active", "amount_month": "100.00" });
@@ -156,7 +156,7 @@ async fn r3_r4_r5_and_r7_hold_records_of_one_person_together() {
 }
 
 #[tokio::test]
-async fn r6_r8_r9_and_r10_look_at_one_record_or_one_account() {
+async fn r6_r8_r9_and_r10_check_one_record_or_one_account() {
     let world = World::new().await;
     let notice = |kind: &str, to: &str| json!({ "kind": kind, "from_date": "2017-07-01", "to_date": to });
     world.tell("disclosure", "disclosure-notice", "short", &[], notice("REVIEW", "2017-07-06")).await;
@@ -178,7 +178,7 @@ async fn r6_r8_r9_and_r10_look_at_one_record_or_one_account() {
     assert_eq!(world.open().await, ["R10 own", "R6 short", "R8 stranger", "R9 bad"]);
 }
 
-/// A grant of a benefit: it names case and payee.
+/// Builds a benefit payment that names its case and payee.
 fn grant(purpose: &str, period: &str, account: &str, name: &str) -> Value {
     let mut payment = payment(period, "PAID", account, name);
     (payment["purpose"], payment["case_no"]) = (json!(purpose), json!(format!("220105{purpose}20160105000007")));
@@ -195,7 +195,8 @@ async fn r1_counts_months_and_not_days() {
         ("returned", "urban-dibao", "201706", "RETURNED"),
         ("reissued", "urban-dibao", "201706", "REISSUED"),
         ("again", "urban-dibao", "201706", "SENT"),
-        // The second quarter was due when he lived; the third was not, nor June where a county pays by the month.
+        // The second quarter was due while the person was alive. The third was not, and neither was June in a county that pays
+        // monthly.
         ("second-quarter", "rural-dibao", "201706", "PAID"),
         ("third-quarter", "rural-dibao", "201709", "PAID"),
         ("rural-june", "rural-dibao", "201706", "PAID"),
@@ -207,21 +208,21 @@ async fn r1_counts_months_and_not_days() {
         world.tell(system, "assistance-payment", subject, &["p1"], paid).await;
     }
     assert_eq!(world.open().await, ["R1 again", "R1 june", "R1 rural-june", "R1 third-quarter"]);
-    // As earlier versions kept it, which did not note what a period is.
+    // Earlier releases did not store whether a period is a quarter.
     let body = Keys::dry_run().seal(payment("201706", "PAID", "622", "王丽").to_string().as_bytes());
     world.store.write("UPDATE fact SET body = $1, due = 1 WHERE subject = 'second-quarter'", &[body.into()]).await.unwrap();
     assert_eq!(world.open().await.len(), 4);
 }
 
 #[tokio::test]
-async fn one_account_of_a_child_and_its_guardian() {
+async fn a_child_and_its_guardian_may_share_an_account() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-payment", "child-grant", &["child"], grant("UD", "201706", "622", "陈小强")).await;
     world.tell("tekun", "assistance-payment", "own-grant", &["guardian"], grant("TKB", "201706", "622", "赵兰")).await;
     for (subject, purpose, name) in [
         ("child", "UD", "陈小强(由监护人赵兰代领)"),
         ("own", "TKB", "赵兰"),
-        // In the guardian's name, and nobody says that she is one.
+        // Paid in the guardian's name, without a mention of guardianship.
         ("unmarked", "UD", "赵兰"),
     ] {
         let mut line = payment("201706", "SENT", "622", name);
@@ -235,7 +236,7 @@ async fn one_account_of_a_child_and_its_guardian() {
 }
 
 #[tokio::test]
-async fn who_left_a_household_or_is_not_covered_there_is_not_covered_twice() {
+async fn r2_ignores_members_who_left_or_are_not_covered() {
     let world = World::new().await;
     let household = |covered: bool| {
         let members = json!([{ "person_key": "p1", "covered": true }, { "person_key": "p2", "covered": covered }]);
@@ -256,13 +257,13 @@ async fn who_left_a_household_or_is_not_covered_there_is_not_covered_twice() {
 }
 
 #[tokio::test]
-async fn an_official_is_no_member_of_the_household_that_he_files() {
+async fn an_official_is_not_a_member_of_the_household_in_a_filing() {
     let world = World::new().await;
     let mut rural = case("RD", "IN_BENEFIT");
     rural["certificate_no"] = json!("ND7");
     rural["history"] = json!([{ "step": "SPOT_CHECK", "at": "2016-12-01T09:00:00+08:00" }, { "step": "IN_BENEFIT", "at": "2017-01-10T09:00:00+08:00" }]);
     world.tell("rural-dibao", "assistance-case", "relative", &["p1"], rural).await;
-    // The official himself is in benefit too, and married lately: neither is his relative's matter.
+    // The official also gets benefits and married recently. Neither fact concerns the relative.
     world.tell("urban-dibao", "assistance-case", "official", &["p2"], case("UD", "IN_BENEFIT")).await;
     let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:ND7" });
     world.tell("assist-oversight", "oversight-filing", "f", &["p2"], filing).await;
@@ -274,7 +275,7 @@ async fn an_official_is_no_member_of_the_household_that_he_files() {
 }
 
 #[tokio::test]
-async fn a_death_wages_and_a_vehicle_ask_for_a_review() {
+async fn a_death_wages_or_a_vehicle_trigger_a_review() {
     let world = World::new().await;
     let mut urban = case("UD", "IN_BENEFIT");
     urban["household_ref"] = json!("family:7");
@@ -288,17 +289,17 @@ async fn a_death_wages_and_a_vehicle_ask_for_a_review() {
     world.tell("econ-verify", "asset-query", "car", &["p2"], answer("VEHICLE", "FOUND", "2017-06-01")).await;
     world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-06-02" })).await;
     assert_eq!(world.open().await, ["review-death ud", "review-vehicle ud", "review-wage ud"]);
-    // It was no vehicle, and the alert stayed: answers about deposits are not kept.
+    // The answer is corrected to a deposit. Such answers are not stored, but the vehicle alert must still end.
     world.tell("econ-verify", "asset-query", "car", &["p2"], answer("DEPOSIT", "FOUND", "2017-06-01")).await;
     assert_eq!(world.open().await, ["review-death ud", "review-wage ud"]);
-    // The township has looked.
+    // The township has reviewed the case.
     urban["history"] = json!([{ "step": "IN_BENEFIT", "at": "2017-07-01T09:00:00+08:00" }]);
     world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
-async fn the_status_of_the_day_of_admission_counts() {
+async fn r5_uses_the_status_on_the_admission_date() {
     let world = World::new().await;
     let begun = |day: &str| {
         let mut case = case("RD", "IN_BENEFIT");
@@ -310,7 +311,7 @@ async fn the_status_of_the_day_of_admission_counts() {
         |category: &str| json!({ "category": category, "status": "SETTLED", "admit_date": "2017-07-03", "aid_pay": "12.34" });
     world.tell("rural-dibao", "assistance-case", "before", &["p1"], begun("2017-01-05")).await;
     world.tell("rural-dibao", "assistance-case", "after", &["p2"], begun("2017-07-05")).await;
-    // Its source has no day of application: what it has is the time of its newest change.
+    // This source has no application date, only the time of the latest change.
     let mut undated = begun("2017-07-10");
     undated["history"][0]["at"] = undated["history"][1]["at"].clone();
     world.tell("rural-dibao", "assistance-case", "undated", &["p4"], undated).await;
@@ -327,9 +328,9 @@ async fn the_status_of_the_day_of_admission_counts() {
     assert_eq!(world.open().await, ["R5 at-discharge", "R5 below"]);
 }
 
-/// Its system begins every case in 2006: what had been right for years before was called wrong.
+/// The tekun system dates every case from 2006, which must not make earlier benefits look wrong.
 #[tokio::test]
-async fn a_case_without_a_beginning_counts_from_its_record() {
+async fn an_undated_case_counts_from_its_record_time() {
     let world = World::new().await;
     let mut case = case("TK", "IN_BENEFIT");
     case["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
@@ -344,7 +345,7 @@ async fn a_case_without_a_beginning_counts_from_its_record() {
 }
 
 #[tokio::test]
-async fn a_living_subsidy_is_wrong_where_it_outlasts_a_benefit() {
+async fn flags_a_living_subsidy_that_outlasts_the_benefit() {
     let world = World::new().await;
     for (person, status, to) in [("p1", "TERMINATED", "201702"), ("p2", "TERMINATED", "201612"), ("p3", "REJECTED", "201702")] {
         world.tell("urban-dibao", "assistance-case", person, &[person], case("UD", status)).await;
@@ -352,16 +353,15 @@ async fn a_living_subsidy_is_wrong_where_it_outlasts_a_benefit() {
         world.tell("disability-subsidy", "welfare-entitlement", person, &[person], living).await;
     }
     assert_eq!(world.open().await, ["R3-living p1"]);
-    // When it comes back it is not overdue from its first day.
+    // A reopened alert gets a new due date.
     world.store.write("UPDATE alert SET state = 'gone', due_on = '2017-01-01'", &[]).await.unwrap();
     world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
     assert_eq!(world.open().await, ["R3-living p1"]);
     assert_ne!(world.texts("SELECT due_on FROM alert").await, ["2017-01-01"]);
 }
 
-/// It judged each retired key by itself.
 #[tokio::test]
-async fn a_backtest_sees_a_person_under_all_keys() {
+async fn a_backtest_combines_all_keys_of_a_merged_person() {
     let world = World::new().await;
     world.tell("s", "welfare-entitlement", "living", &["p2"], json!({ "kind": "DIS_LIVING", "status": "active" })).await;
     world.tell("s", "assistance-case", "old", &["p2"], case("RD", "TERMINATED")).await;
@@ -373,9 +373,9 @@ async fn a_backtest_sees_a_person_under_all_keys() {
     assert_eq!(hits().await, 0);
 }
 
-/// It stayed the first that was due, and no rule ran any more.
+/// Otherwise it would stay at the front of the queue and block all rules.
 #[tokio::test]
-async fn a_damaged_fact_holds_up_its_own_person_only() {
+async fn a_damaged_fact_blocks_only_its_own_person() {
     let world = World::new().await;
     let paid_after_death = async |person| {
         world.tell("s", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
@@ -391,7 +391,7 @@ async fn a_damaged_fact_holds_up_its_own_person_only() {
 }
 
 #[tokio::test]
-async fn persons_that_turn_out_to_be_one_are_looked_at_again() {
+async fn reevaluates_persons_after_a_merge_or_split() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-payment", "paid", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
     world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-04-30" })).await;
@@ -399,7 +399,7 @@ async fn persons_that_turn_out_to_be_one_are_looked_at_again() {
     let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
     world.store.write(sql, &[]).await.unwrap();
     assert_eq!(world.open().await, ["R1 paid"]);
-    // They were two after all, says a machine whose clock is far behind.
+    // The split is recorded by a machine whose clock is far behind.
     world.store.write("DELETE FROM person_redirect", &[]).await.unwrap();
     let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
                VALUES ('s', 'person.split', 'p1', 'p2', '', 1, 0)";
@@ -407,9 +407,9 @@ async fn persons_that_turn_out_to_be_one_are_looked_at_again() {
     assert!(world.open().await.is_empty());
 }
 
-/// A village that is paid to one account: what one of them is granted says nothing of the others, and costs nothing.
+/// If a whole village is paid to one account, one person's grant says nothing about the others.
 #[tokio::test]
-async fn an_account_that_many_share_holds_nobody_together() {
+async fn an_account_shared_by_many_links_nobody() {
     let world = World::new().await;
     for person in 0..60 {
         let (subject, key) = (format!("grant-{person}"), format!("p{person}"));
@@ -421,13 +421,13 @@ async fn an_account_that_many_share_holds_nobody_together() {
 }
 
 #[tokio::test]
-async fn an_alert_is_suppressed_with_a_reason_and_stays_so() {
+async fn a_suppressed_alert_keeps_its_reason_and_stays_suppressed() {
     let world = World::new().await;
     let complaint = json!({ "status": "ASSIGNED", "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
     world.tell("hotline", "complaint", "c", &[], complaint.clone()).await;
     assert_eq!(world.open().await, ["R10 c"]);
     let id = alert::list(&world.store, &Filter { limit: 1, ..Filter::default() }).await.unwrap()[0].id.clone();
-    let suppress = async |id: &str, why: &str| actions::suppress(&world.store, Some(&Keys::dry_run()), id, "li", why).await;
+    let suppress = async |id: &str, reason: &str| actions::suppress(&world.store, Some(&Keys::dry_run()), id, "li", reason).await;
     assert!(suppress(&id, "the county works on it").await.unwrap() && !suppress(&id, "again").await.unwrap());
     assert_eq!(world.texts("SELECT reason FROM alert").await, ["the county works on it"]);
     assert_eq!(world.texts("SELECT event_id FROM ledger").await, [id.as_str()]);
@@ -440,7 +440,7 @@ async fn an_alert_is_suppressed_with_a_reason_and_stays_so() {
 }
 
 #[test]
-fn faults_of_a_rule_are_told() {
+fn rejects_invalid_rules() {
     let good = include_str!("../../../config/rules/R9.toml");
     let rule = |from: &str, to: &str| rule::Rule::parse(&good.replace(from, to), "R9.toml").map(|_| ()).unwrap_err()[0].code;
     assert_eq!(rule("severity = \"low\"", "severity = \"grave\""), super::BAD_RULE);

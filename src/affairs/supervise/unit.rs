@@ -71,38 +71,40 @@ pub(super) fn unit(
     person: String,
     own: &PersonObjects,
     facts: &[LoadedFact],
-    places: &FxHashMap<&str, usize>,
+    indexes: &FxHashMap<&str, usize>,
     links: &FxHashMap<String, Vec<Link>>,
-    near: &LinkedObjects,
+    linked: &LinkedObjects,
 ) -> PersonFacts {
     // Visit each link once. One account may have 100,000 payments to the same person.
-    let (mut looked, mut taken) = (FxHashSet::default(), FxHashSet::default());
-    let holding = own.objects.iter().filter_map(|id| links.get(id)).flatten().filter(|link| looked.insert(*link));
-    let beside = holding.filter_map(|link| near.get(link)).flatten();
-    let all = own.objects.iter().map(|id| (id, true)).chain(beside.map(|id| (id, false)));
-    let placed = all.filter_map(|(id, own)| Some((*places.get(id.as_str())?, own)));
-    let mut order: Vec<(usize, bool)> = placed.filter(|(place, _)| taken.insert(*place)).collect();
+    let (mut visited, mut taken) = (FxHashSet::default(), FxHashSet::default());
+    let holding = own.objects.iter().filter_map(|id| links.get(id)).flatten().filter(|link| visited.insert(*link));
+    let related = holding.filter_map(|link| linked.get(link)).flatten();
+    let all = own.objects.iter().map(|id| (id, true)).chain(related.map(|id| (id, false)));
+    let indexed = all.filter_map(|(id, own)| Some((*indexes.get(id.as_str())?, own)));
+    let mut order: Vec<(usize, bool)> = indexed.filter(|(index, _)| taken.insert(*index)).collect();
     let left_over = order.len().saturating_sub(MAX_FACTS_PER_PERSON);
     order.truncate(MAX_FACTS_PER_PERSON);
-    let household = |place: usize| facts[place].body["household"].as_str();
-    let word = |&(place, own): &(usize, bool)| {
-        Some(HouseholdRecord { household: household(place)?, dataset: &facts[place].dataset, own })
+    let household = |index: usize| facts[index].body["household"].as_str();
+    let household_record = |&(index, own): &(usize, bool)| {
+        Some(HouseholdRecord { household: household(index)?, dataset: &facts[index].dataset, own })
     };
-    let homes = residence::households_of_person(order.iter().filter(|(place, _)| !facts[*place].deleted).filter_map(word));
-    let tie = |&(place, own): &(usize, bool)| {
-        (place, FactRelation { own, member: own || household(place).is_some_and(|one| homes.contains(one)) })
+    let homes =
+        residence::households_of_person(order.iter().filter(|(index, _)| !facts[*index].deleted).filter_map(household_record));
+    let relation = |&(index, own): &(usize, bool)| {
+        (index, FactRelation { own, member: own || household(index).is_some_and(|one| homes.contains(one)) })
     };
     let left_out = |fact: &&LoadedFact| {
-        let away = fact.dataset == "household" && !fact.deleted;
-        away && fact.body["members"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .any(|key| key.as_str().is_some_and(|key| own.keys.contains(key)))
+        let is_household = fact.dataset == "household" && !fact.deleted;
+        is_household
+            && fact.body["members"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|key| key.as_str().is_some_and(|key| own.keys.contains(key)))
     };
-    let uncovered = order.iter().map(|(place, _)| &facts[*place]).filter(left_out);
+    let uncovered = order.iter().map(|(index, _)| &facts[*index]).filter(left_out);
     let uncovered = uncovered.filter_map(|fact| fact.body["household"].as_str().map(str::to_owned)).collect();
-    PersonFacts { person, facts: order.iter().map(tie).collect(), uncovered, left_over }
+    PersonFacts { person, facts: order.iter().map(relation).collect(), uncovered, left_over }
 }
 
 #[cfg(test)]
@@ -112,12 +114,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_payments_to_one_account_cost_as_much_as_so_many_to_others() {
+    fn many_payments_to_one_account_take_linear_time() {
         let ids: Vec<String> = (0..30_000).map(|number| format!("payment {number}")).collect();
-        let places = ids.iter().enumerate().map(|(place, id)| (id.as_str(), place)).collect();
+        let indexes = ids.iter().enumerate().map(|(index, id)| (id.as_str(), index)).collect();
         let account: Link = ("account".to_owned(), "one".to_owned());
         let links = ids.iter().map(|id| (id.clone(), vec![account.clone()])).collect();
-        let near = FxHashMap::from_iter([(account, ids.clone())]);
+        let linked = FxHashMap::from_iter([(account, ids.clone())]);
         let fact = |id: &String| LoadedFact {
             object_id: id.clone(),
             dataset: "assistance-payment".to_owned(),
@@ -135,10 +137,10 @@ mod tests {
         };
         let (facts, own) =
             (ids.iter().map(fact).collect::<Vec<_>>(), PersonObjects { keys: FxHashSet::default(), objects: ids.clone() });
-        let began = Instant::now();
-        let unit = unit("p".to_owned(), &own, &facts, &places, &links, &near);
+        let started = Instant::now();
+        let unit = unit("p".to_owned(), &own, &facts, &indexes, &links, &linked);
         assert_eq!((unit.facts.len(), unit.left_over), (MAX_FACTS_PER_PERSON, ids.len() - MAX_FACTS_PER_PERSON));
-        // Each with each it takes minutes.
-        assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+        // A quadratic algorithm would take minutes.
+        assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     }
 }

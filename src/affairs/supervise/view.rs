@@ -45,14 +45,14 @@ impl<'a> ConditionFacts<'a> {
 
     /// Returns a view restricted to some facts. Returns `None` if those are all that the rule reads, so that this already
     /// populated view can be reused.
-    fn only(&self, rule: &Rule, places: &BTreeSet<&FactIndex<'a>>) -> Option<Self> {
+    fn only(&self, rule: &Rule, indexes: &BTreeSet<&FactIndex<'a>>) -> Option<Self> {
         let seen = self.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset));
-        if places.len() == seen.map(|(_, facts)| facts.len()).sum::<usize>() {
+        if indexes.len() == seen.map(|(_, facts)| facts.len()).sum::<usize>() {
             return None;
         }
         let mut view = Self::default();
-        for (dataset, place) in places {
-            view.by_dataset.entry(*dataset).or_default().push(self.by_dataset[dataset][*place]);
+        for (dataset, index) in indexes {
+            view.by_dataset.entry(*dataset).or_default().push(self.by_dataset[dataset][*index]);
         }
         Some(view)
     }
@@ -114,11 +114,11 @@ impl<'a> SharingIndex<'a> {
         let mut sharers = Self { by: rule.form.sharing?, facts: FxHashMap::default(), always: Vec::new(), last: None };
         for (dataset, of_dataset) in all.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset)) {
             let is_whole = rule.form.whole.iter().any(|whole| whole == dataset);
-            for (place, fact) in of_dataset.iter().enumerate() {
+            for (index, fact) in of_dataset.iter().enumerate() {
                 if is_whole {
-                    sharers.always.push((*dataset, place));
+                    sharers.always.push((*dataset, index));
                 } else {
-                    sharers.by.of(fact).for_each(|value| sharers.facts.entry(value).or_default().push((*dataset, place)));
+                    sharers.by.of(fact).for_each(|value| sharers.facts.entry(value).or_default().push((*dataset, index)));
                 }
             }
         }
@@ -132,8 +132,8 @@ impl<'a> SharingIndex<'a> {
         self.last.take_if(|(before, _)| *before != shared);
         let (_, view) = self.last.get_or_insert_with(|| {
             let sharing = shared.iter().filter_map(|value| self.facts.get(value.as_str())).flatten();
-            let places: BTreeSet<&FactIndex<'a>> = sharing.chain(&self.always).collect();
-            let view = all.only(rule, &places);
+            let indexes: BTreeSet<&FactIndex<'a>> = sharing.chain(&self.always).collect();
+            let view = all.only(rule, &indexes);
             (shared, view)
         });
         view.as_mut().unwrap_or(all)

@@ -64,56 +64,63 @@ pub struct StoredAuthorisation {
 
 /// Validates the format of an authorisation. Its scope and validity are checked when it is used.
 pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
-    let wrong = |pointer: &str, expected: &str| {
-        Err(Fault::new(UNREADABLE, "the authorisation cannot be used").at_pointer(pointer).expected(expected))
+    let invalid = |pointer: &str, expected: &str| {
+        Err(Fault::new(UNREADABLE, "the authorisation is invalid").at_pointer(pointer).expected(expected))
     };
     let digits = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| byte.is_ascii_digit());
     let kinds = CodeLists::embedded().get("query_kind");
     if authorisation.no.trim().is_empty() || authorisation.no.chars().count() > 40 {
-        return wrong("/no", "a number of 1 to 40 characters");
+        return invalid("/no", "a number of 1 to 40 characters");
     }
     if !digits(&authorisation.division, 12) {
-        return wrong("/division", "a division code of 12 digits");
+        return invalid("/division", "a division code of 12 digits");
     }
     let (signed, end) = (clock::parse_day(&authorisation.signed_at), clock::parse_day(&authorisation.valid_to));
     if signed.is_none() || end.is_none() || end < signed {
         let pointer = if signed.is_none() { "/signed_at" } else { "/valid_to" };
-        return wrong(pointer, "two days like 2017-07-03, the end not before the signature");
+        return invalid(pointer, "two dates such as 2017-07-03, with the end not before the signing date");
     }
     if authorisation.scope.is_empty()
         || !authorisation.scope.iter().all(|kind| kinds.is_none_or(|list| list.find(kind).is_some()))
     {
-        return wrong("/scope", "kinds of query, like DEPOSIT");
+        return invalid("/scope", "query kinds, such as DEPOSIT");
     }
     if authorisation.image_sha256.len() != 64 || !authorisation.image_sha256.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return wrong("/image_sha256", "the SHA-256 of the signed image, 64 hexadecimal digits");
+        return invalid("/image_sha256", "the SHA-256 of the signed image, 64 hexadecimal digits");
     }
     if authorisation.members.is_empty() {
-        return wrong("/members", "every member of the household");
+        return invalid("/members", "every member of the household");
     }
     if let Some(at) = authorisation.members.iter().position(|member| !name::is_plausible(&member.name)) {
-        return wrong(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
+        return invalid(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
     }
     if let Some(at) = authorisation.members.iter().position(|member| !is_valid_id_type(&member.id_type)) {
-        return wrong(&format!("/members/{at}/id_type"), EXPECTED_ID_TYPE);
+        return invalid(&format!("/members/{at}/id_type"), EXPECTED_ID_TYPE);
     }
     if let Some(at) = authorisation.members.iter().position(|member| !is_valid_id_number(&member.id_type, &member.id_number)) {
-        return wrong(&format!("/members/{at}/id_number"), EXPECTED_ID_NUMBER);
+        return invalid(&format!("/members/{at}/id_number"), EXPECTED_ID_NUMBER);
     }
     Ok(())
 }
 
 /// Like [`submit`], for an authorisation that the hub generated for a sandbox or a benchmark.
-pub async fn submit_synthetic(books: &VerificationStore, authorisation: &Authorisation) -> Result<Result<(), Fault>, Error> {
-    submit(books, authorisation, "hub").await
+pub async fn submit_synthetic(
+    verifications: &VerificationStore,
+    authorisation: &Authorisation,
+) -> Result<Result<(), Fault>, Error> {
+    submit(verifications, authorisation, "hub").await
 }
 
 /// Stores an authorisation, and logs its scope and the submitter `by` in the ledger. Resubmitting it is idempotent, but
 /// different content under the same number is rejected.
-pub async fn submit(books: &VerificationStore, authorisation: &Authorisation, by: &str) -> Result<Result<(), Fault>, Error> {
+pub async fn submit(
+    verifications: &VerificationStore,
+    authorisation: &Authorisation,
+    by: &str,
+) -> Result<Result<(), Fault>, Error> {
     if let Err(fault) = check(authorisation) {
         // An authorisation stored under earlier validation rules is still valid.
-        return Ok(if is_stored(books, authorisation).await? { Ok(()) } else { Err(fault) });
+        return Ok(if is_stored(verifications, authorisation).await? { Ok(()) } else { Err(fault) });
     }
     let sql = "INSERT INTO authorisation (no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at, reason, at) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, 0, '', $8) ON CONFLICT DO NOTHING";
@@ -124,26 +131,26 @@ pub async fn submit(books: &VerificationStore, authorisation: &Authorisation, by
         authorisation.valid_to.as_str().into(),
         json!(authorisation.scope).to_string().into(),
         authorisation.image_sha256.as_str().into(),
-        books.seal(&authorisation.members).into(),
+        verifications.seal(&authorisation.members).into(),
         clock::millis().into(),
     ];
     // Insert first and compare afterwards. Otherwise two concurrent submissions would both find the number free.
-    let mut tx = books.store.begin().await?;
+    let mut tx = verifications.store.begin().await?;
     let is_new = tx.execute(sql, &args).await? > 0;
     if is_new {
-        Box::pin(books.append_to_ledger(&mut tx, vec![ledger_entry(authorisation, by)])).await?;
+        Box::pin(verifications.append_to_ledger(&mut tx, vec![ledger_entry(authorisation, by)])).await?;
     }
     tx.commit().await?;
-    if is_new || is_stored(books, authorisation).await? {
+    if is_new || is_stored(verifications, authorisation).await? {
         return Ok(Ok(()));
     }
-    let fault = Fault::new(UNREADABLE, "an authorisation of this number is stored with another content");
-    Ok(Err(fault.at_pointer("/no").hint("a new signature has a new number")))
+    let fault = Fault::new(UNREADABLE, "an authorisation with this number is already stored with different content");
+    Ok(Err(fault.at_pointer("/no").hint("a newly signed authorisation needs a new number")))
 }
 
 /// Returns whether the authorisation is already stored with identical content.
-async fn is_stored(books: &VerificationStore, authorisation: &Authorisation) -> Result<bool, Error> {
-    Ok(get(books, &authorisation.no).await?.is_some_and(|stored| json!(stored.authorisation) == json!(authorisation)))
+async fn is_stored(verifications: &VerificationStore, authorisation: &Authorisation) -> Result<bool, Error> {
+    Ok(get(verifications, &authorisation.no).await?.is_some_and(|stored| json!(stored.authorisation) == json!(authorisation)))
 }
 
 /// Builds the ledger entry for an authorisation. It has the scope but no data about the signers.
@@ -155,19 +162,23 @@ fn ledger_entry(authorisation: &Authorisation, by: &str) -> Entry {
 }
 
 /// Loads an authorisation by number.
-pub async fn get(books: &VerificationStore, no: &str) -> Result<Option<StoredAuthorisation>, Error> {
-    first(books, &books.store.read(GET, &[no.into()]).await?)
+pub async fn get(verifications: &VerificationStore, no: &str) -> Result<Option<StoredAuthorisation>, Error> {
+    first(verifications, &verifications.store.read(GET, &[no.into()]).await?)
 }
 
 /// Like [`get`], inside a transaction.
-pub(super) async fn get_in(books: &VerificationStore, tx: &mut Tx, no: &str) -> Result<Option<StoredAuthorisation>, Error> {
-    first(books, &tx.read(GET, &[no.into()]).await?)
+pub(super) async fn get_in(
+    verifications: &VerificationStore,
+    tx: &mut Tx,
+    no: &str,
+) -> Result<Option<StoredAuthorisation>, Error> {
+    first(verifications, &tx.read(GET, &[no.into()]).await?)
 }
 
 const GET: &str =
     "SELECT no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at FROM authorisation WHERE no = $1";
 
-fn first(books: &VerificationStore, rows: &[Row]) -> Result<Option<StoredAuthorisation>, Error> {
+fn first(verifications: &VerificationStore, rows: &[Row]) -> Result<Option<StoredAuthorisation>, Error> {
     let Some(row) = rows.first() else { return Ok(None) };
     let authorisation = Authorisation {
         no: row.text(0),
@@ -176,7 +187,7 @@ fn first(books: &VerificationStore, rows: &[Row]) -> Result<Option<StoredAuthori
         valid_to: row.text(3),
         scope: serde_json::from_str(&row.text(4)).unwrap_or_default(),
         image_sha256: row.text(5),
-        members: books.open(&row.text(6))?,
+        members: verifications.open(&row.text(6))?,
     };
     Ok(Some(StoredAuthorisation { authorisation, revoked: row.int(7) != 0 }))
 }
@@ -185,26 +196,26 @@ fn first(books: &VerificationStore, rows: &[Row]) -> Result<Option<StoredAuthori
 ///
 /// Its queries are cancelled in the same transaction, because an answer or acknowledgement could otherwise arrive before the
 /// next pass.
-pub async fn revoke(books: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
+pub async fn revoke(verifications: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
     // Retry, because a provider's lane may be updating the same queries.
     for _ in 1..TRIES {
-        if let Ok(stood) = Box::pin(try_revoke(books, no, by, reason)).await {
-            return Ok(stood);
+        if let Ok(was_active) = Box::pin(try_revoke(verifications, no, by, reason)).await {
+            return Ok(was_active);
         }
     }
-    Box::pin(try_revoke(books, no, by, reason)).await
+    Box::pin(try_revoke(verifications, no, by, reason)).await
 }
 
-async fn try_revoke(books: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
-    let mut tx = books.store.begin().await?;
+async fn try_revoke(verifications: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
+    let mut tx = verifications.store.begin().await?;
     let sql = "UPDATE authorisation SET revoked_at = $2, reason = $3 WHERE no = $1 AND revoked_at = 0";
     let touched = tx.execute(sql, &[no.into(), clock::millis().into(), redact_numbers(reason).into()]).await?;
     if touched == 1 {
-        books.append_to_ledger(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no, "by": by }))]).await?;
+        verifications.append_to_ledger(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no, "by": by }))]).await?;
         let sql = "SELECT request_no FROM verification WHERE state = 'OPEN' AND authorisation = $1";
         let open = tx.read(sql, &[no.into()]).await?;
         for request in open {
-            due::cancel_request_in(books, &mut tx, &request.text(0), no, REVOKED).await?;
+            due::cancel_request_in(verifications, &mut tx, &request.text(0), no, REVOKED).await?;
         }
         tx.commit().await?;
     }
@@ -215,9 +226,8 @@ async fn try_revoke(books: &VerificationStore, no: &str, by: &str, reason: &str)
 mod tests {
     use super::*;
 
-    /// A day of signature as a spreadsheet writes it was blamed on the other day.
     #[test]
-    fn the_day_that_is_misspelt_is_named() {
+    fn the_error_points_to_the_invalid_date() {
         for (signed, end, pointer) in [("2026/6/28", "2036-06-27", "/signed_at"), ("2026-06-28", "2036/6/27", "/valid_to")] {
             let given = serde_json::json!({
                 "no": "SQ1", "division": "220102003001", "signed_at": signed, "valid_to": end, "scope": ["DEPOSIT"],

@@ -22,7 +22,7 @@ use store::{Arg, Error, Row, Tx, control, ledger::Kind, sealed};
 /// The `next_at` of an unscheduled query: it is new, waiting for the next file, or already in a file. A sent query that
 /// awaits another call never has this value, which is how it is found when its bank switches to files.
 pub(super) const UNTIMED: i64 = 0;
-/// The `next_at` of a query to resend immediately. It sorts before all real times and differs from [`UNTIMED`].
+/// The `next_at` of a query to resend immediately. It sorts before all real times and differs from [`UNSCHEDULED`].
 pub(super) const AT_ONCE: i64 = 1;
 
 /// A due query, with its event filtered by the provider's agreement. `event` is `None` if no agreement allows it.
@@ -50,30 +50,30 @@ impl DueQueries {
     }
 
     /// Returns the queries that could be decrypted, and postpones the others.
-    pub async fn defer_undecryptable(self, books: &VerificationStore, now: i64) -> Result<Vec<Query>, Error> {
+    pub async fn defer_undecryptable(self, verifications: &VerificationStore, now: i64) -> Result<Vec<Query>, Error> {
         if !self.shut.is_empty() {
             let sql = "UPDATE verification_query SET next_at = $2 WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
-            books.store.write(sql, &[Arg::rows(&self.shut), (now + DECRYPT_RETRY_MS).into()]).await?;
-            tracing::warn!(code = %sealed::UNDECRYPTABLE, "queries that cannot be opened are put off");
+            verifications.store.write(sql, &[Arg::rows(&self.shut), (now + DECRYPT_RETRY_MS).into()]).await?;
+            tracing::warn!(code = %sealed::UNDECRYPTABLE, "postponed queries that cannot be decrypted");
         }
         Ok(self.queries)
     }
 }
 
 /// Returns whether an operator has paused this provider's partner. No query may be sent to a paused partner.
-pub async fn is_paused(books: &VerificationStore, provider: &str) -> Result<bool, Error> {
-    let partner = books.roll.find(provider).map_or(provider, |source| source.partner.as_str());
-    control::is_paused(&books.store, control::PauseTarget::Partner, partner).await
+pub async fn is_paused(verifications: &VerificationStore, provider: &str) -> Result<bool, Error> {
+    let partner = verifications.roll.find(provider).map_or(provider, |source| source.partner.as_str());
+    control::is_paused(&verifications.store, control::PauseTarget::Partner, partner).await
 }
 
 /// Loads a provider's queries whose authorisation is still valid, and cancels the others. `condition` is the tail of the SQL
 /// statement, in which `$1` is the provider.
 pub async fn ready(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     provider: &str,
     condition: &str,
-    more: &[Arg],
+    extra_args: &[Arg],
 ) -> Result<DueQueries, Error> {
     // Select the page before joining, because request rows are large and a bank may have 100,000 queries waiting.
     let sql = format!(
@@ -83,11 +83,11 @@ pub async fn ready(
          JOIN verification v ON v.request_no = q.request_no ORDER BY q.query_no"
     );
     let mut args = vec![Arg::from(provider)];
-    args.extend_from_slice(more);
-    let mut judge = AuthorisationCache::default();
+    args.extend_from_slice(extra_args);
+    let mut cache = AuthorisationCache::default();
     let mut ready = DueQueries::default();
-    for row in books.store.read(&sql, &args).await? {
-        let subjects = judge.subjects(books, &row).await;
+    for row in verifications.store.read(&sql, &args).await? {
+        let subjects = cache.subjects(verifications, &row).await;
         if matches!(subjects, Err(Error::Unfit(_))) {
             ready.shut.push(row.text(0));
             continue;
@@ -95,13 +95,14 @@ pub async fn ready(
         let Some(subjects) = subjects? else { continue };
         let Some(subject) = usize::try_from(row.int(1)).ok().and_then(|member| subjects.get(member)) else { continue };
         let number = row.text(0);
-        let partner = books.roll.find(provider).map_or(provider, |source| source.partner.as_str());
+        let partner = verifications.roll.find(provider).map_or(provider, |source| source.partner.as_str());
         let due_at = Some(clock::rfc3339_of(row.int(9))).filter(|at| !at.is_empty());
-        let (as_of, turn) = (row.text(4), row.int(10));
-        let asked = if turn == 0 { provider.to_owned() } else { request::appeal_provider_key(provider, turn, &as_of) };
-        let keys = (number == request::query_no(&books.keys, row.str(8), subject, &asked)).then_some(&books.keys);
-        let facts = QueryEventInput { number: &number, provider, partner, as_of: &as_of, division: &row.text(5), due_at, keys };
-        let event = build_query_event(agreements, &facts, subject);
+        let (as_of, round) = (row.text(4), row.int(10));
+        let provider_key = if round == 0 { provider.to_owned() } else { request::appeal_provider_key(provider, round, &as_of) };
+        let keys =
+            (number == request::query_no(&verifications.keys, row.str(8), subject, &provider_key)).then_some(&verifications.keys);
+        let input = QueryEventInput { number: &number, provider, partner, as_of: &as_of, division: &row.text(5), due_at, keys };
+        let event = build_query_event(agreements, &input, subject);
         ready.queries.push(Query { number, attempts: row.int(2), event });
     }
     Ok(ready)
@@ -117,23 +118,23 @@ struct AuthorisationCache {
 impl AuthorisationCache {
     /// Returns the persons of the row's request. If the request is no longer authorised, cancels its queries and returns
     /// `None`.
-    async fn subjects(&mut self, books: &VerificationStore, row: &Row) -> Result<Option<&Vec<Subject>>, Error> {
+    async fn subjects(&mut self, verifications: &VerificationStore, row: &Row) -> Result<Option<&Vec<Subject>>, Error> {
         let request_no = row.text(8);
-        let judged = self.requests.contains_key(&request_no);
-        if !judged {
-            let subjects: Vec<Subject> = books.open(&row.text(3))?;
-            let paper = row.text(6);
-            let known = self.papers.contains_key(&paper);
-            if !known {
-                let stored = authorisation::get(books, &paper).await?;
-                self.papers.insert(paper.clone(), stored);
+        let is_checked = self.requests.contains_key(&request_no);
+        if !is_checked {
+            let subjects: Vec<Subject> = verifications.open(&row.text(3))?;
+            let authorisation_no = row.text(6);
+            let is_cached = self.papers.contains_key(&authorisation_no);
+            if !is_cached {
+                let stored = authorisation::get(verifications, &authorisation_no).await?;
+                self.papers.insert(authorisation_no.clone(), stored);
             }
-            let stored = self.papers.get(&paper).and_then(Option::as_ref);
-            let refused = verdict(stored, row, (5, 7), &subjects).err();
-            if let Some(Refusal(code, _)) = &refused {
-                cancel_request(books, &request_no, &paper, *code).await?;
+            let stored = self.papers.get(&authorisation_no).and_then(Option::as_ref);
+            let rejection = verdict(stored, row, (5, 7), &subjects).err();
+            if let Some(Refusal(code, _)) = &rejection {
+                cancel_request(verifications, &request_no, &authorisation_no, *code).await?;
             }
-            self.requests.insert(request_no.clone(), refused.is_none().then_some(subjects));
+            self.requests.insert(request_no.clone(), rejection.is_none().then_some(subjects));
         }
         Ok(self.requests.get(&request_no).and_then(Option::as_ref))
     }
@@ -155,30 +156,35 @@ fn verdict(
 }
 
 /// Cancels the queries whose authorisation was revoked or expired before they were sent. Returns how many were cancelled.
-pub async fn cancel(books: &VerificationStore) -> Result<usize, Error> {
+pub async fn cancel(verifications: &VerificationStore) -> Result<usize, Error> {
     let sql = "SELECT v.request_no, v.authorisation, v.division, v.kinds, v.members FROM verification v \
                LEFT JOIN authorisation a ON a.no = v.authorisation \
                WHERE v.state = 'OPEN' AND (a.no IS NULL OR a.revoked_at <> 0 OR a.valid_to < $1) \
                AND EXISTS (SELECT 1 FROM verification_query q WHERE q.request_no = v.request_no AND ((q.state || '') IN ('CREATED', 'SENT') \
                OR (q.state || '') = 'ACKED' AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0)))";
     let mut cancelled = 0;
-    for row in books.store.read(sql, &[clock::iso_date(clock::today()).into()]).await? {
+    for row in verifications.store.read(sql, &[clock::iso_date(clock::today()).into()]).await? {
         let (stored, subjects): (_, Vec<Subject>) =
-            match (authorisation::get(books, &row.text(1)).await, books.open(&row.text(4))) {
+            match (authorisation::get(verifications, &row.text(1)).await, verifications.open(&row.text(4))) {
                 // A request that cannot be decrypted is never sent anyway.
                 (Err(Error::Unfit(_)), _) | (_, Err(Error::Unfit(_))) => continue,
                 (stored, subjects) => (stored?, subjects?),
             };
         let Err(Refusal(code, _)) = verdict(stored.as_ref(), &row, (2, 3), &subjects) else { continue };
-        cancelled += cancel_request(books, &row.text(0), &row.text(1), code).await?;
+        cancelled += cancel_request(verifications, &row.text(0), &row.text(1), code).await?;
     }
     Ok(cancelled)
 }
 
 /// Runs [`cancel_request_in`] in its own transaction.
-async fn cancel_request(books: &VerificationStore, request_no: &str, authorisation: &str, code: Code) -> Result<usize, Error> {
-    let mut tx = books.store.begin().await?;
-    let touched = cancel_request_in(books, &mut tx, request_no, authorisation, code).await?;
+async fn cancel_request(
+    verifications: &VerificationStore,
+    request_no: &str,
+    authorisation: &str,
+    code: Code,
+) -> Result<usize, Error> {
+    let mut tx = verifications.store.begin().await?;
+    let touched = cancel_request_in(verifications, &mut tx, request_no, authorisation, code).await?;
     tx.commit().await?;
     Ok(touched)
 }
@@ -189,13 +195,13 @@ async fn cancel_request(books: &VerificationStore, request_no: &str, authorisati
 /// - A query that is still in a mailbox is withheld there and no longer awaited. It is marked `acked`, because the provider
 ///   may have fetched it and may answer.
 pub(super) async fn cancel_request_in(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     tx: &mut Tx,
     request_no: &str,
     authorisation: &str,
     code: Code,
 ) -> Result<usize, Error> {
-    books.lock_ledger(tx).await?;
+    verifications.lock_ledger(tx).await?;
     // A query may have reached its mailbox just before a crash.
     let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') \
                AND (acked = 1 OR EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = verification_query.delivery_id))";
@@ -206,7 +212,7 @@ pub(super) async fn cancel_request_in(
     let touched = tx.execute(sql, &[request_no.into(), code.to_string().into()]).await?;
     if touched > 0 {
         let body = json!({ "authorisation": authorisation, "code": code, "queries": touched });
-        books.append_to_ledger(tx, vec![entry(Kind::Refused, request_no, body)]).await?;
+        verifications.append_to_ledger(tx, vec![entry(Kind::Refused, request_no, body)]).await?;
     }
     Ok(usize::try_from(touched).unwrap_or_default())
 }
@@ -226,24 +232,24 @@ struct QueryEventInput<'a> {
 
 /// Builds the query event, filtered by the provider's agreement. Its attributes reveal nothing about the household or the
 /// benefit.
-fn build_query_event(agreements: &Agreements, facts: &QueryEventInput<'_>, subject: &Subject) -> Option<Event> {
-    let record = json!({ "query_no": facts.number, "provider": facts.provider, "subject": subject, "as_of": facts.as_of });
+fn build_query_event(agreements: &Agreements, input: &QueryEventInput<'_>, subject: &Subject) -> Option<Event> {
+    let record = json!({ "query_no": input.number, "provider": input.provider, "subject": subject, "as_of": input.as_of });
     let plain = ContentHash::of(&record);
     // Use a keyed hash. The delivery ID derives from it and outlives the personal data, so a plain hash would allow guessing
     // names and ID numbers.
-    let content = match facts.keys {
+    let content = match input.keys {
         Some(keys) => ContentHash::new(request::keyed_id(keys, &["event", plain.as_str()])),
         None => plain,
     };
-    let id = EventId::derive(&System::from("exchange"), "query", facts.number, &content, 1);
+    let id = EventId::derive(&System::from("exchange"), "query", input.number, &content, 1);
     let event = Event {
-        partitionkey: PartitionKey::from(facts.number),
+        partitionkey: PartitionKey::from(input.number),
         kind: "asset-query.event".to_owned(),
-        subject: facts.number.to_owned(),
-        division: facts.division.to_owned(),
-        dueat: facts.due_at.clone(),
+        subject: input.number.to_owned(),
+        division: input.division.to_owned(),
+        dueat: input.due_at.clone(),
         ..Event::new("exchange", id, "asset-query", record)
     };
-    let outgoing = agreements.on_request(facts.partner, &event, clock::today())?;
+    let outgoing = agreements.on_request(input.partner, &event, clock::today())?;
     Some(outgoing.event)
 }

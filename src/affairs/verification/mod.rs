@@ -156,7 +156,7 @@ fn resident() -> String {
 }
 
 /// Describes a valid `id_type`, for error messages.
-const EXPECTED_ID_TYPE: &str = "a code of `id_type`, like 01";
+const EXPECTED_ID_TYPE: &str = "a code of `id_type`, such as 01";
 
 /// Returns whether `id_type` is a known code. Names are not accepted, because the value is sent to providers unchanged.
 fn is_valid_id_type(id_type: &str) -> bool {
@@ -164,8 +164,8 @@ fn is_valid_id_type(id_type: &str) -> bool {
 }
 
 /// Describes a valid `id_number`, for error messages.
-const EXPECTED_ID_NUMBER: &str =
-    "the number on that paper, an identity number with its right check character; else `id_type` 99 and at most 30 characters";
+const EXPECTED_ID_NUMBER: &str = "the number on that document. A resident ID number needs a valid check character. For other documents, use `id_type` \
+     99 and at most 30 characters";
 /// Maximum length of an ID number in `asset-query`, in characters.
 const LONGEST_NUMBER: usize = 30;
 

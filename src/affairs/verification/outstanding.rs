@@ -26,7 +26,7 @@ pub struct OutstandingQuery {
 
 /// Returns one page of a provider's unanswered queries, earliest deadline first, starting after the cursor `after`.
 pub async fn list(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     provider: &str,
     after: (i64, &str),
     limit: i64,
@@ -34,26 +34,26 @@ pub async fn list(
     let sql = "SELECT query_no, delivery_id, sent_at, due_at FROM verification_query WHERE provider = $1 AND state IN ('SENT', 'ACKED') \
                AND due_at > $2 AND (due_at > $3 OR due_at = $3 AND query_no > $4) ORDER BY due_at, query_no LIMIT $5";
     let args = [provider.into(), clock::millis().into(), after.0.into(), after.1.into(), limit.into()];
-    let rows = books.store.read(sql, &args).await?;
-    let refused = refused(books, &rows).await?;
+    let rows = verifications.store.read(sql, &args).await?;
+    let refused = refused(verifications, &rows).await?;
     Ok(rows.iter().map(|row| owed(row, refused.get(&row.text(0)))).collect())
 }
 
 fn owed(row: &Row, refused: Option<&Value>) -> OutstandingQuery {
     let delivery = row.optional_text(1).filter(|id| !id.is_empty());
-    let shown = json!({ "query_no": row.text(0), "delivery_id": delivery, "asked_at": clock::rfc3339_of(row.int(2)), "due_at": clock::rfc3339_of(row.int(3)),
+    let body = json!({ "query_no": row.text(0), "delivery_id": delivery, "asked_at": clock::rfc3339_of(row.int(2)), "due_at": clock::rfc3339_of(row.int(3)),
         "refused": refused });
-    OutstandingQuery { number: row.text(0), due_at: row.int(3), shown }
+    OutstandingQuery { number: row.text(0), due_at: row.int(3), shown: body }
 }
 
 /// Returns the latest rejection reason of each query that had an answer rejected.
-async fn refused(books: &VerificationStore, rows: &[Row]) -> Result<BTreeMap<String, Value>, Error> {
+async fn refused(verifications: &VerificationStore, rows: &[Row]) -> Result<BTreeMap<String, Value>, Error> {
     let numbers: Vec<Value> = rows.iter().map(|row| json!([row.text(0)])).collect();
     let sql = "SELECT query_no, code, pointer, expected FROM verification_refusal \
                WHERE query_no IN (SELECT value ->> 0 FROM {rows}) ORDER BY at";
-    let found = books.store.read(sql, &[Value::Array(numbers).to_string().into()]).await?;
-    let why = |row: &Row| json!({ "code": row.text(1), "pointer": row.text(2), "expected": row.text(3) });
-    Ok(found.iter().map(|row| (row.text(0), why(row))).collect())
+    let found = verifications.store.read(sql, &[Value::Array(numbers).to_string().into()]).await?;
+    let to_json = |row: &Row| json!({ "code": row.text(1), "pointer": row.text(2), "expected": row.text(3) });
+    Ok(found.iter().map(|row| (row.text(0), to_json(row))).collect())
 }
 
 /// How a provider receives its queries.
@@ -81,42 +81,43 @@ pub enum ResendOutcome {
 /// Resends a query at the provider's request. `id` is a query number or a delivery ID. The authorisation is checked as for
 /// any query.
 pub async fn resend(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     provider: &str,
     id: &str,
-    way: QueryTransport,
+    transport: QueryTransport,
 ) -> Result<ResendOutcome, Error> {
     let sql = "SELECT query_no FROM verification_query WHERE provider = $1 AND state IN ('SENT', 'ACKED') AND due_at > $3 \
                AND (query_no = $2 OR delivery_id = $2 AND delivery_id <> '')";
-    let rows = books.store.read(sql, &[provider.into(), id.into(), clock::millis().into()]).await?;
+    let rows = verifications.store.read(sql, &[provider.into(), id.into(), clock::millis().into()]).await?;
     let Some(number) = rows.first().map(|row| row.text(0)) else { return Ok(ResendOutcome::None) };
     let condition = "q.query_no = $2 AND q.state IN ('SENT', 'ACKED')";
-    let Some(query) = due::ready(books, agreements, provider, condition, &[number.as_str().into()]).await?.require_all()?.pop()
+    let Some(query) =
+        due::ready(verifications, agreements, provider, condition, &[number.as_str().into()]).await?.require_all()?.pop()
     else {
         return Ok(ResendOutcome::None);
     };
     let Some(event) = query.event else { return Ok(ResendOutcome::None) };
-    let moved = match way {
-        QueryTransport::Mailbox if due::is_paused(books, provider).await? => return Ok(ResendOutcome::Paused),
+    let update = match transport {
+        QueryTransport::Mailbox if due::is_paused(verifications, provider).await? => return Ok(ResendOutcome::Paused),
         QueryTransport::Mailbox => None,
         QueryTransport::Called => Some(format!("state = 'SENT', next_at = {AT_ONCE}")),
         QueryTransport::Files => Some(format!("state = 'CREATED', file = '', next_at = {UNTIMED}")),
     };
-    let mut tx = books.store.begin().await?;
-    books.lock_ledger(&mut tx).await?;
-    if let Some(moved) = moved {
-        let sql = format!("UPDATE verification_query SET {moved} WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')");
+    let mut tx = verifications.store.begin().await?;
+    verifications.lock_ledger(&mut tx).await?;
+    if let Some(update) = update {
+        let sql = format!("UPDATE verification_query SET {update} WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')");
         tx.execute(&sql, &[number.as_str().into()]).await?;
     }
-    books
+    verifications
         .append_to_ledger(
             &mut tx,
             vec![entry(Kind::Replayed, &number, json!({ "provider": provider, "reason": "asked for by the provider" }))],
         )
         .await?;
     tx.commit().await?;
-    Ok(if way == QueryTransport::Mailbox { ResendOutcome::Event(Box::new(event)) } else { ResendOutcome::Sent })
+    Ok(if transport == QueryTransport::Mailbox { ResendOutcome::Event(Box::new(event)) } else { ResendOutcome::Sent })
 }
 
 /// Schedules a request's open queries to be resent with the same numbers, on an officer's command. Returns the number of open

@@ -37,30 +37,31 @@ pub enum RequestOutcome {
 }
 
 /// Validates a request and creates its queries. `by` is the submitter: a partner or `operator`.
-pub async fn begin(books: &VerificationStore, request: &Request, by: &str) -> Result<RequestOutcome, Fault> {
-    if let Err(fault) = request.check(&books.roll) {
+pub async fn begin(verifications: &VerificationStore, request: &Request, by: &str) -> Result<RequestOutcome, Fault> {
+    if let Err(fault) = request.check(&verifications.roll) {
         // The request may have been accepted under earlier rules. An error would make its sender believe that no queries are
         // running.
-        let request_no = numbers::request_number(books, request).await.map_err(|error| error.fault())?;
-        let rows = books.store.read(EXISTING_REQUEST, &[request_no.as_str().into()]).await.map_err(|error| error.fault())?;
-        let is_known = rows.first().is_some_and(|row| is_repeat(books, row, request, by));
+        let request_no = numbers::request_number(verifications, request).await.map_err(|error| error.fault())?;
+        let rows =
+            verifications.store.read(EXISTING_REQUEST, &[request_no.as_str().into()]).await.map_err(|error| error.fault())?;
+        let is_known = rows.first().is_some_and(|row| is_repeat(verifications, row, request, by));
         return if is_known { Ok(RequestOutcome::Known { request_no }) } else { Err(fault) };
     }
-    let mut tries = 1;
+    let mut attempt = 1;
     loop {
-        match try_begin(books, request, by).await {
-            Ok(begun) => return Ok(begun),
-            Err(error) if tries == TRIES => return Err(error.fault()),
-            Err(_) => tries += 1,
+        match try_begin(verifications, request, by).await {
+            Ok(outcome) => return Ok(outcome),
+            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(_) => attempt += 1,
         }
     }
 }
 
-async fn try_begin(books: &VerificationStore, request: &Request, by: &str) -> Result<RequestOutcome, Error> {
-    let request_no = numbers::request_number(books, request).await?;
+async fn try_begin(verifications: &VerificationStore, request: &Request, by: &str) -> Result<RequestOutcome, Error> {
+    let request_no = numbers::request_number(verifications, request).await?;
     let subjects = request.subjects();
-    let stored = authorisation::get(books, &request.authorisation).await?;
-    let sources = books.roll.providers_for(&request.kinds, &request.providers);
+    let stored = authorisation::get(verifications, &request.authorisation).await?;
+    let sources = verifications.roll.providers_for(&request.kinds, &request.providers);
     let verdict = if request.purpose_is_good() {
         let (division, kinds, today) = (request.division.as_str(), request.kinds.as_slice(), clock::today());
         authorisation::check_new_request(stored.as_ref(), &RequestedScope { division, kinds, subjects: &subjects, today })
@@ -68,62 +69,62 @@ async fn try_begin(books: &VerificationStore, request: &Request, by: &str) -> Re
                 let answered =
                     |kind: &String| sources.iter().any(|source| source.answers.kinds.iter().any(|own| is_same_kind(kind, own)));
                 if stored.as_ref().is_some_and(|stored| request.loses_member(stored, &subjects)) {
-                    Err(Refusal(INCOMPLETE, "two members of the authorisation have one number"))
+                    Err(Refusal(INCOMPLETE, "two members of the authorisation have the same ID number"))
                 } else if kinds.iter().all(answered) {
                     Ok(())
                 } else {
-                    Err(Refusal(NOT_ANSWERED, "nobody is connected who answers a kind of the request"))
+                    Err(Refusal(NOT_ANSWERED, "no connected provider answers one of the requested kinds"))
                 }
             })
     } else {
-        Err(Refusal(BAD_PURPOSE, "assets are verified for no such purpose"))
+        Err(Refusal(BAD_PURPOSE, "this purpose does not permit asset verification"))
     };
-    let mut tx = books.store.begin().await?;
-    let content = numbers::content_hash(&books.keys, request);
+    let mut tx = verifications.store.begin().await?;
+    let content = numbers::content_hash(&verifications.keys, request);
     if let Some(row) = tx.read(EXISTING_REQUEST, &[request_no.as_str().into()]).await?.first()
         && row.text(0) != "REFUSED"
     {
-        if !is_repeat(books, row, request, by) {
-            let fault = Fault::new(OTHER_REQUEST, "a request of this number is known with another content");
+        if !is_repeat(verifications, row, request, by) {
+            let fault = Fault::new(OTHER_REQUEST, "a request with this number already exists with different content");
             return Ok(RequestOutcome::Refused { request_no, fault });
         }
         return Ok(RequestOutcome::Known { request_no });
     }
-    let who = json!({ "authorisation": request.authorisation, "purpose": request.purpose, "division": request.division,
+    let context = json!({ "authorisation": request.authorisation, "purpose": request.purpose, "division": request.division,
         "operator": redact_numbers(&request.operator), "by": by });
     let state = if verdict.is_ok() { "OPEN" } else { "REFUSED" };
-    insert(books, &mut tx, request, &request_no, by, state, &content).await?;
-    let begun = match verdict {
+    insert(verifications, &mut tx, request, &request_no, by, state, &content).await?;
+    let outcome = match verdict {
         Err(Refusal(code, text)) => {
-            let mut body = who;
+            let mut body = context;
             body["code"] = code.to_string().into();
-            books.append_to_ledger(&mut tx, vec![entry(Kind::Refused, &request_no, body)]).await?;
+            verifications.append_to_ledger(&mut tx, vec![entry(Kind::Refused, &request_no, body)]).await?;
             RequestOutcome::Refused { request_no, fault: Fault::new(code, text) }
         }
         Ok(()) => {
-            let queries = fan_out(books, &mut tx, &sources, &request_no, &subjects).await?;
-            let mut body = who;
+            let queries = fan_out(verifications, &mut tx, &sources, &request_no, &subjects).await?;
+            let mut body = context;
             body["queries"] = queries.into();
-            books.append_to_ledger(&mut tx, vec![entry(Kind::Asked, &request_no, body)]).await?;
+            verifications.append_to_ledger(&mut tx, vec![entry(Kind::Asked, &request_no, body)]).await?;
             RequestOutcome::Open { request_no, queries }
         }
     };
     tx.commit().await?;
-    Ok(begun)
+    Ok(outcome)
 }
 
 const EXISTING_REQUEST: &str = "SELECT state, asked_by, kinds FROM verification WHERE request_no = $1";
 
 /// Returns whether the row from [`EXISTING_REQUEST`] is an accepted request with the same content and submitter.
-fn is_repeat(books: &VerificationStore, row: &Row, request: &Request, by: &str) -> bool {
-    let known: Value = serde_json::from_str(&row.text(2)).unwrap_or_default();
-    let is_same = known["content"] == numbers::content_hash(&books.keys, request)
-        || known["content"] == numbers::legacy_content_hash(request);
+fn is_repeat(verifications: &VerificationStore, row: &Row, request: &Request, by: &str) -> bool {
+    let stored: Value = serde_json::from_str(&row.text(2)).unwrap_or_default();
+    let is_same = stored["content"] == numbers::content_hash(&verifications.keys, request)
+        || stored["content"] == numbers::legacy_content_hash(request);
     row.text(0) != "REFUSED" && is_same && row.text(1) == by
 }
 
 async fn insert(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     tx: &mut store::Tx,
     request: &Request,
     request_no: &str,
@@ -142,7 +143,7 @@ async fn insert(
     let (members, declared) = if state == "REFUSED" {
         (String::new(), String::new())
     } else {
-        (books.seal(&request.subjects()), books.seal(&declared))
+        (verifications.seal(&request.subjects()), verifications.seal(&declared))
     };
     let args: [Arg; 12] = [
         request_no.into(),
@@ -158,11 +159,15 @@ async fn insert(
         state.into(),
         clock::millis().into(),
     ];
-    if tx.execute(sql, &args).await? == 1 { Ok(()) } else { Err(Error::Taken("the same request was quicker".to_owned())) }
+    if tx.execute(sql, &args).await? == 1 {
+        Ok(())
+    } else {
+        Err(Error::Taken("the same request was submitted concurrently".to_owned()))
+    }
 }
 
 async fn fan_out(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     tx: &mut store::Tx,
     sources: &[&ProviderConfig],
     request_no: &str,
@@ -173,19 +178,19 @@ async fn fan_out(
     for source in sources {
         let (code, due) = (source.code(), due(source.answers.within, today, now));
         for (member, subject) in subjects.iter().enumerate() {
-            rows.push(json!([query_no(&books.keys, request_no, subject, code), member, code, due]));
+            rows.push(json!([query_no(&verifications.keys, request_no, subject, code), member, code, due]));
         }
     }
     insert_queries(tx, request_no, (0, ""), &rows).await?;
     Ok(rows.len())
 }
 
-/// Inserts queries given as `[number, member index, provider, deadline]`. `turn` is the appeal round. For the original
+/// Inserts queries given as `[number, member index, provider, deadline]`. `round` is the appeal round. For the original
 /// queries it is 0 and `as_of` is empty.
 pub(super) async fn insert_queries(
     tx: &mut store::Tx,
     request_no: &str,
-    (turn, as_of): (i64, &str),
+    (round, as_of): (i64, &str),
     rows: &[Value],
 ) -> Result<(), Error> {
     let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, attempts, sent_at, answered_at, turn, as_of) \
@@ -193,7 +198,7 @@ pub(super) async fn insert_queries(
                FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     tx.execute(
         sql,
-        &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), turn.into(), as_of.into(), UNTIMED.into()],
+        &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), round.into(), as_of.into(), UNTIMED.into()],
     )
     .await?;
     Ok(())

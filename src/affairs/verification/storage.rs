@@ -33,8 +33,8 @@ impl VerificationStore {
 
     /// Locks the verification ledger chain until the transaction ends.
     ///
-    /// A transaction that will call [`Self::append_shared`] must take this lock before it changes a query, or a request that has
-    /// queries. The opposite order can deadlock.
+    /// A transaction that will call [`Self::append_to_ledger`] must take this lock before it changes a query, or a request that
+    /// has queries. The opposite order can deadlock.
     pub async fn lock_ledger(&self, tx: &mut Tx) -> Result<(), Error> {
         tx.execute("UPDATE ledger_head SET seq = seq WHERE chain = $1", &[CHAIN.into()]).await.map(drop)
     }
@@ -47,7 +47,7 @@ impl VerificationStore {
     /// Decrypts and deserializes the output of [`Self::seal`].
     pub fn open<T: serde::de::DeserializeOwned>(&self, sealed: &str) -> Result<T, Error> {
         let bytes = self.keys.open(sealed).ok_or_else(store::sealed::decryption_error)?;
-        serde_json::from_slice(&bytes).map_err(|_| Error::Failed("a sealed text cannot be read".to_owned()))
+        serde_json::from_slice(&bytes).map_err(|_| Error::Failed("decrypted data cannot be parsed".to_owned()))
     }
 }
 

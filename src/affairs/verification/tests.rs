@@ -1,4 +1,4 @@
-//! A street of banks and departments that answer as a test tells them, and the desk that asks.
+//! Test fixtures: a verification store, and fake banks and departments with configurable replies.
 
 mod answers;
 mod asked;
@@ -40,14 +40,14 @@ async fn store_in(dir: &Path) -> Store {
     Store::scratch(dir).await.unwrap()
 }
 
-/// The file of a store without rows.
+/// Returns the bytes of an empty, migrated database file.
 async fn tables() -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     store_in(dir.path()).await.close().await;
     std::fs::read(dir.path().join("hub.db")).unwrap()
 }
 
-/// Those of the example partners.
+/// Loads the agreements of the example partners.
 fn shipped_agreements() -> Agreements {
     let dir = tempfile::tempdir().unwrap();
     base::agreements::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), dir.path())
@@ -56,7 +56,7 @@ fn shipped_agreements() -> Agreements {
 }
 
 async fn desk() -> Desk {
-    // Making the tables and reading the agreements is most of a desk, and a test may want fifty.
+    // Migrating and loading the agreements is slow, and one test may need fifty fixtures.
     static TABLES: OnceCell<Vec<u8>> = OnceCell::const_new();
     static AGREEMENTS: LazyLock<Agreements> = LazyLock::new(shipped_agreements);
     let dir = tempfile::tempdir().unwrap();
@@ -71,29 +71,29 @@ async fn desk() -> Desk {
 }
 
 fn paper(change: serde_json::Value) -> Authorisation {
-    let mut paper = json!({
+    let mut document = json!({
         "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT", "WEALTH"],
         "image_sha256": "ab".repeat(32),
         "members": [{ "name": "王建国", "id_number": WIFE, "signed": true }],
     });
-    paper.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-    serde_json::from_value(paper).unwrap()
+    document.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+    serde_json::from_value(document).unwrap()
 }
 
 fn ask(change: serde_json::Value) -> Request {
-    let mut ask = json!({
+    let mut document = json!({
         "request_no": "HD1", "authorisation": "SQ1", "purpose": "UD-NEW", "division": "220102000000", "operator": "clerk 1",
         "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": WIFE }],
         "declared": { "DEPOSIT": "1000.00" }, "standard_month": "480.00",
     });
-    ask.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-    serde_json::from_value(ask).unwrap()
+    document.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+    serde_json::from_value(document).unwrap()
 }
 
-/// How a bank answers a query.
+/// How a fake bank replies to a query.
 type Behaviour = fn(&Value) -> Reply;
 
-/// A bank that keeps what it was asked and answers as it is told.
+/// A fake bank that records its queries and rejection notices.
 struct Bank {
     asked: Mutex<Vec<Event>>,
     told: Mutex<Vec<answer::refusal::Refusal>>,
@@ -152,14 +152,15 @@ impl Street {
     }
 }
 
-async fn rows(books: &VerificationStore, kind: &str) -> usize {
-    let rows = books.store.read("SELECT event_id FROM ledger WHERE chain = 'exchange' AND kind = $1", &[kind.into()]).await;
+async fn rows(verifications: &VerificationStore, kind: &str) -> usize {
+    let rows =
+        verifications.store.read("SELECT event_id FROM ledger WHERE chain = 'exchange' AND kind = $1", &[kind.into()]).await;
     rows.unwrap().len()
 }
 
-/// The signature would have covered a number under which no bank finds anything.
+/// Banks would find nobody under a number with a leading apostrophe.
 #[test]
-fn a_number_behind_an_apostrophe_is_not_the_one_that_was_signed_for() {
+fn a_number_with_a_leading_apostrophe_is_not_the_signed_number() {
     let is_signed = |number: String| Subject::resident("王芳", &number).is("王芳", "01", WIFE);
     assert!(is_signed(format!(" {WIFE}")) && !is_signed(format!("'{WIFE}")));
 }

@@ -57,39 +57,39 @@ pub struct LaneCounts {
 /// Runs one pass at time `now`: reads all providers' folders concurrently, then queries all providers concurrently, then
 /// expires queries and issues reports.
 pub async fn pass(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     providers: &Providers,
     now: i64,
 ) -> Result<PassSummary, Error> {
-    let (mut hearing, mut asking) = (Vec::new(), Vec::new());
-    for source in books.roll.iter() {
+    let (mut collecting, mut sending) = (Vec::new(), Vec::new());
+    for source in verifications.roll.iter() {
         let Some(provider) = providers.get(source.code()) else { continue };
-        hearing.push(collect_files(books, source.code(), provider.as_ref(), now));
-        asking.push(send_due_queries(books, agreements, source.code(), Arc::clone(provider), now));
+        collecting.push(collect_files(verifications, source.code(), provider.as_ref(), now));
+        sending.push(send_due_queries(verifications, agreements, source.code(), Arc::clone(provider), now));
     }
     // Read folders first, because an answer may have arrived long before its authorisation expired.
-    let mut results = join_all(hearing).await;
-    let mut done = PassSummary { cancelled: due::cancel(books).await?, ..PassSummary::default() };
-    results.extend(join_all(asking).await);
+    let mut results = join_all(collecting).await;
+    let mut summary = PassSummary { cancelled: due::cancel(verifications).await?, ..PassSummary::default() };
+    results.extend(join_all(sending).await);
     for result in results {
         let counts = result?;
-        done.sent += counts.sent;
-        done.answered += counts.answered;
-        done.refused += counts.refused;
+        summary.sent += counts.sent;
+        summary.answered += counts.answered;
+        summary.refused += counts.refused;
     }
-    done.expired += expire(books, agreements, now).await?;
-    done.reports += report::issue_due(books).await?;
-    Ok(done)
+    summary.expired += expire(verifications, agreements, now).await?;
+    summary.reports += report::issue_due(verifications).await?;
+    Ok(summary)
 }
 
 /// Does the work that is not specific to a provider: cancels queries, expires queries and issues reports. Call it
 /// periodically when the provider lanes run independently.
-pub async fn housekeeping(books: &VerificationStore, agreements: &Agreements, now: i64) -> Result<PassSummary, Error> {
+pub async fn housekeeping(verifications: &VerificationStore, agreements: &Agreements, now: i64) -> Result<PassSummary, Error> {
     Ok(PassSummary {
-        cancelled: due::cancel(books).await?,
-        expired: expire(books, agreements, now).await?,
-        reports: report::issue_due(books).await?,
+        cancelled: due::cancel(verifications).await?,
+        expired: expire(verifications, agreements, now).await?,
+        reports: report::issue_due(verifications).await?,
         ..PassSummary::default()
     })
 }
@@ -97,7 +97,7 @@ pub async fn housekeeping(books: &VerificationStore, agreements: &Agreements, no
 /// Runs one pass for one provider: collects its answer files and sends its due queries. A paused partner is sent nothing, but
 /// its answers are still accepted.
 pub async fn lane(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     code: &str,
     provider: Option<Arc<dyn Provider>>,
@@ -106,73 +106,83 @@ pub async fn lane(
     // The hub has no connection to this provider. Leave its queries unchanged, because an error code would make the report
     // blame the provider.
     let Some(provider) = provider else { return Ok(LaneCounts::default()) };
-    let heard = Box::pin(collect_files(books, code, provider.as_ref(), now)).await?;
-    let asked = Box::pin(send_due_queries(books, agreements, code, provider, now)).await?;
-    Ok(LaneCounts { sent: asked.sent, answered: heard.answered + asked.answered, refused: heard.refused + asked.refused })
+    let collected = Box::pin(collect_files(verifications, code, provider.as_ref(), now)).await?;
+    let queried = Box::pin(send_due_queries(verifications, agreements, code, provider, now)).await?;
+    Ok(LaneCounts {
+        sent: queried.sent,
+        answered: collected.answered + queried.answered,
+        refused: collected.refused + queried.refused,
+    })
 }
 
 /// Processes the files in a provider's folder, if it has a folder.
-async fn collect_files(books: &VerificationStore, code: &str, provider: &dyn Provider, now: i64) -> Result<LaneCounts, Error> {
+async fn collect_files(
+    verifications: &VerificationStore,
+    code: &str,
+    provider: &dyn Provider,
+    now: i64,
+) -> Result<LaneCounts, Error> {
     match provider.folder() {
-        Some(folder) => files::receive::take(books, code, folder, now).await,
+        Some(folder) => files::receive::take(verifications, code, folder, now).await,
         None => Ok(LaneCounts::default()),
     }
 }
 
 /// Sends a provider's due queries, in a file or by calls.
 async fn send_due_queries(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     code: &str,
     provider: Arc<dyn Provider>,
     now: i64,
 ) -> Result<LaneCounts, Error> {
-    if due::is_paused(books, code).await? {
+    if due::is_paused(verifications, code).await? {
         return Ok(LaneCounts::default());
     }
     if let Some(folder) = provider.folder() {
-        let sent = files::send::send(books, agreements, code, folder, now).await?;
+        let sent = files::send::send(verifications, agreements, code, folder, now).await?;
         return Ok(LaneCounts { sent, ..LaneCounts::default() });
     }
     // New queries first, in index order, so that only this page is read however long the backlog is.
     let condition = "q.state IN ('CREATED', 'SENT') AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.state, q.next_at LIMIT $3";
-    let (good, bad): (Vec<Query>, Vec<Query>) =
-        due::ready(books, agreements, code, condition, &[now.into(), QUERIES_PER_PASS.into()])
+    let (allowed, disallowed): (Vec<Query>, Vec<Query>) =
+        due::ready(verifications, agreements, code, condition, &[now.into(), QUERIES_PER_PASS.into()])
             .await?
-            .defer_undecryptable(books, now)
+            .defer_undecryptable(verifications, now)
             .await?
             .into_iter()
             .partition(|query| query.event.is_some());
     let mut counts = LaneCounts::default();
-    let cannot = |query: Query| (query, Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement lets the query leave")));
-    counts = apply_replies(books, code, bad.into_iter().map(cannot).collect(), now, counts).await?;
-    counts.answered += refusal::notify_rejections(books, code, &provider, now).await?;
-    let noted = mark_sent(books, &good, now).await?;
-    counts.sent = noted.len();
-    let began = Instant::now();
-    let asked = stream::iter(good.into_iter().filter(|query| noted.contains(&query.number)).map(|query| {
-        let (provider, store) = (Arc::clone(&provider), books.store.clone());
+    let no_agreement =
+        |query: Query| (query, Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement allows sending the query")));
+    counts = apply_replies(verifications, code, disallowed.into_iter().map(no_agreement).collect(), now, counts).await?;
+    counts.answered += refusal::notify_rejections(verifications, code, &provider, now).await?;
+    let marked = mark_sent(verifications, &allowed, now).await?;
+    counts.sent = marked.len();
+    let started = Instant::now();
+    let calls = stream::iter(allowed.into_iter().filter(|query| marked.contains(&query.number)).map(|query| {
+        let (provider, store) = (Arc::clone(&provider), verifications.store.clone());
         // Spawn a task, so that answers are stored while other calls are in flight.
         tokio::spawn(async move {
-            let late = began.elapsed() > RECHECK_AFTER && !may_still_send(&store, &query.number).await;
+            let late = started.elapsed() > RECHECK_AFTER && !may_still_send(&store, &query.number).await;
             let reply = match &query.event {
                 Some(_) if late => Reply::Unavailable(Fault::new(REVOKED, "the household has revoked the authorisation")),
                 Some(event) => provider.ask(event).await,
-                None => Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement lets the query leave")),
+                None => Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement allows sending the query")),
             };
             (query, reply)
         })
     }));
-    let mut replies = asked.buffer_unordered(IN_FLIGHT).ready_chunks(IN_FLIGHT);
+    let mut replies = calls.buffer_unordered(IN_FLIGHT).ready_chunks(IN_FLIGHT);
     while let Some(chunk) = replies.next().await {
-        counts = apply_replies(books, code, chunk.into_iter().filter_map(Result::ok).collect(), now, counts).await?;
+        counts = apply_replies(verifications, code, chunk.into_iter().filter_map(Result::ok).collect(), now, counts).await?;
     }
     Ok(counts)
 }
 
 /// Marks queries as sent before sending them, so that a crash resends the same query numbers. Returns the numbers that may
 /// still be sent.
-async fn mark_sent(books: &VerificationStore, queries: &[Query], now: i64) -> Result<BTreeSet<String>, Error> {
+async fn mark_sent(verifications: &VerificationStore, queries: &[Query], now: i64) -> Result<BTreeSet<String>, Error> {
     if queries.is_empty() {
         return Ok(BTreeSet::new());
     }
@@ -182,11 +192,11 @@ async fn mark_sent(books: &VerificationStore, queries: &[Query], now: i64) -> Re
     let sql = "UPDATE verification_query SET state = 'SENT', attempts = attempts + 1, sent_at = $2, next_at = $2, \
                delivery_id = r.delivery FROM (SELECT value ->> 0 AS number, value ->> 1 AS delivery FROM {rows}) AS r \
                WHERE query_no = r.number AND (verification_query.state || '') IN ('CREATED', 'SENT') RETURNING query_no";
-    let mut tx = books.store.begin().await?;
+    let mut tx = verifications.store.begin().await?;
     let rows = tx.read(sql, &[Value::Array(numbers).to_string().into(), now.into()]).await?;
-    let noted = rows.iter().map(|row| row.text(0)).collect();
+    let marked = rows.iter().map(|row| row.text(0)).collect();
     tx.commit().await?;
-    Ok(noted)
+    Ok(marked)
 }
 
 /// Returns whether a query is still marked as sent and its authorisation is not revoked.
@@ -198,13 +208,13 @@ async fn may_still_send(store: &Store, number: &str) -> bool {
 
 /// Stores the results of a batch of provider replies and updates `counts`.
 async fn apply_replies(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     code: &str,
     replies: Vec<(Query, Reply)>,
     now: i64,
     mut counts: LaneCounts,
 ) -> Result<LaneCounts, Error> {
-    let (mut moves, mut numbers, mut values, mut stray) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut updates, mut numbers, mut values, mut stray) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let step = |number: &str, state: &str, fault: Option<Code>, next: i64| {
         json!([number, state, fault.map(|code| code.to_string()).unwrap_or_default(), next])
     };
@@ -214,16 +224,17 @@ async fn apply_replies(
                 numbers.push(query.number);
                 values.push(value);
             }
-            Reply::Acknowledged => moves.push(step(&query.number, "ACKED", None, now)),
-            Reply::Conflict if query.attempts > 0 => moves.push(step(&query.number, "ACKED", None, now)),
-            Reply::Refused(_) | Reply::Conflict => moves.push(step(&query.number, "REFUSED", Some(UNAVAILABLE), now)),
+            Reply::Acknowledged => updates.push(step(&query.number, "ACKED", None, now)),
+            Reply::Conflict if query.attempts > 0 => updates.push(step(&query.number, "ACKED", None, now)),
+            Reply::Refused(_) | Reply::Conflict => updates.push(step(&query.number, "REFUSED", Some(UNAVAILABLE), now)),
             Reply::Unavailable(fault) => {
-                moves.push(step(&query.number, "", Some(fault.code), now + retry_delay_ms(query.attempts)));
+                updates.push(step(&query.number, "", Some(fault.code), now + retry_delay_ms(query.attempts)));
             }
         }
     }
-    for ((number, value), taken) in numbers.iter().zip(&values).zip(answer::accept_answers(books, code, &values).await?) {
-        match taken {
+    for ((number, value), outcome) in numbers.iter().zip(&values).zip(answer::accept_answers(verifications, code, &values).await?)
+    {
+        match outcome {
             AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. } | AnswerOutcome::Known
                 if value["query_no"] == number.as_str() =>
             {
@@ -240,9 +251,9 @@ async fn apply_replies(
         }
     }
     if !stray.is_empty() {
-        answer::record_misdirected(books, code, &stray).await?;
+        answer::record_misdirected(verifications, code, &stray).await?;
     }
-    if !moves.is_empty() {
+    if !updates.is_empty() {
         // Keep the error code of a rejected answer across a reminder. Otherwise the report would say that the provider never
         // answered.
         let sql = "UPDATE verification_query SET state = CASE WHEN r.state = '' THEN verification_query.state ELSE r.state END, \
@@ -250,8 +261,8 @@ async fn apply_replies(
                    next_at = r.next_at FROM (SELECT value ->> 0 AS number, value ->> 1 AS state, value ->> 2 AS fault, \
                    CAST(value ->> 3 AS BIGINT) AS next_at FROM {rows}) AS r WHERE query_no = r.number \
                    AND (verification_query.state || '') IN ('CREATED', 'SENT')";
-        let args = [Value::Array(moves).to_string().into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
-        books.store.write(sql, &args).await?;
+        let args = [Value::Array(updates).to_string().into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
+        verifications.store.write(sql, &args).await?;
     }
     Ok(counts)
 }

@@ -102,13 +102,13 @@ impl AgreementVerdict {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Applies => "it applies",
-            Self::OtherDataset => "it is about another dataset",
-            Self::NotYetValid => "its first day is yet to come",
-            Self::Expired => "its last day is over",
+            Self::OtherDataset => "it covers another dataset",
+            Self::NotYetValid => "it is not valid yet",
+            Self::Expired => "it has expired",
             Self::OtherDivision => "the record belongs to a division it does not cover",
             Self::FilteredOut => "a field of `where` has another value",
             Self::NotOwn => "the record is not the partner's own",
-            Self::OnRequest => "data go out on a request only",
+            Self::OnRequest => "it discloses data only on request",
             Self::Preceded => "an earlier agreement of the partner applies",
         }
     }

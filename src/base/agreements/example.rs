@@ -14,8 +14,8 @@ pub fn renewed(file: &str) -> String {
 }
 
 fn renewed_in(file: &str, year: i32) -> String {
-    let until = |year: i32| format!("valid_to = \"{year}-12-31\"");
-    file.replace(&until(TERM), &until(TERM.max(year + 1)))
+    let expiry_line = |year: i32| format!("valid_to = \"{year}-12-31\"");
+    file.replace(&expiry_line(TERM), &expiry_line(TERM.max(year + 1)))
 }
 
 /// Copies a partner file, extending its agreements with [`renewed`].
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shipped_agreements_do_not_run_out_and_others_keep_their_term() {
+    fn extends_only_the_shipped_agreements() {
         let files = crate::text_file::tomls(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners")).unwrap();
         assert!(!files.is_empty());
         for file in files {

@@ -99,15 +99,15 @@ impl Agreements {
     /// target partner.
     pub fn outgoing(&self, event: &Event, today: Date) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
-        let (dataset, late) = (event.dataset_name(), event.backfill_target());
+        let (dataset, backfill) = (event.dataset_name(), event.backfill_target());
         for (index, numbers) in self.by_dataset.get(dataset).into_iter().flatten() {
             let partner = &self.partners[*index];
-            if late.is_some_and(|(slug, _)| slug != partner.slug) {
+            if backfill.is_some_and(|(slug, _)| slug != partner.slug) {
                 continue;
             }
             let mut agreements = numbers.iter().map(|number| &partner.agreements[*number]);
             let agreement = agreements.find(|agreement| agreement.evaluate(event, today) == AgreementVerdict::Applies);
-            let wanted = |agreement: &&Agreement| late.is_none_or(|(_, id)| id.is_empty() || id == agreement.id);
+            let wanted = |agreement: &&Agreement| backfill.is_none_or(|(_, id)| id.is_empty() || id == agreement.id);
             if let Some(agreement) = agreement.filter(wanted) {
                 outgoing.push(project(event, agreement, &self.receivers[*index], today));
             }
@@ -152,9 +152,9 @@ impl Agreements {
         else {
             return (None, Vec::new());
         };
-        let judged: Vec<_> = partner.agreements.iter().map(|agreement| (agreement, agreement.evaluate(event, today))).collect();
-        let of = |wanted| judged.iter().find(|(_, verdict)| *verdict == wanted);
+        let verdicts: Vec<_> = partner.agreements.iter().map(|agreement| (agreement, agreement.evaluate(event, today))).collect();
+        let of = |wanted| verdicts.iter().find(|(_, verdict)| *verdict == wanted);
         let chosen = of(AgreementVerdict::Applies).or_else(|| of(AgreementVerdict::OnRequest));
-        (chosen.map(|(agreement, _)| project(event, agreement, receiver, today)), judged)
+        (chosen.map(|(agreement, _)| project(event, agreement, receiver, today)), verdicts)
     }
 }

@@ -21,7 +21,7 @@ use crate::{
 };
 use base::envelope::System;
 
-/// Two pages of one row each; the first row changes after it was read once, within the same second.
+/// Two pages of one row each. The first row changes after the first read, within the same second.
 struct Changing {
     amounts: [&'static str; 2],
     was_read: AtomicBool,
@@ -29,8 +29,8 @@ struct Changing {
 
 #[async_trait]
 impl PageFetcher for Changing {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let (number, amount) = match mark {
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let (number, amount) = match page_ref {
             PageRef::Number(1) => (1, self.amounts[usize::from(self.was_read.swap(true, Ordering::Relaxed))]),
             PageRef::Number(2) => (2, "9"),
             _ => return Ok(Page::Beyond),
@@ -60,9 +60,9 @@ pub(super) fn plan() -> PagingPlan {
     }
 }
 
-/// The two were sorted by their hashes, and every other time the older one was the last word.
+/// Versions with the same timestamp are ordered by when they were read, not by their hashes.
 #[tokio::test]
-async fn of_two_states_of_one_second_the_later_comes_last() {
+async fn orders_versions_within_one_second_by_read_order() {
     for amounts in [["1", "2"], ["2", "1"]] {
         let mut sweep = Sweep::new(plan(), Changing { amounts, was_read: AtomicBool::new(false) });
         let batch = sweep.read(&Position::default(), 10).await.unwrap();
@@ -71,21 +71,21 @@ async fn of_two_states_of_one_second_the_later_comes_last() {
     }
 }
 
-/// Pages of one row: the same one, with these times.
+/// Two pages that return the same row with these timestamps.
 struct Spelt([&'static str; 2]);
 
 #[async_trait]
 impl PageFetcher for Spelt {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let is_first = *mark == PageRef::Cursor(None);
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let is_first = *page_ref == PageRef::Cursor(None);
         let row = json!({ "no": 1, "at": self.0[usize::from(!is_first)] });
         Ok(Page::Rows(vec![(1, Ok(row))], NextPage::Cursor(is_first.then(|| "2".to_owned()))))
     }
 }
 
-/// They were sorted by their text, so the state with `+08:00` held although that with `Z` came after it.
+/// `Z` and `+08:00` can denote the same instant, so timestamps must not be sorted as strings.
 #[tokio::test]
-async fn of_two_spellings_of_one_moment_the_later_comes_last() {
+async fn orders_timestamps_by_instant_across_time_zones() {
     for (times, last) in [
         (["2017-07-03T09:00:00.000+08:00", "2017-07-03T01:00:00Z"], 1),
         (["2017-07-03T01:00:00Z", "2017-07-03T09:00:00.000+08:00"], 1),
@@ -97,7 +97,7 @@ async fn of_two_spellings_of_one_moment_the_later_comes_last() {
     }
 }
 
-/// One row that says something else at each call, all within one second.
+/// One row whose value changes and then reverts, all within one second.
 struct Flipping(AtomicUsize);
 
 #[async_trait]
@@ -109,9 +109,9 @@ impl PageFetcher for Flipping {
     }
 }
 
-/// The third state was taken for a repeat, and receivers kept the second.
+/// The reverted version looks like a duplicate. Without a reread, receivers would keep the second version.
 #[tokio::test]
-async fn a_row_that_goes_back_is_asked_for_once() {
+async fn a_reverted_row_requests_one_reread() {
     let mut sweep = Sweep::new(PagingPlan { cursor: true, overlap: 60_000, ..plan() }, Flipping(AtomicUsize::new(0)));
     let mut position = Position::default();
     for expected in [(1, None), (1, None), (0, Some("2017-07-03 08:59:00")), (0, None)] {
@@ -122,25 +122,25 @@ async fn a_row_that_goes_back_is_asked_for_once() {
     }
 }
 
-/// The store was away when the reading was to be ordered, and the next poll saw no change.
+/// If the database is unavailable when the reread is requested, the next poll must request it again.
 #[tokio::test]
-async fn a_row_that_goes_back_is_asked_for_until_that_is_stored() {
+async fn repeats_the_reread_request_until_it_is_stored() {
     let mut sweep = Sweep::new(PagingPlan { cursor: true, overlap: 60_000, ..plan() }, Flipping(AtomicUsize::new(0)));
     let mut position = Position::default();
-    for is_asked in [false, false, true, true] {
+    for is_requested in [false, false, true, true] {
         let batch = sweep.read(&position, 10).await.unwrap();
-        assert_eq!(batch.again.is_some(), is_asked);
-        position = if is_asked { position } else { batch.next };
+        assert_eq!(batch.again.is_some(), is_requested);
+        position = if is_requested { position } else { batch.next };
     }
 }
 
-/// Two pages of one row each; the first row says something else in the fourth and fifth pass, all within one second.
+/// Two pages of one row each. The first row has another value in the fourth and fifth passes, all within one second.
 struct Returning(AtomicUsize);
 
 #[async_trait]
 impl PageFetcher for Returning {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let (number, is_other) = match mark {
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let (number, is_other) = match page_ref {
             PageRef::Number(1) => (1, matches!(self.0.fetch_add(1, Ordering::Relaxed), 3 | 4)),
             PageRef::Number(2) => (2, false),
             _ => return Ok(Page::Beyond),
@@ -150,9 +150,9 @@ impl PageFetcher for Returning {
     }
 }
 
-/// Of the two states that one poll saw only the first was remembered, and receivers kept the second.
+/// A poll must remember both versions that it saw, or receivers would keep the second.
 #[tokio::test]
-async fn a_row_that_changed_between_two_passes_and_goes_back_is_asked_for() {
+async fn a_row_that_changes_between_passes_and_reverts_is_reread() {
     let mut sweep = Sweep::new(PagingPlan { overlap: 60_000, ..plan() }, Returning(AtomicUsize::new(0)));
     let mut position = Position::default();
     for expected in [(2, false), (1, true), (0, true), (0, false)] {
@@ -163,14 +163,14 @@ async fn a_row_that_changed_between_two_passes_and_goes_back_is_asked_for() {
     }
 }
 
-/// One page whose row says something else at each call, and 404 behind it.
+/// One page whose row changes on every call. Later pages return 404.
 struct Busy(AtomicUsize);
 
 #[async_trait]
 impl PageFetcher for Busy {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         let row = json!({ "no": 1, "at": "2017-07-03 09:00:00", "views": self.0.fetch_add(1, Ordering::Relaxed) });
-        Ok(if *mark == PageRef::Number(1) {
+        Ok(if *page_ref == PageRef::Number(1) {
             Page::Rows(vec![(1, Ok(row))], NextPage::Numbered { total: None })
         } else {
             Page::Beyond
@@ -178,34 +178,33 @@ impl PageFetcher for Busy {
     }
 }
 
-/// If it had to be the same in two passes, each poll would begin where the one before did.
+/// If two passes had to match, the position would never advance.
 #[tokio::test]
-async fn a_single_page_that_always_changes_moves_on() {
+async fn a_single_page_that_always_changes_advances_the_position() {
     let mut sweep = Sweep::new(plan(), Busy(AtomicUsize::new(0)));
     let batch = sweep.read(&Position::default(), 10).await.unwrap();
     assert!(!batch.more && batch.next.0["since"].is_string());
 }
 
-/// Pages by their number: the rows of each and the total that it tells.
+/// A fake API that maps a page number to its rows and its reported total.
 struct Counting(fn(u64) -> (Range<u64>, Option<u64>));
 
 #[async_trait]
 impl PageFetcher for Counting {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let PageRef::Number(page) = mark else { return Ok(Page::Beyond) };
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
         let (rows, total) = (self.0)(*page);
         let rows = rows.map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" }))));
         Ok(Page::Rows(rows.collect(), NextPage::Numbered { total }))
     }
 }
 
-fn part(page: u64, size: u64, all: u64) -> Range<u64> {
-    (page - 1) * size..all.min(page * size)
+fn part(page: u64, size: u64, total: u64) -> Range<u64> {
+    (page - 1) * size..total.min(page * size)
 }
 
-/// The total only ever made the hub ask on: 10 of 25 rows came without a word, and the next poll began behind them.
 #[tokio::test]
-async fn pages_are_held_against_their_total() {
+async fn warns_if_the_pages_have_fewer_rows_than_the_total() {
     for (name, pages, expected) in [
         ("counts from 0", Counting(|page| (part(page + 1, 10, 25), Some(25))), (15, true, true)),
         ("counts from 0, long", Counting(|page| (part(page + 1, 10, 255), Some(255))), (245, true, true)),
@@ -217,23 +216,23 @@ async fn pages_are_held_against_their_total() {
         ("hides a few", Counting(|page| (part(page, 10, 95), Some(99))), (95, false, true)),
     ] {
         let mut sweep = Sweep::new(PagingPlan { page_size: 10, ..plan() }, pages);
-        let (mut position, mut rows, mut is_told, mut moved) = (Position::default(), 0, false, Vec::new());
+        let (mut position, mut rows, mut is_reported, mut moved) = (Position::default(), 0, false, Vec::new());
         while moved.len() < 2 {
             let batch = sweep.read(&position, 1000).await.unwrap();
-            assert!(batch.bad.is_empty(), "{name}: good servers count otherwise too");
+            assert!(batch.bad.is_empty(), "{name}: a wrong total must not produce a dead letter");
             rows += batch.rows.len();
-            is_told |= batch.is_below_total;
+            is_reported |= batch.is_below_total;
             position = batch.next;
             if !batch.more {
                 moved.push(position.0["since"].is_string());
             }
         }
-        assert_eq!((rows, is_told, moved[0]), expected, "{name}");
-        assert!(moved[1], "{name}: a server with a limit for one question would never give the rest");
+        assert_eq!((rows, is_reported, moved[0]), expected, "{name}");
+        assert!(moved[1], "{name}: the position must advance, or a server that caps each query never returns the rest");
     }
 }
 
-/// A whole page without a cursor, and this total.
+/// A full page with this total and no cursor.
 struct Cursorless(u64);
 
 #[async_trait]
@@ -244,41 +243,41 @@ impl PageFetcher for Cursorless {
     }
 }
 
-/// Where `next` was misspelt or named a list, one page came without a word, whatever the total said.
+/// If `next` is misspelled or points to a list, only the total reveals that pages are missing.
 #[tokio::test]
-async fn a_first_page_without_a_cursor_is_held_against_its_total() {
-    for (total, is_told) in [(120, true), (10, false), (0, false)] {
+async fn warns_if_a_first_page_without_a_cursor_is_below_the_total() {
+    for (total, is_reported) in [(120, true), (10, false), (0, false)] {
         let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
         let mut sweep = Sweep::new(PagingPlan { page_size: 10, cursor: true, loads, ..plan() }, Cursorless(total));
         let batch = sweep.read(&Position::default(), 1000).await.unwrap();
-        assert_eq!((batch.rows.len(), batch.more, batch.is_below_total), (10, false, is_told), "{total}");
+        assert_eq!((batch.rows.len(), batch.more, batch.is_below_total), (10, false, is_reported), "{total}");
         assert!(batch.next.0["since"].is_string() && !batch.load.unwrap().has_gaps, "{total} may be an estimate");
         assert!(!sweep.read(&batch.next, 1000).await.unwrap().is_below_total, "{total} may count the whole table");
     }
 }
 
-/// Beyond its last page it gives that one again, with the number of the page in each row.
+/// Repeats its last page when asked past the end. Each row contains the requested page number.
 struct Repeating;
 
 #[async_trait]
 impl PageFetcher for Repeating {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let PageRef::Number(page) = mark else { return Ok(Page::Beyond) };
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
         let row = |no: u64| (page * 100 + no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00", "page": page })));
         Ok(Page::Rows(part((*page).min(3), 10, 23).map(row).collect(), NextPage::Numbered { total: Some(23) }))
     }
 }
 
-/// Nothing else ends them, and their rows need not add up to it exactly.
+/// Only the total can end such pages, and the row count need not match it exactly.
 #[tokio::test]
-async fn pages_that_repeat_with_other_content_end_behind_their_total() {
+async fn repeated_pages_with_new_content_end_after_the_total() {
     let batch = Sweep::new(PagingPlan { page_size: 10, ..plan() }, Repeating).read(&Position::default(), 1000).await.unwrap();
     assert!(!batch.more && batch.next.0["since"].is_string());
 }
 
-/// What lay behind the last page was deleted, although the total counted it.
+/// A full load must not delete rows that the total counts but the pages did not return.
 #[tokio::test]
-async fn a_list_that_breaks_off_has_gaps() {
+async fn a_truncated_list_has_gaps() {
     for (pages, has_gaps) in
         [(Counting(|page| (part(page, 10, 20), Some(24))), true), (Counting(|page| (part(page, 10, 24), Some(24))), false)]
     {
@@ -289,9 +288,9 @@ async fn a_list_that_breaks_off_has_gaps() {
     }
 }
 
-/// A server that sorts by the time alone gave some rows twice and others never: nothing told of it, and a full load deleted them.
+/// A server that sorts only by time may return some rows twice and omit others. A full load must not delete the omitted rows.
 #[tokio::test]
-async fn rows_that_come_twice_in_the_place_of_others_are_told() {
+async fn reports_duplicates_that_displace_other_rows() {
     for (name, pages, hides) in [
         ("in the last run", Counting(|page| (if page == 2 { 6..16 } else { part(page, 10, 35) }, Some(35))), true),
         ("in an earlier run", Counting(|page| (if page == 2 { 6..16 } else { part(page, 10, 255) }, Some(255))), true),
@@ -311,20 +310,20 @@ async fn rows_that_come_twice_in_the_place_of_others_are_told() {
     }
 }
 
-/// Two tables, one behind the other: three rows are in both.
+/// The concatenation of two tables that have three rows in common.
 struct United;
 
 #[async_trait]
 impl PageFetcher for United {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let PageRef::Number(page) = mark else { return Ok(Page::Beyond) };
-        let numbers = part(*page, 10, 25).map(|place| {
-            if place < 15 {
-                place
-            } else if place < 18 {
-                place - 15
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
+        let numbers = part(*page, 10, 25).map(|index| {
+            if index < 15 {
+                index
+            } else if index < 18 {
+                index - 15
             } else {
-                place - 3
+                index - 3
             }
         });
         let rows = numbers.map(|no| (no, Ok(json!({ "no": no, "at": format!("2017-07-03 09:00:{no:02}") }))));
@@ -332,15 +331,15 @@ impl PageFetcher for United {
     }
 }
 
-/// Nothing is hidden, and every full load would be held.
+/// No row is missing here, and reporting gaps would hold every full load.
 #[tokio::test]
-async fn rows_that_the_list_has_twice_hold_no_load() {
+async fn real_duplicates_do_not_hold_a_full_load() {
     let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
     let batch = Sweep::new(PagingPlan { page_size: 10, loads, ..plan() }, United).read(&Position::default(), 1000).await.unwrap();
     assert_eq!((batch.rows.len(), batch.more, batch.load.unwrap().has_gaps), (22, false, false));
 }
 
-/// 44 rows in pages of two, which are two runs; some of the calls have the answer of a gateway.
+/// 44 rows in pages of two, which makes two runs. The calls in `failing` get the response of a gateway.
 struct Behind {
     calls: AtomicUsize,
     failing: Range<usize>,
@@ -349,18 +348,18 @@ struct Behind {
 
 #[async_trait]
 impl PageFetcher for Behind {
-    async fn page(&self, since: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        match mark {
+    async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        match page_ref {
             PageRef::Number(page) if self.failing.contains(&self.calls.fetch_add(1, Ordering::Relaxed)) => (self.answer)(*page),
-            _ => Counting(|page| (part(page, 2, 44), None)).page(since, mark).await,
+            _ => Counting(|page| (part(page, 2, 44), None)).page(since, page_ref).await,
         }
     }
 }
 
-/// Wherever so many calls in a row fail, one sweep has all rows, refuses nothing and holds no load.
-async fn nothing_is_left_of(failures: usize, answer: fn(u64) -> Result<Page, Error>) {
+/// Checks that one sweep returns all rows, without bad rows or gaps, wherever `failures` consecutive calls fail.
+async fn nothing_is_left_of(failures: usize, response: fn(u64) -> Result<Page, Error>) {
     for first in 0..50 {
-        let pages = Behind { calls: AtomicUsize::new(0), failing: first..first + failures, answer };
+        let pages = Behind { calls: AtomicUsize::new(0), failing: first..first + failures, answer: response };
         let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
         let mut sweep = Sweep::new(PagingPlan { page_size: 2, loads, ..plan() }, pages);
         let (mut position, mut rows, mut more) = (Position::default(), BTreeSet::new(), true);
@@ -374,29 +373,29 @@ async fn nothing_is_left_of(failures: usize, answer: fn(u64) -> Result<Page, Err
     }
 }
 
-/// It was taken for the end: the rows behind it never came, and a full load deleted them.
+/// Otherwise the later rows would never arrive, and a full load would delete them.
 #[tokio::test]
-async fn a_404_of_a_gateway_is_not_the_end_of_the_pages() {
+async fn a_gateway_404_does_not_end_paging() {
     for failures in [1, 5] {
         nothing_is_left_of(failures, |page| if page == 1 { Err(Error::Refused(status_error(404))) } else { Ok(Page::Beyond) })
             .await;
     }
 }
 
-/// The server was never asked, so it has not said that there are no more rows.
+/// The request never reached the server, so the response says nothing about remaining rows.
 #[test]
-fn a_proxy_that_bars_the_way_is_not_the_end_of_the_pages() {
+fn a_proxy_403_does_not_end_paging() {
     let mut end = LastPageDetector::default();
     end.observe(1, (20, 100), None);
     assert_eq!([400, 403].map(|status| end.may_mean_end(&status_error(status))), [true, false]);
 }
 
-/// The poll ends, and neither the next one nor a full load takes its rows for all.
+/// The poll ends, but neither the next poll nor a full load treats it as complete.
 #[tokio::test]
 async fn a_list_that_ends_before_a_later_run_has_gaps() {
-    let answer: fn(u64) -> Result<Page, Error> =
+    let response: fn(u64) -> Result<Page, Error> =
         |page| Ok(if page == 1 { Page::Rows(Vec::new(), NextPage::Numbered { total: None }) } else { Page::Beyond });
-    let pages = Behind { calls: AtomicUsize::new(0), failing: 40..usize::MAX, answer };
+    let pages = Behind { calls: AtomicUsize::new(0), failing: 40..usize::MAX, answer: response };
     let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
     let mut sweep = Sweep::new(PagingPlan { page_size: 2, loads, ..plan() }, pages);
     let first = sweep.read(&Position::default(), 1000).await.unwrap();
@@ -405,8 +404,8 @@ async fn a_list_that_ends_before_a_later_run_has_gaps() {
     assert!(last.load.unwrap().has_gaps);
 }
 
-/// It stayed as a dead letter, although the next pass had read the page.
+/// No dead letter remains if the retry reads the page.
 #[tokio::test]
-async fn one_answer_that_broke_off_is_asked_for_again() {
+async fn retries_a_truncated_response() {
     nothing_is_left_of(1, |_| Ok(Page::Spoiled(Vec::new()))).await;
 }

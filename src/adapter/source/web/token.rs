@@ -52,7 +52,7 @@ impl AuthOptions {
             for (name, given) in [("client_id", &self.client_id), ("client_secret", &self.client_secret), ("scope", &self.scope)]
             {
                 if given.is_some() {
-                    return Err(options::invalid_option(name, "is of use with `token_url` only"));
+                    return Err(options::invalid_option(name, "is only valid with `token_url`"));
                 }
             }
             return match self.token {
@@ -61,7 +61,7 @@ impl AuthOptions {
             };
         };
         if self.token.is_some() {
-            return Err(options::invalid_option("token", "and `token_url` exclude each other"));
+            return Err(options::invalid_option("token", "and `token_url` are mutually exclusive"));
         }
         let url = parse_http_url("token_url", url)?;
         let (Some(id), Some(secret)) = (self.client_id, self.client_secret) else {
@@ -70,7 +70,7 @@ impl AuthOptions {
         let in_body = match self.client_auth.as_deref() {
             None | Some("basic") => false,
             Some("body") => true,
-            Some(_) => return Err(options::invalid_option("client_auth", "is neither `basic` nor `body`")),
+            Some(_) => return Err(options::invalid_option("client_auth", "must be `basic` or `body`")),
         };
         let login =
             [url.as_str(), secret.as_str(), self.scope.as_deref().unwrap_or_default(), if in_body { "body" } else { "basic" }];
@@ -113,25 +113,26 @@ impl OAuthClient {
     ///
     /// # Errors
     /// The same as [`RetryingClient::send_with_retries`]. `Refused` if the endpoint rejects the client or returns no token.
-    pub async fn token(&self, line: &RetryingClient) -> Result<AuthHeader, Error> {
-        let mut held = self.held.lock().await;
-        if let Some(held) = held.as_ref().filter(|held| Instant::now() < held.renew) {
-            return Ok(held.token.clone());
+    pub async fn token(&self, client: &RetryingClient) -> Result<AuthHeader, Error> {
+        let mut cached = self.held.lock().await;
+        if let Some(cached) = cached.as_ref().filter(|cached| Instant::now() < cached.renew) {
+            return Ok(cached.token.clone());
         }
-        let (text, life) = self.account.log_in(Box::pin(self.fetch(line))).await?;
-        let token = AuthHeader::new(self.header.as_deref(), &text)
-            .map_err(|_| Error::Refused(unusable_token_error("the token has characters no header may have")))?;
-        let life = Duration::from_secs(life);
-        let renew = Instant::now() + (life - MARGIN.min(life / 5));
-        *held = Some(CachedToken { token: token.clone(), renew });
+        let (text, ttl) = self.account.log_in(Box::pin(self.fetch(client))).await?;
+        let token = AuthHeader::new(self.header.as_deref(), &text).map_err(|_| {
+            Error::Refused(unusable_token_error("the token contains characters that are not allowed in a header"))
+        })?;
+        let ttl = Duration::from_secs(ttl);
+        let renew_at = Instant::now() + (ttl - MARGIN.min(ttl / 5));
+        *cached = Some(CachedToken { token: token.clone(), renew: renew_at });
         Ok(token)
     }
 
     /// Discards a token that the server rejected, unless it has already been replaced.
     pub async fn invalidate(&self, token: &AuthHeader) {
-        let mut held = self.held.lock().await;
-        if held.as_ref().is_some_and(|held| held.token == *token) {
-            *held = None;
+        let mut cached = self.held.lock().await;
+        if cached.as_ref().is_some_and(|cached| cached.token == *token) {
+            *cached = None;
         }
     }
 
@@ -140,9 +141,9 @@ impl OAuthClient {
         *self.held.lock().await = None;
     }
 
-    async fn fetch(&self, line: &RetryingClient) -> Result<(String, u64), Error> {
-        let ask = HttpRequest { url: self.url.clone(), shown: SHOWN, post: Some(self.form()?), reads: &[200, 400, 401, 403] };
-        match line.send_with_retries(&ask, None, &read).await? {
+    async fn fetch(&self, client: &RetryingClient) -> Result<(String, u64), Error> {
+        let request = HttpRequest { url: self.url.clone(), shown: SHOWN, post: Some(self.form()?), reads: &[200, 400, 401, 403] };
+        match client.send_with_retries(&request, None, &read).await? {
             Reply::Read(token) => Ok(token),
             Reply::Unauthorized => Err(Error::Refused(refused())),
         }
@@ -176,32 +177,32 @@ fn read(status: u16, _headers: &HeaderMap, bytes: Option<Vec<u8>>) -> ResponseOu
         return ResponseOutcome::Lasting(refused());
     }
     let limits = Limits { bytes: 64 << 10, ..Limits::default() };
-    let Some(answer) = bytes.and_then(|bytes| json::strict(bom::strip_utf8_bom(&bytes), &limits).ok()) else {
-        return ResponseOutcome::Lasting(unusable_token_error("the answer is no JSON object"));
+    let Some(response) = bytes.and_then(|bytes| json::strict(bom::strip_utf8_bom(&bytes), &limits).ok()) else {
+        return ResponseOutcome::Lasting(unusable_token_error("the response is not a JSON object"));
     };
-    let bearer = answer["token_type"].as_str().is_none_or(|kind| kind.eq_ignore_ascii_case("bearer"));
-    let token = answer["access_token"].as_str().filter(|token| !token.is_empty());
+    let bearer = response["token_type"].as_str().is_none_or(|kind| kind.eq_ignore_ascii_case("bearer"));
+    let token = response["access_token"].as_str().filter(|token| !token.is_empty());
     match token {
-        Some(token) if bearer => ResponseOutcome::Done((token.to_owned(), token_ttl_secs(&answer["expires_in"]))),
-        Some(_) => ResponseOutcome::Lasting(unusable_token_error("`token_type` is of no use")),
-        None => ResponseOutcome::Lasting(unusable_token_error("the answer has no `access_token`")),
+        Some(token) if bearer => ResponseOutcome::Done((token.to_owned(), token_ttl_secs(&response["expires_in"]))),
+        Some(_) => ResponseOutcome::Lasting(unusable_token_error("`token_type` is not supported")),
+        None => ResponseOutcome::Lasting(unusable_token_error("the response has no `access_token`")),
     }
 }
 
 /// Parses `expires_in` into whole seconds, at most a day. An invalid value such as -1 for "never" gives the default. A token
 /// that expires sooner is rejected and then fetched again.
-fn token_ttl_secs(said: &Value) -> u64 {
-    let text = said.as_str().map_or_else(|| said.to_string(), str::to_owned);
-    text.trim().split('.').next().and_then(|whole| whole.parse::<u64>().ok()).map_or(DEFAULT_TTL_SECS, |life| life.min(86_400))
+fn token_ttl_secs(expires_in: &Value) -> u64 {
+    let text = expires_in.as_str().map_or_else(|| expires_in.to_string(), str::to_owned);
+    text.trim().split('.').next().and_then(|whole| whole.parse::<u64>().ok()).map_or(DEFAULT_TTL_SECS, |ttl| ttl.min(86_400))
 }
 
 fn refused() -> Fault {
-    let fault = Fault::new(REFUSED, "the token endpoint does not take the client");
+    let fault = Fault::new(REFUSED, "the token endpoint rejected the client credentials");
     fault.in_file(SHOWN).hint("check `client_id`, `client_secret`, `scope` and `client_auth`")
 }
 
-fn unusable_token_error(why: &str) -> Fault {
-    let fault = Fault::new(UNUSABLE, format!("the token endpoint gave no token of use: {why}"));
+fn unusable_token_error(reason: &str) -> Fault {
+    let fault = Fault::new(UNUSABLE, format!("the token endpoint returned no usable token: {reason}"));
     fault.in_file(SHOWN).expected("`access_token` of type Bearer")
 }
 
@@ -209,14 +210,16 @@ fn unusable_token_error(why: &str) -> Fault {
 mod tests {
     use super::*;
 
-    /// A source was not read for the form of a number that it need not have given.
+    /// `expires_in` is optional, so an unusual value must not stop the source.
     #[test]
-    fn a_token_is_taken_whatever_is_said_of_its_life() {
-        for (said, seconds) in [("3599.0", 3599), (r#""7200""#, 7200), ("0", 0), ("999999", 86_400), ("-1", 300), ("null", 300)] {
-            let body = format!(r#"{{"access_token": "t", "expires_in": {said}}}"#);
+    fn accepts_a_token_with_any_expires_in() {
+        for (expires_in, seconds) in
+            [("3599.0", 3599), (r#""7200""#, 7200), ("0", 0), ("999999", 86_400), ("-1", 300), ("null", 300)]
+        {
+            let body = format!(r#"{{"access_token": "t", "expires_in": {expires_in}}}"#);
             assert!(
                 matches!(read(200, &HeaderMap::new(), Some(body.into_bytes())), ResponseOutcome::Done((_, life)) if life == seconds),
-                "{said}"
+                "{expires_in}"
             );
         }
     }

@@ -14,20 +14,20 @@ use base::{clock, error::Fault};
 use store::{Error, latest};
 
 /// Finds a request by number, or by `SYSTEM/NUMBER` if several systems use the number.
-async fn request_of(desk: &CommunityServices, name: &str) -> Result<PlatformRequest, Fault> {
-    let mut found = request::named(&desk.store, name).await.map_err(|error| error.fault())?;
+async fn request_of(services: &CommunityServices, name: &str) -> Result<PlatformRequest, Fault> {
+    let mut found = request::named(&services.store, name).await.map_err(|error| error.fault())?;
     let fault = |message: &'static str| Fault::new(NO_REQUEST, message);
     match found.len() {
         1 => Ok(found.remove(0)),
-        0 => Err(fault("there is no request of this number").hint("`civilhub service list` shows the numbers")),
-        _ => Err(fault("several systems have a request of this number").expected("SYSTEM/NUMBER")),
+        0 => Err(fault("no request has this number").hint("`civilhub service list` shows the numbers")),
+        _ => Err(fault("several systems have a request with this number").expected("SYSTEM/NUMBER")),
     }
 }
 
 /// Returns the current version of the request. Fails if it has moved to another matter since it was found.
 fn ensure_unmoved(work: &UnitOfWork<'_>, found: &PlatformRequest) -> Result<PlatformRequest, Fault> {
-    let now = work.requests.get(&found.object_id).filter(|now| now.matter == found.matter);
-    now.cloned().ok_or_else(|| Error::Taken("the request is in another matter now".to_owned()).fault())
+    let current = work.requests.get(&found.object_id).filter(|current| current.matter == found.matter);
+    current.cloned().ok_or_else(|| Error::Taken("the platform request has moved to another service request".to_owned()).fault())
 }
 
 /// Moves a request into the matter `into` and returns that matter. The department is not sent a second request.
@@ -35,23 +35,29 @@ fn ensure_unmoved(work: &UnitOfWork<'_>, found: &PlatformRequest) -> Result<Plat
 /// # Errors
 /// The request or matter is unknown, the request is already there, the matter has ended, the reason is missing, or the
 /// database failed.
-pub async fn move_request(desk: &CommunityServices, number: &str, into: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
+pub async fn move_request(
+    services: &CommunityServices,
+    number: &str,
+    into: &str,
+    by: &str,
+    reason: &str,
+) -> Result<Matter, Fault> {
     validate_text(reason, "--reason")?;
     validate_text(by, "--by")?;
-    let request = request_of(desk, number).await?;
+    let request = request_of(services, number).await?;
     for _ in 0..TRIES {
-        let mut work = UnitOfWork::of(desk, &[&request.matter, into]).await.map_err(|error| error.fault())?;
-        let target = work.matters.get(into).ok_or_else(|| Fault::new(NO_MATTER, "there is no such matter"))?;
+        let mut work = UnitOfWork::of(services, &[&request.matter, into]).await.map_err(|error| error.fault())?;
+        let target = work.matters.get(into).ok_or_else(|| Fault::new(NO_MATTER, "service request not found"))?;
         if request.matter == into || !target.is_open() || request.matter.is_empty() {
-            let fault = Fault::new(NO_LINK, "the request cannot be handed over to this matter");
-            return Err(fault.expected("an open matter in which it is not yet"));
+            let fault = Fault::new(NO_LINK, "the platform request cannot be moved to this service request");
+            return Err(fault.expected("an open service request that does not already contain it"));
         }
-        let now = ensure_unmoved(&work, &request)?;
+        let current = ensure_unmoved(&work, &request)?;
         // Only an acceptance carries over. An ending that the platform reported belongs to the old matter.
         let accepts = target.accepted_at == 0
-            && matches!(now.status.as_str(), "ACCEPTED" | "DISPATCHED" | "PROCESSING" | "SUSPENDED")
+            && matches!(current.status.as_str(), "ACCEPTED" | "DISPATCHED" | "PROCESSING" | "SUSPENDED")
             && work.matters.get(&request.matter).is_some_and(Matter::is_open);
-        let note = desk.keys.seal(reason.as_bytes());
+        let note = services.keys.seal(reason.as_bytes());
         if work.requests_of(&request.matter).len() == 1 {
             work.join(&request.matter, into, MANUAL, by);
         } else {
@@ -63,13 +69,13 @@ pub async fn move_request(desk: &CommunityServices, number: &str, into: &str, by
             sync_withdrawals(&mut work, &request.matter);
         }
         if accepts {
-            sync_from_request(&mut work, &PlatformRequest { matter: into.to_owned(), ..now });
+            sync_from_request(&mut work, &PlatformRequest { matter: into.to_owned(), ..current });
         }
         let Some(matter) = work.matters.get_mut(into) else { continue };
         matter.record_step("hand-over", by, clock::millis(), note);
         work.decided = Some(("service-hand-over", into.to_owned()));
         match work.save().await {
-            Ok(()) => return list::find_matter(&desk.store, into).await,
+            Ok(()) => return list::find_matter(&services.store, into).await,
             Err(Error::Taken(_)) => {}
             Err(error) => return Err(error.fault()),
         }
@@ -80,11 +86,11 @@ pub async fn move_request(desk: &CommunityServices, number: &str, into: &str, by
 /// Restores a request's applicant data from its latest version, if that has a name. The data is erased when a matter ends,
 /// but the new matter's department needs it.
 async fn restore_applicant(work: &mut UnitOfWork<'_>, id: &str) -> Result<(), Error> {
-    let desk = work.desk;
+    let services = work.desk;
     let Some(request) = work.requests.get_mut(id).filter(|one| one.record.is_empty()) else { return Ok(()) };
-    let last = latest::readable(&desk.store, &desk.keys, std::slice::from_ref(&request.object_id)).await?.pop();
+    let last = latest::readable(&services.store, &services.keys, std::slice::from_ref(&request.object_id)).await?.pop();
     if let Some(event) = last.filter(|event| event.data.record["applicant_name"].is_string()) {
-        request.record = desk.keys.seal(event.data.record.to_string().as_bytes());
+        request.record = services.keys.seal(event.data.record.to_string().as_bytes());
         work.recalled.insert(id.to_owned());
     }
     Ok(())
@@ -94,22 +100,22 @@ async fn restore_applicant(work: &mut UnitOfWork<'_>, id: &str) -> Result<(), Er
 ///
 /// # Errors
 /// The request is unknown or is its matter's only request, the reason is missing, or the database failed.
-pub async fn separate(desk: &CommunityServices, number: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
+pub async fn separate(services: &CommunityServices, number: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
     validate_text(reason, "--reason")?;
     validate_text(by, "--by")?;
-    let request = request_of(desk, number).await?;
+    let request = request_of(services, number).await?;
     for _ in 0..TRIES {
-        let mut work = UnitOfWork::of(desk, &[&request.matter]).await.map_err(|error| error.fault())?;
+        let mut work = UnitOfWork::of(services, &[&request.matter]).await.map_err(|error| error.fault())?;
         if work.requests_of(&request.matter).len() < 2 {
-            let fault = Fault::new(NO_LINK, "the request is the only one of its matter");
-            return Err(fault.hint("`civilhub service show` lists the requests of a matter"));
+            let fault = Fault::new(NO_LINK, "the service request has no other platform request");
+            return Err(fault.hint("`civilhub service show` lists the platform requests of a service request"));
         }
         restore_applicant(&mut work, &request.object_id).await.map_err(|error| error.fault())?;
-        let (now, note) = (ensure_unmoved(&work, &request)?, desk.keys.seal(reason.as_bytes()));
-        let id = unlink::move_to_new_matter(&mut work, &now, MANUAL, by, note);
+        let (current, note) = (ensure_unmoved(&work, &request)?, services.keys.seal(reason.as_bytes()));
+        let id = unlink::move_to_new_matter(&mut work, &current, MANUAL, by, note);
         work.decided = Some(("service-separate", id.clone()));
         match work.save().await {
-            Ok(()) => return list::find_matter(&desk.store, &id).await,
+            Ok(()) => return list::find_matter(&services.store, &id).await,
             Err(Error::Taken(_)) => {}
             Err(error) => return Err(error.fault()),
         }

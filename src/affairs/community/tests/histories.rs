@@ -1,4 +1,4 @@
-//! The history of one platform is read after what another one has said since.
+//! Tests in which one platform's history arrives after newer updates from another platform.
 
 use super::{
     at,
@@ -7,28 +7,29 @@ use super::{
 };
 use crate::community::{list, matter::Matter};
 
-/// The matters of a request of the community platform and of one of a hall, whose states are read later, so many for each look.
+/// Processes a community platform's request, then a service hall's older statuses in batches of `batch`. Returns the matters of
+/// both.
 async fn read_late(first: &[(&str, u8)], late: &[(&str, u8)], batch: usize) -> (Matter, Matter) {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
-    let mut matter = look(&desk, first).await;
-    for words in late.chunks(batch) {
-        let events: Vec<_> = words.iter().map(|&word| version("assist-hall", ("H1", "02001"), "p1", word)).collect();
-        note_all(&desk, &events).await;
-        matter = look(&desk, &[]).await;
+    let services = desk(dir.path()).await;
+    let mut matter = look(&services, first).await;
+    for statuses in late.chunks(batch) {
+        let events: Vec<_> = statuses.iter().map(|&status| version("assist-hall", ("H1", "02001"), "p1", status)).collect();
+        note_all(&services, &events).await;
+        matter = look(&services, &[]).await;
     }
-    let other = list::find_matter(&desk.store, "H1").await.unwrap();
+    let other = list::find_matter(&services.store, "H1").await.unwrap();
     (matter, other)
 }
 
-/// The rejection of a hall ended what the citizen had asked for anew since.
+/// A service hall's old rejection must not end the citizen's newer application.
 #[tokio::test]
-async fn an_earlier_answer_that_is_read_later_ends_no_new_request() {
+async fn an_old_decision_read_late_does_not_end_a_new_request() {
     let steps = [("ACCEPTED", 3), ("REJECTED", 5), ("EVALUATED", 22), ("EVALUATED", 23)];
     for (first, late, batch, expected) in [
         (vec![("ACCEPTED", 20)], &steps[1..2], 1, ("DISPATCHED", "REJECTED")),
         (vec![("ACCEPTED", 20)], &steps[..], 1, ("DISPATCHED", "EVALUATED")),
-        // Nor does the old acceptance start its clock.
+        // The old acceptance does not start its deadline either.
         (vec![("SUBMITTED", 20)], &steps[..], 4, ("SUBMITTED", "EVALUATED")),
         (vec![("ACCEPTED", 20), ("COMPLETED", 21)], &steps[1..2], 1, ("COMPLETED", "REJECTED")),
     ] {
@@ -37,69 +38,70 @@ async fn an_earlier_answer_that_is_read_later_ends_no_new_request() {
     }
 }
 
-/// The first that is heard of a request need not be the day on which it was asked.
+/// A request's first reported status may be later than the day on which it was made.
 #[tokio::test]
-async fn what_two_platforms_close_on_different_days_is_one_matter() {
+async fn requests_closed_on_different_days_form_one_matter() {
     let (one, other) = read_late(&[("COMPLETED", 6)], &[("COMPLETED", 5)], 1).await;
     assert_eq!(one.id, other.id);
 }
 
-/// Of a number that two platforms had given, the officer was told that there is no such matter, and could not name the system.
+/// An officer can give `SYSTEM/NUMBER` if two platforms use the same number.
 #[tokio::test]
-async fn a_number_of_two_systems_is_told_apart_by_the_system() {
+async fn finds_an_ambiguous_number_by_its_system() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
-    look(&desk, &[("ACCEPTED", 3)]).await;
+    let services = desk(dir.path()).await;
+    look(&services, &[("ACCEPTED", 3)]).await;
     let of_hall = |number: &str, person: &str| version("assist-hall", (number, "02001"), person, ("ACCEPTED", 4));
     let of_community = version("community-platform", ("SQ2", "02001"), "p3", ("ACCEPTED", 3));
-    note_all(&desk, &[of_hall("SQ1", "p2"), of_hall("SQ2", "p3"), of_community]).await;
-    crate::community::worker::process_requests(&desk).await.unwrap();
+    note_all(&services, &[of_hall("SQ1", "p2"), of_hall("SQ2", "p3"), of_community]).await;
+    crate::community::worker::process_requests(&services).await.unwrap();
     assert_eq!(
-        list::find_matter_for_officer(&desk.store, "SQ1").await.unwrap_err().expected.unwrap_or_default(),
+        list::find_matter_for_officer(&services.store, "SQ1").await.unwrap_err().expected.unwrap_or_default(),
         "SYSTEM/NUMBER"
     );
     for (name, person) in [("community-platform/SQ1", "p1"), ("assist-hall/SQ1", "p2"), ("SQ2", "p3")] {
-        assert_eq!(list::find_matter_for_officer(&desk.store, name).await.unwrap().person, person, "{name}");
-        assert!(list::find_matter(&desk.store, name).await.is_err(), "a partner finds nothing by {name}");
+        assert_eq!(list::find_matter_for_officer(&services.store, name).await.unwrap().person, person, "{name}");
+        assert!(list::find_matter(&services.store, name).await.is_err(), "a partner must not find a matter by {name}");
     }
 }
 
-/// The matter was sent again because its applicant had changed, with the key of the namesake.
+/// After a split or merge, the notification must not carry the old person key.
 #[tokio::test]
-async fn a_department_gets_the_key_that_the_applicant_has_today() {
+async fn a_department_gets_the_applicants_current_person_key() {
     let merge = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p1', 'p2', '', '', 0)";
     for change in ["UPDATE service_request SET person = 'p2'", merge] {
         let dir = tempfile::tempdir().unwrap();
-        let desk = desk(dir.path()).await;
-        look(&desk, &[("ACCEPTED", 3)]).await;
+        let services = desk(dir.path()).await;
+        look(&services, &[("ACCEPTED", 3)]).await;
         for sql in [change, "UPDATE service_request SET news = 1"] {
-            desk.store.write(sql, &[]).await.unwrap();
+            services.store.write(sql, &[]).await.unwrap();
         }
-        let matter = look(&desk, &[]).await;
-        assert_eq!(last_told(&desk, "dept-hrss", &matter.id).await.data.record["applicant_key"], "p2", "{change}");
+        let matter = look(&services, &[]).await;
+        assert_eq!(last_told(&services, "dept-hrss", &matter.id).await.data.record["applicant_key"], "p2", "{change}");
     }
 }
 
-/// Only another key of the person was told: the department kept a matter without a name, or with a wrong one.
+/// The department is notified even if the person key is unchanged.
 #[tokio::test]
-async fn a_department_hears_of_a_name_that_comes_late_or_is_corrected() {
+async fn notifies_the_department_of_a_late_or_corrected_name() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
-    look(&desk, &[("ACCEPTED", 3)]).await;
+    let services = desk(dir.path()).await;
+    look(&services, &[("ACCEPTED", 3)]).await;
     for (day, name, count) in [(4, "王建围", 2), (5, "王建围", 2), (6, "王建国", 3)] {
         let mut named = version("community-platform", ("SQ1", "02001"), "p1", ("DISPATCHED", day));
         named.data.record["applicant_name"] = name.into();
-        note_all(&desk, &[named]).await;
-        let matter = look(&desk, &[]).await;
-        assert_eq!(last_told(&desk, "dept-hrss", &matter.id).await.data.record["applicant_name"], name);
-        let told = desk.store.read("SELECT COUNT(*) FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
-        assert_eq!(told[0].int(0), count, "{day}");
+        note_all(&services, &[named]).await;
+        let matter = look(&services, &[]).await;
+        assert_eq!(last_told(&services, "dept-hrss", &matter.id).await.data.record["applicant_name"], name);
+        let notifications =
+            services.store.read("SELECT COUNT(*) FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
+        assert_eq!(notifications[0].int(0), count, "{day}");
     }
 }
 
-/// A pause that platform and department both told counted twice, and one before the acceptance hid an overdue matter.
+/// The platform and the department may report the same suspension, or a suspension before the acceptance.
 #[test]
-fn no_day_is_added_twice_or_before_the_clock_runs() {
+fn suspended_days_count_once_and_only_after_acceptance() {
     let due_after = |pauses: &[(u8, u8)]| {
         let mut matter = dispatched("02004");
         for &(from, to) in pauses {
@@ -120,28 +122,32 @@ fn no_day_is_added_twice_or_before_the_clock_runs() {
     assert_eq!(late.due_on, due_on);
 }
 
-/// The applicant was given up with the old matter: the department got the new one without a name or a number.
+/// The applicant data is erased with the old matter, so it must be restored for the new matter's department.
 #[tokio::test]
-async fn a_request_that_leaves_an_evaluated_matter_reaches_its_department_with_its_applicant() {
+async fn separating_from_an_evaluated_matter_restores_the_applicant() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
-    look(&desk, &[("ACCEPTED", 3)]).await;
-    note_all(&desk, &[version("assist-hall", ("H1", "02001"), "p1", ("ACCEPTED", 4))]).await;
-    look(&desk, &[]).await;
-    assert_eq!(look(&desk, &[("COMPLETED", 5), ("EVALUATED", 6)]).await.state, "EVALUATED");
-    let mut anew = version("assist-hall", ("H1", "02001"), "p1", ("ACCEPTED", 20));
-    anew.data.record["applicant_name"] = "王建国".into();
-    note_all(&desk, std::slice::from_ref(&anew)).await;
-    look(&desk, &[]).await;
+    let services = desk(dir.path()).await;
+    look(&services, &[("ACCEPTED", 3)]).await;
+    note_all(&services, &[version("assist-hall", ("H1", "02001"), "p1", ("ACCEPTED", 4))]).await;
+    look(&services, &[]).await;
+    assert_eq!(look(&services, &[("COMPLETED", 5), ("EVALUATED", 6)]).await.state, "EVALUATED");
+    let mut resubmitted = version("assist-hall", ("H1", "02001"), "p1", ("ACCEPTED", 20));
+    resubmitted.data.record["applicant_name"] = "王建国".into();
+    note_all(&services, std::slice::from_ref(&resubmitted)).await;
+    look(&services, &[]).await;
     let named = "SELECT request_no FROM service_request WHERE named = 1 AND record <> ''";
-    assert!(desk.store.read(named, &[]).await.unwrap().is_empty());
-    // As the router keeps it.
-    let (mut tx, body) = (desk.store.begin().await.unwrap(), anew.to_bytes());
-    let places = store::latest::Packer::new(0).keep(&mut tx, &desk.keys, &[body.as_slice()]).await.unwrap();
+    assert!(services.store.read(named, &[]).await.unwrap().is_empty());
+    // Store the latest version as the router does.
+    let (mut tx, body) = (services.store.begin().await.unwrap(), resubmitted.to_bytes());
+    let locations = store::latest::Packer::new(0).keep(&mut tx, &services.keys, &[body.as_slice()]).await.unwrap();
     tx.commit().await.unwrap();
     let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ($1, 20, '', '', $2, $3)";
-    desk.store.write(sql, &[anew.object_id().into(), places[0].pack.into(), places[0].slot.into()]).await.unwrap();
-    let own = crate::community::link::separate(&desk, "H1", "office", "asked anew").await.unwrap();
-    assert_eq!(last_told(&desk, "dept-hrss", &own.id).await.data.record["applicant_name"], "王建国");
-    assert_eq!(desk.store.read(named, &[]).await.unwrap().len(), 1, "the next department needs it too");
+    services
+        .store
+        .write(sql, &[resubmitted.object_id().into(), locations[0].pack.into(), locations[0].slot.into()])
+        .await
+        .unwrap();
+    let own = crate::community::link::separate(&services, "H1", "office", "asked anew").await.unwrap();
+    assert_eq!(last_told(&services, "dept-hrss", &own.id).await.data.record["applicant_name"], "王建国");
+    assert_eq!(services.store.read(named, &[]).await.unwrap().len(), 1, "the next department needs it too");
 }

@@ -5,9 +5,9 @@ use crate::community::{CommunityServices, list, publish};
 use base::agreements::{Agreements, keys::AgreementKeys};
 use bus::{Bus, Topology, embedded::EmbeddedBus};
 
-/// It was wiped: the department never heard of what was withdrawn in the first days of January.
+/// Otherwise the department would miss the changes between the expiry and the renewal of its agreement.
 #[tokio::test]
-async fn what_is_to_be_told_waits_for_a_late_renewal() {
+async fn notifications_are_held_until_the_agreement_is_renewed() {
     let dir = tempfile::tempdir().unwrap();
     let (renewed, bus) = (desk(dir.path()).await, EmbeddedBus::open(&dir.path().join("bus")).unwrap());
     let subscriptions = renewed.agreements.partners().iter().map(|partner| partner.slug.as_str().into()).collect();
@@ -17,29 +17,28 @@ async fn what_is_to_be_told_waits_for_a_late_renewal() {
     let ended = std::fs::read_to_string(&file).unwrap().replace("valid_to = ", "valid_to = \"2017-12-31\" # ");
     std::fs::write(&file, ended).unwrap();
     let agreements = Agreements::load(&dir.path().join("partners"), &AgreementKeys::new([7; 32])).unwrap().into();
-    for (desk, state) in [(CommunityServices { agreements, ..renewed.clone() }, "held"), (renewed, "sent")] {
-        publish::release_held(&desk).await.unwrap();
-        publish::publish_due(bus.as_ref(), &desk).await.unwrap();
-        let told = desk.store.read("SELECT state FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
-        assert_eq!(told.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [state]);
+    for (services, state) in [(CommunityServices { agreements, ..renewed.clone() }, "held"), (renewed, "sent")] {
+        publish::release_held(&services).await.unwrap();
+        publish::publish_due(bus.as_ref(), &services).await.unwrap();
+        let states = services.store.read("SELECT state FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
+        assert_eq!(states.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [state]);
     }
 }
 
-/// Only what waited for its dispatch was listed.
 #[tokio::test]
-async fn a_matter_under_way_is_stranded_without_a_partner_file() {
+async fn a_matter_in_progress_is_stranded_without_a_partner_file() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
+    let services = desk(dir.path()).await;
     let stranded = async |partners: Option<&str>| {
         let partners = partners.map(|slug| vec![slug.to_owned()]);
         let filter = list::Filter { stranded: true, partners, limit: 9, ..list::Filter::default() };
-        list::list(&desk.store, &filter).await.unwrap().len()
+        list::list(&services.store, &filter).await.unwrap().len()
     };
-    look(&desk, &[("ACCEPTED", 3), ("PROCESSING", 4)]).await;
+    look(&services, &[("ACCEPTED", 3), ("PROCESSING", 4)]).await;
     assert_eq!([stranded(None).await, stranded(Some("dept-hrss")).await, stranded(Some("dept-hrss-2")).await], [0, 0, 1]);
-    desk.store.write("UPDATE service_request SET division = '230102001001', news = 1", &[]).await.unwrap();
-    look(&desk, &[]).await;
-    assert_eq!(stranded(None).await, 1, "no office is there");
-    look(&desk, &[("COMPLETED", 5)]).await;
+    services.store.write("UPDATE service_request SET division = '230102001001', news = 1", &[]).await.unwrap();
+    look(&services, &[]).await;
+    assert_eq!(stranded(None).await, 1, "no office covers this division");
+    look(&services, &[("COMPLETED", 5)]).await;
     assert_eq!(stranded(Some("dept-hrss")).await, 0);
 }

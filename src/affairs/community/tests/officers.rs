@@ -1,4 +1,4 @@
-//! What the ledger says of that which is done by hand.
+//! Tests of the ledger entries for manual actions.
 
 use serde_json::{Value, json};
 
@@ -12,21 +12,22 @@ use crate::community::{
     link,
 };
 
-/// Only the course of the matter told of it, under whatever `--by` said.
+/// The ledger records the CLI user, whatever `--by` says.
 #[tokio::test]
-async fn the_ledger_names_the_user_of_a_command_once() {
+async fn the_ledger_records_each_manual_action_once_with_its_user() {
     let dir = tempfile::tempdir().unwrap();
-    let desk = CommunityServices { officer: Some("li".to_owned()), ..desk(dir.path()).await };
-    let first = Box::pin(look(&desk, &[("ACCEPTED", 3)])).await.id;
-    Box::pin(look_at(&desk, ("SQ2", "02001"), &[("SUBMITTED", 4)])).await;
-    Box::pin(link::move_request(&desk, "SQ2", &first, "office", "the same")).await.unwrap();
-    let own = Box::pin(link::separate(&desk, "SQ2", "office", "two after all")).await.unwrap().id;
-    let (who, said) = (MatterActor::Office("office".to_owned()), StepInput { step: "take".to_owned(), ..StepInput::default() });
+    let services = CommunityServices { officer: Some("li".to_owned()), ..desk(dir.path()).await };
+    let first = Box::pin(look(&services, &[("ACCEPTED", 3)])).await.id;
+    Box::pin(look_at(&services, ("SQ2", "02001"), &[("SUBMITTED", 4)])).await;
+    Box::pin(link::move_request(&services, "SQ2", &first, "office", "the same")).await.unwrap();
+    let separated = Box::pin(link::separate(&services, "SQ2", "office", "two after all")).await.unwrap().id;
+    let (actor, input) =
+        (MatterActor::Office("office".to_owned()), StepInput { step: "take".to_owned(), ..StepInput::default() });
     for repeated in [false, true] {
-        assert_eq!(Box::pin(act(&desk, &first, &who, &said)).await.unwrap().repeated, repeated);
+        assert_eq!(Box::pin(act(&services, &first, &actor, &input)).await.unwrap().repeated, repeated);
     }
-    let rows = desk.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
-    let noted: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+    let rows = services.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
+    let recorded: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
     let row = |decision: &str, of: &str| json!({ "decision": decision, "of": of, "who": "li" });
-    assert_eq!(noted, [row("service-hand-over", &first), row("service-separate", &own), row("service-act", &first)]);
+    assert_eq!(recorded, [row("service-hand-over", &first), row("service-separate", &separated), row("service-act", &first)]);
 }

@@ -80,8 +80,8 @@ impl UnitOfWork<'_> {
         for matter in self.matters.values_mut() {
             // A platform may report progress before the hub has processed the acceptance.
             let is_under_way = matter.state == "DISPATCHED" || matter.is_open() && matter.worker == "platform";
-            let waits = matter.state == "ACCEPTED" || is_under_way && matter.partner.is_empty();
-            if !waits || matter.dept.is_empty() {
+            let needs_dispatch = matter.state == "ACCEPTED" || is_under_way && matter.partner.is_empty();
+            if !needs_dispatch || matter.dept.is_empty() {
                 continue;
             }
             let partner = partners::department(agreements, &matter.dept, &matter.division, today);
@@ -119,19 +119,19 @@ impl UnitOfWork<'_> {
             }
         }
         let restored = if changed.is_empty() { 0 } else { store::restored::last(&self.desk.store).await?.unwrap_or_default() };
-        let mut tellings: Vec<OutboxEntry> = Vec::new();
+        let mut notifications: Vec<OutboxEntry> = Vec::new();
         for matter in &changed {
-            tellings.extend(outbox::entries_for_change(&self, self.before.get(&matter.id), matter, restored)?);
+            notifications.extend(outbox::entries_for_change(&self, self.before.get(&matter.id), matter, restored)?);
         }
         let mut tx = self.desk.store.begin().await?;
         if !changed.is_empty() {
             let rows = Arg::rows(changed.iter().map(|one| row(&self.desk.keys, one)));
             if tx.execute(SAVE, &[rows]).await? != changed.len() as u64 {
-                return Err(Error::Taken("another process has changed a matter".to_owned()));
+                return Err(Error::Taken("another process has changed the service request".to_owned()));
             }
         }
         self.save_requests(&mut tx, &changed).await?;
-        outbox::enqueue(&mut tx, &self.desk.keys, &tellings).await?;
+        outbox::enqueue(&mut tx, &self.desk.keys, &notifications).await?;
         self.alerts(&mut tx, &changed).await?;
         if let (Some(name), Some((decision, of))) = (&self.desk.officer, &self.decided) {
             Box::pin(Actor::new(name, &self.desk.keys).record_decision(&mut tx, "", json!({ "decision": decision, "of": of })))
@@ -141,33 +141,33 @@ impl UnitOfWork<'_> {
     }
 
     async fn save_requests(&self, tx: &mut Tx, changed: &[Matter]) -> Result<(), Error> {
-        let over = |id: &str| {
+        let has_ended = |id: &str| {
             self.matters.get(id).is_some_and(|one| matches!(one.state.as_str(), "EVALUATED" | "NOT_ACCEPTED" | "WITHDRAWN"))
         };
-        let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| over(id)).collect();
-        let (mut heard, mut placed, mut forgotten) = (Rows::default(), Rows::default(), Rows::default());
+        let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| has_ended(id)).collect();
+        let (mut processed, mut relinked, mut erased) = (Rows::default(), Rows::default(), Rows::default());
         for (id, one) in &self.requests {
-            if let Some(was_in) = self.heard.get(id) {
-                heard.push((
+            if let Some(previous_matter) = self.heard.get(id) {
+                processed.push((
                     (id, &one.matter, &one.link),
-                    (&one.event_id, &one.status, was_in, one.earlier_status_log(), one.first_at),
+                    (&one.event_id, &one.status, previous_matter, one.earlier_status_log(), one.first_at),
                 ));
             } else if self.touched.contains(id) {
-                placed.push((id, &one.matter, &one.link));
+                relinked.push((id, &one.matter, &one.link));
             } else if !ended.contains(one.matter.as_str()) {
                 continue;
             }
-            if over(&one.matter) {
-                forgotten.push(id);
+            if has_ended(&one.matter) {
+                erased.push(id);
             }
         }
-        if !heard.is_empty() && tx.execute(MARK_PROCESSED, &[heard.into()]).await? != self.heard.len() as u64 {
-            return Err(Error::Taken("another process has placed a request".to_owned()));
+        if !processed.is_empty() && tx.execute(MARK_PROCESSED, &[processed.into()]).await? != self.heard.len() as u64 {
+            return Err(Error::Taken("another process has already linked the request".to_owned()));
         }
-        let recalled: Rows =
+        let restored: Rows =
             self.recalled.iter().filter_map(|id| self.requests.get(id)).map(|one| (&one.object_id, &one.record)).collect();
         for (sql, rows) in
-            [(UPDATE_LINKS, placed), (RECALL, recalled), (FORGET, forgotten), (REPROCESS_SCORED, self.scored_requests(changed))]
+            [(UPDATE_LINKS, relinked), (RECALL, restored), (FORGET, erased), (REPROCESS_SCORED, self.scored_requests(changed))]
         {
             if !rows.is_empty() {
                 tx.execute(sql, &[rows.into()]).await?;
@@ -179,15 +179,15 @@ impl UnitOfWork<'_> {
     /// Returns the requests whose score was given after an ending that is only being reported now.
     fn scored_requests(&self, changed: &[Matter]) -> Rows {
         let was_open = |one: &&Matter| self.before.get(&one.id).is_some_and(Matter::is_open);
-        let mut judged = Rows::default();
+        let mut scored = Rows::default();
         for matter in changed.iter().filter(was_open).filter(|one| matches!(one.state.as_str(), "COMPLETED" | "REJECTED")) {
             for one in self.requests_of(&matter.id) {
                 if one.status == "EVALUATED" && one.score > 0 && (self.is_undated || one.said_at >= matter.ended_at) {
-                    judged.push(&one.object_id);
+                    scored.push(&one.object_id);
                 }
             }
         }
-        judged
+        scored
     }
 
     /// Raises an alert for the subdistrict for each overdue matter. Clears it when the matter ends or turns out to have been
@@ -195,10 +195,10 @@ impl UnitOfWork<'_> {
     async fn alerts(&self, tx: &mut Tx, changed: &[Matter]) -> Result<(), Error> {
         let is_late = |one: &Matter| one.escalated_at > 0;
         let concerned = changed.iter().filter(|one| is_late(one) || self.before.get(&one.id).is_some_and(is_late));
-        let (open, over): (Vec<&Matter>, Vec<&Matter>) = concerned.partition(|one| one.is_open() && is_late(one));
+        let (open, resolved): (Vec<&Matter>, Vec<&Matter>) = concerned.partition(|one| one.is_open() && is_late(one));
         let alerts: Vec<Alert> = open.into_iter().map(|matter| self.alert(matter)).collect();
         alert::file(tx, &alerts).await?;
-        let gone: Vec<String> = over.iter().map(|one| alert::id_of(OVERDUE, &one.id)).collect();
+        let gone: Vec<String> = resolved.iter().map(|one| alert::id_of(OVERDUE, &one.id)).collect();
         alert::mark_gone(tx, &gone).await
     }
 

@@ -1,19 +1,19 @@
-//! What happens to a withdrawal between being due and being counted.
+//! Tests of a withdrawal between becoming due and being counted.
 
 use super::*;
 
 #[tokio::test]
-async fn a_withdrawal_gives_way_to_a_newer_record_unless_it_may_be_on_its_way() {
+async fn a_newer_record_replaces_a_withdrawal_that_was_never_attempted() {
     for attempted in [false, true] {
         let world = World::new().await;
         world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
         let id = world.open("p").await;
         world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
-        let done = answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
-        assert_eq!(done, answer::AnswerOutcome::Answered);
+        let outcome = answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+        assert_eq!(outcome, answer::AnswerOutcome::Answered);
         if attempted {
-            let mute = Broker(AtomicUsize::new(0), Confirm::TimedOut);
-            assert!(worker::step(&mute, &world.books, &world.agreements).await.is_err());
+            let timing_out = Broker(AtomicUsize::new(0), Confirm::TimedOut);
+            assert!(worker::step(&timing_out, &world.books, &world.agreements).await.is_err());
         }
         world.word("e3", 3, &["p", "m"], &[("m", "张*")]).await;
         let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
@@ -26,17 +26,17 @@ async fn a_withdrawal_gives_way_to_a_newer_record_unless_it_may_be_on_its_way() 
         } else {
             assert_eq!((kinds[0], closed, published), (("m", "version", "received"), 1, 0));
         }
-        // Said again by a desk, it is refused; and nothing is done twice.
-        let again = answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await;
-        assert_eq!(again.unwrap_err().code, ANSWERED);
+        // A repeated answer is rejected, and nothing is done twice.
+        let repeated = answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await;
+        assert_eq!(repeated.unwrap_err().code, ANSWERED);
         assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 0);
         assert_eq!(broker.0.load(Ordering::SeqCst), published);
     }
 }
 
-/// It left all the same and was never counted: the books had it in flight for good.
+/// A withdrawal that is published but never counted would stay in flight in reconciliation forever.
 #[tokio::test]
-async fn a_withdrawal_whose_receiver_is_waived_meanwhile_stays_or_is_counted() {
+async fn a_concurrently_waived_withdrawal_is_either_unsent_or_counted() {
     for (when, then, expected) in [("BEFORE", "SELECT RAISE(IGNORE);", 0), ("AFTER", "", 1)] {
         let world = World::new().await;
         world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
@@ -56,9 +56,9 @@ async fn a_withdrawal_whose_receiver_is_waived_meanwhile_stays_or_is_counted() {
     }
 }
 
-/// Once its copies were gone, a record that still had the wrong value closed the dispute as corrected.
+/// After its copies expire, a record that still has the wrong value must not close the dispute as corrected.
 #[tokio::test]
-async fn none_is_due_by_a_record_that_was_found_unchanged() {
+async fn a_record_found_unchanged_stays_unchanged_after_its_copies_expire() {
     let world = World::new().await;
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;

@@ -1,8 +1,8 @@
-//! Reports as the store has them, without the way there.
+//! Inserts test reports directly into the database.
 
 use super::{Store, TOWN};
 
-/// What tests vary of a row of `disaster_report`.
+/// The columns of `disaster_report` that tests vary.
 pub(super) struct Stored<'a> {
     pub key: &'a str,
     pub event: &'a str,
@@ -19,13 +19,13 @@ pub(super) struct Stored<'a> {
 }
 
 impl<'a> Stored<'a> {
-    /// The first report of an event, just entered by [`TOWN`]. Its key is the number of the event.
+    /// Builds an event's first report, just entered by [`TOWN`]. Its key is the event number.
     pub fn first(event: &'a str, as_of: i64, stated: &'a str) -> Self {
-        let (key, place, kind, status) = (event, TOWN, "INITIAL", "ENTERED");
-        Self { key, event, place, seq: 1, kind, occurred_at: 0, as_of, submitted_at: as_of, revision: 1, status, stated }
+        let (key, area, kind, status) = (event, TOWN, "INITIAL", "ENTERED");
+        Self { key, event, place: area, seq: 1, kind, occurred_at: 0, as_of, submitted_at: as_of, revision: 1, status, stated }
     }
 
-    /// A continuing report of the event `e`, submitted at 0 whatever time its figures have.
+    /// Builds a continuing report of the event `e`, with a submission time of 0.
     pub fn continuing(key: &'a str, seq: i64, as_of: i64, status: &'a str) -> Self {
         Self { key, seq, kind: "CONTINUING", submitted_at: 0, status, ..Self::first("e", as_of, "{}") }
     }

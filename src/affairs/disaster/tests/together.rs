@@ -1,4 +1,4 @@
-//! Two things at once: who entered a report, what became of it, and who looks at it.
+//! Tests of combined conditions: the reporting level, the report's status and the viewing office.
 
 use serde_json::json;
 
@@ -7,34 +7,34 @@ use super::{
     report_actions,
 };
 
-/// It comes as checked by the county, so nobody was ever asked.
+/// A county's own report arrives as approved by the county, so the next level must answer its questions.
 #[test]
-fn what_a_county_or_prefecture_typed_is_asked_back_by_the_office_above() {
-    for (place, entered, passed) in [(COUNTY, "COUNTY_CHECKED", "PREF_CHECKED"), ("220200000000", "PREF_CHECKED", "PROV_CHECKED")]
+fn county_and_prefecture_reports_stay_open_for_the_next_level() {
+    for (area, entered, passed) in [(COUNTY, "COUNTY_CHECKED", "PREF_CHECKED"), ("220200000000", "PREF_CHECKED", "PROV_CHECKED")]
     {
         for (status, open) in [(entered, 1), (passed, 0)] {
-            let mut typed = report(place, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 500 }));
-            typed.status = status.to_owned();
-            assert_eq!(at(&[typed], "220000000000", "13T20:00:00").places.asked.len(), open, "{place} {status}");
+            let mut report_entered = report(area, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "A03": 500 }));
+            report_entered.status = status.to_owned();
+            assert_eq!(at(&[report_entered], "220000000000", "13T20:00:00").places.asked.len(), open, "{area} {status}");
         }
     }
 }
 
-/// The province saw one township without damage, and nothing of fifty thousand people.
+/// A "no change" report has no figures that could replace the county's.
 #[test]
-fn a_township_that_has_only_said_nothing_new_leaves_the_figures_of_its_county() {
-    let typed = || report(COUNTY, 1, "INITIAL", "13T19:00:00", json!({ "A02": 50_000 }));
+fn a_township_zero_report_does_not_supersede_county_figures() {
+    let county_report = || report(COUNTY, 1, "INITIAL", "13T19:00:00", json!({ "A02": 50_000 }));
     for (kind, figures, expected) in
         [("ZERO", json!({}), 50_000), ("ZERO", json!({ "A02": 7 }), 7), ("INITIAL", json!({ "A02": 0 }), 0)]
     {
-        let view = at(&[typed(), report(TOWN, 1, kind, "13T19:30:00", figures)], "220000000000", "13T20:00:00");
+        let view = at(&[county_report(), report(TOWN, 1, kind, "13T19:30:00", figures)], "220000000000", "13T20:00:00");
         assert_eq!(view.totals["A02"], expected, "{kind}");
     }
 }
 
-/// The county returned the only report, and was told that every township had reported in time.
+/// If the only report is returned, the townships must not appear to have reported.
 #[test]
-fn townships_are_silent_also_where_no_report_counts() {
+fn lists_silent_townships_even_if_no_report_counts() {
     for (seq, status) in [(1, "RETURNED"), (2, "ENTERED")] {
         let mut only = [report(TOWN, seq, "INITIAL", "13T19:00:00", json!({ "A03": 12 }))];
         only[0].status = status.to_owned();
@@ -43,37 +43,37 @@ fn townships_are_silent_also_where_no_report_counts() {
         assert_eq!(places.due[OTHER], millis("2017-07-13T20:00:00+08:00"));
         assert!(at(&only, COUNTY, "13T18:30:00").places.silent.is_empty());
     }
-    let mut twice = ["220381100000", "220184100000"].map(|place| report(place, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1 })));
+    let mut twice = ["220381100000", "220184100000"].map(|area| report(area, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1 })));
     twice[0].status = "RETURNED".to_owned();
     assert!(at(&twice, "220000000000", "13T22:00:00").places.silent.is_empty(), "it reports under its new code");
 }
 
-/// Twelve dead behind a missing number were checked by all, and neither sent nor named as left out.
+/// An approved report after a gap is not submitted, so it must be listed as left out.
 #[test]
-fn a_checked_report_that_does_not_count_is_named_as_left_out() {
+fn lists_an_approved_but_excluded_report_as_left_out() {
     let checked = |seq: i64, time: &str, dead: i64| Report {
         status: "PROV_CHECKED".to_owned(),
         ..report(TOWN, seq, "CONTINUING", time, json!({ "A03": dead }))
     };
-    let (first, waits) = (checked(1, "13T19:00:00", 1), report(TOWN, 2, "CONTINUING", "15T00:00:00", json!({ "A03": 20 })));
+    let (first, unverified) = (checked(1, "13T19:00:00", 1), report(TOWN, 2, "CONTINUING", "15T00:00:00", json!({ "A03": 20 })));
     for (reports, dead) in [
         (vec![first.clone(), checked(3, "15T00:00:00", 12)], Some(1)),
         (vec![first.clone(), checked(2, "16T00:00:00", 12)], Some(1)),
-        (vec![first, waits, checked(3, "14T00:00:00", 12)], Some(1)),
+        (vec![first, unverified, checked(3, "14T00:00:00", 12)], Some(1)),
         (vec![checked(2, "14T00:00:00", 12)], None),
     ] {
-        let told = ministry_report::ministry_overview(EVENT, &reports, "220000000000", millis("2017-07-15T08:00:00+08:00"));
+        let overview = ministry_report::ministry_overview(EVENT, &reports, "220000000000", millis("2017-07-15T08:00:00+08:00"));
         let last = reports.last().unwrap();
-        let named: Vec<_> = told.left_out.iter().filter(|(place, _)| place == TOWN).map(|(_, report)| *report).collect();
+        let named: Vec<_> = overview.left_out.iter().filter(|(area, _)| area == TOWN).map(|(_, report)| *report).collect();
         assert_eq!(named, [Some(last)]);
-        assert!(told.uncounted.contains(last.key.as_str()) && !told.ready.contains(&last));
-        assert_eq!(told.verified.totals.get("A03").and_then(serde_json::Value::as_i64), dead);
+        assert!(overview.uncounted.contains(last.key.as_str()) && !overview.ready.contains(&last));
+        assert_eq!(overview.verified.totals.get("A03").and_then(serde_json::Value::as_i64), dead);
     }
 }
 
-/// Twelve dead left the sums with the first report under the other number, and nobody was asked.
+/// The first report under the other number replaces the earlier figures, so an omission must be flagged.
 #[test]
-fn figures_are_held_against_those_of_an_event_that_was_merged() {
+fn compares_figures_across_merged_events() {
     let other = |time: &str, stated: serde_json::Value| Report {
         key: "other".to_owned(),
         event_no: "0".to_owned(),
@@ -81,14 +81,17 @@ fn figures_are_held_against_those_of_an_event_that_was_merged() {
     };
     let first = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 12 }));
     assert_eq!(asked(&[first.clone(), other("13T21:00:00", json!({ "A02": 50 }))]), ["CH-7563 A03"]);
-    assert!(asked(&[first.clone(), other("13T18:30:00", json!({ "A03": 3 }))]).is_empty(), "these were the earlier ones");
-    // What was checked under the other number does not hide a fall under its own.
+    assert!(
+        asked(&[first.clone(), other("13T18:30:00", json!({ "A03": 3 }))]).is_empty(),
+        "the other event's figures are the earlier ones"
+    );
+    // An approval under the other number does not hide a decrease under the same number.
     let between = Report { status: "COUNTY_CHECKED".to_owned(), ..other("13T21:00:00", json!({ "A03": 0 })) };
     assert_eq!(asked(&[first, between, report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A03": 3 }))]), ["CH-7558 A03"]);
 }
 
 #[tokio::test]
-async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_reason() {
+async fn approving_a_questioned_report_of_a_merged_event_needs_a_reason() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     for (event, as_of, stated) in [("b", 1_i64, r#"{"A03": 12}"#), ("a", 2, r#"{"A03": 3}"#)] {
@@ -99,9 +102,9 @@ async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_re
     assert_eq!(report_actions::apply_step(&store, "a", &step).await.unwrap_err().code, crate::disaster::OPEN_QUESTIONS);
 }
 
-/// The dead of one disaster took the place of those of another for good, and a merge in the wrong direction stayed.
+/// Undoing a merge restores the figures, and allows a merge in the other direction.
 #[tokio::test]
-async fn a_wrong_merge_is_taken_back() {
+async fn a_merge_can_be_undone() {
     use crate::disaster::{NO_EVENT, NO_REASON, load, merge_target, view::roll_up};
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
@@ -121,9 +124,9 @@ async fn a_wrong_merge_is_taken_back() {
     assert!(report_actions::merge(&store, "b", "a", "the other way", Actor::unrecorded("")).await.unwrap());
 }
 
-/// Nobody was named, and a second merge left nothing of the first.
+/// The journal must also keep a merge that a second merge replaces.
 #[tokio::test]
-async fn who_merges_or_separates_events_or_adds_figures_stands_in_the_ledger() {
+async fn audits_merges_separations_and_agency_figures() {
     const INTO: &str = "0102002017071322022102";
     let folder = tempfile::tempdir().unwrap();
     let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
@@ -134,7 +137,7 @@ async fn who_merges_or_separates_events_or_adds_figures_stands_in_the_ledger() {
     Box::pin(report_actions::separate(&store, EVENT, "third", by)).await.unwrap();
     Box::pin(super::agency_figures::save_figures(&store, EVENT, &[], by)).await.unwrap();
     let rows = store.read("SELECT body FROM ledger ORDER BY seq", &[]).await.unwrap();
-    let said: Vec<serde_json::Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+    let entries: Vec<serde_json::Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
     let row = |decision: &str, of: &[&str]| json!({ "decision": decision, "of": of.join(" "), "who": "li" });
     let expected = [
         row("disaster-merge", &[EVENT, "***"]),
@@ -142,15 +145,15 @@ async fn who_merges_or_separates_events_or_adds_figures_stands_in_the_ledger() {
         row("disaster-separate", &[EVENT, INTO]),
         row("disaster-figures", &[EVENT]),
     ];
-    assert_eq!(said, expected);
+    assert_eq!(entries, expected);
     let journal = store.read("SELECT reason FROM disaster_act ORDER BY reason", &[]).await.unwrap();
     let second = format!("{INTO} second");
     assert_eq!(journal.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [second.as_str(), "mistyped first", "third"]);
 }
 
-/// The dead of another flood, entered under a wrong number, stood beside this one's for good.
+/// Figures may have been imported under the wrong event number.
 #[tokio::test]
-async fn published_figures_are_taken_back_by_the_file_that_brought_them() {
+async fn removes_agency_figures_by_their_file() {
     use super::agency_figures;
     let folder = tempfile::tempdir().unwrap();
     let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
@@ -168,13 +171,13 @@ async fn published_figures_are_taken_back_by_the_file_that_brought_them() {
     assert_eq!(agency_figures::load_figures(&store, EVENT, i64::MAX).await.unwrap(), right);
     assert_eq!(agency_figures::load_figures(&store, "other", i64::MAX).await.unwrap(), wrong);
     let rows = store.read("SELECT body FROM ledger ORDER BY seq", &[]).await.unwrap();
-    let said: Vec<serde_json::Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
-    assert_eq!(said, [json!({ "decision": "disaster-figures-remove", "of": EVENT, "who": "li" })]);
+    let entries: Vec<serde_json::Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+    assert_eq!(entries, [json!({ "decision": "disaster-figures-remove", "of": EVENT, "who": "li" })]);
 }
 
-/// Its daily report of 9:30 was late, and its figures were stale from 9:00 on.
+/// A prefecture's daily report is due at 10:00, not at the county's 9:00.
 #[test]
-fn what_a_prefecture_typed_goes_by_its_own_clock() {
+fn a_prefecture_report_uses_the_prefecture_deadline() {
     let prefecture = "220200000000";
     for (kind, of_county, of_prefecture) in [
         ("INITIAL", "13T20:00:00", "13T22:00:00"),
@@ -182,20 +185,20 @@ fn what_a_prefecture_typed_goes_by_its_own_clock() {
         ("ZERO", "14T09:00:00", "14T10:00:00"),
         ("FINAL", "18T19:00:00", "21T19:00:00"),
     ] {
-        for (place, due) in [(TOWN, of_county), (COUNTY, of_county), (prefecture, of_prefecture)] {
-            let mut typed = report(place, 1, kind, "13T19:00:00", json!({ "A02": 100 }));
-            typed.submitted_at = millis(&format!("2017-07-{due}+08:00")) + 1_000;
-            assert_eq!(typed.seconds_late(), 1, "{kind} {place}");
+        for (area, due) in [(TOWN, of_county), (COUNTY, of_county), (prefecture, of_prefecture)] {
+            let mut entered = report(area, 1, kind, "13T19:00:00", json!({ "A02": 100 }));
+            entered.submitted_at = millis(&format!("2017-07-{due}+08:00")) + 1_000;
+            assert_eq!(entered.seconds_late(), 1, "{kind} {area}");
         }
     }
-    let typed = [report(prefecture, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 }))];
-    assert!(at(&typed, "220000000000", "14T09:59:59").places.stale.is_empty());
-    assert_eq!(at(&typed, "220000000000", "14T10:00:00").places.stale, [prefecture]);
+    let entered = [report(prefecture, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 }))];
+    assert!(at(&entered, "220000000000", "14T09:59:59").places.stale.is_empty());
+    assert_eq!(at(&entered, "220000000000", "14T10:00:00").places.stale, [prefecture]);
 }
 
-/// The console said that twelve dead must be reported at once, and the report was refused for too few of them.
+/// A future-dated report must not hide the deaths in another report.
 #[tokio::test]
-async fn a_mistyped_year_does_not_stop_a_direct_report() {
+async fn a_mistyped_year_does_not_block_a_direct_report() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let mistyped = millis("2107-07-13T19:00:00+08:00");
@@ -206,9 +209,9 @@ async fn a_mistyped_year_does_not_stop_a_direct_report() {
     assert_eq!(report_actions::apply_step(&store, "b", &step).await.unwrap().status, "REPORTED");
 }
 
-/// Its dead were in no sum, and once the missing report had come it was not among those to be sent.
+/// Otherwise it could not be submitted once the missing report arrives.
 #[tokio::test]
-async fn a_report_that_does_not_count_is_not_marked_as_reported() {
+async fn an_excluded_report_cannot_be_submitted() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let step = report_actions::Step { act: ReportAction::Report, office: "220000", reason: "", at: 9, officer: None };
@@ -217,15 +220,15 @@ async fn a_report_that_does_not_count_is_not_marked_as_reported() {
         [("gap", 2_i64, 5_i64, false), ("first", 1, 4, true), ("older", 3, 3, false), ("ahead", 4, ahead, false)]
     {
         Stored::continuing(key, seq, as_of, "PROV_CHECKED").put(&store).await;
-        let refusal = report_actions::apply_step(&store, key, &step).await.err().map(|fault| fault.code);
-        assert_eq!(refusal, (!counts).then_some(crate::disaster::ILLEGAL_ACT), "{key}");
+        let error_code = report_actions::apply_step(&store, key, &step).await.err().map(|fault| fault.code);
+        assert_eq!(error_code, (!counts).then_some(crate::disaster::ILLEGAL_ACT), "{key}");
     }
     assert_eq!(report_actions::apply_step(&store, "gap", &step).await.unwrap().status, "REPORTED");
 }
 
-/// A report with a slip in its day was refused, yet the view of that day and the curve had its figures.
+/// A report with a mistyped day must not appear in that day's view or in the trend.
 #[test]
-fn a_report_with_older_figures_counts_for_no_earlier_time_either() {
+fn an_out_of_order_report_is_also_excluded_from_earlier_views() {
     let mut reports = [
         report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1 })),
         report(TOWN, 2, "CONTINUING", "15T00:00:00", json!({ "A03": 2 })),
@@ -240,7 +243,7 @@ fn a_report_with_older_figures_counts_for_no_earlier_time_either() {
 
     reports[1].status = "ENTERED".to_owned();
     reports[1].as_of = millis("2107-07-15T00:00:00+08:00");
-    assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "one that is dated far ahead stops nothing");
+    assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "a far-future report excludes nothing");
     reports[2].submitted_at = millis("2107-07-16T08:00:00+08:00");
-    assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "nor where the sender's clock has that year");
+    assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "even if the sender's clock has the wrong year");
 }

@@ -82,18 +82,19 @@ pub async fn contracts_ending(
 impl InstitutionApi {
     /// Returns the caller's contract, or an error if it is not valid on `day`.
     pub(in crate::settlement) async fn contract(&self, caller: &Caller, day: Date) -> Result<Contract, Error> {
-        let known = self.contract_of(&caller.institution).await?;
-        let refused = |message: &'static str| Fault::new(NO_CONTRACT, message).hint("ask the county's bureau of civil affairs");
-        match known.as_ref() {
-            None => Err(refused("no hospital or pharmacy of this code is known").into()),
+        let found = self.contract_of(&caller.institution).await?;
+        let no_contract =
+            |message: &'static str| Fault::new(NO_CONTRACT, message).hint("contact the county's civil affairs bureau");
+        match found.as_ref() {
+            None => Err(no_contract("no hospital or pharmacy has this code").into()),
             Some(contract) if contract.holds(day) => Ok(contract.clone()),
-            Some(_) => Err(refused("the institution is not under contract on this day").into()),
+            Some(_) => Err(no_contract("the institution is not under contract on this day").into()),
         }
     }
 
     pub(in crate::settlement) async fn contract_of(&self, institution: &str) -> Result<Arc<Option<Contract>>, Error> {
-        if let Some(known) = self.contracts.get(institution) {
-            return Ok(known);
+        if let Some(cached) = self.contracts.get(institution) {
+            return Ok(cached);
         }
         let found = Arc::new(self.recorded_after(institution, i64::MIN).await?);
         // Do not cache a miss, because the institution's record may arrive at any moment.

@@ -13,8 +13,8 @@ use base::clock;
 
 impl InstitutionApi {
     /// Returns the caller's settlements and reversals of a day, with their count and sum.
-    pub(super) async fn day_file(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let date = clock::iso_date(day(given, "date")?);
+    pub(super) async fn day_file(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let date = clock::iso_date(day(params, "date")?);
         let sql = format!(
             "SELECT {}, recon FROM settlement WHERE settled_on = $1 AND institution = $2 AND adjusts = 0 ORDER BY settled_at, settle_no",
             Settlement::COLUMNS
@@ -37,9 +37,9 @@ impl InstitutionApi {
     }
 
     /// Reconciles the institution's list for a day. Differences stay open until one side resolves them.
-    pub(super) async fn check_day(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let date = clock::iso_date(day(given, "date")?);
-        let lines = given.get("lines").cloned().unwrap_or_default();
+    pub(super) async fn check_day(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let date = clock::iso_date(day(params, "date")?);
+        let lines = params.get("lines").cloned().unwrap_or_default();
         // Do not pass on the serde_json error, because it may quote a value.
         let site: Vec<SiteLine> =
             serde_json::from_value(lines).map_err(|_| invalid_field("lines", "objects with idem_key, aid_pay and status"))?;

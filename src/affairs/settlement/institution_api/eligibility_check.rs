@@ -24,24 +24,24 @@ const INSERT_DISCLOSURES: &str = "INSERT INTO person_event (person_key, event_id
      ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
 
 impl InstitutionApi {
-    pub(super) async fn check(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let on = day_or_today(given, day_field(given))?;
+    pub(super) async fn check(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let on = day_or_today(params, day_field(params))?;
         let contract = self.contract(caller, clock::today().min(on)).await?;
-        let (number, snapshot) = self.look_up(&contract, given, on).await?;
+        let (number, snapshot) = self.look_up(&contract, params, on).await?;
         self.enforce_lookup_limit(caller, &number).await?;
-        let mut answer = self.desk.with_remaining_caps(&number, &snapshot, on).await?;
+        let mut response = self.desk.with_remaining_caps(&number, &snapshot, on).await?;
         if contract.pharmacy {
-            (answer.category, answer.reason) = (None, None);
-            answer.name.clear();
+            (response.category, response.reason) = (None, None);
+            response.name.clear();
             // The snapshot version would reveal the reason: whether the hub knows the person, and has records of aid or of a
             // death.
-            if !answer.eligible {
-                "none".clone_into(&mut answer.snapshot);
+            if !response.eligible {
+                "none".clone_into(&mut response.snapshot);
             }
-            answer.cap_left.retain(|service, _| service == "pharmacy");
+            response.cap_left.retain(|service, _| service == "pharmacy");
         }
         self.log_disclosure(caller, &snapshot).await?;
-        Ok(to_json(&answer))
+        Ok(to_json(&response))
     }
 
     /// Looks up the patient's eligibility on a date. For a pharmacy, a category without pharmacy aid is treated as no
@@ -49,11 +49,11 @@ impl InstitutionApi {
     pub(super) async fn look_up(
         &self,
         contract: &Contract,
-        given: &Map<String, Value>,
+        params: &Map<String, Value>,
         on: Date,
     ) -> Result<(String, Arc<Snapshot>), Error> {
         let policy = self.desk.policy()?;
-        let (number, mut snapshot) = self.desk.register.look_up(&text(given, "id_number")?, on).await?;
+        let (number, mut snapshot) = self.desk.register.look_up(&text(params, "id_number")?, on).await?;
         let gets_nothing = |category| policy.rule(category, "pharmacy", Some(&snapshot.home), on).is_err();
         if contract.pharmacy && snapshot.category.is_some_and(gets_nothing) {
             Arc::make_mut(&mut snapshot).category = None;
@@ -64,16 +64,16 @@ impl InstitutionApi {
     /// Counts an ID number, known or not, towards the institution's daily lookup limit. The limit exists because nothing
     /// proves that the patient is present.
     pub(super) async fn enforce_lookup_limit(&self, caller: &Caller, number: &str) -> Result<(), Error> {
-        let Some(most) = caller.persons_per_day else { return Ok(()) };
-        let asker = format!("{}:{}", caller.partner, caller.institution);
-        let id = self.desk.hash.hex(&format!("asked/{asker}/{number}"));
-        match Box::pin(query_quota::count(&self.desk.store, &asker, "settlement", &id, most.get())).await? {
+        let Some(limit) = caller.persons_per_day else { return Ok(()) };
+        let requester = format!("{}:{}", caller.partner, caller.institution);
+        let id = self.desk.hash.hex(&format!("asked/{requester}/{number}"));
+        match Box::pin(query_quota::count(&self.desk.store, &requester, "settlement", &id, limit.get())).await? {
             QuotaStatus::Within => {}
             QuotaStatus::Last => {
-                tracing::warn!(code = %TOO_MANY, partner = %asker, "an institution has asked about as many persons as a day allows");
+                tracing::warn!(code = %TOO_MANY, partner = %requester, "an institution has reached its daily limit of person lookups");
             }
             QuotaStatus::Beyond => {
-                let fault = Fault::new(TOO_MANY, "you have asked about as many persons today as you may");
+                let fault = Fault::new(TOO_MANY, "you have reached today's limit of person lookups");
                 return Err(fault.hint("patients who are entitled can still be registered and settled").into());
             }
         }
@@ -100,19 +100,19 @@ impl InstitutionApi {
         tx: &mut Tx,
         caller: &Caller,
         name: &str,
-        asked: &[&Snapshot],
+        snapshots: &[&Snapshot],
     ) -> Result<bool, Error> {
         let today = clock::iso_date(clock::today());
         // One entry per person, institution and day is enough to show who has the data.
         let row = |person: &str| {
-            let told = self.desk.hash.hex(&format!("{}/{person}/{today}", caller.institution));
-            (person.to_owned(), format!("told-{}", unlike_numbers(&Sha256::digest(told)[..12])))
+            let digest = self.desk.hash.hex(&format!("{}/{person}/{today}", caller.institution));
+            (person.to_owned(), format!("told-{}", unlike_numbers(&Sha256::digest(digest)[..12])))
         };
-        let rows: BTreeSet<_> = asked.iter().filter(|one| !one.person.is_empty()).map(|one| row(&one.person)).collect();
+        let rows: BTreeSet<_> = snapshots.iter().filter(|one| !one.person.is_empty()).map(|one| row(&one.person)).collect();
         if rows.is_empty() {
             return Ok(false);
         }
-        let fresh = tx.read(INSERT_DISCLOSURES, &[Arg::rows(&rows)]).await?;
+        let inserted = tx.read(INSERT_DISCLOSURES, &[Arg::rows(&rows)]).await?;
         let entry = |event: String| Entry {
             kind: Kind::Delivered,
             body: json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution }),
@@ -121,7 +121,7 @@ impl InstitutionApi {
             bookdate: today.clone(),
             dataset: "medical-settlement".to_owned(),
         };
-        let entries: Vec<Entry> = fresh.iter().map(|row| entry(row.text(0))).collect();
+        let entries: Vec<Entry> = inserted.iter().map(|row| entry(row.text(0))).collect();
         chain::append_shared(&self.desk.keys.ledger, tx, name, &entries).await?;
         Ok(!entries.is_empty())
     }
@@ -129,11 +129,11 @@ impl InstitutionApi {
 
 /// Chooses the field with the date to check: `date`, or else `admit_date` as in all other calls. Systems send blanks, zeros,
 /// `null` or their calendar's minimum or maximum for "not yet admitted".
-fn day_field(given: &Map<String, Value>) -> &'static str {
+fn day_field(params: &Map<String, Value>) -> &'static str {
     let is_end = |text: &str| ["0001", "1753", "1899", "1900", "1970", "9999"].iter().any(|year| text.starts_with(year));
     let is_day = |text: &str| !is_end(text) && text.contains(|c: char| c.is_numeric() && c != '0');
-    let admitted = given.get("admit_date").is_some_and(|day| day.as_str().map_or_else(|| is_day(&day.to_string()), is_day));
-    if admitted && given.get("date").is_none_or(Value::is_null) { "admit_date" } else { "date" }
+    let admitted = params.get("admit_date").is_some_and(|day| day.as_str().map_or_else(|| is_day(&day.to_string()), is_day));
+    if admitted && params.get("date").is_none_or(Value::is_null) { "admit_date" } else { "date" }
 }
 
 #[cfg(test)]
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_placeholder_is_no_day_of_admission() {
+    fn ignores_a_placeholder_admission_date() {
         let field = |day: Value| day_field(&Map::from_iter([("admit_date".to_owned(), day)]));
         for day in [json!("0001-01-01T00:00:00"), json!("9999-12-31"), json!("null"), json!(" "), json!(0), json!(null)] {
             assert_eq!(field(day.clone()), "date", "{day}");

@@ -19,23 +19,23 @@ use base::{clock, error::Fault};
 const MAX_LINES: usize = 5_000;
 
 impl InstitutionApi {
-    pub(super) async fn upload(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let settlement = self.find_own_settlement(caller, given, "settle_no").await?;
+    pub(super) async fn upload(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let settlement = self.find_own_settlement(caller, params, "settle_no").await?;
         if settlement.status == "REVERSED" || !settlement.reverses.is_empty() {
             return Err(Fault::new(LINES, "the settlement was reversed").at_pointer("/settle_no").into());
         }
-        let first = ordinal(given, "first")?;
+        let first = ordinal(params, "first")?;
         let more =
-            matches!(given.get("more"), Some(Value::Bool(true))) || given.get("more").and_then(Value::as_str) == Some("true");
-        let lines = given.get("lines").and_then(Value::as_array).filter(|lines| (1..=MAX_LINES).contains(&lines.len()));
+            matches!(params.get("more"), Some(Value::Bool(true))) || params.get("more").and_then(Value::as_str) == Some("true");
+        let lines = params.get("lines").and_then(Value::as_array).filter(|lines| (1..=MAX_LINES).contains(&lines.len()));
         let lines = lines.ok_or_else(|| {
-            Fault::new(MISSING, "the lines are missing or too many")
+            Fault::new(MISSING, "the lines are missing or exceed the limit")
                 .at_pointer("/lines")
                 .expected(format!("1 to {MAX_LINES} lines"))
         })?;
         let mut sum = Decimal::ZERO;
-        for (place, line) in lines.iter().enumerate() {
-            sum += amount_of(line, place)?;
+        for (index, line) in lines.iter().enumerate() {
+            sum += amount_of(line, index)?;
         }
         let count = i64::try_from(lines.len()).unwrap_or(i64::MAX);
         let body = self.desk.keys.seal(Value::Array(lines.clone()).to_string().as_bytes());
@@ -55,26 +55,26 @@ impl InstitutionApi {
             tx.execute("DELETE FROM aid_lines WHERE settle_no = $1 AND first > $2", &args[..2]).await?;
         }
         let sql = "SELECT CAST(COALESCE(SUM(lines), 0) AS BIGINT), CAST(COALESCE(SUM(amount), 0) AS BIGINT) FROM aid_lines WHERE settle_no = $1";
-        let (held, all) = tx.read(sql, &args[..1]).await?.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
-        let total = format!("{:.2}", yuan(all));
-        if !more && held != first - 1 + count {
-            let fault = Fault::new(LINES, "pieces of the lines are missing, or overlap").at_pointer("/first");
-            return Err(fault.hint("upload all pieces, each beginning with the number of its first line").into());
+        let (stored_lines, stored_sum) = tx.read(sql, &args[..1]).await?.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
+        let total = format!("{:.2}", yuan(stored_sum));
+        if !more && stored_lines != first - 1 + count {
+            let fault = Fault::new(LINES, "chunks of lines are missing or overlap").at_pointer("/first");
+            return Err(fault.hint("upload every chunk, with `first` set to the number of its first line").into());
         }
         if !more && total != settlement.total {
-            let fault = Fault::new(LINES, format!("the lines make {total}")).at_pointer("/lines");
+            let fault = Fault::new(LINES, format!("the lines add up to {total}")).at_pointer("/lines");
             return Err(fault.expected(format!("the total of the settlement, {}", settlement.total)).into());
         }
         tx.commit().await?;
-        Ok(json!({ "settle_no": number, "lines": held, "sum": total, "total": settlement.total, "complete": !more }))
+        Ok(json!({ "settle_no": number, "lines": stored_lines, "sum": total, "total": settlement.total, "complete": !more }))
     }
 }
 
 /// Validates an expense line and returns its amount.
-fn amount_of(line: &Value, place: usize) -> Result<Decimal, Fault> {
+fn amount_of(line: &Value, index: usize) -> Result<Decimal, Fault> {
     let at = |mut fault: Fault| {
         let field = fault.place.pointer.take().unwrap_or_default();
-        fault.at_pointer(format!("/lines/{place}{field}"))
+        fault.at_pointer(format!("/lines/{index}{field}"))
     };
     let line = line.as_object().ok_or_else(|| at(invalid_field("", "an object")))?;
     text(line, "code").map_err(at)?;
@@ -84,16 +84,16 @@ fn amount_of(line: &Value, place: usize) -> Result<Decimal, Fault> {
         return Err(at(invalid_field("name", "1 to 200 characters")));
     }
     let (qty, price) = (decimal(line, "qty").map_err(at)?, decimal(line, "price").map_err(at)?);
-    let (whole, in_scope) = (fen_exact(line, "amount").map_err(at)?, fen_exact(line, "in_scope").map_err(at)?);
+    let (line_amount, in_scope) = (fen_exact(line, "amount").map_err(at)?, fen_exact(line, "in_scope").map_err(at)?);
     // Allow a difference of one fen, because the unit price is rounded.
-    let differs = qty.checked_mul(price).is_none_or(|made| (made - whole).abs() > Decimal::new(1, 2));
+    let differs = qty.checked_mul(price).is_none_or(|product| (product - line_amount).abs() > Decimal::new(1, 2));
     if differs {
-        return Err(at(Fault::new(LINES, "quantity and price do not make the amount").at_pointer("/amount")));
+        return Err(at(Fault::new(LINES, "quantity times price does not equal the amount").at_pointer("/amount")));
     }
-    if in_scope.abs() > whole.abs() || (in_scope * whole).is_sign_negative() && !in_scope.is_zero() {
-        return Err(at(Fault::new(LINES, "more is in scope than the line has").at_pointer("/in_scope")));
+    if in_scope.abs() > line_amount.abs() || (in_scope * line_amount).is_sign_negative() && !in_scope.is_zero() {
+        return Err(at(Fault::new(LINES, "the in-scope amount exceeds the line's amount").at_pointer("/in_scope")));
     }
-    Ok(whole)
+    Ok(line_amount)
 }
 
 /// Parses a quantity or price with up to six decimals, tolerating floating-point noise.
@@ -121,9 +121,9 @@ fn fen_exact(line: &Map<String, Value>, field: &str) -> Result<Decimal, Fault> {
 mod tests {
     use super::*;
 
-    /// By SOAP every amount is a text, and these were refused.
+    /// In SOAP every amount is a string, often printed from a float.
     #[test]
-    fn what_floating_point_prints_is_taken_and_a_part_of_a_fen_is_not() {
+    fn accepts_float_noise_but_rejects_fractions_of_a_fen() {
         let line = |price: &str, amount: &str| {
             let line = json!({ "code": "a", "name": "a", "qty": "1", "price": price, "amount": amount, "in_scope": "1.1368683772161603E-13" });
             amount_of(&line, 0).ok().map(|amount| format!("{amount:.2}"))

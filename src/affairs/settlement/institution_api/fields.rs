@@ -34,8 +34,8 @@ pub(super) const SETTLED: [&str; 10] =
 ///
 /// Bills are checked with their amounts instead. Registrations may have any fields, because no money moves and all their
 /// deciding fields are required.
-pub(super) fn check(call: InstitutionCall, given: &Map<String, Value>) -> Result<(), Fault> {
-    let own: &[&str] = match call {
+pub(super) fn check(call: InstitutionCall, params: &Map<String, Value>) -> Result<(), Fault> {
+    let allowed: &[&str] = match call {
         InstitutionCall::CheckEligibility => &["id_number", "date", "admit_date"],
         InstitutionCall::Reverse => &["settle_no", "reason", "amount", "total"],
         InstitutionCall::TillSales => &["till", "sales"],
@@ -44,23 +44,23 @@ pub(super) fn check(call: InstitutionCall, given: &Map<String, Value>) -> Result
     // A reversal may carry amounts only with the total, which is compared with the settlement. Without it, an amount might
     // mean a partial refund.
     let has_bill = call == InstitutionCall::CheckEligibility
-        || call == InstitutionCall::Reverse && given.get("total").is_some_and(has_figure);
+        || call == InstitutionCall::Reverse && params.get("total").is_some_and(has_figure);
     let is_known =
-        |name: &str| own.contains(&name) || VISIT.contains(&name) || SETTLED.contains(&name) || has_bill && is_amount(name);
-    let unknown = given.iter().find(|(name, value)| !is_known(name.as_str()) && !is_unset(value));
+        |name: &str| allowed.contains(&name) || VISIT.contains(&name) || SETTLED.contains(&name) || has_bill && is_amount(name);
+    let unknown = params.iter().find(|(name, value)| !is_known(name.as_str()) && !is_unset(value));
     let Some((name, _)) = unknown else { return Ok(()) };
-    let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("/{name}"));
+    let fault = Fault::new(BAD_CASE, "unknown field").at_pointer(format!("/{name}"));
     // Suggest only fields that this call uses. An ignored field would still give the wrong result.
-    Err(fault.suggest_closest(name, own.iter().copied(), "docs/settlement.md lists the fields"))
+    Err(fault.suggest_closest(name, allowed.iter().copied(), "docs/settlement.md lists the fields"))
 }
 
 /// Returns a copy of the call with the service name replaced by its code, or `None` if there is nothing to replace. Rules,
 /// visits and caps only use codes.
-pub(super) fn coded(given: &Map<String, Value>) -> Option<Map<String, Value>> {
-    let said = given.get("service")?.as_str()?;
+pub(super) fn coded(params: &Map<String, Value>) -> Option<Map<String, Value>> {
+    let name = params.get("service")?.as_str()?;
     let code =
-        crate::settlement::policy::resolve_code("med_service", said.trim(), "/service").ok().filter(|code| code != said)?;
-    let mut coded = given.clone();
+        crate::settlement::policy::resolve_code("med_service", name.trim(), "/service").ok().filter(|code| code != name)?;
+    let mut coded = params.clone();
     coded.insert("service".to_owned(), code.into());
     Some(coded)
 }
@@ -80,9 +80,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_that_says_something_is_not_passed_over() {
-        let refused = |call: InstitutionCall, given: Value| {
-            check(call, given.as_object().unwrap()).err().and_then(|fault| fault.place.pointer)
+    fn rejects_unknown_fields_that_have_a_value() {
+        let rejected_field = |call: InstitutionCall, params: Value| {
+            check(call, params.as_object().unwrap()).err().and_then(|fault| fault.place.pointer)
         };
         for (call, field, value) in [
             (InstitutionCall::CheckEligibility, "admitDate", json!("2017-01-02")),
@@ -91,17 +91,17 @@ mod tests {
             (InstitutionCall::Reverse, "in_scope", json!("20.00")),
             (InstitutionCall::TillSales, "till_no", json!("B")),
         ] {
-            assert_eq!(refused(call, json!({ field: value })), Some(format!("/{field}")));
+            assert_eq!(rejected_field(call, json!({ field: value })), Some(format!("/{field}")));
         }
         let unused = json!({ "name": "王建国", "date": "2017-07-03", "ward": null, "bed": " ", "total": "0.00", "basic_pay": 0 });
-        assert_eq!(refused(InstitutionCall::CheckEligibility, unused), None);
-        assert_eq!(refused(InstitutionCall::Reverse, json!({ "partial": false, "lines": [] })), None);
-        assert_eq!(refused(InstitutionCall::Register, json!({ "bed_no": "12", "insurance_no": "A7" })), None);
+        assert_eq!(rejected_field(InstitutionCall::CheckEligibility, unused), None);
+        assert_eq!(rejected_field(InstitutionCall::Reverse, json!({ "partial": false, "lines": [] })), None);
+        assert_eq!(rejected_field(InstitutionCall::Register, json!({ "bed_no": "12", "insurance_no": "A7" })), None);
     }
 
-    /// A reversal that came with its bill was told that `basic_pay` is not known.
+    /// Hospital systems send the whole bill with a reversal.
     #[test]
-    fn the_bill_and_its_settlement_may_come_along() {
+    fn accepts_the_fields_of_the_bill_and_its_settlement() {
         let record = json!({ "visit_no": "Z1", "seq": 1, "total": "100.00", "in_scope": "80.00", "hifp_pay": "30.00",
             "settle_no": "JS1", "aid_pay": "30.00", "status": "SETTLED", "settled_on": "2017-07-03", "repeated": "false" });
         for call in [InstitutionCall::CheckEligibility, InstitutionCall::Reverse] {
@@ -110,15 +110,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_names_no_field_that_is_passed_over() {
-        let given = Map::from_iter([("dischargeDate".to_owned(), json!("2017-01-02"))]);
-        let hint = check(InstitutionCall::CheckEligibility, &given).unwrap_err().hint.unwrap();
+    fn never_suggests_a_field_that_the_call_ignores() {
+        let params = Map::from_iter([("dischargeDate".to_owned(), json!("2017-01-02"))]);
+        let hint = check(InstitutionCall::CheckEligibility, &params).unwrap_err().hint.unwrap();
         assert!(!hint.contains("discharge_date"), "{hint}");
     }
 
-    /// The hospital was told that the patient's category gets no aid for a stay.
     #[test]
-    fn a_service_may_come_by_its_name() {
+    fn resolves_a_service_name_to_its_code() {
         let call = |service: &str| json!({ "visit_no": "Z1", "service": service }).as_object().unwrap().clone();
         assert_eq!(coded(&call("住院")), Some(call("inpatient")));
         assert_eq!([coded(&call("inpatient")), coded(&call("dentist"))], [None, None]);

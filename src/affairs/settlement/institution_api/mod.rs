@@ -121,10 +121,10 @@ pub struct InstitutionApi {
 impl InstitutionApi {
     /// Creates the API. A visit or offline sale must first be submitted within `bill_days` of its date, where 0 means no
     /// limit.
-    pub fn new(desk: SettlementService, bill_days: u16) -> Self {
+    pub fn new(settlements: SettlementService, bill_days: u16) -> Self {
         let contracts = Cache::builder().max_capacity(20_000).time_to_live(CACHE_TTL).build();
         let lists = Cache::builder().max_capacity(LISTS).time_to_live(CACHE_TTL * 10).build();
-        Self { desk, bill_days, contracts, lists }
+        Self { desk: settlements, bill_days, contracts, lists }
     }
 
     /// Returns whether a bill's date is older than `bill_days`. That date determines the cap and the entitlement, and the hub
@@ -136,40 +136,40 @@ impl InstitutionApi {
     /// Executes one call for an institution.
     ///
     /// # Errors
-    /// The call was rejected, with a JSON pointer into `given`. If the outcome is unknown, query by idempotency key.
-    pub async fn call(&self, caller: &Caller, call: InstitutionCall, given: &Map<String, Value>) -> Result<Value, Error> {
-        fields::check(call, given)?;
-        let coded = fields::coded(given);
-        let given = coded.as_ref().unwrap_or(given);
+    /// The call was rejected, with a JSON pointer into `params`. If the outcome is unknown, query by idempotency key.
+    pub async fn call(&self, caller: &Caller, call: InstitutionCall, params: &Map<String, Value>) -> Result<Value, Error> {
+        fields::check(call, params)?;
+        let coded = fields::coded(params);
+        let params = coded.as_ref().unwrap_or(params);
         match call {
-            InstitutionCall::CheckEligibility => self.check(caller, given).await,
-            InstitutionCall::Register => self.register(caller, given).await,
-            InstitutionCall::Cancel => self.cancel(caller, given).await,
-            InstitutionCall::PreSettle => self.presettle(caller, given).await,
-            InstitutionCall::Settle => self.settle(caller, given).await,
-            InstitutionCall::Reverse => self.reverse(caller, given).await,
-            InstitutionCall::Query => self.query(caller, given).await,
-            InstitutionCall::UploadLines => self.upload(caller, given).await,
-            InstitutionCall::DayFile => self.day_file(caller, given).await,
-            InstitutionCall::CheckDay => self.check_day(caller, given).await,
+            InstitutionCall::CheckEligibility => self.check(caller, params).await,
+            InstitutionCall::Register => self.register(caller, params).await,
+            InstitutionCall::Cancel => self.cancel(caller, params).await,
+            InstitutionCall::PreSettle => self.presettle(caller, params).await,
+            InstitutionCall::Settle => self.settle(caller, params).await,
+            InstitutionCall::Reverse => self.reverse(caller, params).await,
+            InstitutionCall::Query => self.query(caller, params).await,
+            InstitutionCall::UploadLines => self.upload(caller, params).await,
+            InstitutionCall::DayFile => self.day_file(caller, params).await,
+            InstitutionCall::CheckDay => self.check_day(caller, params).await,
             InstitutionCall::Dispute => {
-                let (key, claim) = (text(given, "idem_key")?, required_free_text(given, "problem")?);
+                let (key, claim) = (text(params, "idem_key")?, required_free_text(params, "problem")?);
                 Ok(to_json(&self.desk.dispute(&caller.institution, &key, &claim).await?))
             }
-            InstitutionCall::Statements => self.statements(caller, given).await,
+            InstitutionCall::Statements => self.statements(caller, params).await,
             InstitutionCall::Confirm => {
-                let (number, step) = (text(given, "clearing_no")?, super::processing::clearing::ClearingStep::Confirm);
+                let (number, step) = (text(params, "clearing_no")?, super::processing::clearing::ClearingStep::Confirm);
                 Ok(to_json(&self.desk.step(&number, step, Some(&caller.institution)).await?))
             }
             InstitutionCall::TillList => self.till_list(caller).await,
-            InstitutionCall::TillSales => self.till_sales(caller, given, None).await,
+            InstitutionCall::TillSales => self.till_sales(caller, params, None).await,
         }
     }
 
     /// Returns one page of statements. `limit` is only read as a JSON number, so SOAP callers always get the default size.
-    async fn statements(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let limit = given.get("limit").and_then(Value::as_u64).and_then(|limit| u16::try_from(limit).ok()).unwrap_or(STATEMENTS);
-        let after = given.get("after").and_then(Value::as_str);
+    async fn statements(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let limit = params.get("limit").and_then(Value::as_u64).and_then(|limit| u16::try_from(limit).ok()).unwrap_or(STATEMENTS);
+        let after = params.get("after").and_then(Value::as_str);
         let mut found = self.desk.statements(&caller.institution, after, i64::from(limit) + 1).await?;
         let has_more = found.len() > usize::from(limit);
         found.truncate(usize::from(limit));
@@ -183,17 +183,17 @@ pub(super) fn to_json(value: &impl serde::Serialize) -> Value {
 }
 
 /// Parses an optional date field, which defaults to today.
-fn day_or_today(given: &Map<String, Value>, field: &str) -> Result<Date, Fault> {
-    let Some(text) = given.get(field).filter(|value| !value.is_null()) else { return Ok(clock::today()) };
+fn day_or_today(params: &Map<String, Value>, field: &str) -> Result<Date, Fault> {
+    let Some(text) = params.get(field).filter(|value| !value.is_null()) else { return Ok(clock::today()) };
     date::cn_date(text.as_str().unwrap_or_default())
-        .map_err(|refusal| Fault::new(BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected))
+        .map_err(|rejection| Fault::new(BAD_DAY, rejection.message).at_pointer(format!("/{field}")).expected(rejection.expected))
 }
 
 /// Parses a required free-text field of up to 500 characters.
-fn required_free_text(given: &Map<String, Value>, field: &str) -> Result<String, Fault> {
-    let words = given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty());
-    words.filter(|text| text.chars().count() <= 500).map(str::to_owned).ok_or_else(|| {
-        Fault::new(super::MISSING, "the words are missing or too many")
+fn required_free_text(params: &Map<String, Value>, field: &str) -> Result<String, Fault> {
+    let text_value = params.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty());
+    text_value.filter(|text| text.chars().count() <= 500).map(str::to_owned).ok_or_else(|| {
+        Fault::new(super::MISSING, "the text is missing or too long")
             .at_pointer(format!("/{field}"))
             .expected("1 to 500 characters")
     })

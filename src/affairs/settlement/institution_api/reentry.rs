@@ -26,35 +26,38 @@ impl InstitutionApi {
     /// that was paid. Idempotent, even after a reversal.
     ///
     /// # Errors
-    /// The computed aid differs, or as [`SettlementService::settlement`](crate::settle::desk::Desk::settle).
-    pub async fn reenter(&self, given: &Map<String, Value>) -> Result<Settlement, Error> {
-        let coded = fields::coded(given);
-        let given = coded.as_ref().unwrap_or(given);
-        let paid = given.get("aid_pay").ok_or_else(|| Fault::new(MISSING, "a needed field is missing").at_pointer("/aid_pay"))?;
+    /// The computed aid differs, or `SettlementService::settle` fails.
+    pub async fn reenter(&self, params: &Map<String, Value>) -> Result<Settlement, Error> {
+        let coded = fields::coded(params);
+        let params = coded.as_ref().unwrap_or(params);
+        let paid =
+            params.get("aid_pay").ok_or_else(|| Fault::new(MISSING, "a required field is missing").at_pointer("/aid_pay"))?;
         let paid = format!("{:.2}", amount(paid, "/aid_pay", false)?);
-        if day(given, "settled_on")? > clock::today() {
-            return Err(invalid_field("settled_on", "the day of the first settlement, today at the latest").into());
+        if day(params, "settled_on")? > clock::today() {
+            return Err(invalid_field("settled_on", "the date of the original settlement, no later than today").into());
         }
-        let request = Box::pin(self.reconstruct_request(given)).await?;
+        let request = Box::pin(self.reconstruct_request(params)).await?;
         reject_offline_visit_no(&request.visit_no)?;
         check_number(&request.visit_no)?;
         // With a misspelt institution code, it would use the patient's cap and be paid again when the real institution
         // retries. Contract validity is not checked, because the contract may have ended or been deleted since.
         if self.contract_of(&request.institution).await?.is_none() && self.partner_of(&request.institution).await?.is_none() {
-            return Err(Fault::new(NO_CONTRACT, "no hospital or pharmacy of this code is known")
-                .at_pointer("/institution")
-                .into());
+            return Err(Fault::new(NO_CONTRACT, "no hospital or pharmacy has this code").at_pointer("/institution").into());
         }
-        let known = self.desk.query(&request.idem_key()).await?;
-        let due = match &known {
-            Some(known) => known.aid_pay.clone(),
+        let existing = self.desk.query(&request.idem_key()).await?;
+        let due = match &existing {
+            Some(existing) => existing.aid_pay.clone(),
             None => Box::pin(self.desk.presettle(&request)).await?.aid_pay,
         };
         if due != paid {
-            let fault = Fault::new(NOT_AS_PRESETTLED, "the aid is not the one that was paid").at_pointer("/aid_pay");
-            return Err(fault.expected(due).hint("repeat the patient's settlements and reversals in their first order").into());
+            let fault =
+                Fault::new(NOT_AS_PRESETTLED, "the computed aid differs from the aid that was paid").at_pointer("/aid_pay");
+            return Err(fault
+                .expected(due)
+                .hint("re-enter the patient's settlements and reversals in their original order")
+                .into());
         }
-        if let Some(reversed) = known.filter(|known| known.status == "REVERSED") {
+        if let Some(reversed) = existing.filter(|existing| existing.status == "REVERSED") {
             return Ok(reversed);
         }
         let settlement = Box::pin(self.desk.settle(&request)).await?;
@@ -67,20 +70,20 @@ impl InstitutionApi {
     ///
     /// # Errors
     /// The same as for a batch from the terminal itself.
-    pub async fn reenter_sales(&self, given: &Map<String, Value>) -> Result<Value, Error> {
-        let sent = OffsetDateTime::parse(&text(given, "sent_at")?, &Rfc3339).ok().map(clock::millis_of);
+    pub async fn reenter_sales(&self, params: &Map<String, Value>) -> Result<Value, Error> {
+        let sent = OffsetDateTime::parse(&text(params, "sent_at")?, &Rfc3339).ok().map(clock::millis_of);
         let sent = sent.filter(|at| *at <= clock::millis());
-        let sent = sent.ok_or_else(|| invalid_field("sent_at", "a moment of the past such as 2017-07-03T09:00:00+08:00"))?;
+        let sent = sent.ok_or_else(|| invalid_field("sent_at", "a past timestamp such as 2017-07-03T09:00:00+08:00"))?;
         // With `till` misspelt, the sales would belong to another terminal and be paid again when the right terminal resends
         // them.
-        let mut batch = given.clone();
+        let mut batch = params.clone();
         batch.retain(|name, _| name != "op" && name != "sent_at");
         fields::check(InstitutionCall::TillSales, &batch)?;
-        let institution = text(given, "institution")?;
+        let institution = text(params, "institution")?;
         // The ledger records under which partner's agreement the pharmacy got the data.
         let partner = self.partner_of(&institution).await?.unwrap_or_default();
         let caller = Caller { institution, partner, persons_per_day: None };
-        Box::pin(self.till_sales(&caller, given, Some(sent))).await
+        Box::pin(self.till_sales(&caller, params, Some(sent))).await
     }
 
     /// Parses a bill that an officer enters, including category and division. Rejects a visit number that belongs to another
@@ -88,14 +91,18 @@ impl InstitutionApi {
     ///
     /// # Errors
     /// The bill is invalid, or the database failed.
-    pub async fn manual_request(&self, given: &Map<String, Value>) -> Result<SettlementRequest, Error> {
-        let request = SettlementRequest::read(given)?;
+    pub async fn manual_request(&self, params: &Map<String, Value>) -> Result<SettlementRequest, Error> {
+        let request = SettlementRequest::read(params)?;
         if self.desk.query(&request.idem_key()).await?.is_some() {
             return Ok(request);
         }
         reject_offline_visit_no(&request.visit_no)?;
         if ResidentId::parse(&request.visit_no).is_ok() {
-            return Err(invalid_field("visit_no", "a number of the visit, not of the patient: it is passed on in plain").into());
+            return Err(invalid_field(
+                "visit_no",
+                "a visit number that is not the patient's ID number, because it is published unencrypted",
+            )
+            .into());
         }
         let caller = Caller { institution: request.institution.clone(), partner: String::new(), persons_per_day: None };
         self.visit_of(&caller, &request.visit_no, &request.person).await?;
@@ -107,8 +114,8 @@ impl InstitutionApi {
     async fn visit_of(&self, caller: &Caller, visit_no: &str, number: &str) -> Result<Option<Visit>, Error> {
         let visit = self.visit(caller, visit_no).await?.filter(|visit| visit.state != "CANCELLED");
         if visit.as_ref().is_some_and(|visit| visit.number != number) {
-            let fault = Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no");
-            return Err(fault.hint("where that was cancelled, the institution cancels it again").into());
+            let fault = Fault::new(ADMITTED, "the visit number belongs to another admission").at_pointer("/visit_no");
+            return Err(fault.hint("if that admission was cancelled, the institution must cancel it again").into());
         }
         Ok(visit)
     }
@@ -121,11 +128,11 @@ impl InstitutionApi {
 
     /// Reconstructs the original request. Missing fields come from the visit, or else from the patient's records on the
     /// admission date.
-    async fn reconstruct_request(&self, given: &Map<String, Value>) -> Result<SettlementRequest, Error> {
-        let caller = Caller { institution: text(given, "institution")?, partner: String::new(), persons_per_day: None };
-        let (admitted, service) = (day(given, "admit_date")?, text(given, "service")?);
-        let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
-        let visit = self.visit_of(&caller, &text(given, "visit_no")?, &number).await?;
+    async fn reconstruct_request(&self, params: &Map<String, Value>) -> Result<SettlementRequest, Error> {
+        let caller = Caller { institution: text(params, "institution")?, partner: String::new(), persons_per_day: None };
+        let (admitted, service) = (day(params, "admit_date")?, text(params, "service")?);
+        let (number, snapshot) = self.desk.register.look_up(&text(params, "id_number")?, admitted).await?;
+        let visit = self.visit_of(&caller, &text(params, "visit_no")?, &number).await?;
         let visit = visit.filter(|visit| visit.service == service && visit.admitted == admitted);
         let (category, division, person_key, mut all) = match visit {
             Some(visit) => (Some(visit.category), visit.division, visit.person_key, visit.details),
@@ -134,22 +141,22 @@ impl InstitutionApi {
                 (snapshot.category.map(str::to_owned), snapshot.home.clone(), snapshot.person.clone(), found)
             }
         };
-        let mut bill = given.clone();
+        let mut bill = params.clone();
         if let Some(category) = category {
             bill.entry("category").or_insert(Value::String(category));
             bill.entry("division").or_insert(Value::String(division));
         } else if !bill.contains_key("category") {
             let fault = Fault::new(NOT_ELIGIBLE, snapshot.reason.unwrap_or_default()).at_pointer("/id_number");
-            return Err(fault.hint("wait until the systems have been read again, or give `category` and `division`").into());
+            return Err(fault.hint("wait until the source systems have been reread, or give `category` and `division`").into());
         }
-        all.extend(details(given, &service)?);
-        if let Some(left) = super::bill::discharge_date(given, admitted)? {
-            all.insert("discharge_date".to_owned(), clock::iso_date(left).into());
+        all.extend(details(params, &service)?);
+        if let Some(discharged) = super::bill::discharge_date(params, admitted)? {
+            all.insert("discharge_date".to_owned(), clock::iso_date(discharged).into());
         }
         // Parse amounts strictly. At the cap, a missed insurance payment leaves the aid unchanged but makes the patient's
         // share wrong.
-        let beside = [&fields::VISIT[..], &fields::SETTLED[..], &["op", "input", "reverses"][..]].concat();
-        let request = SettlementRequest::read_with(&bill, BillAmounts::of_bill(given, &beside))?;
+        let other_fields = [&fields::VISIT[..], &fields::SETTLED[..], &["op", "input", "reverses"][..]].concat();
+        let request = SettlementRequest::read_with(&bill, BillAmounts::of_bill(params, &other_fields))?;
         // Institution calls ignore a bill's `offline`, and their retries must hash to the same content.
         Ok(SettlementRequest { person_key, offline: false, details: all, ..request })
     }
@@ -176,10 +183,11 @@ impl InstitutionApi {
     }
 }
 
-/// Its till would find the key taken, and lose the whole batch at every try.
+/// Rejects the visit number of an offline sale. Its terminal would find the key taken, and its whole batch would fail on every
+/// retry.
 fn reject_offline_visit_no(visit_no: &str) -> Result<(), Fault> {
     if visit_no.starts_with(OFFLINE_VISIT_PREFIX) {
-        return Err(invalid_field("visit_no", "no sale of a till: that is entered by `reenterSales`"));
+        return Err(invalid_field("visit_no", "a visit that is not an offline sale (use `reenterSales` for those)"));
     }
     Ok(())
 }
@@ -212,15 +220,15 @@ mod tests {
         InstitutionApi::new(SettlementService::new(store, Keys::dry_run(), Arc::new(Policy::built_in().unwrap())), 0)
     }
 
-    /// Sent again by the till, the third of three sales that had each been heard before the next was left to the pharmacy.
+    /// The limit between two synchronisations must use the original `sent_at` of each batch.
     #[tokio::test]
-    async fn lost_sales_are_judged_as_of_their_synchronisation() {
+    async fn reentered_sales_are_judged_as_of_their_original_upload() {
         let dir = tempfile::tempdir().unwrap();
-        let window = Box::pin(window(dir.path())).await;
+        let api = Box::pin(window(dir.path())).await;
         let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
             "contract_from": "2017-01-01" });
-        window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
-        // The last lay in the future when it was sent, and has an error in place of a state.
+        api.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
+        // The last sale was future-dated when it was sent, so it has an error instead of a state.
         for (seq, sold, sent, state) in [
             (1, 10, 11, "loss"),
             (2, 12, 13, "loss"),
@@ -234,17 +242,17 @@ mod tests {
                 "aid_pay": 90 });
             let batch = json!({ "op": "reenterSales", "institution": "P1", "sent_at": at(sent), "sales": [sale] });
             let (misspelt, batch) = (object(batch.clone(), &json!({ "till_no": "B" })), object(batch, &json!({})));
-            assert_eq!(Box::pin(window.reenter_sales(&misspelt)).await.unwrap_err().fault().code, BAD_CASE);
-            let answer = Box::pin(window.reenter_sales(&batch)).await.unwrap();
-            assert_eq!(answer["results"][0]["state"].as_str().unwrap_or_default(), state, "{seq}");
+            assert_eq!(Box::pin(api.reenter_sales(&misspelt)).await.unwrap_err().fault().code, BAD_CASE);
+            let response = Box::pin(api.reenter_sales(&batch)).await.unwrap();
+            assert_eq!(response["results"][0]["state"].as_str().unwrap_or_default(), state, "{seq}");
         }
     }
 
-    /// They were kept as refused, for good. But who was suspended when the batch first came is not paid.
+    /// A later closure must not reject the sales. A pharmacy that was suspended at the original upload is still not paid.
     #[tokio::test]
-    async fn lost_sales_of_a_pharmacy_that_has_closed_since_are_entered() {
+    async fn reenters_sales_of_a_pharmacy_that_has_since_closed() {
         let dir = tempfile::tempdir().unwrap();
-        let window = Box::pin(window(dir.path())).await;
+        let api = Box::pin(window(dir.path())).await;
         let sql = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
                    VALUES ($1, 'institution', '', $1, '', '', $3, $2, $4, 0, 0)";
         let (before, since) = (1_i64, clock::millis());
@@ -256,66 +264,66 @@ mod tests {
         ] {
             let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": status,
                 "contract_from": "2017-01-01", "contract_to": last_day });
-            let body = window.desk.keys.seal(record.to_string().as_bytes());
-            window.desk.store.write(sql, &[code.into(), body.into(), changed.into(), stored.into()]).await.unwrap();
+            let body = api.desk.keys.seal(record.to_string().as_bytes());
+            api.desk.store.write(sql, &[code.into(), body.into(), changed.into(), stored.into()]).await.unwrap();
             let sale = json!({ "seq": 1, "sold_at": "2017-07-03T10:00:00+08:00", "id_number": "220171197001010053", "total": 90,
                 "in_scope": 90, "aid_pay": 90 });
             let batch =
                 object(json!({ "institution": code, "sales": [sale] }), &json!({ "sent_at": "2017-07-03T11:00:00+08:00" }));
-            assert_eq!(Box::pin(window.reenter_sales(&batch)).await.unwrap()["results"][0]["state"], state, "{code}");
+            assert_eq!(Box::pin(api.reenter_sales(&batch)).await.unwrap()["results"][0]["state"], state, "{code}");
         }
     }
 
-    /// By `settle` of the desk any aid was taken, the hospital's repeat found no visit, and a reversal lay on the day of the repair.
+    /// Re-entry checks the aid paid, recreates the visit for the hospital's retry, and keeps the original dates.
     #[tokio::test]
-    async fn a_lost_day_comes_back_as_it_was() {
+    async fn reentry_restores_lost_settlements_exactly() {
         let dir = tempfile::tempdir().unwrap();
-        let window = Box::pin(window(dir.path())).await;
+        let api = Box::pin(window(dir.path())).await;
         let record = json!({ "type": "HOSPITAL", "division_code": "220105" });
-        window.contracts.insert("H1".to_owned(), Arc::new(Contract::read(&record)));
+        api.contracts.insert("H1".to_owned(), Arc::new(Contract::read(&record)));
         let enter = async |more: Value| {
             let stay = json!({ "institution": "H1", "visit_no": "Z1", "id_number": "220171197001010053", "service": "inpatient",
                 "admit_date": "2017-07-01", "settled_on": "2017-07-03", "total": 1000, "in_scope": 1000, "aid_pay": 700 });
-            Box::pin(window.reenter(&object(stay, &more))).await.map_err(|error| error.fault().code)
+            Box::pin(api.reenter(&object(stay, &more))).await.map_err(|error| error.fault().code)
         };
-        let known = |more: Value| Value::Object(object(json!({ "category": "DB", "division": "220105" }), &more));
+        let with_category = |more: Value| Value::Object(object(json!({ "category": "DB", "division": "220105" }), &more));
         assert_eq!(enter(json!({})).await, Err(NOT_ELIGIBLE));
-        assert_eq!(enter(known(json!({ "aid_pay": 500 }))).await, Err(NOT_AS_PRESETTLED));
-        assert_eq!(enter(known(json!({ "visit_no": "OFFLINE-1-1" }))).await, Err(BAD_REQUEST));
-        // The window refuses these, and they were entered.
-        assert_eq!(enter(known(json!({ "visit_no": "220171197001010053" }))).await, Err(BAD_REQUEST));
-        assert_eq!(enter(known(json!({ "institution": "H7" }))).await, Err(NO_CONTRACT));
-        assert_eq!(enter(known(json!({ "insurancePay": 500 }))).await, Err(BAD_CASE));
-        let beside = json!({ "input": { "total": 1000, "in_scope": 1000 }, "basic_pay": 500 });
-        assert_eq!(enter(known(beside)).await, Err(NOT_AS_PRESETTLED));
-        let first = enter(known(json!({ "offline": true }))).await.unwrap();
-        assert!(enter(known(json!({ "offline": "2" }))).await.unwrap().repeated, "the window takes any `offline`");
-        assert_eq!(enter(known(json!({ "id_number": "220171197001019015" }))).await, Err(ADMITTED));
+        assert_eq!(enter(with_category(json!({ "aid_pay": 500 }))).await, Err(NOT_AS_PRESETTLED));
+        assert_eq!(enter(with_category(json!({ "visit_no": "OFFLINE-1-1" }))).await, Err(BAD_REQUEST));
+        // The institution API rejects these, so re-entry must too.
+        assert_eq!(enter(with_category(json!({ "visit_no": "220171197001010053" }))).await, Err(BAD_REQUEST));
+        assert_eq!(enter(with_category(json!({ "institution": "H7" }))).await, Err(NO_CONTRACT));
+        assert_eq!(enter(with_category(json!({ "insurancePay": 500 }))).await, Err(BAD_CASE));
+        let top_level = json!({ "input": { "total": 1000, "in_scope": 1000 }, "basic_pay": 500 });
+        assert_eq!(enter(with_category(top_level)).await, Err(NOT_AS_PRESETTLED));
+        let first = enter(with_category(json!({ "offline": true }))).await.unwrap();
+        assert!(enter(with_category(json!({ "offline": "2" }))).await.unwrap().repeated, "the API ignores `offline`");
+        assert_eq!(enter(with_category(json!({ "id_number": "220171197001019015" }))).await, Err(ADMITTED));
 
         let hospital = Caller { institution: "H1".to_owned(), partner: String::new(), persons_per_day: None };
         let bill = object(json!({ "visit_no": "Z1", "total": 1000, "in_scope": 1000 }), &json!({}));
-        let again = Box::pin(window.call(&hospital, InstitutionCall::Settle, &bill)).await.unwrap();
-        assert_eq!((again["settle_no"].as_str(), again["repeated"].as_bool()), (Some(first.settle_no.as_str()), Some(true)));
+        let retry = Box::pin(api.call(&hospital, InstitutionCall::Settle, &bill)).await.unwrap();
+        assert_eq!((retry["settle_no"].as_str(), retry["repeated"].as_bool()), (Some(first.settle_no.as_str()), Some(true)));
 
-        // No record entitles him. The repeat of an admission was refused for that, while its stay was open.
+        // No record entitles this patient, but a retry of the admission must still succeed.
         let stay =
             json!({ "visit_no": "Z1", "id_number": "220171197001010053", "service": "inpatient", "admit_date": "2017-07-01" });
         let admit =
-            async |more: Value| Box::pin(window.call(&hospital, InstitutionCall::Register, &object(stay.clone(), &more))).await;
-        let again = admit(json!({})).await.unwrap();
-        assert_eq!((again["category"].as_str(), again["repeated"].as_bool()), (Some("DB"), Some(true)));
+            async |more: Value| Box::pin(api.call(&hospital, InstitutionCall::Register, &object(stay.clone(), &more))).await;
+        let retry = admit(json!({})).await.unwrap();
+        assert_eq!((retry["category"].as_str(), retry["repeated"].as_bool()), (Some("DB"), Some(true)));
         assert!(admit(json!({ "admit_date": "2017-07-02" })).await.is_err());
 
-        let early = Box::pin(window.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
+        let early = Box::pin(api.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
         assert_eq!(early.unwrap_err().fault().code, BAD_DAY);
-        let twin = Box::pin(window.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
-        assert_eq!(twin.unwrap().settled_on, "2017-07-04");
+        let reversal = Box::pin(api.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
+        assert_eq!(reversal.unwrap().settled_on, "2017-07-04");
         assert!(!enter(json!({ "seq": 2 })).await.unwrap().repeated, "category and division are those of the visit");
-        assert_eq!(enter(json!({})).await.unwrap().status, "REVERSED", "the file may be given again");
+        assert_eq!(enter(json!({})).await.unwrap().status, "REVERSED", "the same file can be imported again");
 
-        // Its record has been deleted since it was paid.
-        window.desk.store.write("INSERT INTO aid_site VALUES ('H7', 'hospitals', '', '', '', 0, 0, 1)", &[]).await.unwrap();
-        let closed = known(json!({ "institution": "H7", "id_number": "220171197001019015" }));
+        // The institution's record was deleted after the payment.
+        api.desk.store.write("INSERT INTO aid_site VALUES ('H7', 'hospitals', '', '', '', 0, 0, 1)", &[]).await.unwrap();
+        let closed = with_category(json!({ "institution": "H7", "id_number": "220171197001019015" }));
         assert_eq!(enter(closed).await.unwrap().aid_pay, "700.00");
     }
 }

@@ -41,8 +41,8 @@ pub(super) struct Visit {
 
 impl Visit {
     /// Returns whether this visit has the call's patient and the given service and date.
-    fn is_of(&self, given: &Map<String, Value>, service: &str, admitted: Date) -> bool {
-        let number = given.get("id_number").and_then(Value::as_str).and_then(|number| normalize_id_number(number.trim()).ok());
+    fn is_of(&self, params: &Map<String, Value>, service: &str, admitted: Date) -> bool {
+        let number = params.get("id_number").and_then(Value::as_str).and_then(|number| normalize_id_number(number.trim()).ok());
         number.as_ref() == Some(&self.number) && self.service == service && self.admitted == admitted
     }
 }
@@ -54,20 +54,20 @@ const COLUMNS: &str = "visit_no, category, service, division, admit_date, state,
 
 impl InstitutionApi {
     /// Registers an admission, which fixes the patient's category as of that date. Idempotent.
-    pub(super) async fn register(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let admitted = day(given, "admit_date")?;
-        let (visit, repeated) = match self.existing_registration(caller, given, admitted).await? {
+    pub(super) async fn register(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let admitted = day(params, "admit_date")?;
+        let (visit, repeated) = match self.existing_registration(caller, params, admitted).await? {
             Some(visit) => (visit, true),
-            None => self.admit(caller, &self.contract(caller, admitted).await?, given, admitted).await?,
+            None => self.admit(caller, &self.contract(caller, admitted).await?, params, admitted).await?,
         };
-        let mut answer = json!({
+        let mut response = json!({
             "visit_no": visit.visit_no, "state": visit.state, "service": visit.service, "admit_date": clock::iso_date(visit.admitted),
             "snapshot": visit.details["snapshot"], "repeated": repeated,
         });
         if visit.service != "pharmacy" {
-            answer["category"] = visit.category.into();
+            response["category"] = visit.category.into();
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Registers a visit on behalf of an institution, which then settles it as usual. Officers use this to admit a late bill,
@@ -75,10 +75,10 @@ impl InstitutionApi {
     ///
     /// # Errors
     /// The same as for a registration by the institution itself.
-    pub async fn register_for_institution(&self, given: &Map<String, Value>) -> Result<Value, Error> {
-        let institution = text(given, "institution")?;
+    pub async fn register_for_institution(&self, params: &Map<String, Value>) -> Result<Value, Error> {
+        let institution = text(params, "institution")?;
         let partner = self.partner_of(&institution).await?.unwrap_or_default();
-        self.call(&Caller { institution, partner, persons_per_day: None }, InstitutionCall::Register, given).await
+        self.call(&Caller { institution, partner, persons_per_day: None }, InstitutionCall::Register, params).await
     }
 
     /// Returns the visit if this same admission is already registered. It is not validated again, because a rejection would
@@ -86,15 +86,15 @@ impl InstitutionApi {
     async fn existing_registration(
         &self,
         caller: &Caller,
-        given: &Map<String, Value>,
+        params: &Map<String, Value>,
         admitted: Date,
     ) -> Result<Option<Visit>, Error> {
-        let (Ok(visit_no), Ok(service)) = (text(given, "visit_no"), text(given, "service")) else { return Ok(None) };
+        let (Ok(visit_no), Ok(service)) = (text(params, "visit_no"), text(params, "service")) else { return Ok(None) };
         if check_number(&visit_no).is_err() {
             return Ok(None);
         }
         let visit = self.visit(caller, &visit_no).await?;
-        Ok(visit.filter(|visit| visit.state != "CANCELLED" && visit.is_of(given, &service, admitted)))
+        Ok(visit.filter(|visit| visit.state != "CANCELLED" && visit.is_of(params, &service, admitted)))
     }
 
     /// Checks eligibility and registers a visit. Also returns whether it already existed.
@@ -102,20 +102,20 @@ impl InstitutionApi {
         &self,
         caller: &Caller,
         contract: &Contract,
-        given: &Map<String, Value>,
+        params: &Map<String, Value>,
         admitted: Date,
     ) -> Result<(Visit, bool), Error> {
-        let (visit_no, service) = (text(given, "visit_no")?, text(given, "service")?);
+        let (visit_no, service) = (text(params, "visit_no")?, text(params, "service")?);
         check_number(&visit_no)?;
-        let details = details(given, &service)?;
+        let details = details(params, &service)?;
         if admitted > clock::today() {
-            return Err(Fault::new(BAD_DAY, "the admission lies in the future").at_pointer("/admit_date").into());
+            return Err(Fault::new(BAD_DAY, "the admission date is in the future").at_pointer("/admit_date").into());
         }
-        self.check_not_too_late(caller, given, &visit_no, &service, admitted).await?;
+        self.check_not_too_late(caller, params, &visit_no, &service, admitted).await?;
         if (service == "pharmacy") != contract.pharmacy {
-            return Err(invalid_field("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
+            return Err(invalid_field("service", "`pharmacy` for a pharmacy, any other service for a hospital").into());
         }
-        let (number, snapshot) = self.look_up(contract, given, admitted).await?;
+        let (number, snapshot) = self.look_up(contract, params, admitted).await?;
         self.log_disclosure(caller, &snapshot).await?;
         let Some(category) = snapshot.category else {
             // Entitled patients get aid regardless of the lookup limit, so the limit error also discloses something about the
@@ -148,7 +148,7 @@ impl InstitutionApi {
     async fn check_not_too_late(
         &self,
         caller: &Caller,
-        given: &Map<String, Value>,
+        params: &Map<String, Value>,
         visit_no: &str,
         service: &str,
         admitted: Date,
@@ -159,11 +159,11 @@ impl InstitutionApi {
         if self
             .visit(caller, visit_no)
             .await?
-            .is_some_and(|visit| visit.state != "CANCELLED" || visit.is_of(given, service, admitted))
+            .is_some_and(|visit| visit.state != "CANCELLED" || visit.is_of(params, service, admitted))
         {
             return Ok(());
         }
-        let fault = Fault::new(BAD_DAY, "the day of the visit is too long ago").at_pointer("/admit_date");
+        let fault = Fault::new(BAD_DAY, "the visit date is too far in the past").at_pointer("/admit_date");
         let fault = fault.expected(format!("a day at most {} days before today", self.bill_days));
         Err(fault.hint("ask the county's bureau of civil affairs to register the late visit, then send the bill again").into())
     }
@@ -181,7 +181,7 @@ impl InstitutionApi {
         }
         let Some(first) = self.find(&mut tx, caller, &visit.visit_no).await? else {
             let fault = Fault::new(ADMITTED, "the patient has an open stay at this hospital under another number");
-            return Err(fault.at_pointer("/id_number").hint("settle or cancel that one first").into());
+            return Err(fault.at_pointer("/id_number").hint("settle or cancel that stay first").into());
         };
         let same = |one: &Visit| (one.number.clone(), one.service.clone(), one.admitted);
         if same(&first) != same(&visit) {
@@ -211,8 +211,8 @@ impl InstitutionApi {
     }
 
     /// Cancels an unsettled admission. Idempotent.
-    pub(super) async fn cancel(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
-        let visit_no = text(given, "visit_no")?;
+    pub(super) async fn cancel(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
+        let visit_no = text(params, "visit_no")?;
         let mut tx = self.desk.store.begin().await?;
         let args = [caller.institution.as_str().into(), visit_no.as_str().into()];
         let sql = "UPDATE aid_visit SET state = 'CANCELLED' WHERE institution = $1 AND visit_no = $2 AND state IN ('REGISTERED', 'REVERSED')";
@@ -228,7 +228,7 @@ impl InstitutionApi {
         match state.as_deref() {
             Some("CANCELLED") => Ok(json!({ "visit_no": visit_no, "state": "CANCELLED" })),
             Some(_) => {
-                let fault = Fault::new(ADMITTED, "the visit is settled").at_pointer("/visit_no");
+                let fault = Fault::new(ADMITTED, "the visit is already settled").at_pointer("/visit_no");
                 Err(fault.hint("reverse the settlement first").into())
             }
             None => Err(not_registered().into()),
@@ -246,14 +246,19 @@ impl InstitutionApi {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn is_response_current(&self, caller: &Caller, given: &Map<String, Value>, answer: &Value) -> Result<bool, Error> {
-        let said = |field: &str| answer[field].as_str().unwrap_or_default();
-        let Some(visit) = self.visit(caller, said("visit_no")).await? else { return Ok(true) };
-        if visit.state == "CANCELLED" || said("state") == "CANCELLED" {
-            return Ok(visit.state == said("state"));
+    pub async fn is_response_current(
+        &self,
+        caller: &Caller,
+        params: &Map<String, Value>,
+        response: &Value,
+    ) -> Result<bool, Error> {
+        let field_of = |field: &str| response[field].as_str().unwrap_or_default();
+        let Some(visit) = self.visit(caller, field_of("visit_no")).await? else { return Ok(true) };
+        if visit.state == "CANCELLED" || field_of("state") == "CANCELLED" {
+            return Ok(visit.state == field_of("state"));
         }
-        let is_same = clock::parse_day(said("admit_date")).is_some_and(|day| visit.is_of(given, said("service"), day));
-        Ok(is_same && visit.details.get("snapshot") == answer.get("snapshot"))
+        let is_same = clock::parse_day(field_of("admit_date")).is_some_and(|day| visit.is_of(params, field_of("service"), day));
+        Ok(is_same && visit.details.get("snapshot") == response.get("snapshot"))
     }
 
     async fn find(&self, tx: &mut Tx, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
@@ -288,31 +293,33 @@ impl InstitutionApi {
 pub(super) fn check_number(visit_no: &str) -> Result<(), Fault> {
     let plain = visit_no.len() <= 30 && visit_no.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
     if !plain || ResidentId::parse(visit_no).is_ok() || visit_no.starts_with(OFFLINE_VISIT_PREFIX) {
-        return Err(invalid_field("visit_no", "a number of the visit, not of the patient: up to 30 letters, digits and hyphens"));
+        return Err(invalid_field(
+            "visit_no",
+            "a visit number of up to 30 letters, digits and hyphens that is not the patient's ID number",
+        ));
     }
     Ok(())
 }
 
 /// Returns a string field trimmed, or `None` if it is blank.
-pub(super) fn optional_text<'a>(given: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
-    given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty())
+pub(super) fn optional_text<'a>(params: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
+    params.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty())
 }
 
 /// Parses the optional diagnosis and insurance type into the format of the settlement record.
-pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<String, Value>, Fault> {
+pub(super) fn details(params: &Map<String, Value>, service: &str) -> Result<Map<String, Value>, Fault> {
     let mut details = Map::new();
     // The diagnosis is stored for inpatients only.
-    if let Some(code) = optional_text(given, "icd10").filter(|_| service.starts_with("inpatient")) {
-        let code =
-            diagnosis::icd10(code).ok_or_else(|| invalid_field("icd10", "a code of ICD-10 such as I63.9 or I63.900x001"))?;
+    if let Some(code) = optional_text(params, "icd10").filter(|_| service.starts_with("inpatient")) {
+        let code = diagnosis::icd10(code).ok_or_else(|| invalid_field("icd10", "an ICD-10 code such as I63.9 or I63.900x001"))?;
         details.insert("icd10".to_owned(), code.into());
     }
     let find = |code: &str| CodeLists::embedded().get("insurance_type")?.find(code).map(|known| Value::from(known.code.as_str()));
     // Ignore unknown integers, which may be the institution's own codes. Reject a decimal, which is an amount in the wrong
     // field.
     let is_read = |number: &String| find(number).is_some() || number.trim_end_matches('0').trim_end_matches('.').contains('.');
-    let number = given.get("insurance_type").filter(|code| code.is_number()).map(Value::to_string).filter(is_read);
-    if let Some(code) = optional_text(given, "insurance_type").or(number.as_deref()) {
+    let number = params.get("insurance_type").filter(|code| code.is_number()).map(Value::to_string).filter(is_read);
+    if let Some(code) = optional_text(params, "insurance_type").or(number.as_deref()) {
         let known = find(code).ok_or_else(|| invalid_field("insurance_type", "a code of `insurance_type`"))?;
         details.insert("insurance_type".to_owned(), known);
     }

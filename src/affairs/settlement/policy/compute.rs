@@ -26,16 +26,16 @@ impl Rule {
     /// The amounts are inconsistent.
     pub fn compute(&self, amounts: &BillAmounts) -> Result<ComputedAid, Fault> {
         amounts.check()?;
-        let before = amounts.basic_pay + amounts.critical_pay + amounts.commercial_pay + amounts.hospital_discount;
-        let base = (amounts.in_scope - before).max(Decimal::ZERO);
+        let other_payments = amounts.basic_pay + amounts.critical_pay + amounts.commercial_pay + amounts.hospital_discount;
+        let base = (amounts.in_scope - other_payments).max(Decimal::ZERO);
         let deductible = (self.deductible - amounts.deductible_used_ytd).max(Decimal::ZERO);
         let eligible = (base - deductible).max(Decimal::ZERO);
         let raw = self.raw(eligible).round_dp_with_strategy(2, RoundingStrategy::MidpointAwayFromZero);
         let left = self.annual_cap.map(|cap| (cap - amounts.aid_paid_ytd).max(Decimal::ZERO));
         let aid_pay = left.map_or(raw, |left| raw.min(left));
-        let personal_pay = amounts.total - before - aid_pay - amounts.special_pay;
+        let personal_pay = amounts.total - other_payments - aid_pay - amounts.special_pay;
         if personal_pay.is_sign_negative() && !personal_pay.is_zero() {
-            return Err(Fault::new(BAD_AMOUNT, "what others pay is more than the bill").at_pointer("/input/total"));
+            return Err(Fault::new(BAD_AMOUNT, "the payments by others exceed the bill's total").at_pointer("/input/total"));
         }
         let (deductible_used, capped) = (base.min(deductible), aid_pay < raw);
         Ok(ComputedAid { base, eligible, aid_pay, personal_pay, deductible_used, capped })
@@ -56,13 +56,13 @@ impl Rule {
 impl ComputedAid {
     /// Negates all amounts, for a reversal.
     pub fn negated(self) -> Self {
-        let turned = |amount: Decimal| if amount.is_zero() { amount } else { -amount };
+        let negate = |amount: Decimal| if amount.is_zero() { amount } else { -amount };
         Self {
-            base: turned(self.base),
-            eligible: turned(self.eligible),
-            aid_pay: turned(self.aid_pay),
-            personal_pay: turned(self.personal_pay),
-            deductible_used: turned(self.deductible_used),
+            base: negate(self.base),
+            eligible: negate(self.eligible),
+            aid_pay: negate(self.aid_pay),
+            personal_pay: negate(self.personal_pay),
+            deductible_used: negate(self.deductible_used),
             capped: self.capped,
         }
     }

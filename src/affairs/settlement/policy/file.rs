@@ -9,7 +9,7 @@ use super::{Band, OfflineSaleLimits, Override, Policy, RuleEntry, in_force, norm
 use crate::settlement::{BAD_POLICY, UNKNOWN_CODE};
 use base::{domain::date, error::Fault};
 
-const END_EARLIER: &str = "end the earlier one with `valid_to`";
+const END_EARLIER: &str = "end the earlier entry with `valid_to`";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -97,7 +97,7 @@ fn there<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Opt
 
 pub(super) fn parse(text: &str) -> Result<Policy, Fault> {
     let form: Form = serde_json::from_str(text).map_err(|error| {
-        base::text_file::at_json(Fault::new(BAD_POLICY, format!("the policy is not understood: {error}")), text, &error)
+        base::text_file::at_json(Fault::new(BAD_POLICY, format!("the policy file is invalid: {error}")), text, &error)
     })?;
     let pharmacy = OfflineSaleLimits {
         max_per_sale: amount(&form.pharmacy_offline.max_per_sale, "/pharmacy_offline/max_per_sale")?,
@@ -170,24 +170,28 @@ fn codes(category: &str, service: &str, at: &str) -> Result<(String, String), Fa
 
 /// Parses reimbursement bands. Upper bounds must increase, only the last band is unbounded, and ratios are between 0 and 1.
 fn bands(form: &[(Option<Number>, Number)], at: &str) -> Result<Vec<Band>, Fault> {
-    let place = format!("{at}/bands");
-    let bad = |message: &str| Fault::new(BAD_POLICY, message.to_owned()).at_pointer(place.clone());
+    let pointer = format!("{at}/bands");
+    let bad = |message: &str| Fault::new(BAD_POLICY, message.to_owned()).at_pointer(pointer.clone());
     let mut bands: Vec<Band> = Vec::with_capacity(form.len());
     for (to, ratio) in form {
-        let to = to.as_ref().map(|to| amount(to, &place)).transpose()?;
+        let to = to.as_ref().map(|to| amount(to, &pointer)).transpose()?;
         let ratio = decimal(ratio).filter(|ratio| (Decimal::ZERO..=Decimal::ONE).contains(ratio) && ratio.scale() <= 6);
         bands.push(Band { to, ratio: ratio.ok_or_else(|| bad("a ratio is not between 0 and 1"))? });
     }
     let growing = bands.windows(2).all(|pair| pair[0].to.is_some() && pair[1].to.is_none_or(|to| pair[0].to < Some(to)));
     let open = bands.last().is_some_and(|last| last.to.is_none());
-    if growing && open { Ok(bands) } else { Err(bad("the edges of bands must grow, and only the last band has none")) }
+    if growing && open {
+        Ok(bands)
+    } else {
+        Err(bad("the upper bounds of bands must increase, and only the last band may be unbounded"))
+    }
 }
 
 /// Checks that no two rules, and no two overrides, apply to the same thing on the same day. An override may be repeated with
 /// identical figures under a county's old and new code.
 fn check_no_overlaps(rules: &[RuleEntry], overrides: &[Override], successors: bool) -> Result<(), Fault> {
     let clash = |list: &str, at: usize, hint: &str| {
-        let fault = Fault::new(BAD_POLICY, "two entries hold for the same category and service on one day");
+        let fault = Fault::new(BAD_POLICY, "two entries apply to the same category and service on the same day");
         Err(fault.at_pointer(format!("/{list}/{at}")).hint(hint))
     };
     for (at, rule) in rules.iter().enumerate() {
@@ -228,13 +232,13 @@ fn overlap(one: (Option<Date>, Option<Date>), other: (Option<Date>, Option<Date>
 
 fn period(from: Option<&str>, to: Option<&str>, at: &str) -> Result<(Option<Date>, Option<Date>), Fault> {
     let day = |text: Option<&str>, field: &str| {
-        text.map(date::cn_date).transpose().map_err(|refusal| {
-            Fault::new(BAD_POLICY, refusal.message).at_pointer(format!("{at}/{field}")).expected("a day such as 2017-01-01")
+        text.map(date::cn_date).transpose().map_err(|rejection| {
+            Fault::new(BAD_POLICY, rejection.message).at_pointer(format!("{at}/{field}")).expected("a date such as 2017-01-01")
         })
     };
     let (from, to) = (day(from, "valid_from")?, day(to, "valid_to")?);
     if from.zip(to).is_some_and(|(from, to)| to < from) {
-        return Err(Fault::new(BAD_POLICY, "the last day lies before the first").at_pointer(format!("{at}/valid_to")));
+        return Err(Fault::new(BAD_POLICY, "`valid_to` is before `valid_from`").at_pointer(format!("{at}/valid_to")));
     }
     Ok((from, to))
 }

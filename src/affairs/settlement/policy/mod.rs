@@ -207,14 +207,14 @@ impl Policy {
     fn overrides_of(&self, category: &str, service: &str, home: Option<&str>, on: Date) -> Vec<&Override> {
         let Some(home) = home else { return Vec::new() };
         let county = if self.successors { division::stem_in(&home[..6], on.year()) } else { home };
-        let covers = |place: &str| if place.len() > 6 { home.starts_with(place) } else { county.starts_with(place) };
-        let holds = |change: &&Override| {
+        let covers = |prefix: &str| if prefix.len() > 6 { home.starts_with(prefix) } else { county.starts_with(prefix) };
+        let applies = |change: &&Override| {
             change.category == category
                 && change.service == service
                 && in_force(change.from, change.to, on)
                 && covers(change.place(self.successors, on.year()))
         };
-        let mut found: Vec<&Override> = self.overrides.iter().filter(holds).collect();
+        let mut found: Vec<&Override> = self.overrides.iter().filter(applies).collect();
         found.sort_by_key(|change| division::stem(&change.division).len());
         found
     }
@@ -224,7 +224,7 @@ impl Policy {
         if ever {
             Fault::new(NO_RULE, "no rule was in force on the admission day")
                 .at_pointer("/admit_date")
-                .hint("the policy file says from and to which day each rule holds")
+                .hint("the policy file gives the validity dates of each rule")
         } else {
             Fault::new(NO_RULE, "the policy has no rule for this category and service")
                 .at_pointer("/service")
@@ -258,7 +258,7 @@ pub(super) fn resolve_code(list: &str, code: &str, pointer: &str) -> Result<Stri
     if let Some(entry) = codes.find(code) {
         return Ok(entry.code.clone());
     }
-    Err(Fault::new(UNKNOWN_CODE, "the code is not in its list").at_pointer(pointer).expected(format!("a code of `{list}`")))
+    Err(Fault::new(UNKNOWN_CODE, "the code is not in its code list").at_pointer(pointer).expected(format!("a code of `{list}`")))
 }
 
 fn normal(code: &str) -> Result<String, Fault> {

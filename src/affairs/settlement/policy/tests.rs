@@ -17,7 +17,7 @@ fn quote(case: Value) -> Result<crate::settlement::case::Quote, Fault> {
 }
 
 #[test]
-fn every_worked_case_to_the_fen() {
+fn matches_every_worked_example_exactly() {
     let file: Value = serde_json::from_str(include_str!("../../../../tests/fixtures/medaid/cases.json")).unwrap();
     let cases = file["cases"].as_array().unwrap();
     assert_eq!(cases.len(), 10);
@@ -42,14 +42,14 @@ fn dibao(more: Value) -> Value {
 }
 
 #[test]
-fn edges_of_bands_and_caps() {
+fn computes_aid_at_the_boundaries_of_bands_and_caps() {
     for (scope, aid) in [
         ("10000", "7000.00"),
         ("10000.01", "7000.01"),
         ("9999.99", "6999.99"),
         ("0", "0.00"),
         ("0.01", "0.01"),
-        // 0.105: half a fen goes up, also from an even fen.
+        // 0.105 rounds half up, not to even.
         ("0.15", "0.11"),
     ] {
         let case = json!({"category": "DB", "service": "inpatient", "input": {"total": "99999", "in_scope": scope}});
@@ -60,7 +60,7 @@ fn edges_of_bands_and_caps() {
         let quote = quote(dibao(json!({"input": {"aid_paid_ytd": used}}))).unwrap();
         assert_eq!((quote.aid_pay.as_str(), quote.capped), (aid, aid != "13000.00"), "{used}");
     }
-    // Low income: 2,000 yuan a year are the person's own, and 60 % of the rest is paid.
+    // Low-income patients pay the first 2,000 yuan a year, and 60 % of the rest is covered.
     for (scope, before, aid, used) in [
         ("1500", "0", "0.00", "1500.00"),
         ("2000", "0", "0.00", "2000.00"),
@@ -73,21 +73,21 @@ fn edges_of_bands_and_caps() {
     }
 }
 
-/// A column without a heading was paid three times over: as commercial insurance, as a discount and as special aid.
+/// A column without a heading must not match the amounts that have no alias.
 #[test]
-fn a_field_without_a_name_is_no_amount() {
+fn a_field_with_an_empty_name_is_not_an_amount() {
     let case = |nameless: i64| json!({"category": "DB", "service": "inpatient", "total": 1000, "in_scope": 1000, "": nameless});
     assert_eq!(quote(case(100)).unwrap().aid_pay, "700.00");
     let is_bill = |nameless: i64| BillAmounts::of_bill(case(nameless).as_object().unwrap(), &["category", "service"]).is_ok();
     assert_eq!([100, 0].map(is_bill), [false, true]);
 }
 
-/// They were passed over, and the aid was that of somebody without insurance.
+/// Ignoring such a payment would compute the aid as if the patient had no insurance.
 #[test]
-fn what_others_pay_counts_beside_the_input_and_is_refused_under_another_spelling() {
-    let aid = |inside: &str, beside: &str| {
+fn reads_other_payments_outside_input_and_rejects_misspellings() {
+    let aid = |inside: &str, outside: &str| {
         let input = json!({ "total": 1000, "in_scope": 1000, inside: 600 });
-        quote(json!({ "category": "DB", "service": "inpatient", "input": input, beside: 600 })).ok().map(|quote| quote.aid_pay)
+        quote(json!({ "category": "DB", "service": "inpatient", "input": input, outside: 600 })).ok().map(|quote| quote.aid_pay)
     };
     assert_ne!(aid("basic_pay", "note"), aid("note", "note"));
     assert_eq!([aid("note", "basic_pay"), aid("basic_pay", "hifp_pay")], [aid("basic_pay", "note"), aid("basic_pay", "note")]);
@@ -95,7 +95,7 @@ fn what_others_pay_counts_beside_the_input_and_is_refused_under_another_spelling
 }
 
 #[test]
-fn amounts_are_what_was_meant() {
+fn parses_amounts_in_common_formats() {
     for (scope, aid) in [
         (json!(1e3), "700.00"),
         (json!(0.1 + 0.2), "0.21"),
@@ -107,14 +107,14 @@ fn amounts_are_what_was_meant() {
         let case = json!({"category": ["LI", "DB"], "service": "inpatient", "division": "", "input": {"total": 2000, "in_scope": scope}});
         assert_eq!(quote(case).unwrap().aid_pay, aid, "{scope}");
     }
-    // A deductible that was used up, and more than that, is none.
+    // No deductible remains once it is used up or exceeded.
     for used in [2000, 2500] {
         let case = json!({"category": "LI", "service": "inpatient", "input": {"total": 100, "in_scope": 100, "deductible_used_ytd": used}});
         assert_eq!(quote(case).unwrap().aid_pay, "60.00");
     }
 }
 
-/// The delivered file with more overrides.
+/// Returns the built-in policy with overrides added for these divisions.
 fn with_overrides(divisions: &[&str]) -> Value {
     let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
     let own = |division: &&str| json!({"division": division, "category": "DB", "service": "inpatient", "deductible": 7});
@@ -122,16 +122,16 @@ fn with_overrides(divisions: &[&str]) -> Value {
     file
 }
 
-/// Gongzhuling came to Changchun in 2020: its people had one cap or another, by the code that their system wrote.
+/// Gongzhuling moved to Changchun in 2020. The cap must not depend on which code a system writes.
 #[test]
-fn a_county_has_one_rule_under_its_old_and_its_new_code() {
+fn a_county_has_the_same_rule_under_its_old_and_new_code() {
     let policy = Policy::parse(&with_overrides(&["220381", "220300"]).to_string()).unwrap();
     for home in ["220381", "220381100200", "220184", "220184100200"] {
         let overrides = |on: Date| policy.rule("DB", "inpatient", Some(home), on).unwrap().overrides;
         assert_eq!(overrides(date!(2019 - 12 - 31)), ["220300", "220381"], "{home}");
         assert_eq!(overrides(date!(2020 - 01 - 01)), ["220100", "220381"], "{home}");
     }
-    // The list of a till lacked those whose system wrote another code than that of the pharmacy.
+    // A terminal's eligibility list must include residents under both codes.
     assert_eq!(["220381", "220184"].map(|county| policy.codes_of(county).join(" ")), ["220184 220381"; 2]);
     assert_eq!(policy.codes_of("220100"), ["220100"]);
     let mut both = with_overrides(&["220381", "220184"]);
@@ -142,7 +142,7 @@ fn a_county_has_one_rule_under_its_old_and_its_new_code() {
 }
 
 #[test]
-fn a_file_that_turns_successors_off_goes_by_the_code_as_it_is_written() {
+fn uses_codes_literally_when_successors_are_off() {
     let mut file = with_overrides(&["220381", "220300", "220184"]);
     file["division_successors"] = json!(false);
     let policy = Policy::parse(&file.to_string()).unwrap();
@@ -155,7 +155,7 @@ fn a_file_that_turns_successors_off_goes_by_the_code_as_it_is_written() {
 }
 
 #[test]
-fn divisions_below_an_override_have_it() {
+fn an_override_applies_to_subdivisions() {
     for (division, cap) in [
         ("220100", "30000.00"),
         ("220105", "30000.00"),
@@ -178,7 +178,7 @@ fn divisions_below_an_override_have_it() {
 }
 
 #[test]
-fn the_admission_day_decides() {
+fn the_admission_date_selects_the_rule() {
     let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
     let rules = file["rules"].as_array_mut().unwrap();
     let at = rules.iter().position(|rule| rule["category"] == "DB" && rule["service"] == "inpatient").unwrap();
@@ -201,24 +201,28 @@ fn the_admission_day_decides() {
     assert_eq!((june.aid_pay.as_str(), june.policy_version.as_str()), ("13000.00", "JL-ASSUMED-2017.1"));
     let july = at("2017-07-01", Value::Null).unwrap();
     assert_eq!((july.aid_pay.as_str(), july.policy_version.as_str()), ("14400.00", "JL-ASSUMED-2017.2"));
-    assert_eq!(at("2017-07-01", json!("220105")).unwrap().rule.annual_cap, None, "the county's own over the prefecture's");
+    assert_eq!(
+        at("2017-07-01", json!("220105")).unwrap().rule.annual_cap,
+        None,
+        "the county's override wins over the prefecture's"
+    );
     assert!(at("2017-06-30", json!("220105")).unwrap().rule.annual_cap.is_some());
     assert_eq!(at("2016-12-31", Value::Null).unwrap_err().code, NO_RULE);
 }
 
 #[test]
-fn a_reversal_is_the_negative_twin() {
+fn a_reversal_negates_the_original() {
     let plain = quote(dibao(json!({"input": {"aid_paid_ytd": "15000"}}))).unwrap();
     let input =
         json!({"total": -60000, "in_scope": -52000, "basic_pay": -26000, "critical_pay": "-8000.00", "aid_paid_ytd": 15000});
-    let twin = quote(dibao(json!({"reverses": "S1", "input": input}))).unwrap();
-    assert_eq!(twin.aid_pay, format!("-{}", plain.aid_pay));
-    assert_eq!(twin.personal_pay, format!("-{}", plain.personal_pay));
+    let reversal = quote(dibao(json!({"reverses": "S1", "input": input}))).unwrap();
+    assert_eq!(reversal.aid_pay, format!("-{}", plain.aid_pay));
+    assert_eq!(reversal.personal_pay, format!("-{}", plain.personal_pay));
     assert_eq!(quote(dibao(json!({"reverses": "S1"}))).unwrap_err().code, crate::settlement::BAD_AMOUNT);
 }
 
 #[test]
-fn codes_by_their_names_and_blank_fields() {
+fn accepts_code_names_and_blank_fields() {
     let bill = json!({"total": 1000, "in_scope": 1000});
     for (category, aid) in [
         (json!("低保"), "700.00"),
@@ -232,7 +236,7 @@ fn codes_by_their_names_and_blank_fields() {
 }
 
 #[test]
-fn bad_cases_get_codes_and_places() {
+fn reports_invalid_cases_with_code_and_pointer() {
     use crate::settlement::*;
     for (case, code, pointer) in [
         (json!(3), BAD_CASE, ""),
@@ -263,7 +267,7 @@ fn bad_cases_get_codes_and_places() {
 }
 
 #[test]
-fn contradictions_in_the_file_are_refused() {
+fn rejects_an_inconsistent_policy_file() {
     let change = |pointer: &str, value: Value| {
         let mut file: Value = serde_json::from_str(BUILT_IN).unwrap();
         let (parent, field) = pointer.rsplit_once('/').unwrap();
@@ -295,7 +299,7 @@ fn contradictions_in_the_file_are_refused() {
     }
 }
 
-/// A bill whose payers pay no more than it, in fen.
+/// Generates a bill whose payments do not exceed its total, with a rule index.
 fn bill() -> impl Strategy<Value = (BillAmounts, usize)> {
     let fen = |fen: i64| Decimal::new(fen, 2);
     (0..20_000_000i64, 0..100u32, prop::array::uniform5(0..30i64), 0..4_000_000i64, 0..400_000i64, 0..14usize).prop_map(
@@ -326,11 +330,11 @@ fn nth(number: usize) -> Rule {
 
 proptest! {
     #[test]
-    fn whatever_the_bill((amounts, rule) in bill()) {
+    fn invariants_hold_for_any_bill((amounts, rule) in bill()) {
         let rule = nth(rule);
         let computed = rule.compute(&amounts).unwrap();
         let ComputedAid { base, eligible, aid_pay, personal_pay, .. } = computed.clone();
-        // Never negative, never above the cap, never more than is left for aid.
+        // The aid is never negative, and never exceeds the cap or the eligible amount.
         prop_assert!([base, eligible, aid_pay, personal_pay].iter().all(|amount| *amount >= Decimal::ZERO));
         if let Some(cap) = rule.annual_cap {
             prop_assert!(aid_pay <= (cap - amounts.aid_paid_ytd).max(Decimal::ZERO));
@@ -340,23 +344,23 @@ proptest! {
         let payers = amounts.basic_pay + amounts.critical_pay + amounts.commercial_pay + amounts.hospital_discount + aid_pay + amounts.special_pay;
         prop_assert_eq!(payers + personal_pay, amounts.total);
         prop_assert!(aid_pay.scale() <= 2 && personal_pay.normalize().scale() <= 2);
-        // The twin takes back all of it.
+        // A reversal cancels the amounts exactly.
         let twin = computed.clone().negated();
         prop_assert_eq!((twin.aid_pay + aid_pay, twin.personal_pay + personal_pay), (Decimal::ZERO, Decimal::ZERO));
     }
 
     #[test]
-    fn more_in_scope_is_never_less_aid((amounts, rule) in bill(), more in 0..1_000_000i64) {
+    fn a_larger_in_scope_amount_never_lowers_the_aid((amounts, rule) in bill(), more in 0..1_000_000i64) {
         let rule = nth(rule);
         let wider = BillAmounts { in_scope: (amounts.in_scope + Decimal::new(more, 2)).min(amounts.total), ..amounts.clone() };
         prop_assert!(rule.compute(&wider).unwrap().aid_pay >= rule.compute(&amounts).unwrap().aid_pay);
     }
 
     #[test]
-    fn insurance_pays_before_aid_and_the_person_last((amounts, rule) in bill(), payer in 0..4usize) {
+    fn insurance_pays_first_then_aid_then_the_patient((amounts, rule) in bill(), payer in 0..4usize) {
         let rule = nth(rule);
         let before = rule.compute(&amounts).unwrap();
-        // What an earlier payer pays more, aid and person pay less, together to the fen; the aid never grows.
+        // If an earlier payer pays more, the aid plus the patient's share falls by exactly that amount. The aid never grows.
         let more = before.personal_pay.min(Decimal::new(12_345, 2));
         let mut after = amounts.clone();
         let fields = [&mut after.basic_pay, &mut after.critical_pay, &mut after.commercial_pay, &mut after.hospital_discount];
@@ -364,14 +368,14 @@ proptest! {
         let after = rule.compute(&after).unwrap();
         prop_assert!(after.aid_pay <= before.aid_pay);
         prop_assert_eq!(before.aid_pay + before.personal_pay - more, after.aid_pay + after.personal_pay);
-        // The preferential line pays after aid: it changes the person's part only.
+        // The special payment applies after the aid, so it changes only the patient's share.
         let special = BillAmounts { special_pay: before.personal_pay, ..amounts };
         let special = rule.compute(&special).unwrap();
         prop_assert_eq!((special.aid_pay, special.personal_pay.is_zero()), (before.aid_pay, true));
     }
 
     #[test]
-    fn whatever_a_case_says_nobody_pays_less_than_nothing(total in any::<f64>(), text in "[-+0-9.e,元]{0,12}", division in "[0-9]{0,13}", day in "[0-9-]{0,10}") {
+    fn no_input_gives_a_negative_amount(total in any::<f64>(), text in "[-+0-9.e,元]{0,12}", division in "[0-9]{0,13}", day in "[0-9-]{0,10}") {
         let case = json!({"category": "DB", "service": "inpatient", "division": division, "admit_date": day, "input": {"total": total, "in_scope": text}});
         if let Ok(quote) = quote(case) {
             let quote = serde_json::to_value(quote).unwrap();

@@ -28,20 +28,20 @@ impl SettlementService {
     /// For each ID number, returns the hashes of all ID numbers of that person, sorted in lock order.
     pub(in crate::settlement) async fn usage_row_keys(&self, numbers: &[&str]) -> Result<Vec<Vec<String>>, Error> {
         let identity = &self.register.identity;
-        let asked = Arg::rows(numbers.iter().map(|number| identity.number_hash(number)).zip(0_i64..));
+        let hashes = Arg::rows(numbers.iter().map(|number| identity.number_hash(number)).zip(0_i64..));
         let mut holders: Vec<Vec<String>> = numbers.iter().map(|number| vec![self.hash.hex(number)]).collect();
-        let mut places = Vec::new();
-        for row in self.store.read(OTHER_ID_NUMBERS, &[asked]).await? {
-            let place = usize::try_from(row.int(0)).unwrap_or_default();
+        let mut indexes = Vec::new();
+        for row in self.store.read(OTHER_ID_NUMBERS, &[hashes]).await? {
+            let index = usize::try_from(row.int(0)).unwrap_or_default();
             if row.str(1).is_empty() {
-                places.push(place);
+                indexes.push(index);
             } else {
-                holders[place].push(self.hash.hex(&identity.number(row.str(1)).ok_or_else(store::sealed::decryption_error)?));
+                holders[index].push(self.hash.hex(&identity.number(row.str(1)).ok_or_else(store::sealed::decryption_error)?));
             }
         }
-        let held: Vec<&str> = places.iter().map(|place| numbers[*place]).collect();
-        for (at, second) in Box::pin(zeros::seconds(&self.store, identity, &held)).await? {
-            holders[places[at]].push(self.hash.hex(&second));
+        let candidates: Vec<&str> = indexes.iter().map(|index| numbers[*index]).collect();
+        for (at, second) in Box::pin(zeros::seconds(&self.store, identity, &candidates)).await? {
+            holders[indexes[at]].push(self.hash.hex(&second));
         }
         for names in &mut holders {
             names.sort();
@@ -67,8 +67,8 @@ impl SettlementService {
         }
         let own = request.person_hash(&self.hash);
         for row in self.store.read(ID_NUMBERS_OF_PERSON, &[request.person_key.as_str().into()]).await? {
-            let held = self.register.identity.number(row.str(0)).ok_or_else(store::sealed::decryption_error)?;
-            let names = self.usage_row_keys(&[&held]).await?.concat();
+            let number = self.register.identity.number(row.str(0)).ok_or_else(store::sealed::decryption_error)?;
+            let names = self.usage_row_keys(&[&number]).await?.concat();
             if names.contains(&own) {
                 return Ok(Some(names));
             }

@@ -71,18 +71,18 @@ pub struct BenchResult {
 ///
 /// # Errors
 /// The first rejection or failure. None is expected.
-pub async fn run(desk: &SettlementService, load: LoadProfile, run_no: &str) -> Result<BenchResult, Fault> {
+pub async fn run(settlements: &SettlementService, load: LoadProfile, run_no: &str) -> Result<BenchResult, Fault> {
     // Keys settled by the earlier run are queried at full speed. Only the rest are rate-limited.
-    let before = if load.resumed { count_settled_once(desk, run_no).await.map_err(Error::fault)? } else { 0 };
+    let before = if load.resumed { count_settled_once(settlements, run_no).await.map_err(Error::fault)? } else { 0 };
     let pace = Pace { started: Instant::now(), before: u64::try_from(before).unwrap_or(0) };
     let (next, started) = (Arc::new(AtomicU64::new(0)), pace.started);
     let mut tasks = JoinSet::new();
     for _ in 0..load.callers {
-        tasks.spawn(caller(desk.clone(), load, run_no.to_owned(), Arc::clone(&next), pace));
+        tasks.spawn(caller(settlements.clone(), load, run_no.to_owned(), Arc::clone(&next), pace));
     }
     let mut all = Times::default();
     while let Some(done) = tasks.join_next().await {
-        let times = done.map_err(|_| Fault::new(super::BAD_REQUEST, "a caller of the bench crashed"))?.map_err(Error::fault)?;
+        let times = done.map_err(|_| Fault::new(super::BAD_REQUEST, "a benchmark task panicked"))?.map_err(Error::fault)?;
         all.quotes.extend(times.quotes);
         all.settles.extend(times.settles);
         all.settlements += times.settlements;
@@ -90,15 +90,15 @@ pub async fn run(desk: &SettlementService, load: LoadProfile, run_no: &str) -> R
         all.capped += times.capped;
         all.abandoned += times.abandoned;
     }
-    let took = started.elapsed().as_secs_f64();
-    let wrong = count_cap_violations(desk, cap(desk)?).await.map_err(Error::fault)?;
-    let once = count_settled_once(desk, run_no).await.map_err(Error::fault)?;
+    let elapsed = started.elapsed().as_secs_f64();
+    let violations = count_cap_violations(settlements, cap(settlements)?).await.map_err(Error::fault)?;
+    let once = count_settled_once(settlements, run_no).await.map_err(Error::fault)?;
     let total = i64::try_from(load.rate * load.seconds).unwrap_or(i64::MAX);
-    let (planted, found, unexpected) = check_reconciliation(desk).await.map_err(Error::fault)?;
+    let (planted, found, unexpected) = check_reconciliation(settlements).await.map_err(Error::fault)?;
     all.quotes.sort_unstable();
     all.settles.sort_unstable();
     #[allow(clippy::cast_precision_loss, reason = "counts of a bench are small")]
-    let rate = all.settlements as f64 / took;
+    let rate = all.settlements as f64 / elapsed;
     Ok(BenchResult {
         settlements: all.settlements,
         reversals: all.reversals,
@@ -113,7 +113,7 @@ pub async fn run(desk: &SettlementService, load: LoadProfile, run_no: &str) -> R
         planted,
         found,
         unexpected,
-        wrong,
+        wrong: violations,
     })
 }
 
@@ -136,7 +136,7 @@ struct Times {
 }
 
 async fn caller(
-    desk: SettlementService,
+    settlements: SettlementService,
     load: LoadProfile,
     run_no: String,
     next: Arc<AtomicU64>,
@@ -151,18 +151,18 @@ async fn caller(
         let due = Duration::from_micros(number.saturating_sub(pace.before) * 1_000_000 / load.rate.max(1));
         tokio::time::sleep(due.saturating_sub(pace.started.elapsed())).await;
         let request = request(number, load.persons, &run_no)?;
-        let known = if load.resumed { desk.query(&request.idem_key()).await? } else { None };
-        let settlement = if let Some(known) = known {
-            known
+        let existing = if load.resumed { settlements.query(&request.idem_key()).await? } else { None };
+        let settlement = if let Some(existing) = existing {
+            existing
         } else {
-            let began = Instant::now();
-            times.capped += u64::from(desk.quote(&request).await?.capped);
-            times.quotes.push(began.elapsed());
+            let started = Instant::now();
+            times.capped += u64::from(settlements.quote(&request).await?.capped);
+            times.quotes.push(started.elapsed());
             times.settlements += 1;
-            settle(&desk, &request, number, &mut times).await?
+            settle(&settlements, &request, number, &mut times).await?
         };
         if number % 20 == 7 {
-            desk.reverse(&settlement.settle_no, "bench", false, None).await?;
+            settlements.reverse(&settlement.settle_no, "bench", false, None).await?;
             times.reversals += 1;
         }
     }
@@ -170,24 +170,24 @@ async fn caller(
 
 /// Settles a request. Some calls time out on purpose, query by key, and resend only if nothing was committed.
 async fn settle(
-    desk: &SettlementService,
+    settlements: &SettlementService,
     request: &SettlementRequest,
     number: u64,
     times: &mut Times,
 ) -> Result<Settlement, Error> {
     if number % ABANDON_EVERY == 11 {
-        let patience = MAX_ABANDON_TIMEOUT * u32::try_from(number / ABANDON_EVERY % 16).unwrap_or(0) / 16;
-        if let Ok(done) = tokio::time::timeout(patience, desk.settle(request)).await {
+        let timeout = MAX_ABANDON_TIMEOUT * u32::try_from(number / ABANDON_EVERY % 16).unwrap_or(0) / 16;
+        if let Ok(done) = tokio::time::timeout(timeout, settlements.settle(request)).await {
             return done;
         }
         times.abandoned += 1;
-        if let Some(known) = desk.query(&request.idem_key()).await? {
-            return Ok(known);
+        if let Some(existing) = settlements.query(&request.idem_key()).await? {
+            return Ok(existing);
         }
     }
-    let began = Instant::now();
-    let settlement = desk.settle(request).await?;
-    times.settles.push(began.elapsed());
+    let started = Instant::now();
+    let settlement = settlements.settle(request).await?;
+    times.settles.push(started.elapsed());
     Ok(settlement)
 }
 
@@ -204,34 +204,34 @@ fn request(number: u64, persons: u64, run_no: &str) -> Result<SettlementRequest,
 }
 
 /// Returns the annual cap that applies to all requests of the test, in fen.
-fn cap(desk: &SettlementService) -> Result<i64, Fault> {
-    Ok(desk.rule(&request(0, 1, "cap")?)?.annual_cap.map_or(i64::MAX, super::fen))
+fn cap(settlements: &SettlementService) -> Result<i64, Fault> {
+    Ok(settlements.rule(&request(0, 1, "cap")?)?.annual_cap.map_or(i64::MAX, super::fen))
 }
 
 /// Counts the annual totals that exceed the cap for chronic outpatients or differ from the sum of their settlements.
-async fn count_cap_violations(desk: &SettlementService, cap: i64) -> Result<i64, Error> {
+async fn count_cap_violations(settlements: &SettlementService, cap: i64) -> Result<i64, Error> {
     let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > $1 AND y.service = 'outpatient_chronic' \
                OR y.aid <> (SELECT COALESCE(SUM(s.aid), 0) FROM settlement s WHERE s.person = y.person AND s.year = y.year AND s.service = y.service)";
-    Ok(desk.store.read(sql, &[cap.into()]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(settlements.store.read(sql, &[cap.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 /// Counts the visits of this run that have exactly one settlement.
-async fn count_settled_once(desk: &SettlementService, run_no: &str) -> Result<i64, Error> {
+async fn count_settled_once(settlements: &SettlementService, run_no: &str) -> Result<i64, Error> {
     let sql = "SELECT COUNT(*) FROM (SELECT visit_no FROM settlement WHERE reverses = '' AND substr(visit_no, 1, length($1)) = $1 \
                GROUP BY institution, visit_no HAVING COUNT(*) = 1) AS visits";
-    Ok(desk.store.read(sql, &[format!("{run_no}-").into()]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(settlements.store.read(sql, &[format!("{run_no}-").into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 /// Reconciles both hospitals against files with missing, extra and altered lines. Returns the numbers of injected, found and
 /// mismatched differences.
-async fn check_reconciliation(desk: &SettlementService) -> Result<(usize, usize, usize), Error> {
-    let (mut planted, mut found) = (BTreeSet::new(), BTreeSet::new());
+async fn check_reconciliation(settlements: &SettlementService) -> Result<(usize, usize, usize), Error> {
+    let (mut injected, mut found) = (BTreeSet::new(), BTreeSet::new());
     for hospital in HOSPITALS {
         let mut site = Vec::new();
         let sql = "SELECT idem_key, aid, status FROM settlement WHERE institution = $1 AND settled_on = $2 ORDER BY idem_key";
-        for (place, row) in desk.store.read(sql, &[hospital.into(), DAY.into()]).await?.iter().enumerate() {
+        for (index, row) in settlements.store.read(sql, &[hospital.into(), DAY.into()]).await?.iter().enumerate() {
             let mut line = SiteLine { idem_key: row.text(0), aid_pay: row.int(1), status: row.text(2) };
-            let result = match place % 211 {
+            let result = match index % 211 {
                 17 => Outcome::HubOnly,
                 41 => Outcome::AmountDiff,
                 83 => Outcome::StatusDiff,
@@ -244,27 +244,27 @@ async fn check_reconciliation(desk: &SettlementService) -> Result<(usize, usize,
                 Outcome::StatusDiff => "REVERSED".clone_into(&mut line.status),
                 Outcome::SiteOnly => {
                     let invented = SiteLine { idem_key: format!("{}-none", line.idem_key), ..line.clone() };
-                    planted.insert((invented.idem_key.clone(), result));
+                    injected.insert((invented.idem_key.clone(), result));
                     site.push(invented);
                 }
                 Outcome::Match | Outcome::HubOnly => {}
             }
             if !matches!(result, Outcome::Match | Outcome::SiteOnly) {
-                planted.insert((line.idem_key.clone(), result));
+                injected.insert((line.idem_key.clone(), result));
             }
             if result != Outcome::HubOnly {
                 site.push(line);
             }
         }
-        let report = desk.reconcile(hospital, DAY, &site).await?;
+        let report = settlements.reconcile(hospital, DAY, &site).await?;
         found.extend(report.differences.into_iter().map(|line| (line.idem_key, line.result)));
     }
-    Ok((planted.len(), found.len(), planted.symmetric_difference(&found).count()))
+    Ok((injected.len(), found.len(), injected.symmetric_difference(&found).count()))
 }
 
 fn percentile_ms(times: &[Duration], percent: usize) -> f64 {
-    let place = (times.len() * percent / 100).min(times.len().saturating_sub(1));
-    times.get(place).map_or(0.0, |time| time.as_secs_f64() * 1e3)
+    let index = (times.len() * percent / 100).min(times.len().saturating_sub(1));
+    times.get(index).map_or(0.0, |time| time.as_secs_f64() * 1e3)
 }
 
 #[cfg(test)]
@@ -275,16 +275,21 @@ mod tests {
     use super::*;
     use crate::settlement::policy::{BUILT_IN, Policy};
 
-    /// It knew the built-in cap only: under a higher one all who passed that were wrong, under a lower one nobody was.
+    /// The check must use the loaded policy's cap, not the built-in one.
     #[tokio::test]
-    async fn the_cap_is_that_of_the_policy() {
+    async fn checks_the_cap_of_the_loaded_policy() {
         let dir = tempfile::tempdir().unwrap();
         let policy = Policy::parse(&BUILT_IN.replace(r#""annual_cap": 2000,"#, r#""annual_cap": 20,"#)).unwrap();
-        let desk = SettlementService::new(Box::pin(Store::scratch(dir.path())).await.unwrap(), Keys::dry_run(), Arc::new(policy));
-        Box::pin(desk.settle(&request(0, 1, "run").unwrap())).await.unwrap();
-        let cap = cap(&desk).unwrap();
+        let settlements =
+            SettlementService::new(Box::pin(Store::scratch(dir.path())).await.unwrap(), Keys::dry_run(), Arc::new(policy));
+        Box::pin(settlements.settle(&request(0, 1, "run").unwrap())).await.unwrap();
+        let cap = cap(&settlements).unwrap();
         assert_eq!(
-            (cap, count_cap_violations(&desk, cap).await.unwrap(), count_cap_violations(&desk, cap - 1).await.unwrap()),
+            (
+                cap,
+                count_cap_violations(&settlements, cap).await.unwrap(),
+                count_cap_violations(&settlements, cap - 1).await.unwrap()
+            ),
             (2_000, 0, 1)
         );
     }

@@ -117,11 +117,11 @@ impl SettlementService {
              FROM settlement WHERE settled_on = $3 AND {OPEN} AND substr($3, 1, 7) <= $1 GROUP BY institution, county",
             statement_number_sql("settlement")
         );
-        let waits = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
+        let waiting_loss = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
         // Exclude reversed sales, whose loss earlier releases left in place.
         let lost = format!(
             "SELECT {}, institution, county, CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(-SUM({RETURNED}) AS BIGINT), \
-             CAST(SUM(loss - {RETURNED} - {waits}) AS BIGINT), CAST(0 AS BIGINT), CAST(SUM({waits}) AS BIGINT) \
+             CAST(SUM(loss - {RETURNED} - {waiting_loss}) AS BIGINT), CAST(0 AS BIGINT), CAST(SUM({waiting_loss}) AS BIGINT) \
              FROM aid_sale WHERE loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 \
              AND NOT EXISTS ({OPEN_LINE} AND l.status = 'REVERSED') GROUP BY institution, county",
             statement_number_sql("aid_sale")
@@ -151,8 +151,8 @@ impl SettlementService {
         tx.execute(sql, &[month.into(), number.as_str().into(), clock::millis().into()]).await?;
         let enter = |table: &str, ready: &str| {
             let name = self::statement_number_sql(table);
-            let fresh = format!("NOT EXISTS (SELECT 1 FROM aid_statement s WHERE s.clearing_no = {name})");
-            format!("UPDATE {table} SET clearing_no = {name} WHERE {ready} AND {fresh}")
+            let not_issued = format!("NOT EXISTS (SELECT 1 FROM aid_statement s WHERE s.clearing_no = {name})");
+            format!("UPDATE {table} SET clearing_no = {name} WHERE {ready} AND {not_issued}")
         };
         let sql = enter("settlement", &format!("settled_on = $3 AND {OPEN} AND {READY} AND substr($3, 1, 7) <= $1"));
         for day in days {
@@ -206,7 +206,7 @@ impl SettlementService {
             let fault = Fault::new(NO_STATEMENT, format!("the statement is `{}`", statement.state)).at_pointer("/clearing_no");
             return Err(fault
                 .expected(format!("`{before}`"))
-                .hint("the institution confirms, the county approves, finance pays")
+                .hint("the order is: the institution confirms, the county approves, finance pays")
                 .into());
         }
         if moved && step == ClearingStep::Pay {
@@ -234,7 +234,7 @@ impl SettlementService {
                 let rows = self.store.read(sql, &[number.into(), institution.into()]).await?;
                 rows.first()
                     .map(|row| (row.text(0), row.text(1)))
-                    .ok_or_else(|| invalid_field("after", "`next` of the page before"))?
+                    .ok_or_else(|| invalid_field("after", "the `next` value of the previous page"))?
             }
         };
         let sql = format!(
@@ -249,7 +249,7 @@ async fn find(tx: &mut Tx, clearing_no: &str, institution: Option<&str>) -> Resu
     let rows = tx.read(&format!("{ISSUED} WHERE clearing_no = $1"), &[clearing_no.into()]).await?;
     let found = rows.iter().map(issued).map(|(statement, sums)| statement.with(sums));
     let mut found = found.filter(|one| institution.is_none_or(|own| own == one.institution));
-    found.next().ok_or_else(|| Fault::new(NO_STATEMENT, "there is no such statement").at_pointer("/clearing_no").into())
+    found.next().ok_or_else(|| Fault::new(NO_STATEMENT, "statement not found").at_pointer("/clearing_no").into())
 }
 
 fn issued(row: &Row) -> (ClearingStatement, Sums) {
@@ -311,9 +311,9 @@ impl ClearingStatement {
 mod tests {
     use super::*;
 
-    /// Draft and issue read the lines of every day since the first.
+    /// Drafting and issuing must not scan every day since the first settlement.
     #[tokio::test]
-    async fn lines_that_are_done_with_are_not_read() {
+    async fn skips_days_without_open_lines() {
         let dir = tempfile::tempdir().unwrap();
         let store = Box::pin(Store::scratch(dir.path())).await.unwrap();
         let line = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, \

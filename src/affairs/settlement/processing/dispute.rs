@@ -76,7 +76,7 @@ impl SettlementService {
     ///
     /// # Errors
     /// The difference does not exist, or the settlement to reverse is already in a statement.
-    pub async fn decide(&self, idem_key: &str, right: Ruling, reason: &str) -> Result<Difference, Error> {
+    pub async fn decide(&self, idem_key: &str, ruling: Ruling, reason: &str) -> Result<Difference, Error> {
         let institution = self.find_difference(idem_key).await?.institution;
         let mut tx = self.begin_locked(&institution).await?;
         tx.execute(AS_COMPARED, &[idem_key.into()]).await?;
@@ -84,37 +84,37 @@ impl SettlementService {
         if before.state == "closed" {
             return Err(no_difference().into());
         }
-        let who = if right == Ruling::Hub { "hub" } else { "site" };
+        let winner = if ruling == Ruling::Hub { "hub" } else { "site" };
         match before.decision.as_deref().filter(|_| before.state == "decided") {
-            Some(decision) if decision.starts_with(who) => return Ok(before),
-            Some(_) if right == Ruling::Hub => {
-                return Err(no_difference().hint("it was decided for the institution, which settles again").into());
+            Some(decision) if decision.starts_with(winner) => return Ok(before),
+            Some(_) if ruling == Ruling::Hub => {
+                return Err(no_difference().hint("the ruling was for the institution, which must settle again").into());
             }
             _ => {}
         }
         // For `SITE_ONLY`, a settlement that arrived under this key later was never compared.
-        let was_there = before.result != "SITE_ONLY";
+        let was_compared = before.result != "SITE_ONLY";
         // A reversal entry cannot be reversed. If the institution does not know of the reversal, it settles the visit again.
-        let holds =
+        let is_active =
             |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED" | "CLEARED");
         let line = tx.read(&Settlement::by_key(), &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0));
         // Do not log the key, because it contains the institution's number for the patient's visit.
         let of = match &line {
-            Some(line) if was_there => line.settle_no.clone(),
+            Some(line) if was_compared => line.settle_no.clone(),
             _ => format!("{institution} {}", before.date),
         };
-        if let Some(line) = line.filter(|line| right == Ruling::Site && was_there && holds(line)) {
+        if let Some(line) = line.filter(|line| ruling == Ruling::Site && was_compared && is_active(line)) {
             self.reverse_in(&mut tx, &line.settle_no, reason, reverse::ReversalAuthority::County, clock::today()).await?;
         }
-        if right == Ruling::Hub && was_there {
+        if ruling == Ruling::Hub && was_compared {
             let sql = "UPDATE settlement SET recon = 'MATCH', status = CASE status WHEN 'SETTLED' THEN 'RECONCILED' ELSE status END \
                        WHERE idem_key = $1";
             tx.execute(sql, &[idem_key.into()]).await?;
         }
-        let decision = self.keys.seal(json!(format!("{who}: {reason}")).to_string().as_bytes());
+        let decision = self.keys.seal(json!(format!("{winner}: {reason}")).to_string().as_bytes());
         let sql = "UPDATE recon_line SET state = 'decided', decision = $2, at = $3 WHERE idem_key = $1";
         tx.execute(sql, &[idem_key.into(), decision.into(), clock::millis().into()]).await?;
-        self.audit_decision(&mut tx, &format!("difference-{who}"), &of).await?;
+        self.audit_decision(&mut tx, &format!("difference-{winner}"), &of).await?;
         tx.commit().await?;
         self.find_difference(idem_key).await
     }
@@ -128,7 +128,7 @@ impl SettlementService {
     }
 
     fn difference(&self, row: &Row) -> Difference {
-        let words = |column: usize| {
+        let decrypt = |column: usize| {
             let plain = self.keys.open(&row.text(column))?;
             serde_json::from_slice(&plain).ok()
         };
@@ -140,8 +140,8 @@ impl SettlementService {
             hub_aid: format!("{:.2}", yuan(row.int(4))),
             site_aid: format!("{:.2}", yuan(row.int(5))),
             state: row.text(6),
-            claim: words(7),
-            decision: words(8),
+            claim: decrypt(7),
+            decision: decrypt(8),
         }
     }
 }
@@ -151,5 +151,5 @@ fn by_key() -> String {
 }
 
 fn no_difference() -> Fault {
-    Fault::new(NO_DIFFERENCE, "there is no open difference under this key").at_pointer("/idem_key")
+    Fault::new(NO_DIFFERENCE, "no open difference has this key").at_pointer("/idem_key")
 }

@@ -73,7 +73,7 @@ pub enum Error {
     #[error(transparent)]
     Refused(#[from] Fault),
     /// The outcome is unknown. The caller must query by idempotency key.
-    #[error("the outcome is not known: {0}")]
+    #[error("the outcome is unknown: {0}")]
     Unknown(String),
 }
 
@@ -89,7 +89,7 @@ impl Error {
         match self {
             Self::Refused(fault) => fault,
             Self::Unknown(text) => {
-                Fault::new(store::UNREACHABLE, text).hint("ask by the idempotency key; never send with a new one")
+                Fault::new(store::UNREACHABLE, text).hint("query by the idempotency key, and never resend with a new key")
             }
         }
     }
@@ -147,10 +147,10 @@ impl SettlementService {
         self.policy.as_deref().ok_or_else(|| {
             Fault::new(
                 NO_POLICY,
-                "settlement is closed: the hub has no valid policy of medical assistance other than the example",
+                "settlement is disabled: the hub has no valid medical assistance policy other than the example",
             )
             .hint(
-                "the operator puts `medical-aid.json` with a `version` of their own under `paths.policies` and restarts the hub",
+                "the operator must put a `medical-aid.json` with its own `version` under `paths.policies` and restart the hub",
             )
         })
     }
@@ -269,7 +269,7 @@ impl SettlementService {
         if rule.one_stop {
             return Ok(rule);
         }
-        Err(Fault::new(NOT_ONE_STOP, "this aid is given by application after discharge").at_pointer("/category"))
+        Err(Fault::new(NOT_ONE_STOP, "this aid must be applied for after discharge").at_pointer("/category"))
     }
 
     fn compute(&self, request: &SettlementRequest, rule: &Rule, used: YearUsage) -> Result<ComputedAid, Fault> {
@@ -281,7 +281,8 @@ impl SettlementService {
         let computed = rule.compute(&amounts)?;
         let max_per_sale = self.policy()?.pharmacy.max_per_sale;
         if request.offline && (request.service != "pharmacy" || computed.aid_pay > max_per_sale) {
-            let fault = Fault::new(OFFLINE, "a sale without a line is for pharmacies and small amounts").at_pointer("/offline");
+            let fault =
+                Fault::new(OFFLINE, "offline sales are only allowed for pharmacies and small amounts").at_pointer("/offline");
             return Err(fault.expected(format!("a pharmacy, at most {max_per_sale} yuan of aid")));
         }
         Ok(computed)
@@ -300,9 +301,9 @@ pub(super) fn yuan(fen: i64) -> Decimal {
 mod tests {
     use super::*;
 
-    /// A policy may write any number for a limit that it does not want.
+    /// A policy may use a huge number to disable a limit.
     #[test]
-    fn an_amount_beyond_counting_is_the_most_fen() {
+    fn fen_saturates_on_overflow() {
         assert_eq!([Decimal::new(1_250, 2), Decimal::MAX].map(fen), [1_250, i64::MAX]);
     }
 }

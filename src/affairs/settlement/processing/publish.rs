@@ -41,9 +41,9 @@ const UNPUBLISHED: &str = "SELECT s.settle_no, s.idem_key, s.institution, s.visi
 pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
     while !cancel.is_cancelled() {
         match publish_batch(bus.as_ref(), &store, &keys).await {
-            Ok(told) if told >= usize::from(PAGE) => continue,
+            Ok(published) if published >= usize::from(PAGE) => continue,
             Ok(_) => {}
-            Err(error) => tracing::warn!(%error, "settlements could not be told yet"),
+            Err(error) => tracing::warn!(%error, "cannot publish settlements, retrying"),
         }
         clock::pause(PAUSE, &cancel).await;
     }
@@ -62,7 +62,7 @@ pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<
     let events: Vec<Event> = rows.iter().zip(&bodies).filter_map(|(row, body)| event(row, body, &hash)).collect();
     let messages: Vec<Message> = events.iter().map(Message::record).collect();
     if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
-        return Err(Error::Unreachable("the bus has not confirmed the settlements".to_owned()));
+        return Err(Error::Unreachable("the message bus did not confirm the settlements".to_owned()));
     }
     mark_published(store, keys, &rows, events).await?;
     Ok(rows.len())
@@ -72,22 +72,22 @@ pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<
 /// error only if no other rows remain.
 async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error> {
     let pages = Pages::new(store, UNPUBLISHED, &[], vec![(13, i64::MIN.into()), (0, "".into())], i64::from(PAGE));
-    let (opened, shut) = pages.open(|row| Ok((store::sealed::open(keys, row.str(14))?, row))).await?;
-    match shut {
-        Some(error) if opened.is_empty() => Err(error),
-        _ => Ok(opened),
+    let (decrypted, decrypt_error) = pages.open(|row| Ok((store::sealed::open(keys, row.str(14))?, row))).await?;
+    match decrypt_error {
+        Some(error) if decrypted.is_empty() => Err(error),
+        _ => Ok(decrypted),
     }
 }
 
 /// Marks rows as published. Records their events as ingested, except for rows that another process has marked since they were
 /// read.
 async fn mark_published(store: &Store, keys: &Keys, rows: &[Row], mut sent: Vec<Event>) -> Result<(), Error> {
-    let told: Vec<Value> =
+    let states: Vec<Value> =
         rows.iter().map(|row| json!([row.text(0), format!("{}/{}", row.text(6), row.text(9)), row.text(16)])).collect();
     let mut tx = store.begin().await?;
     let sql = "UPDATE settlement SET told = r.state FROM (SELECT value ->> 0 AS no, value ->> 1 AS state, value ->> 2 AS was \
                FROM {rows}) AS r WHERE settlement.settle_no = r.no AND settlement.told = r.was RETURNING settle_no";
-    let marked = tx.read(sql, &[Value::Array(told).to_string().into()]).await?;
+    let marked = tx.read(sql, &[Value::Array(states).to_string().into()]).await?;
     let marked: BTreeSet<String> = marked.iter().map(|row| row.text(0)).collect();
     sent.retain(|event| marked.contains(&event.subject));
     source_counts::count_and_save(&mut tx, keys, &sent).await?;
@@ -108,11 +108,11 @@ fn event(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Event> {
     let rank = ["SETTLED", "RECONCILED", "CLEARED", "REVERSED"].iter().position(|state| *state == row.text(6)).unwrap_or(0);
     let sequence = row.int(13) * 8 + i64::try_from(rank).unwrap_or(0) * 2 + i64::from(!row.text(9).is_empty());
     let id = EventId::derive(&SYSTEM.into(), "medical-settlement", &number, &content, sequence);
-    let place = institution.get(..6).and_then(|code| division::normalise(code).ok()).unwrap_or_else(|| row.text(15));
+    let division_code = institution.get(..6).and_then(|code| division::normalise(code).ok()).unwrap_or_else(|| row.text(15));
     let mut event = Event {
         subject: number,
         time: clock::rfc3339_of(row.int(13)),
-        division: place,
+        division: division_code,
         sequence,
         partitionkey: partition(hash, &institution, row.str(3)),
         bookdate: row.text(8),
@@ -138,12 +138,12 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
     // A cleared settlement stays cleared for receivers. Its adjustment is a separate record.
     let adjusted = row.text(6) == "REVERSED" && row.text(16).starts_with("CLEARED/");
     let status = if adjusted { "CLEARED".to_owned() } else { row.text(6) };
-    let some = |name: &str| body[name].as_str().filter(|text| !text.is_empty()).map(Value::from);
+    let non_empty = |name: &str| body[name].as_str().filter(|text| !text.is_empty()).map(Value::from);
     let mut record = json!({
         "settle_no": row.text(0), "idem_key": row.text(1), "institution_code": format!("med-aid:{}", row.text(2)), "visit_no": visit,
         "service": row.text(5), "person_id_number": body["person"], "category": row.text(4),
-        "policy_version": some("policy_version").unwrap_or_else(|| "unstated".into()),
-        "eligibility_snapshot": some("snapshot").unwrap_or_else(|| "unstated".into()),
+        "policy_version": non_empty("policy_version").unwrap_or_else(|| "unstated".into()),
+        "eligibility_snapshot": non_empty("snapshot").unwrap_or_else(|| "unstated".into()),
         "admit_date": body["admit_date"], "status": status, "settled_at": clock::rfc3339_of(row.int(13)), "offline": visit.starts_with("OFFLINE-"),
         "total": format!("{:.2}", yuan(row.int(10))), "aid_pay": format!("{:.2}", yuan(row.int(11))), "personal_pay": format!("{:.2}", yuan(row.int(12))),
     });
@@ -155,11 +155,12 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
     // recipients have.
     let insured = if body["basic_pay"].as_str().is_none_or(|paid| paid == "0.00") { "000" } else { "390" };
     record["insurance_type"] =
-        some("insurance_type").unwrap_or_else(|| assumed("insurance-type-assumed", "insurance_type", insured));
+        non_empty("insurance_type").unwrap_or_else(|| assumed("insurance-type-assumed", "insurance_type", insured));
     if inpatient {
-        record["icd10"] = some("icd10").unwrap_or_else(|| assumed("diagnosis-unstated", "icd10", "R69"));
+        record["icd10"] = non_empty("icd10").unwrap_or_else(|| assumed("diagnosis-unstated", "icd10", "R69"));
     }
-    let optional = [("discharge_date", some("discharge_date")), ("reverses", (!reverses.is_empty()).then(|| reverses.into()))];
+    let optional =
+        [("discharge_date", non_empty("discharge_date")), ("reverses", (!reverses.is_empty()).then(|| reverses.into()))];
     let clearing = ("clearing_no", Some(row.text(9)).filter(|number| !number.is_empty()).map(Value::from));
     for (name, value) in optional.into_iter().chain([clearing]) {
         if let Some(value) = value {
@@ -173,16 +174,16 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
 /// paid, so the router must accept the record.
 fn shorten_to_schema(record: &mut Value) -> Vec<Quality> {
     let mut quality = Vec::new();
-    for (field, most) in WIDTHS {
+    for (field, limit) in WIDTHS {
         let Some(text) = record[field].as_str() else { continue };
         // An institution code may contain `_`, but the schema does not allow it in a key.
-        let is_taken = |sign: &char| field != "idem_key" || sign.is_ascii_alphanumeric() || *sign == '-';
-        if text.chars().count() <= most && text.chars().all(|sign| is_taken(&sign)) {
+        let is_allowed = |character: &char| field != "idem_key" || character.is_ascii_alphanumeric() || *character == '-';
+        if text.chars().count() <= limit && text.chars().all(|character| is_allowed(&character)) {
             continue;
         }
-        let end = unlike_numbers(&digest([text])[..6]);
-        let beginning: String = text.chars().filter(is_taken).take(most - end.len() - 1).collect();
-        record[field] = format!("{beginning}-{end}").into();
+        let suffix = unlike_numbers(&digest([text])[..6]);
+        let prefix: String = text.chars().filter(is_allowed).take(limit - suffix.len() - 1).collect();
+        record[field] = format!("{prefix}-{suffix}").into();
         quality.push(Quality { rule: "shortened".to_owned(), level: QualityLevel::Warn, field: field.to_owned() });
     }
     quality
@@ -193,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_partition_of_a_visit_names_neither_hospital_nor_visit() {
+    fn the_partition_key_reveals_neither_hospital_nor_visit() {
         let of = |key: &[u8], visit: &str| partition(&KeyedHash::new(key), "220171H00001", visit);
         let key = of(b"a", "ZY1");
         assert!(key.as_str().len() == 32 && key.as_str().bytes().all(|byte| byte.is_ascii_hexdigit()), "{key}");
@@ -201,9 +202,9 @@ mod tests {
         assert_ne!(key, of(b"b", "ZY1"));
     }
 
-    /// These were paid, and the router refused their records.
+    /// The money is already paid, so the router must accept these records.
     #[test]
-    fn what_the_schema_does_not_take_is_shortened() {
+    fn shortens_values_that_exceed_the_schema() {
         let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         let registry = base::schema::SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         let schema = registry.get("medical-settlement/v1").unwrap();
@@ -212,12 +213,12 @@ mod tests {
         let fitted = |field: &str, text: &str| {
             let mut record = example.clone();
             record[field] = text.into();
-            let marks = shorten_to_schema(&mut record).len();
+            let warnings = shorten_to_schema(&mut record).len();
             assert!(schema.validate(&record).is_empty(), "{record}");
-            (record[field].clone(), marks)
+            (record[field].clone(), warnings)
         };
-        for (field, most) in WIDTHS {
-            let longest = "A".repeat(most);
+        for (field, limit) in WIDTHS {
+            let longest = "A".repeat(limit);
             assert_eq!(fitted(field, &longest), (json!(longest), 0));
             let [one, other] = ["1", "2"].map(|end| fitted(field, &format!("{longest}{end}")));
             assert!(one.0 != other.0 && one.1 == 1, "{field}");

@@ -98,17 +98,17 @@ impl SettlementService {
         let own = format!("{institution}-");
         for line in site {
             if !line.idem_key.starts_with(&own) {
-                let fault = Fault::new(BAD_REQUEST, "the day file has a line of another institution").at_pointer("/idem_key");
-                return Err(fault.expected("keys that begin with the code of the institution").into());
+                let fault = Fault::new(BAD_REQUEST, "the daily file has a line of another institution").at_pointer("/idem_key");
+                return Err(fault.expected("keys that begin with the institution's code").into());
             }
             // Real keys are much shorter, and PostgreSQL indexes reject very long values.
             if line.idem_key.len() > MAX_ATTRIBUTE_BYTES {
-                let fault = Fault::new(BAD_REQUEST, "the day file has a key that is too long").at_pointer("/idem_key");
+                let fault = Fault::new(BAD_REQUEST, "the daily file has a key that is too long").at_pointer("/idem_key");
                 return Err(fault.expected(format!("at most {MAX_ATTRIBUTE_BYTES} bytes")).into());
             }
             let entry = lines.entry(line.idem_key.clone()).or_default();
             if entry.1.replace((line.aid_pay, line.status.clone())).is_some() {
-                return Err(Fault::new(BAD_REQUEST, "the day file has a line twice").at_pointer("/idem_key").into());
+                return Err(Fault::new(BAD_REQUEST, "the daily file has a duplicate line").at_pointer("/idem_key").into());
             }
         }
         let mut tx = self.begin_locked(institution).await?;
@@ -121,11 +121,11 @@ impl SettlementService {
             let (hub, site) = lines.entry(row.text(0)).or_default();
             // A pharmacy terminal may report the amount that it actually granted or reversed: the aid plus the county's loss.
             let given = row.int(1) + row.int(3);
-            let aid = if site.as_ref().is_some_and(|(told, _)| *told == given) { given } else { row.int(1) };
+            let aid = if site.as_ref().is_some_and(|(reported, _)| *reported == given) { given } else { row.int(1) };
             *hub = Some((aid, row.text(2)));
         }
-        let noted = stored_differences(&mut tx, institution, date).await?;
-        let (mut decided, amounts) = (decided(&noted), decided_amounts(&noted));
+        let stored = stored_differences(&mut tx, institution, date).await?;
+        let (mut decided, amounts) = (decided(&stored), decided_amounts(&stored));
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site, &amounts)).collect();
         decided.extend(legacy_decided(&mut tx, &compared).await?);
         let elsewhere = settled_on_other_days(&mut tx, &compared).await?;
@@ -150,23 +150,23 @@ async fn stored_differences(tx: &mut Tx, institution: &str, date: &str) -> Resul
 }
 
 /// Returns the decided differences. A ruling holds as long as result and amounts stay the same.
-fn decided(noted: &[Row]) -> BTreeSet<(String, String, i64, i64)> {
-    let rows = noted.iter().filter(|row| row.str(4) == "decided");
+fn decided(stored: &[Row]) -> BTreeSet<(String, String, i64, i64)> {
+    let rows = stored.iter().filter(|row| row.str(4) == "decided");
     let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
     let amounts = rows.clone().filter(|row| is_of_status(row)).map(|row| line(row, Outcome::AmountDiff.word()));
     rows.map(|row| line(row, row.str(1))).chain(amounts).collect()
 }
 
 /// Returns the differing amounts that have been decided, by idempotency key.
-fn decided_amounts(noted: &[Row]) -> BTreeMap<String, (i64, i64)> {
+fn decided_amounts(stored: &[Row]) -> BTreeMap<String, (i64, i64)> {
     let is_decided = |row: &Row| is_of_status(row) || row.str(4) == "decided" && row.str(1) == Outcome::AmountDiff.word();
-    let rows = noted.iter().filter(|row| row.int(2) != row.int(3) && is_decided(row));
+    let rows = stored.iter().filter(|row| row.int(2) != row.int(3) && is_decided(row));
     rows.map(|row| (row.text(0), (row.int(2), row.int(3)))).collect()
 }
 
 /// Returns whether a recorded difference is about status. That implies that the amounts agree or are decided.
-fn is_of_status(noted: &Row) -> bool {
-    noted.str(1) == Outcome::StatusDiff.word()
+fn is_of_status(stored: &Row) -> bool {
+    stored.str(1) == Outcome::StatusDiff.word()
 }
 
 /// Finds settlements missing from the file whose difference was decided under the released version, in which another day's
@@ -238,8 +238,8 @@ fn compare(idem_key: String, hub: Side, site: Side, decided: &BTreeMap<String, (
     let result = match (&hub, &site) {
         (Some(_), None) => Outcome::HubOnly,
         (None, _) => Outcome::SiteOnly,
-        (Some((hub, stands)), Some((site, told)))
-            if told == "REVERSED" && stands != told && decided.get(&idem_key) == Some(&(*hub, *site)) =>
+        (Some((hub, hub_status)), Some((site, site_status)))
+            if site_status == "REVERSED" && hub_status != site_status && decided.get(&idem_key) == Some(&(*hub, *site)) =>
         {
             Outcome::StatusDiff
         }
@@ -275,9 +275,9 @@ fn report(institution: &str, date: &str, compared: &[Compared]) -> Reconciliatio
 mod tests {
     use super::*;
 
-    /// A padded key was two differences, and a padded status one; either kept a paid bill out of the statement.
+    /// A false difference would keep a paid bill out of the statement.
     #[test]
-    fn blanks_and_the_case_of_a_status_make_no_difference() {
+    fn ignores_padding_and_case_in_keys_and_statuses() {
         for status in ["SETTLED   ", "Settled", "ＳＥＴＴＬＥＤ"] {
             let line = SiteLine::deserialize(&json!({ "idem_key": " H-z1-1  ", "aid_pay": "7.00", "status": status })).unwrap();
             assert_eq!(line, SiteLine { idem_key: "H-z1-1".to_owned(), aid_pay: 700, status: "SETTLED".to_owned() });

@@ -66,11 +66,12 @@ impl SettlementRequest {
         let admit_date = day(object, "admit_date")?;
         let settled_on = if object.contains_key("settled_on") { day(object, "settled_on")? } else { clock::today() };
         if settled_on < admit_date {
-            return Err(Fault::new(BAD_DAY, "the settlement lies before the admission").at_pointer("/settled_on"));
+            return Err(Fault::new(BAD_DAY, "the settlement date is before the admission date").at_pointer("/settled_on"));
         }
-        let place = text(object, "division")?;
-        let normal = division::normalise(&place)
-            .map_err(|refusal| Fault::new(BAD_DIVISION, refusal.message).at_pointer("/division").expected(refusal.expected))?;
+        let code = text(object, "division")?;
+        let normal = division::normalise(&code).map_err(|rejection| {
+            Fault::new(BAD_DIVISION, rejection.message).at_pointer("/division").expected(rejection.expected)
+        })?;
         let number = text(object, "id_number")?;
         Ok(Self {
             institution: text(object, "institution")?,
@@ -163,25 +164,25 @@ pub(in crate::settlement) fn ordinal(object: &Map<String, Value>, field: &str) -
         Some(Value::String(text)) => text.trim().parse().ok(),
         Some(value) => value.as_i64(),
     };
-    number.filter(|number| (1..1_000_000).contains(number)).ok_or_else(|| invalid_field(field, "a whole number from 1"))
+    number.filter(|number| (1..1_000_000).contains(number)).ok_or_else(|| invalid_field(field, "a positive integer"))
 }
 
 /// Parses an optional boolean field in the spellings that exports use. It defaults to false.
 fn flag(object: &Map<String, Value>, field: &str) -> Result<bool, Fault> {
-    let said = match object.get(field) {
+    let parsed = match object.get(field) {
         None | Some(Value::Null) => Some(false),
-        Some(Value::String(said)) => crate::yes_or_no(said),
+        Some(Value::String(parsed)) => crate::yes_or_no(parsed),
         Some(other) => crate::yes_or_no(&other.to_string()),
     };
-    said.ok_or_else(|| invalid_field(field, "true or false"))
+    parsed.ok_or_else(|| invalid_field(field, "true or false"))
 }
 
 /// Parses a required string field.
 pub(in crate::settlement) fn text(object: &Map<String, Value>, field: &str) -> Result<String, Fault> {
     match object.get(field) {
         Some(Value::String(text)) if !text.trim().is_empty() && text.len() <= 64 => Ok(text.trim().to_owned()),
-        None | Some(Value::Null) => Err(Fault::new(MISSING, "a needed field is missing").at_pointer(format!("/{field}"))),
-        Some(_) => Err(invalid_field(field, "a text of 1 to 64 characters")),
+        None | Some(Value::Null) => Err(Fault::new(MISSING, "a required field is missing").at_pointer(format!("/{field}"))),
+        Some(_) => Err(invalid_field(field, "a string of 1 to 64 characters")),
     }
 }
 
@@ -189,24 +190,24 @@ pub(in crate::settlement) fn text(object: &Map<String, Value>, field: &str) -> R
 pub(in crate::settlement) fn day(object: &Map<String, Value>, field: &str) -> Result<Date, Fault> {
     let text = text(object, field)?;
     date::cn_date(&text)
-        .map_err(|refusal| Fault::new(BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected))
+        .map_err(|rejection| Fault::new(BAD_DAY, rejection.message).at_pointer(format!("/{field}")).expected(rejection.expected))
 }
 
 pub(in crate::settlement) fn invalid_field(field: &str, expected: &str) -> Fault {
-    Fault::new(BAD_REQUEST, "a field has a wrong form").at_pointer(format!("/{field}")).expected(expected.to_owned())
+    Fault::new(BAD_REQUEST, "a field has an invalid value").at_pointer(format!("/{field}")).expected(expected.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// All but `true` was no, and the limit of a sale without a line did not hold.
+    /// If such a value were read as false, the limit for offline sales would not apply.
     #[test]
-    fn offline_is_read_in_any_spelling_or_refused() {
-        let offline = |said: &Value| {
+    fn parses_offline_in_common_spellings_and_rejects_others() {
+        let offline = |value: &Value| {
             let bill = json!({ "institution": "220171P00001", "visit_no": "V1", "id_number": "220171197001010053", "category": "DB",
                 "service": "pharmacy", "division": "220171", "admit_date": "2017-07-01", "total": "50", "in_scope": "50",
-                "basic_pay": "0", "offline": said });
+                "basic_pay": "0", "offline": value });
             SettlementRequest::read(bill.as_object().unwrap()).ok().map(|request| request.offline)
         };
         for yes in [json!(true), json!("True"), json!(1), json!("1"), json!("yes"), json!("是")] {

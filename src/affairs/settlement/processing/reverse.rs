@@ -1,4 +1,4 @@
-//! Reverses settlements by adding a reversal entry ("twin") with negated amounts and restoring the annual cap.
+//! Reverses settlements by adding a reversal entry with negated amounts and restoring the annual cap.
 
 use time::Date;
 
@@ -59,26 +59,26 @@ impl SettlementService {
         &self,
         settle_no: &str,
         reason: &str,
-        right: ReversalAuthority,
+        authority: ReversalAuthority,
         on: Option<Date>,
     ) -> Result<Settlement, Error> {
         let found = self.find(settle_no).await?.ok_or_else(|| not_found("/settle_no"))?;
         if !found.reverses.is_empty() {
-            let fault = Fault::new(NOT_REVERSIBLE, "a reversal is not taken back").at_pointer("/settle_no");
+            let fault = Fault::new(NOT_REVERSIBLE, "a reversal cannot be reversed").at_pointer("/settle_no");
             return Err(fault.hint("settle the visit again with the next seq").into());
         }
         if on.is_some_and(|day| clock::iso_date(day) < found.settled_on || day > clock::today()) {
-            let fault = Fault::new(BAD_DAY, "the reversal lies before the settlement, or in the future");
-            return Err(fault.expected(format!("a day from {} until today", found.settled_on)).into());
+            let fault = Fault::new(BAD_DAY, "the reversal date is before the settlement or in the future");
+            return Err(fault.expected(format!("a date between {} and today", found.settled_on)).into());
         }
         let mut tx = self.begin_locked(&found.institution).await?;
-        let twin = self.reverse_in(&mut tx, &found.settle_no, reason, right, on.unwrap_or_else(clock::today)).await?;
-        if !twin.repeated {
-            let decision = if right == ReversalAuthority::Adjustment { "settle-adjust" } else { "settle-reverse" };
+        let reversal = self.reverse_in(&mut tx, &found.settle_no, reason, authority, on.unwrap_or_else(clock::today)).await?;
+        if !reversal.repeated {
+            let decision = if authority == ReversalAuthority::Adjustment { "settle-adjust" } else { "settle-reverse" };
             self.audit_decision(&mut tx, decision, &found.settle_no).await?;
         }
         tx.commit().await?;
-        Ok(twin)
+        Ok(reversal)
     }
 
     /// Reverses a settlement inside a transaction that holds the institution's lock.
@@ -87,7 +87,7 @@ impl SettlementService {
         tx: &mut Tx,
         settle_no: &str,
         reason: &str,
-        right: ReversalAuthority,
+        authority: ReversalAuthority,
         on: Date,
     ) -> Result<Settlement, Error> {
         let find = "SELECT person, year, service FROM settlement WHERE settle_no = $1 AND reverses = ''";
@@ -102,55 +102,55 @@ impl SettlementService {
              UNION ALL SELECT {columns}, deductible, clearing_no FROM settlement WHERE reverses = $1 AND reverses <> ''"
         );
         let rows = tx.read(&sql, &[settle_no.into()]).await?;
-        if let Some(twin) = rows.iter().find(|row| row.text(8) == settle_no) {
-            return Ok(Settlement::read(twin, 0));
+        if let Some(reversal) = rows.iter().find(|row| row.text(8) == settle_no) {
+            return Ok(Settlement::read(reversal, 0));
         }
         let original = rows.iter().find(|row| row.text(0) == settle_no).ok_or_else(|| not_found("/settle_no"))?;
-        check_authority(&original.text(3), !original.text(10).is_empty(), right)?;
-        let twin = reversal_entry(original, right, on);
-        self.insert_reversal(tx, settle_no, &twin, reason, right).await?;
+        check_authority(&original.text(3), !original.text(10).is_empty(), authority)?;
+        let reversal = reversal_entry(original, authority, on);
+        self.insert_reversal(tx, settle_no, &reversal, reason, authority).await?;
         // A statement may have been issued since the read.
         let sql = "UPDATE settlement SET status = 'REVERSED' WHERE settle_no = $1 AND clearing_no = $2";
         if tx.execute(sql, &[settle_no.into(), original.text(10).into()]).await? == 0 {
-            check_authority(&original.text(3), true, right)?;
+            check_authority(&original.text(3), true, authority)?;
         }
         add(tx, &key, -original.int(5), -original.int(9)).await?;
         // The county also no longer pays what a terminal granted beyond the policy.
         let sql = "UPDATE aid_sale SET clearing_no = 'VOID' WHERE loss > 0 AND clearing_no = '' AND settle_no = $1";
         tx.execute(sql, &[settle_no.into()]).await?;
-        if right != ReversalAuthority::Adjustment {
-            tx.execute(RETURN_LOSS, &[key[0].clone(), settle_no.into(), twin.settled_on.as_str().into()]).await?;
+        if authority != ReversalAuthority::Adjustment {
+            tx.execute(RETURN_LOSS, &[key[0].clone(), settle_no.into(), reversal.settled_on.as_str().into()]).await?;
         }
         // Allow the visit to be settled again with different amounts.
         for change in ["DELETE FROM presettlement", "UPDATE aid_visit SET state = 'REVERSED'"] {
             let visit = "WHERE (institution, visit_no) IN (SELECT institution, visit_no FROM settlement WHERE settle_no = $1)";
             tx.execute(&format!("{change} {visit}"), &[settle_no.into()]).await?;
         }
-        Ok(twin)
+        Ok(reversal)
     }
 
     async fn insert_reversal(
         &self,
         tx: &mut Tx,
         of: &str,
-        twin: &Settlement,
+        reversal: &Settlement,
         reason: &str,
-        right: ReversalAuthority,
+        authority: ReversalAuthority,
     ) -> Result<(), Error> {
         let sql = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
                    county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body, adjusts) \
                    SELECT $2, $3, request_hash, institution, visit_no, person, year, category, service, division, county, \
                    -total, -aid, -personal, -deductible, $7, settle_no, $4, $5, $8, '', $6, $9 FROM settlement WHERE settle_no = $1";
         let body = self.keys.seal(serde_json::json!({ "reason": reason }).to_string().as_bytes());
-        let adjusts = right == ReversalAuthority::Adjustment;
+        let adjusts = authority == ReversalAuthority::Adjustment;
         let args = [
             of.into(),
-            twin.settle_no.as_str().into(),
-            twin.idem_key.as_str().into(),
-            twin.settled_on.as_str().into(),
+            reversal.settle_no.as_str().into(),
+            reversal.idem_key.as_str().into(),
+            reversal.settled_on.as_str().into(),
             clock::millis().into(),
             body.into(),
-            twin.status.as_str().into(),
+            reversal.status.as_str().into(),
             if adjusts { "MATCH" } else { "" }.into(),
             i64::from(adjusts).into(),
         ];
@@ -159,14 +159,14 @@ impl SettlementService {
     }
 }
 
-fn reversal_entry(original: &Row, right: ReversalAuthority, on: Date) -> Settlement {
+fn reversal_entry(original: &Row, authority: ReversalAuthority, on: Date) -> Settlement {
     let of = Settlement::read(original, 0);
     let negative = |column: usize| format!("{:.2}", yuan(-original.int(column)));
     Settlement {
         settle_no: format!("{}-R", of.settle_no),
         idem_key: format!("{}-R", of.idem_key),
         // An adjustment comes from the county itself, so it needs no reconciliation.
-        status: if right == ReversalAuthority::Adjustment { "RECONCILED" } else { "SETTLED" }.to_owned(),
+        status: if authority == ReversalAuthority::Adjustment { "RECONCILED" } else { "SETTLED" }.to_owned(),
         total: negative(4),
         aid_pay: negative(5),
         personal_pay: negative(6),
@@ -177,21 +177,22 @@ fn reversal_entry(original: &Row, right: ReversalAuthority, on: Date) -> Settlem
     }
 }
 
-fn check_authority(status: &str, in_statement: bool, right: ReversalAuthority) -> Result<(), Fault> {
-    let no = |message: &'static str, hint: &'static str| Err(Fault::new(NOT_REVERSIBLE, message).hint(hint));
-    match (right, in_statement) {
+fn check_authority(status: &str, in_statement: bool, authority: ReversalAuthority) -> Result<(), Fault> {
+    let reject = |message: &'static str, hint: &'static str| Err(Fault::new(NOT_REVERSIBLE, message).hint(hint));
+    match (authority, in_statement) {
         (ReversalAuthority::Adjustment, true) => Ok(()),
-        (ReversalAuthority::Adjustment, false) => no("the settlement stands in no statement", "reverse it"),
-        (_, true) => {
-            no("the settlement stands in a statement", "the county takes it back by an adjustment in the next statement")
-        }
+        (ReversalAuthority::Adjustment, false) => reject("the settlement is not in a statement", "reverse it instead"),
+        (_, true) => reject(
+            "the settlement is already in a statement",
+            "the county must reverse it with an adjustment in the next statement",
+        ),
         (ReversalAuthority::Site, false) if status != "SETTLED" => {
-            no("the settlement is reconciled", "the county has to approve the reversal")
+            reject("the settlement is reconciled", "the county has to approve the reversal")
         }
         _ => Ok(()),
     }
 }
 
 fn not_found(pointer: &str) -> Fault {
-    Fault::new(NOT_FOUND, "there is no such settlement").at_pointer(pointer.to_owned())
+    Fault::new(NOT_FOUND, "settlement not found").at_pointer(pointer.to_owned())
 }

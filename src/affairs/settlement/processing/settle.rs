@@ -36,8 +36,8 @@ impl SettlementService {
         for year in &years {
             used += lock(&mut tx, year).await?;
         }
-        let before = self.existing_rows(&mut tx, request).await?;
-        if let Some(first) = before.iter().find(|row| row.text(0) == "k") {
+        let existing = self.existing_rows(&mut tx, request).await?;
+        if let Some(first) = existing.iter().find(|row| row.text(0) == "k") {
             drop(tx);
             self.ensure_not_reversed(&request.idem_key()).await?;
             return repeated(first, &fingerprint).map_err(Error::Refused);
@@ -45,15 +45,15 @@ impl SettlementService {
         // Check the policy only now. A retry must return the original settlement even if the policy has changed.
         ready?;
         let rule = self.one_stop(request)?;
-        if before.iter().any(|row| row.text(0) == "v") {
-            let fault = Fault::new(ALREADY_SETTLED, "the visit has a settlement that holds").at_pointer("/visit_no");
-            return Err(fault.hint("ask for it by its key; reverse it before the visit is settled again").into());
+        if existing.iter().any(|row| row.text(0) == "v") {
+            let fault = Fault::new(ALREADY_SETTLED, "the visit already has an active settlement").at_pointer("/visit_no");
+            return Err(fault.hint("query it by its key, and reverse it before settling the visit again").into());
         }
         if request.registered {
             self.lock_visit(&mut tx, request).await?;
         }
         let computed = self.compute(request, &rule, used)?;
-        check_presettlement(request, &before, &content, &computed)?;
+        check_presettlement(request, &existing, &content, &computed)?;
         let settlement = self.insert(&mut tx, request, fingerprint, &computed, &rule.version).await?;
         self.audit_decision(&mut tx, "settle-enter", &settlement.settle_no).await?;
         tx.commit().await?;
@@ -83,7 +83,7 @@ impl SettlementService {
         if next == seq {
             return Ok(());
         }
-        let fault = Fault::new(KEY_REUSED, "the settlement of this key was taken back").at_pointer("/seq");
+        let fault = Fault::new(KEY_REUSED, "the settlement with this key was reversed").at_pointer("/seq");
         Err(fault.expected(next.to_string()).hint("settle the visit again with the next seq").into())
     }
 
@@ -101,7 +101,7 @@ impl SettlementService {
         if tx.execute(sql, &args).await? == 1 {
             return Ok(());
         }
-        Err(Fault::new(NOT_REGISTERED, "the visit was cancelled meanwhile").at_pointer("/visit_no").into())
+        Err(Fault::new(NOT_REGISTERED, "the visit was cancelled concurrently").at_pointer("/visit_no").into())
     }
 
     /// Loads the existing rows for a request, tagged `k` (the settlement with this key), `v` (another active settlement of
@@ -177,17 +177,25 @@ fn repeated(first: &Row, fingerprint: &str) -> Result<Settlement, Fault> {
     if first.text(1) == fingerprint {
         return Ok(Settlement::read(first, 2));
     }
-    tracing::error!(code = %KEY_REUSED, "an idempotency key was used for another settlement");
-    let fault = Fault::new(KEY_REUSED, "the key was used for a settlement with another content").at_pointer("/seq");
-    Err(fault.hint("ask by the key what was settled; a new settlement of the visit needs a reversal and the next seq, another visit its own number"))
+    tracing::error!(code = %KEY_REUSED, "an idempotency key was reused for a different settlement");
+    let fault = Fault::new(KEY_REUSED, "the key was already used for a settlement with different content").at_pointer("/seq");
+    Err(fault.hint(
+        "query the key to see what was settled. To settle the visit again, reverse it and use the next seq. A different \
+         visit needs its own number",
+    ))
 }
 
 /// Checks a request against its pre-settlement. Inpatient stays require a pre-settlement. Other services do not, but must
 /// match it if there is one.
-fn check_presettlement(request: &SettlementRequest, before: &[Row], content: &str, computed: &ComputedAid) -> Result<(), Fault> {
+fn check_presettlement(
+    request: &SettlementRequest,
+    existing: &[Row],
+    content: &str,
+    computed: &ComputedAid,
+) -> Result<(), Fault> {
     let differs =
         |message: &'static str| Fault::new(NOT_AS_PRESETTLED, message).at_pointer("/input").hint("pre-settle again, then settle");
-    match before.iter().find(|row| row.text(0) == "p") {
+    match existing.iter().find(|row| row.text(0) == "p") {
         Some(row) if row.text(1) != content => Err(differs("the amounts differ from the last pre-settlement")),
         Some(row) if row.int(7) != fen(computed.aid_pay) => {
             Err(differs("the cap was used elsewhere since the pre-settlement, or the policy has changed"))

@@ -67,30 +67,31 @@ fn order(row: &Row) -> (&str, &str, &str, i64) {
     (row.str(0), row.str(1), row.str(2), row.int(3))
 }
 
-/// Loads into `near` the objects that share each link, skipping links that are already loaded.
+/// Loads into `linked` the objects that share each link, skipping links that are already loaded.
 pub(super) async fn load_linked_objects(
     store: &Store,
     links: impl IntoIterator<Item = &Link>,
-    near: &mut LinkedObjects,
+    linked: &mut LinkedObjects,
 ) -> Result<(), Error> {
-    let links: BTreeSet<&Link> = links.into_iter().filter(|link| !near.contains_key(*link)).collect();
+    let links: BTreeSet<&Link> = links.into_iter().filter(|link| !linked.contains_key(*link)).collect();
     if links.is_empty() {
         return Ok(());
     }
     let spellings = spellings(store, &links).await?;
     let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
-    let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
-    let few =
-        store.read(SMALL_LINKS, &[Arg::rows(&asked), MAX_LINKED_PERSONS.into(), (2 * MAX_LINKED_PERSONS + 1).into()]).await?;
-    let mut few: BTreeSet<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let candidates: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
+    let small = store
+        .read(SMALL_LINKS, &[Arg::rows(&candidates), MAX_LINKED_PERSONS.into(), (2 * MAX_LINKED_PERSONS + 1).into()])
+        .await?;
+    let mut small: BTreeSet<Link> = small.iter().map(|row| (row.text(0), row.text(1))).collect();
     // An account with too many persons is ignored in all its spellings.
-    let many: BTreeSet<Link> = asked.into_iter().filter(|link| !few.contains(*link)).map(bare).collect();
-    few.retain(|link| !many.contains(&bare(link)));
-    near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
-    let mut rows = store.read(LINKED_OBJECTS, &[Arg::rows(few)]).await?;
+    let large: BTreeSet<Link> = candidates.into_iter().filter(|link| !small.contains(*link)).map(bare).collect();
+    small.retain(|link| !large.contains(&bare(link)));
+    linked.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
+    let mut rows = store.read(LINKED_OBJECTS, &[Arg::rows(small)]).await?;
     rows.sort_unstable_by(|one, other| one.str(2).cmp(other.str(2)));
     for row in rows {
-        near.entry(bare(&(row.text(0), row.text(1)))).or_default().push(row.text(2));
+        linked.entry(bare(&(row.text(0), row.text(1)))).or_default().push(row.text(2));
     }
     Ok(())
 }

@@ -82,17 +82,17 @@ impl AlertFilter {
             let [first, last] = division::range(county.unwrap_or(digits.as_str())).map(|code| add(&code));
             all.push(format!("alert.division >= {first} AND alert.division <= {last}"));
         } else if !digits.is_empty() {
-            let mark = add(digits);
-            all.push(format!("substr(alert.division, 1, length({mark})) = {mark}"));
+            let param = add(digits);
+            all.push(format!("substr(alert.division, 1, length({param})) = {param}"));
         }
         if digits.len() > "220101".len() {
-            let mark = add(digits);
-            let is = |column: &str| format!("substr(alert.{column}, 1, length({mark})) = {mark}");
+            let param = add(digits);
+            let is = |column: &str| format!("substr(alert.{column}, 1, length({param})) = {param}");
             all.push(format!("({} OR alert.handed <> '' AND {})", is("division"), is("handed")));
         }
         for length in [2, 4].into_iter().filter(|length| self.is_own_work && *length < digits.len()) {
-            let (above, mark) = (add(&format!("{digits:0<12.length$}")), add(digits));
-            all.push(format!("(alert.owner <> {above} OR substr(alert.handed, 1, length({mark})) = {mark})"));
+            let (above, param) = (add(&format!("{digits:0<12.length$}")), add(digits));
+            all.push(format!("(alert.owner <> {above} OR substr(alert.handed, 1, length({param})) = {param})"));
         }
         (all.join(" AND "), args)
     }

@@ -19,7 +19,7 @@ pub enum AlertOrder<'a> {
 type ColumnValues<'a> = (SortColumn, &'a [&'a str], usize);
 
 impl AlertFilter {
-    /// Returns the alerts at the positions `places` of the sorted list. `down` sorts descending.
+    /// Returns the alerts at the positions `range` of the sorted list. `descending` sorts descending.
     ///
     /// # Errors
     /// The database failed.
@@ -27,13 +27,13 @@ impl AlertFilter {
         &self,
         store: &Store,
         order: AlertOrder<'_>,
-        down: bool,
-        places: Range<usize>,
+        descending: bool,
+        range: Range<usize>,
     ) -> Result<Vec<AlertTask>, Error> {
         match order {
-            AlertOrder::LastDay => self.read(store, ["due_on", "at", "id"], down, places, None).await,
-            AlertOrder::Amount => self.read(store, ["amount", "at", "id"], down, places, None).await,
-            AlertOrder::Names(column, names) => self.by_names(store, (column, names), down, places).await,
+            AlertOrder::LastDay => self.read(store, ["due_on", "at", "id"], descending, range, None).await,
+            AlertOrder::Amount => self.read(store, ["amount", "at", "id"], descending, range, None).await,
+            AlertOrder::Names(column, names) => self.by_names(store, (column, names), descending, range).await,
         }
     }
 
@@ -42,11 +42,11 @@ impl AlertFilter {
         &self,
         store: &Store,
         by: [&str; 3],
-        down: bool,
-        places: Range<usize>,
+        descending: bool,
+        range: Range<usize>,
         of: Option<ColumnValues<'_>>,
     ) -> Result<Vec<AlertTask>, Error> {
-        let (sql, args) = self.statement(by, down, places, of);
+        let (sql, args) = self.statement(by, descending, range, of);
         Ok(store.read(&sql, &args).await?.iter().map(AlertTask::of).collect())
     }
 
@@ -54,19 +54,19 @@ impl AlertFilter {
     pub(super) fn statement(
         &self,
         by: [&str; 3],
-        down: bool,
-        places: Range<usize>,
+        descending: bool,
+        range: Range<usize>,
         of: Option<ColumnValues<'_>>,
     ) -> (String, Vec<Arg>) {
         let (mut condition, mut args) = self.condition(false);
         let mut by = by.to_vec();
         if let Some((column, names, count)) = of {
-            let marks = names.iter().map(|name| {
+            let params = names.iter().map(|name| {
                 args.push((*name).into());
                 format!("${}", args.len())
             });
-            let marks: Vec<String> = marks.collect();
-            let is = if let [mark] = marks.as_slice() { format!("= {mark}") } else { format!("IN ({})", marks.join(", ")) };
+            let params: Vec<String> = params.collect();
+            let is = if let [param] = params.as_slice() { format!("= {param}") } else { format!("IN ({})", params.join(", ")) };
             if column == SortColumn::Division {
                 // The division index already has each division's alerts in this order.
                 condition.push_str(&format!(" AND alert.division {is}"));
@@ -83,10 +83,11 @@ impl AlertFilter {
                 condition.push_str(&format!(" AND alert.{} || '' {is}", column.name()));
             }
         }
-        let order = by.iter().map(|name| format!("{name} {}", if down { "DESC" } else { "ASC" })).collect::<Vec<_>>().join(", ");
+        let order =
+            by.iter().map(|name| format!("{name} {}", if descending { "DESC" } else { "ASC" })).collect::<Vec<_>>().join(", ");
         let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-        let (many, from) = (number(places.len()), number(places.start));
-        (format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {many} OFFSET {from}"), args)
+        let (limit, offset) = (number(range.len()), number(range.start));
+        (format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {limit} OFFSET {offset}"), args)
     }
 
     /// Reads a page sorted by a column's values. Values that lie entirely on the page are read together, and the partial
@@ -95,34 +96,34 @@ impl AlertFilter {
         &self,
         store: &Store,
         (column, names): (SortColumn, &[(String, i64)]),
-        down: bool,
-        places: Range<usize>,
+        descending: bool,
+        range: Range<usize>,
     ) -> Result<Vec<AlertTask>, Error> {
         let by = ["due_on", "at", "id"];
-        let (mut tasks, mut whole, mut begins) = (Vec::new(), Vec::new(), 0);
+        let (mut tasks, mut whole, mut start) = (Vec::new(), Vec::new(), 0);
         let mut order: Vec<&(String, i64)> = names.iter().collect();
-        if down {
+        if descending {
             order.reverse();
         }
         for (name, count) in &order {
-            let ends = begins + usize::try_from(*count).unwrap_or_default();
-            let (from, to) = (places.start.max(begins), places.end.min(ends));
-            if from == begins && to == ends {
+            let end = start + usize::try_from(*count).unwrap_or_default();
+            let (from, to) = (range.start.max(start), range.end.min(end));
+            if from == start && to == end {
                 whole.push(name.as_str());
             } else if from < to {
-                let of = Some((column, &[name.as_str()][..], ends - begins));
-                tasks.extend(self.read(store, by, down, from - begins..to - begins, of).await?);
+                let of = Some((column, &[name.as_str()][..], end - start));
+                tasks.extend(self.read(store, by, descending, from - start..to - start, of).await?);
             }
-            begins = ends;
+            start = end;
         }
-        for some in whole.chunks(MOST_NAMES) {
-            tasks.extend(self.read(store, by, down, 0..places.len(), Some((column, some, places.len()))).await?);
+        for chunk in whole.chunks(MOST_NAMES) {
+            tasks.extend(self.read(store, by, descending, 0..range.len(), Some((column, chunk, range.len()))).await?);
         }
-        let place: BTreeMap<&str, usize> = order.iter().enumerate().map(|(place, (name, _))| (name.as_str(), place)).collect();
-        let place = |task: &AlertTask| place.get(value(task, column)).copied().unwrap_or_default();
+        let rank: BTreeMap<&str, usize> = order.iter().enumerate().map(|(rank, (name, _))| (name.as_str(), rank)).collect();
+        let rank = |task: &AlertTask| rank.get(value(task, column)).copied().unwrap_or_default();
         tasks.sort_by(|one, other| {
             let by = (&one.due_on, one.at, &one.id).cmp(&(&other.due_on, other.at, &other.id));
-            place(one).cmp(&place(other)).then(if down { by.reverse() } else { by })
+            rank(one).cmp(&rank(other)).then(if descending { by.reverse() } else { by })
         });
         Ok(tasks)
     }

@@ -44,13 +44,13 @@ impl AlertFilter {
         // Only SQLite needs the hint, because it prefers scanning an index that covers the ID. With the hint, PostgreSQL
         // would sort all matches, and with a division filter both would read other divisions' rows.
         let by_rule = backend == Backend::Sqlite && self.division.is_empty();
-        let places = found.subqueries(&condition, &state, by_rule);
-        if places.is_empty() {
+        let subqueries = found.subqueries(&condition, &state, by_rule);
+        if subqueries.is_empty() {
             return None;
         }
         args[0] = Value::Array(found.rows()).to_string().into();
-        let places = places.join(" UNION ");
-        Some((format!("SELECT id FROM alert WHERE id IN ({places}) ORDER BY due_on, at, id LIMIT {MAX_RESULTS}"), args))
+        let subqueries = subqueries.join(" UNION ");
+        Some((format!("SELECT id FROM alert WHERE id IN ({subqueries}) ORDER BY due_on, at, id LIMIT {MAX_RESULTS}"), args))
     }
 }
 
@@ -92,8 +92,8 @@ impl SearchMatches {
     /// division with alerts costs an index lookup, whether or not the list may show it.
     fn within(&self, division: &str) -> Self {
         let scope = division.get(.."220101".len()).unwrap_or(division);
-        let shared = self.divisions.iter().filter(|place| place.starts_with(scope) || scope.starts_with(place.as_str()));
-        let divisions = shared.map(|place| if place.len() < scope.len() { scope.to_owned() } else { place.clone() }).collect();
+        let shared = self.divisions.iter().filter(|prefix| prefix.starts_with(scope) || scope.starts_with(prefix.as_str()));
+        let divisions = shared.map(|prefix| if prefix.len() < scope.len() { scope.to_owned() } else { prefix.clone() }).collect();
         Self { divisions, ..self.clone() }
     }
 
@@ -101,11 +101,11 @@ impl SearchMatches {
     fn rows(&self) -> Vec<Value> {
         let texts = [("rule", &self.rules), ("severity", &self.severities), ("officer", &self.officers)];
         let texts = texts.into_iter().flat_map(|(name, values)| values.iter().map(move |value| json!([name, value])));
-        let places = self.divisions.iter().map(|digits| {
+        let ranges = self.divisions.iter().map(|digits| {
             let [first, last] = division::range(digits);
             json!(["division", first, last])
         });
-        texts.chain(places).collect()
+        texts.chain(ranges).collect()
     }
 
     /// Returns the first and last date that have the prefix `due`.

@@ -1,4 +1,4 @@
-//! One account in several spellings.
+//! Tests of bank accounts that have several spellings or change over time.
 
 use serde_json::json;
 
@@ -14,9 +14,9 @@ async fn line(world: &World, subject: &str, account: &str, name: &str) {
     world.tell("fund-payment", "assistance-payment", subject, &[payee.as_str()], payment("201706", "PAID", account, name)).await;
 }
 
-/// R1 and R8 missed the bank's lines.
+/// R1 and R8 must match bank lines with either spelling.
 #[tokio::test]
-async fn hyphens_make_no_other_account() {
+async fn hyphens_do_not_change_an_account() {
     let world = World::new().await;
     granted(&world, "p1", "622-001", "王丽").await;
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
@@ -31,14 +31,14 @@ async fn hyphens_make_no_other_account() {
 }
 
 #[tokio::test]
-async fn what_an_earlier_version_stored_keeps_its_alerts_and_follows_the_next_record_of_its_spelling() {
+async fn links_from_earlier_releases_switch_once_the_spelling_recurs() {
     let world = World::new().await;
     granted(&world, "p1", "622-001", "王丽").await;
     line(&world, "alike", "622-001", "赵强").await;
     line(&world, "bare", "622001", "赵强").await;
     world.store.write("DELETE FROM fact_account", &[]).await.unwrap();
     assert_eq!(world.open().await, ["R8 alike"]);
-    // The bank answers its line. The grant is not told again, and still speaks for its payee beside another one.
+    // The bank line is updated. The grant is not resent, and must still count for its payee on a shared account.
     line(&world, "alike", "622-001", "赵强").await;
     granted(&world, "p2", "622001", "李刚").await;
     line(&world, "hers", "622001", "王丽").await;
@@ -58,9 +58,9 @@ async fn allowance_paid(world: &World, subject: &str, account: &str, name: &str)
     world.tell("fund-payment", "assistance-payment", subject, &[subject], line).await;
 }
 
-/// The county emptied the account of the dead, and the alerts were gone with nothing recovered.
+/// Removing the account of a dead beneficiary recovers no money, so the alerts must stay.
 #[tokio::test]
-async fn what_was_paid_to_an_account_stays_hit_when_the_allowance_has_it_no_more() {
+async fn alerts_stay_after_the_allowance_changes_its_account() {
     let world = World::new().await;
     allowance(&world, "p1", Some("622001"), "李刚").await;
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
@@ -71,9 +71,9 @@ async fn what_was_paid_to_an_account_stays_hit_when_the_allowance_has_it_no_more
     }
 }
 
-/// All that she had got on their account was paid after his death, and to another name.
+/// Her earlier payments to the joint account must not count as paid to her dead husband.
 #[tokio::test]
-async fn a_widow_who_opens_an_account_of_her_own_is_not_hit_for_the_months_before() {
+async fn a_widow_who_changes_account_is_not_flagged_for_earlier_months() {
     let world = World::new().await;
     allowance(&world, "he", Some("622001"), "李刚").await;
     allowance(&world, "she", Some("622001"), "王丽").await;
@@ -84,11 +84,11 @@ async fn a_widow_who_opens_an_account_of_her_own_is_not_hit_for_the_months_befor
     let mut later = payment("201708", "PAID", "622001", "王丽");
     later["purpose"] = json!("SA");
     world.tell("fund-payment", "assistance-payment", "later", &["a"], later).await;
-    assert_eq!(world.open().await, ["R1 later", "R8 later"], "from then on it is his");
+    assert_eq!(world.open().await, ["R1 later", "R8 later"], "later payments to that account count as his");
 }
 
 #[tokio::test]
-async fn the_account_of_a_village_holds_nobody_together_in_any_spelling() {
+async fn a_village_account_links_nobody_in_any_spelling() {
     let world = World::new().await;
     for person in 0..41 {
         granted(&world, &format!("p{person}"), "622-001", "王丽").await;

@@ -1,12 +1,12 @@
-//! A number that a clerk enters for all who come.
+//! Tests of persons with very many facts, as when a clerk enters one ID number for everyone.
 
 use serde_json::json;
 
 use super::{World, case, grant, payment};
 
-/// From twenty on the rule ran out of steps.
+/// The rule must stay within its step budget.
 #[tokio::test]
-async fn hundreds_of_marriages_of_one_person_are_judged() {
+async fn evaluates_hundreds_of_marriages_of_one_person() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-case", "case", &["p1"], case("UD", "IN_BENEFIT")).await;
     for year in 2018..2218 {
@@ -21,26 +21,26 @@ async fn hundreds_of_marriages_of_one_person_are_judged() {
     assert_eq!(named.collect::<Vec<_>>(), ["IA2020"]);
 }
 
-/// Each was held against all facts of the holder, and accused of a second case.
+/// Otherwise each would be compared with the holder's facts and flagged for a second case.
 #[tokio::test]
-async fn strangers_who_give_one_number_are_not_its_holder() {
-    let asked = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+async fn many_persons_who_give_one_number_are_not_treated_as_its_holder() {
+    let review_sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
                  closed_at) VALUES ($1, 'number-held-by-other-name', 'open', $1, 'holder', '', '', '', '', 0, 0)";
-    for (strangers, is_accused) in [(40, true), (41, false)] {
+    for (strangers, is_flagged) in [(40, true), (41, false)] {
         let world = World::new().await;
         world.tell("urban-dibao", "assistance-case", "own", &["holder"], case("UD", "IN_BENEFIT")).await;
         for stranger in (0..strangers).map(|number| format!("p{number}")) {
             world.tell("rural-dibao", "assistance-case", &stranger, &[&stranger], case("RD", "IN_BENEFIT")).await;
-            world.store.write(asked, &[stranger.into()]).await.unwrap();
+            world.store.write(review_sql, &[stranger.into()]).await.unwrap();
         }
         let found = world.engine(Some("R2")).backtest().await.unwrap();
-        assert_eq!(!found.alerts.is_empty(), is_accused, "{strangers}");
+        assert_eq!(!found.alerts.is_empty(), is_flagged, "{strangers}");
     }
 }
 
-/// Each line of the bank was held against all payments of the clerk, and all of them again for each 256 lines.
+/// The clerk's payments must not be reloaded for every 256 bank lines.
 #[tokio::test]
-async fn the_lines_to_a_thousand_accounts_of_one_person_are_judged_in_one_batch() {
+async fn evaluates_a_thousand_accounts_of_one_person_in_one_batch() {
     let world = World::new().await;
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
     let accounts = || (1..=1_100).map(|number| format!("622{number:04}"));
@@ -58,9 +58,9 @@ async fn the_lines_to_a_thousand_accounts_of_one_person_are_judged_in_one_batch(
     assert_eq!(found, ["R1 1100", "R8 110"]);
 }
 
-/// Each case was held against each death, however many: thousands of both kept the rules from everybody else for an hour.
+/// Without a budget, thousands of cases and deaths of one person would block everyone else for an hour.
 #[tokio::test]
-async fn a_rule_ends_over_one_person_and_what_it_leaves_out_keeps_its_alerts() {
+async fn the_step_budget_stops_a_rule_and_skipped_records_keep_their_alerts() {
     let world = World::new().await;
     let reviewed = |day: usize| {
         let mut case = case("UD", "IN_BENEFIT");
@@ -75,13 +75,13 @@ async fn a_rule_ends_over_one_person_and_what_it_leaves_out_keeps_its_alerts() {
         }
     }
     world.engine(Some("review-death")).drain().await.unwrap();
-    let mut hasty = world.engine(Some("review-death"));
-    hasty.steps = 1;
-    let found = hasty.backtest().await.unwrap();
+    let mut limited = world.engine(Some("review-death"));
+    limited.steps = 1;
+    let found = limited.backtest().await.unwrap();
     assert_eq!((found.asked, found.looked, found.alerts.len(), found.unjudged.len()), (2, 2, 2, 27));
     assert_eq!(found.failed.values().map(|fault| fault.code).collect::<Vec<_>>(), [crate::supervise::TOO_MANY_FACTS]);
-    // What is new comes first, wherever its key puts it.
+    // New records are evaluated first, whatever their key order.
     world.tell("urban-dibao", "assistance-case", "late", &["crowd"], reviewed(29)).await;
-    hasty.drain().await.unwrap();
+    limited.drain().await.unwrap();
     assert_eq!(world.texts("SELECT state || COUNT(*) FROM alert GROUP BY state").await, ["open30"]);
 }

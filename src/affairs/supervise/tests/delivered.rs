@@ -1,10 +1,10 @@
-//! The rules as they are delivered. To compile their conditions is most of a look at the alerts, and a test may take dozens.
+//! The built-in rules, cached because compiling them takes most of a test's time.
 
 use std::sync::{Arc, LazyLock};
 
 use super::rule::{self, Rule};
 
-/// All, compiled once for the process, or `only` one of them.
+/// Returns all rules, compiled once per process, or just the rule `only`.
 pub(super) fn rules(only: Option<&str>) -> Arc<[Rule]> {
     static ALL: LazyLock<Arc<[Rule]>> = LazyLock::new(|| load().into());
     match only {

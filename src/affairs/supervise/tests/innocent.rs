@@ -1,4 +1,4 @@
-//! What looks like a hit and is none.
+//! Tests of records that look like violations but are not.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use super::{World, case, payment};
 use base::{config::keys::Keys, domain::keyed_hash::KeyedHash};
 
 #[tokio::test]
-async fn an_annulment_hides_one_marriage() {
+async fn an_annulment_cancels_one_marriage() {
     let world = World::new().await;
     for (person, acts) in [
         ("annulled", &[("IA", 2), ("ID", 3)][..]),
@@ -24,7 +24,7 @@ async fn an_annulment_hides_one_marriage() {
 }
 
 #[tokio::test]
-async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_nobody() {
+async fn ignores_funeral_benefits_truncated_names_and_new_county_codes() {
     let world = World::new().await;
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2016-02-29" })).await;
     for purpose in ["FU", "UD"] {
@@ -35,9 +35,9 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
     let mut due = payment("201603", "PAID", "623", "阿卜杜热合曼·阿卜杜克热木·买买提");
     due["case_no"] = json!("220105UD20160105000007");
     world.tell("urban-dibao", "assistance-payment", "due", &["p2"], due).await;
-    let cut = payment("201603", "PAID", "623", "阿卜杜热合曼·阿卜杜克热木·买");
-    world.tell("fund-payment", "assistance-payment", "cut", &["a2"], cut).await;
-    // Jiutai and Gongzhuling have new codes; the county of Tonghua is not the prefecture.
+    let truncated = payment("201603", "PAID", "623", "阿卜杜热合曼·阿卜杜克热木·买");
+    world.tell("fund-payment", "assistance-payment", "cut", &["a2"], truncated).await;
+    // Jiutai and Gongzhuling have new codes. Tonghua county is not Tonghua prefecture.
     for (old, now) in [("220181", "220113"), ("220381", "220184"), ("220102", "220105"), ("220521", "220500")] {
         let org = json!({ "uscc": format!("51{now}MJ0000000X"), "type": "1", "old_reg_no": format!("吉{old}社证字第000001号") });
         world.tell("social-org", "social-organization", old, &[], org).await;
@@ -47,7 +47,7 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
             json!({ "category": category, "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
         world.tell("hotline", "complaint", category, &[], complaint).await;
     }
-    // No cut makes a name longer, and an office may cheat too.
+    // Truncation cannot make a name longer, and a fraud complaint may concern an office.
     let mut short = payment("201603", "PAID", "624", "阿卜杜热合曼");
     short["case_no"] = json!("220105UD20160105000008");
     world.tell("urban-dibao", "assistance-payment", "short", &["p3"], short).await;
@@ -59,9 +59,9 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
     assert_eq!(world.open().await, ["R1 UD", "R10 05", "R10 office", "R8 longer", "R9 220102", "R9 220521"]);
 }
 
-/// Strangers who were paid without an account shared one: R8 held their names against one another.
+/// Persons with a placeholder account do not share an account, so R8 must not compare their names.
 #[tokio::test]
-async fn zeros_are_no_account() {
+async fn a_placeholder_is_not_an_account() {
     let world = World::new().await;
     for account in ["000000", "------", "620000"] {
         let grant = super::grant("UD", "201706", account, "王丽");
@@ -72,9 +72,9 @@ async fn zeros_are_no_account() {
     assert_eq!(world.open().await, ["R8 620000"]);
 }
 
-/// R5 hit what the window of the hospital had granted.
+/// R5 must not flag aid that the settlement API granted.
 #[tokio::test]
-async fn a_stay_counts_from_the_first_month_of_a_case_and_not_from_its_first_payment() {
+async fn r5_counts_a_case_from_its_first_month_not_its_first_payment() {
     let world = World::new().await;
     let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
     let mut lagging = case("UD", "IN_BENEFIT");
@@ -93,7 +93,7 @@ async fn a_stay_counts_from_the_first_month_of_a_case_and_not_from_its_first_pay
 }
 
 #[tokio::test]
-async fn tekun_covers_no_relative_and_no_month_after_its_last() {
+async fn tekun_covers_neither_relatives_nor_months_after_its_end() {
     let world = World::new().await;
     let mut tekun = case("TK", "IN_BENEFIT");
     (tekun["household_ref"], tekun["end_month"]) = (json!("family:7"), json!("201706"));
@@ -131,7 +131,7 @@ async fn only_dibao_needs_a_filing() {
 }
 
 #[tokio::test]
-async fn the_banks_line_of_a_quarter_is_due_as_the_quarter_is() {
+async fn a_quarterly_bank_line_is_due_with_its_quarter() {
     let world = World::new().await;
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
     for period in ["201706", "201709"] {
@@ -141,14 +141,14 @@ async fn the_banks_line_of_a_quarter_is_due_as_the_quarter_is() {
         world.tell("bank", "assistance-payment", period, &["a1"], payment(period, "PAID", "622", "王丽")).await;
     }
     assert_eq!(world.open().await, ["R1 201709", "R1 grant-201709"]);
-    // Nothing of a quarter is due to who died on its eve.
+    // Nothing is due for a quarter if the person died the day before it began.
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-03-31" })).await;
     assert_eq!(world.open().await, ["R1 201706", "R1 201709", "R1 grant-201706", "R1 grant-201709"]);
 }
 
-/// The hit was on the case with the higher id, and on one whose last month lay before the application for the other.
+/// The application date decides, not the ID. A case that ended before the other began is not flagged.
 #[tokio::test]
-async fn after_a_move_the_case_that_is_left_behind_is_hit() {
+async fn after_a_move_the_older_case_is_flagged() {
     let world = World::new().await;
     for (subject, person, applied, end) in [
         ("a-old", "p1", "2015-01-05", None),
@@ -167,7 +167,7 @@ async fn after_a_move_the_case_that_is_left_behind_is_hit() {
     assert_eq!(world.open().await, ["R2 a-old", "R2 d-old", "R2 g-one-month"]);
 }
 
-/// While a successor ran beside a system of dibao, every household was covered twice.
+/// A dibao system and its successor may report the same cases in parallel.
 #[tokio::test]
 async fn one_application_in_two_systems_is_one_case() {
     let world = World::new().await;
@@ -200,13 +200,13 @@ async fn a_living_subsidy_may_last_as_long_as_the_last_case() {
 }
 
 #[tokio::test]
-async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
+async fn ignores_rare_characters_that_a_bank_cannot_write() {
     let world = World::new().await;
-    for (place, holder) in ["王??国", "王？国", "王??", "李??国"].into_iter().enumerate() {
-        let (account, key) = (format!("62{place}"), format!("line{place}"));
+    for (index, holder) in ["王??国", "王？国", "王??", "李??国"].into_iter().enumerate() {
+        let (account, key) = (format!("62{index}"), format!("line{index}"));
         let mut due = payment("201603", "PAID", &account, "王建国");
-        due["case_no"] = json!(format!("220105UD2016010500000{place}"));
-        world.tell("urban-dibao", "assistance-payment", &format!("due{place}"), &[account.as_str()], due).await;
+        due["case_no"] = json!(format!("220105UD2016010500000{index}"));
+        world.tell("urban-dibao", "assistance-payment", &format!("due{index}"), &[account.as_str()], due).await;
         world
             .tell("fund-payment", "assistance-payment", &key, &[key.as_str()], payment("201603", "PAID", &account, holder))
             .await;
@@ -214,9 +214,9 @@ async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
     assert_eq!(world.open().await, ["R8 line3"]);
 }
 
-/// The widow's own subsidy, whose source tells no account, was the dead man's and under another name.
+/// A widow's own subsidy on the same account must not count as her dead husband's.
 #[tokio::test]
-async fn the_account_of_an_entitlement_speaks_for_its_purpose_and_its_name() {
+async fn an_entitlement_account_matches_by_purpose_or_name() {
     for (kind, own) in [("VETERAN", "VB"), ("SENIOR", "SA")] {
         let world = World::new().await;
         let account = KeyedHash::new(&Keys::dry_run().hmac).hex("622");
@@ -233,9 +233,9 @@ async fn the_account_of_an_entitlement_speaks_for_its_purpose_and_its_name() {
     }
 }
 
-/// The hospital had reversed it and settled anew, and the county still had the alert.
+/// The hospital has reversed the settlement, so its alert must end.
 #[tokio::test]
-async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
+async fn r5_ignores_a_reversed_settlement() {
     let world = World::new().await;
     world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
     let mut stay = json!({ "category": "LI", "admit_date": "2017-06-20", "status": "SETTLED", "aid_pay": "28.00",
@@ -244,10 +244,10 @@ async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
         world.tell("med-aid", "medical-settlement", subject, &["p1"], stay.clone()).await;
     }
     assert_eq!(world.open().await, ["R5 kept", "R5 reversed"]);
-    // Each was asked about by itself, and held against all others of the patient.
+    // Identical settlements share one run of the condition.
     assert_eq!(world.engine(Some("R5")).backtest().await.unwrap().asked, 1);
     stay["reverses"] = json!("reversed");
-    // What was paid after the reversal, or beyond it, is still paid.
+    // Money paid after the reversal, or beyond its amount, still counts as paid.
     for (day, aid, open) in [(24, "-28.00", 2), (26, "-8.00", 2), (25, "-28.00", 1)] {
         stay["settled_at"] = json!(format!("2017-06-{day}T10:00:00+08:00"));
         stay["aid_pay"] = json!(aid);
@@ -256,9 +256,10 @@ async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
     }
 }
 
-/// When the guardian's card was deleted, her own allowance was held against the child's name, and a stranger's line was hit no more.
+/// After a deletion, the guardian's own allowance must not be compared with the child's name, and a stranger's line must stay
+/// flagged.
 #[tokio::test]
-async fn a_deleted_allowance_still_tells_whose_its_lines_were() {
+async fn a_deleted_allowance_still_identifies_its_bank_lines() {
     let world = World::new().await;
     world.tell("s", "assistance-payment", "child", &["child"], super::grant("UD", "201706", "622", "陈小强")).await;
     for (person, account, holder) in [("guardian", "622", "赵兰"), ("robbed", "623", "李刚")] {

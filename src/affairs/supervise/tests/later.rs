@@ -1,4 +1,4 @@
-//! What later records do to an alert.
+//! Tests of how later records change an alert.
 
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::supervise::{
 };
 use base::config::keys::Keys;
 
-/// A case of a household of five, two of whom have died.
+/// Creates the case of a household of five, two of whom have died.
 async fn bereaved() -> World {
     let world = World::new().await;
     let mut urban = case("UD", "IN_BENEFIT");
@@ -26,16 +26,16 @@ async fn dies(world: &World, person: &str) {
     world.tell("funeral", "funeral-record", person, &[person], json!({ "died_on": "2017-06-02" })).await;
 }
 
-/// An officer does something about the one alert.
-async fn decide(world: &World, deed: AlertAction) {
+/// Applies an officer's action to the only alert.
+async fn decide(world: &World, action: AlertAction) {
     let task = actions::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
-    let doing = ActionRequest { deed, officer: "li.wei", to: "", note: "已复核" };
-    actions::apply_action(&world.store, &Keys::dry_run(), &task, &doing).await.unwrap();
+    let request = ActionRequest { deed: action, officer: "li.wei", to: "", note: "已复核" };
+    actions::apply_action(&world.store, &Keys::dry_run(), &task, &request).await.unwrap();
 }
 
-/// The alert was gone when the case ended, months after the stay.
+/// The case may end months after the stay.
 #[tokio::test]
-async fn a_stay_in_the_stated_months_of_a_case_stays_wrong_when_the_case_ends() {
+async fn r5_alert_stays_when_the_case_ends_after_the_stay() {
     let world = World::new().await;
     let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": "2016-07-03" });
     world.tell("s", "medical-settlement", "below", &["p1"], stay).await;
@@ -45,16 +45,16 @@ async fn a_stay_in_the_stated_months_of_a_case_stays_wrong_when_the_case_ends() 
         world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
         assert_eq!(world.open().await, ["R5 below"], "{status}");
     }
-    // Where no step says when it ended, the window does not grant its category either.
+    // If no step gives the end date, the settlement API does not grant the category either.
     let mut dibao = case("UD", "IN_BENEFIT");
     (dibao["begin_month"], dibao["status"]) = (json!("201602"), json!("TERMINATED"));
     world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
     assert!(world.open().await.is_empty());
 }
 
-/// After the first death of a household was answered, no other raised an alert.
+/// Closing the review of one death must not hide later deaths in the household.
 #[tokio::test]
-async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
+async fn only_a_new_cause_reopens_a_closed_review() {
     let world = bereaved().await;
     let stays_closed = async |persons: &[&str]| {
         for person in persons {
@@ -73,12 +73,12 @@ async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
     decide(&world, AlertAction::OpenAgain).await;
     decide(&world, AlertAction::SetAside).await;
     dies(&world, "p5").await;
-    assert!(world.open().await.is_empty(), "what is set aside stays so");
+    assert!(world.open().await.is_empty(), "a suppressed alert stays suppressed");
 }
 
-/// Only ten causes of one person were looked at, by their ids: a wage behind them opened nothing.
+/// The limit of ten evidence facts must not hide a new cause.
 #[tokio::test]
-async fn a_closed_review_is_opened_by_the_eleventh_cause_of_one_person() {
+async fn an_eleventh_cause_reopens_a_closed_review() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
     let wage = || json!({ "kinds": ["WAGE"], "outcome": "FOUND", "answered_at": "2017-06-01T09:00:00+08:00" });
@@ -89,16 +89,15 @@ async fn a_closed_review_is_opened_by_the_eleventh_cause_of_one_person() {
     decide(&world, AlertAction::Close).await;
     world.tell("econ-verify", "asset-query", "b", &["p1"], wage()).await;
     assert_eq!(world.open().await, ["review-wage ud"]);
-    // One that was closed when alerts named fewer causes stays closed.
+    // An alert closed by an earlier release, which listed fewer causes, stays closed.
     decide(&world, AlertAction::Close).await;
     world.store.write("UPDATE alert SET evidence = '[]'", &[]).await.unwrap();
     world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
     assert!(world.open().await.is_empty());
 }
 
-/// The last line of its history said that it was closed.
 #[tokio::test]
-async fn the_history_says_that_a_new_cause_opened_it() {
+async fn the_history_records_a_reopening_by_a_new_cause() {
     let world = bereaved().await;
     decide(&world, AlertAction::Close).await;
     for person in ["p4", "p5"] {
@@ -112,7 +111,7 @@ async fn the_history_says_that_a_new_cause_opened_it() {
 }
 
 #[tokio::test]
-async fn a_death_that_was_a_mistake_is_no_evidence() {
+async fn a_deleted_death_is_removed_from_the_evidence() {
     let world = bereaved().await;
     world.tell("funeral", "funeral-record", "p2", &["p2"], json!({ "op": "delete" })).await;
     assert_eq!(world.open().await, ["review-death ud"]);
@@ -120,9 +119,9 @@ async fn a_death_that_was_a_mistake_is_no_evidence() {
     assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
 }
 
-/// A death that was taken back while the alert was closed stood among the causes when another one opened it again.
+/// A death that was retracted while the alert was closed must not be listed when it reopens.
 #[tokio::test]
-async fn a_review_that_is_opened_again_names_only_causes_that_hold() {
+async fn a_reopened_review_lists_only_current_causes() {
     for (person, record) in [("p2", json!({ "op": "delete" })), ("namesake", json!({ "died_on": "2017-06-02" }))] {
         let world = bereaved().await;
         decide(&world, AlertAction::Close).await;
@@ -135,9 +134,9 @@ async fn a_review_that_is_opened_again_names_only_causes_that_hold() {
     }
 }
 
-/// After a split the household's alert went on naming it beside the death that was its own.
+/// After a split, the evidence keeps only the household's own deaths.
 #[tokio::test]
-async fn a_death_that_was_a_namesakes_is_no_evidence() {
+async fn a_namesakes_death_is_removed_from_the_evidence() {
     let world = bereaved().await;
     world.tell("funeral", "funeral-record", "p2", &["namesake"], json!({ "died_on": "2017-06-02" })).await;
     world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
@@ -146,9 +145,9 @@ async fn a_death_that_was_a_namesakes_is_no_evidence() {
     assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
 }
 
-/// A split and its undoing gave an overdue alert a new last day.
+/// A split and its undoing must not give an overdue alert a new due date.
 #[tokio::test]
-async fn an_alert_that_a_split_ended_has_its_last_day_again_when_the_split_is_taken_back() {
+async fn undoing_a_split_restores_the_alerts_due_date() {
     let world = World::new().await;
     world.tell("urban-dibao", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
     dies(&world, "p1").await;
@@ -173,7 +172,7 @@ async fn an_alert_that_a_split_ended_has_its_last_day_again_when_the_split_is_ta
 }
 
 #[tokio::test]
-async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
+async fn a_closed_review_with_incomplete_evidence_stays_closed() {
     let world = bereaved().await;
     decide(&world, AlertAction::Close).await;
     world.store.write("UPDATE alert SET evidence = '[]'", &[]).await.unwrap();
@@ -182,9 +181,9 @@ async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
     assert_eq!(world.texts("SELECT state FROM alert").await, ["closed"]);
 }
 
-/// `known_from` moved to the day of the change, and the alerts were gone.
+/// `known_from` must not move to the date of the change.
 #[tokio::test]
-async fn a_case_without_a_beginning_keeps_its_alerts_when_it_changes() {
+async fn an_undated_case_keeps_its_alerts_when_it_changes() {
     let world = World::new().await;
     let mut case = case("TK", "IN_BENEFIT");
     case["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
@@ -199,9 +198,9 @@ async fn a_case_without_a_beginning_keeps_its_alerts_when_it_changes() {
     assert_eq!(world.open().await, ["R3 care", "R5 stay"]);
 }
 
-/// The day of entering a home was taken for the beginning of the support, and the stays before it were called wrong.
+/// The date of entering a care home is not the start of the support.
 #[tokio::test]
-async fn who_enters_a_home_was_supported_before() {
+async fn support_may_predate_the_admission_to_a_care_home() {
     let world = World::new().await;
     let tekun = |day: &str, rule: &str, time: &str| {
         json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": day, "time": format!("{time}T00:00:00+08:00"),
@@ -220,9 +219,8 @@ async fn who_enters_a_home_was_supported_before() {
     assert_eq!(world.open().await, ["R5 DB-p1", "R5 DB-p2", "R5 LI-p1"]);
 }
 
-/// Who had ever been called an orphan could be settled for as one.
 #[tokio::test]
-async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_deleted() {
+async fn an_orphan_allowance_justifies_stays_only_in_its_months() {
     let world = World::new().await;
     world.tell("s", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
     let orphan = json!({ "kind": "ORPHAN", "status": "ended", "from_month": "201703", "to_month": "201706" });
@@ -237,7 +235,7 @@ async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_delet
 }
 
 #[tokio::test]
-async fn an_alert_names_whom_its_record_names_now() {
+async fn an_alert_follows_the_current_person_of_its_record() {
     let world = World::new().await;
     for person in ["p1", "p2"] {
         let granted = json!({ "category": "UD", "status": "APPROVED", "near_relative": true });
@@ -247,9 +245,9 @@ async fn an_alert_names_whom_its_record_names_now() {
     }
 }
 
-/// It had the order in which the database kept the rows, and so had the choice of the ten that are shown.
+/// The order decides which ten facts are shown as evidence, so it must not depend on storage order.
 #[tokio::test]
-async fn facts_beside_a_person_have_one_order_however_they_came() {
+async fn linked_facts_have_a_stable_order() {
     for order in [["a", "b", "c"], ["c", "a", "b"]] {
         let world = World::new().await;
         world.tell("urban-dibao", "household", "h", &["p1"], json!({ "household_ref": "family:7" })).await;
@@ -257,14 +255,14 @@ async fn facts_beside_a_person_have_one_order_however_they_came() {
             world.tell("urban-dibao", "assistance-case", subject, &["p2"], json!({ "household_ref": "family:7" })).await;
         }
         let batch = gather(&world.store, &Keys::dry_run(), &["p1".to_owned()], &[]).await.unwrap();
-        let subjects: Vec<&str> = batch.units[0].facts.iter().map(|(place, _)| batch.facts[*place].subject.as_str()).collect();
+        let subjects: Vec<&str> = batch.units[0].facts.iter().map(|(index, _)| batch.facts[*index].subject.as_str()).collect();
         assert_eq!(subjects, ["h", "a", "b", "c"], "{order:?}");
     }
 }
 
-/// A deleted case of tekun counted for nothing: what was due in its months was hit for a dibao, and what came after them was missed.
+/// Benefits due during a deleted tekun case must not be flagged, and benefits after it must be.
 #[tokio::test]
-async fn tekun_that_ends_by_deletion_lasted_until_that_month() {
+async fn tekun_ended_by_deletion_lasts_until_that_month() {
     let world = World::new().await;
     let deletion = || json!({ "op": "delete", "time": "2018-03-01T00:00:00+08:00" });
     for (person, category, to) in [("p1", "TK", "201803"), ("p2", "TK", "201804"), ("p3", "UD", "201803"), ("p4", "TK", "201804")]
@@ -287,14 +285,14 @@ async fn tekun_that_ends_by_deletion_lasted_until_that_month() {
         world.tell("new", "assistance-case", person, &[person], deletion()).await;
     }
     assert_eq!(world.open().await, ["R3-living p2", "R3-living p3", "R3-living p4", "R5 after"]);
-    // It was deleted by mistake, and is back.
+    // The case was deleted by mistake and is restored.
     world.tell("new", "assistance-case", "p4", &["p4"], case("TK", "IN_BENEFIT")).await;
     assert_eq!(world.open().await, ["R3-living p2", "R3-living p3"]);
 }
 
-/// The alert about a stay below tekun ended when the case was deleted, though the support had held on that day.
+/// The support applied on the day of the stay, so the alert must survive the deletion of the case.
 #[tokio::test]
-async fn r5_holds_a_stay_against_deleted_tekun_where_the_window_grants_it() {
+async fn r5_counts_deleted_tekun_where_the_settlement_api_does() {
     let world = World::new().await;
     world.tell("old", "assistance-case", "p1", &["p1"], case("LI", "IN_BENEFIT")).await;
     world.tell("new", "assistance-case", "p1", &["p1"], case("TK", "IN_BENEFIT")).await;
@@ -309,21 +307,21 @@ async fn r5_holds_a_stay_against_deleted_tekun_where_the_window_grants_it() {
     assert_eq!(world.open().await, ["R5 below"]);
 }
 
-/// The closed alert named a death that nobody had looked at, so that it never opened for it.
+/// Otherwise the closed alert would list a death that nobody reviewed, and never reopen for it.
 #[tokio::test]
-async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
+async fn closing_an_alert_does_not_cover_causes_added_since() {
     let world = bereaved().await;
     let shown = actions::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
     dies(&world, "p4").await;
     assert_eq!(world.open().await, ["review-death ud"]);
-    for deed in [AlertAction::Close, AlertAction::SetAside] {
-        let doing = ActionRequest { deed, officer: "li.wei", to: "", note: "已复核" };
+    for action in [AlertAction::Close, AlertAction::SetAside] {
+        let request = ActionRequest { deed: action, officer: "li.wei", to: "", note: "已复核" };
         assert_eq!(
-            actions::apply_action(&world.store, &Keys::dry_run(), &shown, &doing).await.unwrap_err().code,
+            actions::apply_action(&world.store, &Keys::dry_run(), &shown, &request).await.unwrap_err().code,
             actions::ALERT_CONFLICT
         );
     }
-    // The rules have the next one in hand.
+    // A running batch is about to add the next cause.
     dies(&world, "p5").await;
     let slow = world.engine(None).evaluate_due().await.unwrap().unwrap();
     decide(&world, AlertAction::Close).await;
@@ -331,33 +329,32 @@ async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
     assert_eq!(world.open().await, ["review-death ud"]);
 }
 
-/// Only the end of tekun and of dibao counted.
 #[tokio::test]
-async fn a_stay_after_the_last_month_of_an_orphan_a_veteran_or_low_income_is_hit() {
+async fn r5_flags_a_stay_after_orphan_veteran_or_low_income_status_ends() {
     let allowance = |kind| json!({ "kind": kind, "status": "ended", "from_month": "201703", "to_month": "201706" });
     let mut low = case("LI", "IN_BENEFIT");
     low["end_month"] = "201706".into();
-    for (category, dataset, mut ground) in [
+    for (category, dataset, mut entitlement) in [
         ("TK", "welfare-entitlement", allowance("ORPHAN")),
         ("YF", "welfare-entitlement", allowance("VETERAN")),
         ("LI", "assistance-case", low),
     ] {
         let world = World::new().await;
-        world.tell("s", dataset, "ended", &["p1"], ground.clone()).await;
+        world.tell("s", dataset, "ended", &["p1"], entitlement.clone()).await;
         for (subject, day) in [("before", "2010-01-01"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
             let stay = json!({ "category": category, "status": "SETTLED", "admit_date": day });
             world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
         }
         assert_eq!(world.open().await, ["R5 after"], "{category}");
-        ground.as_object_mut().unwrap().retain(|field, _| field != "to_month" && field != "end_month");
-        world.tell("s", dataset, "renewed", &["p1"], ground).await;
+        entitlement.as_object_mut().unwrap().retain(|field, _| field != "to_month" && field != "end_month");
+        world.tell("s", dataset, "renewed", &["p1"], entitlement).await;
         assert!(world.open().await.is_empty(), "{category}");
     }
 }
 
 /// The veterans' system states no last month.
 #[tokio::test]
-async fn a_stay_after_the_month_in_which_an_allowance_ended_is_hit() {
+async fn r5_flags_a_stay_after_the_month_in_which_an_allowance_ended() {
     let world = World::new().await;
     for status in ["active", "ended"] {
         world.tell("s", "welfare-entitlement", "yf", &["p1"], json!({ "kind": "VETERAN", "status": status })).await;
@@ -370,9 +367,9 @@ async fn a_stay_after_the_month_in_which_an_allowance_ended_is_hit() {
     assert_eq!(world.open().await, ["R5 2017-08-01"]);
 }
 
-/// The window had granted it before the cremation was known, and nobody was pointed to the money.
+/// The settlement may have been paid before the death was known.
 #[tokio::test]
-async fn a_settlement_for_a_day_after_the_death_is_hit() {
+async fn r5_flags_a_settlement_after_the_death() {
     let world = World::new().await;
     world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
     for day in ["2017-06-20", "2017-06-21"] {
@@ -384,23 +381,23 @@ async fn a_settlement_for_a_day_after_the_death_is_hit() {
     assert_eq!(world.open().await, ["R5 2017-06-21", "review-death ud"]);
 }
 
-/// Every settlement of the first time was hit when the household applied again under its old row.
+/// A household may apply again under its old row. Its earlier settlements must not be flagged.
 #[tokio::test]
-async fn a_case_that_ended_under_the_same_key_speaks_for_its_settlements() {
+async fn an_earlier_case_under_the_same_key_justifies_its_settlements() {
     let world = World::new().await;
     world.tell("s", "assistance-case", "rd", &["p1"], case("RD", "TERMINATED")).await;
     for day in ["2016-06-20", "2017-02-20"] {
         let bill = json!({ "category": "DB", "status": "SETTLED", "admit_date": day, "aid_pay": "100.00" });
         world.tell("med-aid", "medical-settlement", day, &["p1"], bill).await;
     }
-    let again = json!({ "category": "RD", "status": "IN_BENEFIT", "apply_date": "2017-06-01" });
-    world.tell("s", "assistance-case", "rd", &["p1"], again).await;
+    let reapplication = json!({ "category": "RD", "status": "IN_BENEFIT", "apply_date": "2017-06-01" });
+    world.tell("s", "assistance-case", "rd", &["p1"], reapplication).await;
     assert_eq!(world.open().await, ["R5 2017-02-20"]);
 }
 
-/// The day that stands in for its application made tekun overlap with every dibao before it.
+/// The substitute application date must not make tekun overlap with all earlier dibao.
 #[tokio::test]
-async fn a_case_without_a_beginning_covers_nobody_twice_before_it_is_known() {
+async fn an_undated_case_is_not_double_coverage_before_it_is_known() {
     let world = World::new().await;
     let mut tekun = case("TK", "IN_BENEFIT");
     tekun["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);

@@ -1,4 +1,4 @@
-//! What holds the facts of different people, or of different years, together.
+//! Tests of links between the facts of different persons or years.
 
 use serde_json::{Value, json};
 
@@ -9,9 +9,9 @@ fn with(mut record: Value, more: Value) -> Value {
     record
 }
 
-/// Each counted twice, once as the payee of a bank's line: from 21 residents on the line of a dead one was missed.
+/// A resident must not count a second time towards the link limit as the payee of a bank line.
 #[tokio::test]
-async fn the_account_of_a_home_holds_forty_residents_and_their_lines() {
+async fn a_care_home_account_links_up_to_forty_residents() {
     for (residents, expected) in [(40, &["R1 grant-0", "R1 line-0"][..]), (41, &["R1 grant-0"])] {
         let world = World::new().await;
         for resident in 0..residents {
@@ -28,9 +28,9 @@ async fn the_account_of_a_home_holds_forty_residents_and_their_lines() {
     }
 }
 
-/// The alert had the case of another county for its evidence.
+/// Certificate numbers repeat across counties.
 #[tokio::test]
-async fn a_filing_means_the_certificate_of_its_own_county() {
+async fn a_filing_prefers_the_certificate_of_its_own_county() {
     let world = World::new().await;
     let of = |status, county: &str| with(case("RD", status), json!({ "certificate_no": "第15号", "division": county }));
     let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:第15号" });
@@ -41,9 +41,9 @@ async fn a_filing_means_the_certificate_of_its_own_county() {
     assert!(world.open().await.is_empty());
 }
 
-/// A family of the town had the number of one in a village, and its case hid that the other's had ended.
+/// An urban and a rural family may have the same number. One family's case must not hide that the other's has ended.
 #[tokio::test]
-async fn the_case_of_a_stranger_is_no_hardship() {
+async fn another_familys_case_does_not_justify_a_subsidy() {
     let world = World::new().await;
     let of = |category, status| with(case(category, status), json!({ "household_ref": "family:104503" }));
     world.tell("rural-dibao", "assistance-case", "own", &["p1"], of("RD", "TERMINATED")).await;
@@ -53,7 +53,7 @@ async fn the_case_of_a_stranger_is_no_hardship() {
     assert_eq!(world.open().await, ["R3-living living"]);
 }
 
-/// The need of today counted from the beginning of the case, and hit a subsidy that had ended years before.
+/// A current care need must not flag a subsidy that ended before the need began.
 #[tokio::test]
 async fn a_care_fee_counts_from_when_the_need_began() {
     let world = World::new().await;
@@ -61,30 +61,30 @@ async fn a_care_fee_counts_from_when_the_need_began() {
         let subsidy = json!({ "kind": "DIS_CARE", "status": "active", "to_month": to, "amount_month": "100.00" });
         world.tell("disability-subsidy", "welfare-entitlement", person, &[person], subsidy).await;
         for (need, month) in [("1", 2), ("2", 4), ("3", 6)] {
-            let word = json!({ "self_care": need, "time": format!("2017-0{month}-01T00:00:00+08:00") });
-            world.tell("tekun", "assistance-case", person, &[person], with(case("TK", "IN_BENEFIT"), word)).await;
+            let update = json!({ "self_care": need, "time": format!("2017-0{month}-01T00:00:00+08:00") });
+            world.tell("tekun", "assistance-case", person, &[person], with(case("TK", "IN_BENEFIT"), update)).await;
         }
     }
     assert_eq!(world.open().await, ["R3 p2"]);
 }
 
-/// The alert was gone when the application was closed.
+/// The alert must stay when the application is closed.
 #[tokio::test]
-async fn an_application_that_is_closed_gave_nothing() {
+async fn a_closed_application_granted_nothing() {
     let world = World::new().await;
     let settled = json!({ "category": "DB", "status": "SETTLED", "admit_date": "2016-02-10", "aid_pay": "12.34" });
     world.tell("med-aid", "medical-settlement", "stay", &["p1"], settled).await;
     for (status, time) in [("SURVEYING", "2016-02-01T09:00:00+08:00"), ("TERMINATED", "2016-03-01T09:00:00+08:00")] {
-        let mut word = with(case("UD", status), json!({ "time": time }));
-        word["history"][1]["at"] = json!(time);
-        world.tell("urban-dibao", "assistance-case", "c", &["p1"], word).await;
+        let mut update = with(case("UD", status), json!({ "time": time }));
+        update["history"][1]["at"] = json!(time);
+        world.tell("urban-dibao", "assistance-case", "c", &["p1"], update).await;
         assert_eq!(world.open().await, ["R5 stay"], "{status}");
     }
 }
 
-/// The only step of tekun has a stand-in for its day, and every answer of earlier years was news.
+/// A tekun case has only a substitute date, which must not make answers of earlier years look new.
 #[tokio::test]
-async fn wages_from_before_a_case_is_known_ask_for_no_review() {
+async fn wages_from_before_a_case_is_known_trigger_no_review() {
     let world = World::new().await;
     let remarks = json!({ "quality": [{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }] });
     for (person, day) in [("p1", "2017-06-30"), ("p2", "2017-07-02")] {
@@ -96,7 +96,7 @@ async fn wages_from_before_a_case_is_known_ask_for_no_review() {
 }
 
 #[tokio::test]
-async fn the_head_of_a_town_is_an_official_and_a_retired_one_is_none() {
+async fn a_town_head_is_an_official_and_a_retired_cadre_is_not() {
     let world = World::new().await;
     for name in ["李镇长", "退休干部王某"] {
         let complaint = json!({ "category": "04", "assigned_to": "220105004000", "target": { "name": name, "division_code": "220105004000" } });

@@ -1,4 +1,4 @@
-//! When the engine looks at facts, and how often.
+//! Tests of when and how often the engine evaluates facts.
 
 use serde_json::json;
 
@@ -7,25 +7,25 @@ use crate::supervise::{engine::RuleEngine, rule};
 use base::config::keys::Keys;
 
 #[tokio::test]
-async fn a_condition_is_asked_once_for_records_that_are_alike_to_it() {
+async fn runs_a_condition_once_for_equivalent_records() {
     let world = World::new().await;
     for number in 0..120 {
         let record = payment(&format!("2016{:02}", number % 12 + 1), "PAID", "622", "王丽");
         world.tell("fund-payment", "assistance-payment", &format!("payment {number}"), &["p1"], record).await;
     }
-    // It reads the month, of which there are twelve; who is paid is the same each time.
-    for (rule, most) in [("R1", 12), ("R8", 1)] {
+    // R1 reads the month, which has twelve values. R8 reads the payee, which never varies.
+    for (rule, runs) in [("R1", 12), ("R8", 1)] {
         let found = world.engine(Some(rule)).backtest().await.unwrap();
-        assert_eq!((found.looked, found.asked), (120, most), "{rule}");
+        assert_eq!((found.looked, found.asked), (120, runs), "{rule}");
     }
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2016-10-20" })).await;
     let found = world.engine(Some("R1")).backtest().await.unwrap();
     assert_eq!((found.alerts.len(), found.asked), (20, 12), "every payment of November and December has its alert");
 }
 
-/// Each was held against all others: a thousand took 15 seconds, and nobody else was looked at meanwhile.
+/// Comparing each case with all others is quadratic and would block other persons.
 #[tokio::test]
-async fn many_cases_of_one_person_are_held_against_samples_and_give_the_same_alerts() {
+async fn sampling_many_cases_gives_the_same_alerts() {
     let world = World::new().await;
     for number in 0..300 {
         let mut record = case(["UD", "RD"][number % 2], ["IN_BENEFIT", "ADJUSTED", "TERMINATED"][number % 3]);
@@ -36,15 +36,15 @@ async fn many_cases_of_one_person_are_held_against_samples_and_give_the_same_ale
     let text = std::fs::read_to_string("../../config/rules/R2.toml").unwrap().replace("pairwise = true", "");
     let whole = vec![rule::Rule::parse(&text, "R2.toml").unwrap()];
     let whole = RuleEngine::new(world.store.clone(), Keys::dry_run(), whole).backtest().await.unwrap();
-    assert_eq!(sampled.alerts.len(), 199, "all that run but the youngest of urban dibao");
+    assert_eq!(sampled.alerts.len(), 199, "all active cases except the newest urban dibao case");
     assert!(sampled.alerts.keys().eq(whole.alerts.keys()));
-    let beside_few = sampled.alerts.iter().filter(|(id, alert)| alert.evidence != whole.alerts[*id].evidence);
-    assert!(beside_few.count() > 150, "most name what a sample has shown");
+    let from_samples = sampled.alerts.iter().filter(|(id, alert)| alert.evidence != whole.alerts[*id].evidence);
+    assert!(from_samples.count() > 150, "most alerts take their evidence from a sample");
 }
 
-/// Each filing of an official was held against the cases of all: a thousand took a minute.
+/// Without `sharing`, each of an official's filings would be compared with all cases.
 #[tokio::test]
-async fn a_rule_sees_only_the_facts_that_share_what_it_names_and_gives_the_same_alerts() {
+async fn sharing_restricts_the_facts_and_gives_the_same_alerts() {
     let world = World::new().await;
     for number in 0..40 {
         let mut granted = case("UD", ["APPROVED", "TERMINATED"][number % 2]);
@@ -69,7 +69,7 @@ async fn a_rule_sees_only_the_facts_that_share_what_it_names_and_gives_the_same_
     assert_eq!(found(counting).await.len(), 30);
 }
 
-/// `p1` has 6,001 payments, all of them due.
+/// Creates 6,001 payments to `p1`, all due for evaluation.
 async fn with_a_crowd() -> World {
     let world = World::new().await;
     world.tell("fund-payment", "assistance-payment", "first", &["p1"], payment("201707", "PAID", "622", "王丽")).await;
@@ -84,9 +84,8 @@ async fn with_a_crowd() -> World {
     world
 }
 
-/// All of them were judged five times, once for each part that was taken up.
 #[tokio::test]
-async fn all_that_is_due_of_one_person_is_done_in_one_batch() {
+async fn evaluates_all_due_facts_of_one_person_in_one_batch() {
     let world = with_a_crowd().await;
     let due = async || world.texts("SELECT object_id FROM fact WHERE due > 0").await.len();
     assert_eq!(due().await, 6_001);
@@ -94,9 +93,9 @@ async fn all_that_is_due_of_one_person_is_done_in_one_batch() {
     assert_eq!(due().await, 0);
 }
 
-/// While payments to one account came at 500 a second, all earlier ones were read again without a pause.
+/// A steady stream of payments to one account must not make the engine reread all earlier payments without pause.
 #[tokio::test]
-async fn supervision_rests_after_a_crowd_was_read_for_little_unless_others_wait() {
+async fn throttles_after_an_expensive_batch_unless_other_facts_wait() {
     let world = with_a_crowd().await;
     let engine = world.engine(Some("R1"));
     let pay = async |subject: &str, person: &str| {
@@ -113,24 +112,25 @@ async fn supervision_rests_after_a_crowd_was_read_for_little_unless_others_wait(
 }
 
 #[tokio::test]
-async fn supervision_rests_beside_a_load_and_not_beside_less() {
+async fn throttles_only_during_a_bulk_load() {
     let world = World::new().await;
     let engine = world.engine(None);
     world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-05-20" })).await;
     let (one, other) = tokio::join!(Box::pin(engine.run_batch()), Box::pin(engine.run_batch()));
-    assert_ne!(one.unwrap().is_zero(), other.unwrap().is_zero(), "of two tasks one does the batch");
-    for (queue, messages, rests) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)] {
+    assert_ne!(one.unwrap().is_zero(), other.unwrap().is_zero(), "only one of two tasks runs the batch");
+    for (queue, messages, throttles) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)]
+    {
         let sql = "INSERT INTO queue_depth (queue, messages, at) VALUES ($1, $2, 0)";
         world.store.write(sql, &[queue.into(), messages.into()]).await.unwrap();
         world.tell("fund-payment", "assistance-payment", queue, &["p1"], payment("2017-07", "PAID", "6228", "王丽")).await;
-        assert_eq!(!engine.run_batch().await.unwrap().is_zero(), rests, "{queue}");
+        assert_eq!(!engine.run_batch().await.unwrap().is_zero(), throttles, "{queue}");
         let due = world.store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap();
-        assert!(due.is_empty(), "it goes on all the same");
+        assert!(due.is_empty(), "the batch is still processed");
     }
 }
 
 #[tokio::test]
-async fn a_new_rule_is_held_against_old_facts_and_a_changed_one_ends_its_alerts() {
+async fn reevaluation_applies_new_rules_and_ends_alerts_of_changed_rules() {
     let world = World::new().await;
     for person in ["p1", "p2"] {
         world.tell("urban-dibao", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
@@ -153,9 +153,9 @@ async fn a_new_rule_is_held_against_old_facts_and_a_changed_one_ends_its_alerts(
     assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open'").await, ["p1"]);
 }
 
-/// Each router has an engine. The slower one filed an alert that a correction had ended, or ended one that held again, for good.
+/// Each router has an engine. The slower engine must not raise an alert that a correction ended, or end one that applies again.
 #[tokio::test]
-async fn a_verdict_on_earlier_facts_does_not_undo_a_later_one() {
+async fn a_stale_batch_result_does_not_undo_a_newer_one() {
     let world = World::new().await;
     let dies = |day: &str| world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": day }));
     world.tell("urban-dibao", "assistance-payment", "june", &["p1"], payment("201706", "PAID", "622", "王丽")).await;

@@ -32,7 +32,7 @@ pub(super) struct QueryState {
 }
 
 pub(super) async fn load_queries(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     tx: &mut Tx,
     provider: &str,
     values: &[Value],
@@ -51,15 +51,15 @@ pub(super) async fn load_queries(
     let mut queries = BTreeMap::new();
     for row in tx.read(sql, &[Value::Array(numbers).to_string().into(), provider.into()]).await? {
         let closed = row.text(6) == "CLOSED";
-        let mut subjects: Vec<Subject> = if closed { Vec::new() } else { books.open(&row.text(5))? };
-        let asked = usize::try_from(row.int(2)).ok().filter(|member| *member < subjects.len());
+        let mut subjects: Vec<Subject> = if closed { Vec::new() } else { verifications.open(&row.text(5))? };
+        let member_index = usize::try_from(row.int(2)).ok().filter(|member| *member < subjects.len());
         let kinds = serde_json::from_str::<Value>(&row.text(7)).unwrap_or_default()["kinds"].clone();
-        let answer = if row.text(4).is_empty() { None } else { Some(stored::open(books, row.str(4), &kinds)?) };
+        let answer = if row.text(4).is_empty() { None } else { Some(stored::open(verifications, row.str(4), &kinds)?) };
         let query = QueryState {
             request_no: row.text(1),
             kinds,
             as_of: row.text(8),
-            asked: asked.map(|member| subjects.swap_remove(member)),
+            asked: member_index.map(|member| subjects.swap_remove(member)),
             answer,
             sealed: row.text(4),
             has_fault: !row.text(9).is_empty(),
@@ -71,29 +71,29 @@ pub(super) async fn load_queries(
 }
 
 /// Parses an answer and checks that it is acceptable for this query.
-fn validate_answer(query: &QueryState, value: &Value, own: &[String], may_correct: bool) -> Result<Answer, Fault> {
+fn validate_answer(query: &QueryState, value: &Value, provider_kinds: &[String], may_correct: bool) -> Result<Answer, Fault> {
     if query.state == "CANCELLED" {
         // Keep the message short enough for a line of an `.ERR` file.
-        return Err(Fault::new(BAD_ANSWER, "the query is taken back or closed").at_pointer("/query_no"));
+        return Err(Fault::new(BAD_ANSWER, "the query is cancelled or closed").at_pointer("/query_no"));
     }
     // Check the subject first. An answer about the wrong person is the most serious error.
-    let told = parse::subject(&value["subject"])?;
-    if !query.asked.as_ref().is_some_and(|asked| asked.is(&told.name, &told.id_type, &told.id_number)) {
+    let subject = parse::subject(&value["subject"])?;
+    if !query.asked.as_ref().is_some_and(|queried| queried.is(&subject.name, &subject.id_type, &subject.id_number)) {
         return Err(Fault::new(WRONG_SUBJECT, "the answer is about another person").at_pointer("/subject"));
     }
-    let mut answer = parse::read(value, own)?;
-    consistency::check_single_total(&value["totals"], &answer, &query.kinds, own)?;
+    let mut answer = parse::read(value, provider_kinds)?;
+    consistency::check_single_total(&value["totals"], &answer, &query.kinds, provider_kinds)?;
     parse::drop_unrequested(&mut answer, &query.kinds);
     consistency::check_balance_date(&value["as_of"], &answer, &query.as_of)?;
     consistency::check_ownership_dates(&value["answers"], &answer, &query.as_of)?;
-    let newest = query.answer.as_ref().and_then(|before| before.answered_at);
+    let newest = query.answer.as_ref().and_then(|previous| previous.answered_at);
     if answer.answered_at.zip(newest).is_some_and(|(this, newest)| this < newest) {
-        return Err(Fault::new(SECOND_ANSWER, "a later answer to this query is there").at_pointer("/answered_at"));
+        return Err(Fault::new(SECOND_ANSWER, "this query already has a later answer").at_pointer("/answered_at"));
     }
     // An answer without a time inherits the previous time, so that older answers are still rejected.
     answer.answered_at = answer.answered_at.or(newest);
-    if !may_correct && query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|before| !before.agrees(&answer)) {
-        let fault = Fault::new(SECOND_ANSWER, "another answer to this query is there, which may be the later one");
+    if !may_correct && query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|previous| !previous.agrees(&answer)) {
+        let fault = Fault::new(SECOND_ANSWER, "this query has another answer, which may be newer");
         return Err(fault.at_pointer("/query_no").expected("to correct, a new .RSP named as the .REQ"));
     }
     Ok(answer)
@@ -101,7 +101,7 @@ fn validate_answer(query: &QueryState, value: &Value, own: &[String], may_correc
 
 /// Classifies one answer and adds the resulting writes to `work`.
 pub(super) fn classify_answer(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     work: &mut PendingWrites,
     provider: &str,
     query: &mut QueryState,
@@ -109,20 +109,24 @@ pub(super) fn classify_answer(
     value: &Value,
     may_correct: bool,
 ) -> AnswerOutcome {
-    let own = books.roll.find(provider).map_or(&[][..], |source| &source.answers.kinds);
-    let answer = match validate_answer(query, value, own, may_correct) {
+    let provider_kinds = verifications.roll.find(provider).map_or(&[][..], |source| &source.answers.kinds);
+    let answer = match validate_answer(query, value, provider_kinds, may_correct) {
         Ok(answer) => answer,
         Err(fault) => {
-            work.refused.push(RejectedAnswer { number: number.to_owned(), digest: digest(books, value), fault: fault.clone() });
+            work.refused.push(RejectedAnswer {
+                number: number.to_owned(),
+                digest: digest(verifications, value),
+                fault: fault.clone(),
+            });
             return AnswerOutcome::Refused(fault);
         }
     };
-    if query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|before| before.agrees(&answer)) {
+    if query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|previous| previous.agrees(&answer)) {
         // Store the later time, because the repeat may retract an answer that is still in transit and must then count as
         // older.
-        if answer.answered_at > query.answer.as_ref().and_then(|before| before.answered_at) {
+        if answer.answered_at > query.answer.as_ref().and_then(|previous| previous.answered_at) {
             work.repeated.retain(|row| row[0] != number);
-            work.repeated.push(json!([number, books.seal(&answer), query.sealed]));
+            work.repeated.push(json!([number, verifications.seal(&answer), query.sealed]));
             query.answer = Some(answer);
         }
         if query.has_fault && may_correct {
@@ -133,7 +137,7 @@ pub(super) fn classify_answer(
     let corrects = query.state == "ANSWERED";
     // If a batch has two answers to one query, the last wins.
     work.answered.retain(|row| row[0] != number);
-    work.answered.push(json!([number, answer.outcome, books.seal(&answer), query.sealed]));
+    work.answered.push(json!([number, answer.outcome, verifications.seal(&answer), query.sealed]));
     let requests = if corrects { &mut work.corrected } else { &mut work.requests };
     requests.push(json!([query.request_no]));
     let body = json!({ "request": query.request_no, "provider": provider, "outcome": answer.outcome,
@@ -146,6 +150,6 @@ pub(super) fn classify_answer(
 }
 
 /// Returns a keyed hash that identifies an answer without storing its content.
-pub(super) fn digest(books: &VerificationStore, value: &Value) -> String {
-    KeyedHash::new(&books.keys.hmac).hex(&value.to_string())
+pub(super) fn digest(verifications: &VerificationStore, value: &Value) -> String {
+    KeyedHash::new(&verifications.keys.hmac).hex(&value.to_string())
 }

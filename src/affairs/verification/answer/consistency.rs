@@ -87,8 +87,8 @@ pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) 
 /// When only one total is given, checks that it does not exceed the listed amounts, which would mean that money is missing.
 /// Skipped for partial answers and for kinds that were not requested.
 ///
-/// `own` lists the kinds that the provider answers. The total of a provider that is not a bank can only refer to those.
-pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value, own: &[String]) -> Result<(), Fault> {
+/// `provider_kinds` lists the kinds that the provider answers. The total of a provider that is not a bank can only refer to those.
+pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value, provider_kinds: &[String]) -> Result<(), Fault> {
     let (at, total) = match stated(totals)? {
         [Some(total), None] => (0, total),
         [None, Some(total)] => (1, total),
@@ -96,7 +96,7 @@ pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value,
     };
     let Some((amounts, foreign)) = amounts(&answer.answers) else { return Ok(()) };
     let found: Decimal = amounts.into_iter().chain(answer.items.iter().filter_map(worth)).filter(Decimal::is_sign_positive).sum();
-    let is_bank = own.iter().any(|kind| KINDS.contains(&kind.as_str()));
+    let is_bank = provider_kinds.iter().any(|kind| KINDS.contains(&kind.as_str()));
     if total <= found + foreign.unwrap_or_default() || answer.outcome == "PARTIAL" || (is_bank && !is_asked(kinds, KINDS[at])) {
         return Ok(());
     }
@@ -105,21 +105,21 @@ pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value,
 
 /// Checks that balances are dated on the requested day. If banks were closed that day, the last working day before it is
 /// accepted.
-pub(super) fn check_balance_date(said: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
+pub(super) fn check_balance_date(given: &Value, answer: &Answer, requested: &str) -> Result<(), Fault> {
     let is_summed = |item: &AssetItem| KINDS.contains(&item.kind.as_str()) || SUMMED.contains(&item.kind.as_str());
     let has_balances = !answer.answers.is_empty() || answer.items.iter().any(is_summed);
-    let Some(asked) = date::cn_date(asked).ok().filter(|_| has_balances && !is_empty_value(said)) else { return Ok(()) };
-    let said = parse_json_date(said).ok_or_else(|| wrong("/as_of".to_owned(), "the day of the query, like 2017-06-30"))?;
-    let mut between = std::iter::successors(said.next_day(), |day| day.next_day()).take_while(|day| *day <= asked);
-    if said > asked || between.any(is_workday) {
+    let Some(requested) = date::cn_date(requested).ok().filter(|_| has_balances && !is_empty_value(given)) else { return Ok(()) };
+    let given = parse_json_date(given).ok_or_else(|| wrong("/as_of".to_owned(), "the day of the query, like 2017-06-30"))?;
+    let mut between = std::iter::successors(given.next_day(), |day| day.next_day()).take_while(|day| *day <= requested);
+    if given > requested || between.any(is_workday) {
         return Err(wrong("/as_of".to_owned(), "the day of the query"));
     }
     Ok(())
 }
 
 /// Parses a date from a string or from the forms that Java libraries write: milliseconds, or a year, month and day array.
-fn parse_json_date(said: &Value) -> Option<Date> {
-    let text = match said {
+fn parse_json_date(value: &Value) -> Option<Date> {
+    let text = match value {
         Value::String(text) => text.clone(),
         Value::Array(parts) => parts.iter().take(3).map(Value::to_string).collect::<Vec<_>>().join("-"),
         other => other.to_string(),
@@ -129,12 +129,12 @@ fn parse_json_date(said: &Value) -> Option<Date> {
 
 /// Rejects items acquired after the requested day, which would otherwise count as owned on that day. Deaths and zero balances
 /// are exempt. `list` is the raw array, used to locate the error.
-pub(super) fn check_ownership_dates(list: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
-    let Ok(asked) = date::cn_date(asked) else { return Ok(()) };
+pub(super) fn check_ownership_dates(list: &Value, answer: &Answer, requested: &str) -> Result<(), Fault> {
+    let Ok(requested) = date::cn_date(requested) else { return Ok(()) };
     let is_empty = |item: &AssetItem| MONEY.contains(&item.kind.as_str()) && worth(item) == Some(Decimal::ZERO);
     let mut days =
         answer.items.iter().filter(|item| item.kind != DEATH && !is_empty(item)).filter_map(|item| item.since.as_deref());
-    let Some(late) = days.find(|since| clock::parse_day(since).is_some_and(|since| since > asked)) else { return Ok(()) };
+    let Some(late) = days.find(|since| clock::parse_day(since).is_some_and(|since| since > requested)) else { return Ok(()) };
     let at = list.as_array().into_iter().flatten().position(|one| one["since"].as_str().map(str::trim) == Some(late));
     Err(wrong(format!("/answers/{}/since", at.unwrap_or_default()), "only what was owned on the day of the query"))
 }
@@ -148,15 +148,16 @@ mod tests {
 
     fn found(accounts: &Value, totals: &Value) -> Result<Answer, Fault> {
         let subject = json!({ "name": "王建国", "id_number": "220171197001010053" });
-        let told = json!({ "query_no": "Q-1", "subject": subject, "outcome": "FOUND", "answers": accounts, "totals": totals });
-        let own = KINDS.map(str::to_owned);
-        read(&told, &own).and_then(|answer| check_single_total(totals, &answer, &json!(KINDS), &own).map(|()| answer))
+        let raw = json!({ "query_no": "Q-1", "subject": subject, "outcome": "FOUND", "answers": accounts, "totals": totals });
+        let provider_kinds = KINDS.map(str::to_owned);
+        read(&raw, &provider_kinds)
+            .and_then(|answer| check_single_total(totals, &answer, &json!(KINDS), &provider_kinds).map(|()| answer))
     }
 
-    /// One dollar, or an empty account of dollars, let any total pass: the account that was left out counted as nothing.
+    /// A tiny or empty foreign account must not let any total pass, or an omitted account would go unnoticed.
     #[test]
-    fn other_money_explains_no_more_of_a_total_than_it_can_be_worth() {
-        for (currency, balance, total, is_taken) in [
+    fn foreign_currency_explains_a_total_only_up_to_its_maximum_value() {
+        for (currency, balance, total, is_accepted) in [
             ("USD", "0.00", "1200.50", true),
             ("USD", "0.00", "91200.50", false),
             ("USD", "1.00", "1207.60", true),
@@ -166,19 +167,19 @@ mod tests {
         ] {
             let accounts = json!([{ "balance": "1200.50" }, { "currency": currency, "balance": balance }]);
             for totals in [json!({ "deposit_total": total }), json!({ "deposit_total": total, "wealth_total": "0.00" })] {
-                assert_eq!(found(&accounts, &totals).is_ok(), is_taken, "{accounts} {totals}");
+                assert_eq!(found(&accounts, &totals).is_ok(), is_accepted, "{accounts} {totals}");
             }
         }
     }
 
-    /// A day that was not read counted as none, and the balances of half a year before gave the verdict.
+    /// Ignoring an unparsed date would let old balances decide the verdict.
     #[test]
-    fn the_day_of_the_balances_is_read_or_refused() {
+    fn parses_or_rejects_the_balance_date() {
         let answer = found(&json!([{ "balance": "1200.50" }]), &Value::Null).unwrap();
         let spellings = [json!("2017-06-30"), json!(20_170_630), json!([2017, 6, 30]), json!(1_498_752_000_000_i64)];
-        for said in spellings {
-            assert!(check_balance_date(&said, &answer, "2017-06-30").is_ok(), "{said}");
-            assert!(check_balance_date(&said, &answer, "2017-12-29").is_err(), "{said}");
+        for value in spellings {
+            assert!(check_balance_date(&value, &answer, "2017-06-30").is_ok(), "{value}");
+            assert!(check_balance_date(&value, &answer, "2017-12-29").is_err(), "{value}");
         }
         assert!(check_balance_date(&json!("last summer"), &answer, "2017-06-30").is_err());
         assert!([Value::Null, json!(" ")].iter().all(|said| check_balance_date(said, &answer, "2017-06-30").is_ok()));

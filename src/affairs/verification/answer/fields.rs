@@ -24,7 +24,7 @@ pub(super) struct AnswerFields<'a> {
 
 /// Builds the error for an invalid value at `pointer`.
 pub(super) fn wrong(pointer: String, expected: impl Into<String>) -> Fault {
-    Fault::new(BAD_ANSWER, "the answer is not understood").at_pointer(pointer).expected(expected)
+    Fault::new(BAD_ANSWER, "the answer is invalid").at_pointer(pointer).expected(expected)
 }
 
 impl<'a> AnswerFields<'a> {
@@ -54,7 +54,7 @@ impl<'a> AnswerFields<'a> {
                 let bare = text.trim_matches(|c: char| c.is_whitespace() || text::is_non_printing(c));
                 Ok(Some(bare).filter(|bare| !bare.is_empty()))
             }
-            _ => Err(self.wrong(name, "one text")),
+            _ => Err(self.wrong(name, "one string")),
         }
     }
 
@@ -131,15 +131,15 @@ fn is_ambiguous_amount(amount: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Its `0E7` counted as three decimals, while `1.25E7` was read.
+    /// The `0E7` after the point is not three decimals.
     #[test]
-    fn a_double_of_java_has_one_meaning() {
+    fn a_java_double_is_not_ambiguous() {
         assert!(is_ambiguous_amount("1.200") && !is_ambiguous_amount("1.0E7"));
     }
 
-    /// 1,200.50 yuan in fen counted as 120,050, and the household was above the limit.
+    /// 1,200.50 yuan written in fen must not be read as 120,050 yuan.
     #[test]
-    fn zeros_before_an_amount_need_a_point() {
+    fn a_zero_padded_amount_needs_a_decimal_point() {
         assert!(["000000000000120050", "+0120050", "-0500"].into_iter().all(is_ambiguous_amount));
         assert!(!["000000000001200.50", "000000000000000000", "0", "0E-8", "1200"].into_iter().any(is_ambiguous_amount));
     }

@@ -38,27 +38,27 @@ pub struct AssetItem {
 }
 
 /// Returns whether an element of an answer is an [`AssetItem`] and not a bank account.
-pub(super) fn is_item(value: &Value, own: &[String]) -> bool {
-    let says = |name: &str| value.get(name).is_some_and(|said| !is_empty_value(said));
+pub(super) fn is_item(value: &Value, provider_kinds: &[String]) -> bool {
+    let has_value = |name: &str| value.get(name).is_some_and(|field| !is_empty_value(field));
     // Providers that use one class for both also write an empty `kind` into accounts.
-    let is_named = says("kind") || (value.get("kind").is_some() && says("value"));
-    is_named || !own.iter().any(|kind| kind == "DEPOSIT" || kind == "WEALTH")
+    let is_named = has_value("kind") || (value.get("kind").is_some() && has_value("value"));
+    is_named || !provider_kinds.iter().any(|kind| kind == "DEPOSIT" || kind == "WEALTH")
 }
 
-/// Parses the item at index `at` of an answer. `own` lists the kinds that the provider answers.
-pub(super) fn parse_item(value: &Value, at: usize, own: &[String]) -> Result<AssetItem, Fault> {
+/// Parses the item at index `at` of an answer. `provider_kinds` lists the kinds that the provider answers.
+pub(super) fn parse_item(value: &Value, at: usize, provider_kinds: &[String]) -> Result<AssetItem, Fault> {
     let fields = AnswerFields::of(value, format!("/answers/{at}"), &FIELDS)?;
-    let kind = match (fields.code("kind", "query_kind")?, own) {
-        (Some(kind), own) if own.contains(&kind) => kind,
+    let kind = match (fields.code("kind", "query_kind")?, provider_kinds) {
+        (Some(kind), provider_kinds) if provider_kinds.contains(&kind) => kind,
         (None, [only]) => only.clone(),
-        _ => return Err(fields.wrong("kind", format!("one of {}", own.join(", ")))),
+        _ => return Err(fields.wrong("kind", format!("one of {}", provider_kinds.join(", ")))),
     };
     let (name, value, since) = (fields.text("name")?, fields.amount("value")?, fields.text("since")?);
     if MONEY.contains(&kind.as_str()) && value.is_none() {
         return Err(fields.wrong("value", "an amount in yuan, 0.00 if there is nothing"));
     }
     if !MONEY.contains(&kind.as_str()) && kind != DEATH && name.is_none() {
-        return Err(fields.wrong("name", "what it is"));
+        return Err(fields.wrong("name", "a description"));
     }
     if since.is_some_and(|day| clock::parse_day(day).is_none()) {
         return Err(fields.wrong("since", "a day like 2017-07-03"));
@@ -88,7 +88,7 @@ mod tests {
     use super::number_fingerprint;
 
     #[test]
-    fn a_whole_number_has_one_mark_however_it_is_spelt() {
+    fn a_number_has_one_fingerprint_in_any_spelling() {
         assert_eq!([number_fingerprint("吉A·18888"), number_fingerprint("吉ａ 18888")], [number_fingerprint("吉A18888"); 2]);
         assert_ne!(number_fingerprint("吉A18888"), number_fingerprint("吉B68888"));
         assert_eq!([number_fingerprint("8888"), number_fingerprint("吉A**8888"), number_fingerprint("")], [None; 3]);

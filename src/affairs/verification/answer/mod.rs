@@ -128,94 +128,104 @@ pub enum AnswerOutcome {
 }
 
 /// Accepts one answer from a provider that waits for the result, so a rejection needs no separate notification.
-pub async fn accept_answer(books: &VerificationStore, provider: &str, value: &Value) -> Result<AnswerOutcome, Error> {
-    let taken = accept_with_retry(books, provider, std::slice::from_ref(value), clock::millis(), true).await?;
-    taken.into_iter().next().ok_or_else(|| Error::Failed("an answer was lost".to_owned()))
+pub async fn accept_answer(verifications: &VerificationStore, provider: &str, value: &Value) -> Result<AnswerOutcome, Error> {
+    let outcomes = accept_with_retry(verifications, provider, std::slice::from_ref(value), clock::millis(), true).await?;
+    outcomes.into_iter().next().ok_or_else(|| Error::Failed("an answer produced no outcome".to_owned()))
 }
 
 /// Accepts a provider's answers in one transaction and returns the results in order. Rejections are queued for notifying the
 /// provider.
-pub async fn accept_answers(books: &VerificationStore, provider: &str, values: &[Value]) -> Result<Vec<AnswerOutcome>, Error> {
-    accept_with_retry(books, provider, values, 0, true).await
+pub async fn accept_answers(
+    verifications: &VerificationStore,
+    provider: &str,
+    values: &[Value],
+) -> Result<Vec<AnswerOutcome>, Error> {
+    accept_with_retry(verifications, provider, values, 0, true).await
 }
 
 /// Like [`accept_answers`], for answers that may be older than the stored answers. They fill gaps but never correct an answer.
 pub async fn accept_old_answers(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     provider: &str,
     values: &[Value],
 ) -> Result<Vec<AnswerOutcome>, Error> {
-    accept_with_retry(books, provider, values, 0, false).await
+    accept_with_retry(verifications, provider, values, 0, false).await
 }
 
-/// Accepts answers, retrying failed transactions. `told_at` is when the provider learns of rejections, or 0 if it must be
+/// Accepts answers, retrying failed transactions. `notified_at` is when the provider learns of rejections, or 0 if it must be
 /// notified later.
 async fn accept_with_retry(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     provider: &str,
     values: &[Value],
-    told_at: i64,
+    notified_at: i64,
     may_correct: bool,
 ) -> Result<Vec<AnswerOutcome>, Error> {
     if values.is_empty() {
         return Ok(Vec::new());
     }
-    let mut tries = 1;
+    let mut attempt = 1;
     loop {
-        match try_accept(books, provider, values, told_at, may_correct).await {
-            Err(_) if tries < TRIES => tries += 1,
-            done => return done,
+        match try_accept(verifications, provider, values, notified_at, may_correct).await {
+            Err(_) if attempt < TRIES => attempt += 1,
+            result => return result,
         }
     }
 }
 
 /// Records responses that name a different query than the query that was sent. The original query stays open, and the
 /// provider is notified.
-pub async fn record_misdirected(books: &VerificationStore, provider: &str, answers: &[(&str, &Value)]) -> Result<(), Error> {
-    tracing::error!(code = %BAD_ANSWER, "a provider has answered another query than the one that it was asked");
+pub async fn record_misdirected(
+    verifications: &VerificationStore,
+    provider: &str,
+    answers: &[(&str, &Value)],
+) -> Result<(), Error> {
+    tracing::error!(code = %BAD_ANSWER, "a provider's response names a different query than the one that was sent");
     let fault =
-        Fault::new(BAD_ANSWER, "the answer names another query").at_pointer("/query_no").expected("the number of the query");
-    let refused = |(number, value): &(&str, &Value)| RejectedAnswer {
+        Fault::new(BAD_ANSWER, "the answer names a different query").at_pointer("/query_no").expected("the number of the query");
+    let rejected = |(number, value): &(&str, &Value)| RejectedAnswer {
         number: (*number).to_owned(),
-        digest: classify::digest(books, value),
+        digest: classify::digest(verifications, value),
         fault: fault.clone(),
     };
-    let work = PendingWrites { refused: answers.iter().map(refused).collect(), ..PendingWrites::default() };
-    let mut tx = books.store.begin().await?;
-    write::write(books, &mut tx, provider, work, 0).await?;
+    let work = PendingWrites { refused: answers.iter().map(rejected).collect(), ..PendingWrites::default() };
+    let mut tx = verifications.store.begin().await?;
+    write::write(verifications, &mut tx, provider, work, 0).await?;
     tx.commit().await
 }
 
 async fn try_accept(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     provider: &str,
     values: &[Value],
-    told_at: i64,
+    notified_at: i64,
     may_correct: bool,
 ) -> Result<Vec<AnswerOutcome>, Error> {
-    let mut tx = books.store.begin().await?;
-    let mut queries = classify::load_queries(books, &mut tx, provider, values).await?;
-    let (mut taken, mut work) = (Vec::with_capacity(values.len()), PendingWrites::default());
+    let mut tx = verifications.store.begin().await?;
+    let mut queries = classify::load_queries(verifications, &mut tx, provider, values).await?;
+    let (mut outcomes, mut work) = (Vec::with_capacity(values.len()), PendingWrites::default());
     for value in values {
         let number = value["query_no"].as_str().unwrap_or_default();
-        taken.push(match queries.get_mut(number) {
-            Some(query) => classify::classify_answer(books, &mut work, provider, query, number, value, may_correct),
+        outcomes.push(match queries.get_mut(number) {
+            Some(query) => classify::classify_answer(verifications, &mut work, provider, query, number, value, may_correct),
             // Report an answer to an unknown query to its sender only. Without one of our query numbers there is nothing to
             // file in the ledger.
             None => AnswerOutcome::Refused(
-                Fault::new(BAD_ANSWER, "the answer belongs to no query to this provider")
+                Fault::new(BAD_ANSWER, "the answer matches no query to this provider")
                     .at_pointer("/query_no")
                     .expected("the number of a query to you"),
             ),
         });
     }
     if !work.is_empty() {
-        write::write(books, &mut tx, provider, work, told_at).await?;
+        write::write(verifications, &mut tx, provider, work, notified_at).await?;
         tx.commit().await?;
     }
-    for fault in taken.iter().filter_map(|taken| if let AnswerOutcome::Refused(fault) = taken { Some(fault) } else { None }) {
+    for fault in
+        outcomes.iter().filter_map(|outcomes| if let AnswerOutcome::Refused(fault) = outcomes { Some(fault) } else { None })
+    {
         // Log as an error, because a bank that answers about the wrong person may have disclosed the data to others too.
-        tracing::error!(code = %fault.code, "an answer of a provider was refused");
+        tracing::error!(code = %fault.code, "a provider's answer was rejected");
     }
-    Ok(taken)
+    Ok(outcomes)
 }

@@ -45,8 +45,8 @@ const WEALTH_PRODUCT: &str = "4";
 const CLOSED: &str = "3";
 
 /// Parses an answer and checks that it has everything a verdict needs. Account numbers are truncated to their last digits
-/// immediately. `own` lists the kinds that the provider answers.
-pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
+/// immediately. `provider_kinds` lists the kinds that the provider answers.
+pub(super) fn read(value: &Value, provider_kinds: &[String]) -> Result<Answer, Fault> {
     let fields = AnswerFields::of(value, String::new(), &ANSWER)?;
     let outcome = fields.text("outcome")?.unwrap_or_default();
     let list = fields.list("answers")?;
@@ -55,18 +55,18 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
     }
     let (mut answers, mut items) = (Vec::new(), Vec::new());
     for (at, one) in list.iter().enumerate() {
-        if item::is_item(one, own) {
-            items.push(item::parse_item(one, at, own)?);
+        if item::is_item(one, provider_kinds) {
+            items.push(item::parse_item(one, at, provider_kinds)?);
         } else {
             answers.push((at, account(one, at)?));
         }
     }
     match outcome {
-        "FOUND" if answers.is_empty() && items.is_empty() => return Err(fields.wrong("answers", "what was found")),
+        "FOUND" if answers.is_empty() && items.is_empty() => return Err(fields.wrong("answers", "at least one entry")),
         "FOUND" | "PARTIAL" => require_balances(&answers)?,
         // Files and forms fill unused slots with zeros.
         "NONE" | "MISMATCH" if items.is_empty() && answers.iter().all(|(_, account)| is_blank(account)) => answers.clear(),
-        "NONE" | "MISMATCH" => return Err(fields.wrong("answers", format!("nothing beside {outcome}"))),
+        "NONE" | "MISMATCH" => return Err(fields.wrong("answers", format!("no entries with {outcome}"))),
         _ => return Err(fields.wrong("outcome", "FOUND, NONE, MISMATCH or PARTIAL")),
     }
     status::check_status(fields.get("status"), outcome)?;
@@ -100,7 +100,7 @@ fn parse_answer_time(text: &str) -> Option<i64> {
 pub(super) fn subject(value: &Value) -> Result<Subject, Fault> {
     let fields = AnswerFields::of(value, "/subject".to_owned(), &SUBJECT)?;
     Ok(Subject {
-        name: fields.required_text("name", "the name of the query")?,
+        name: fields.required_text("name", "the name in the query")?,
         id_type: fields.text("id_type")?.map_or_else(resident, str::to_owned),
         id_number: fields.required_text("id_number", "the number of the query")?,
     })
@@ -147,13 +147,13 @@ pub(super) fn whole_number(number: &str) -> Option<String> {
 fn outflows(fields: &AnswerFields<'_>, at: usize) -> Result<Vec<Value>, Fault> {
     let mut outflows = Vec::new();
     for (number, value) in fields.list("large_outflows")?.iter().enumerate() {
-        let place = format!("/answers/{at}/large_outflows/{number}");
-        let Some(members) = value.as_object() else { return Err(wrong(place, "date and amount")) };
+        let pointer = format!("/answers/{at}/large_outflows/{number}");
+        let Some(members) = value.as_object() else { return Err(wrong(pointer, "date and amount")) };
         let plain = match &members.get("amount") {
             Some(Value::Number(number)) => json!({ "amount": number.to_string(), "date": members.get("date") }),
             amount => json!({ "amount": amount, "date": members.get("date") }),
         };
-        let outflow = AnswerFields::of(&plain, place, &["date", "amount"])?;
+        let outflow = AnswerFields::of(&plain, pointer, &["date", "amount"])?;
         let amount = outflow.amount("amount")?.ok_or_else(|| outflow.wrong("amount", "an amount like 50000.00"))?;
         outflows.push(json!({ "date": outflow.text("date")?, "amount": amount }));
     }
@@ -227,7 +227,7 @@ mod tests {
         answer
     }
 
-    /// One account with these fields more, or others.
+    /// Builds an answer with one account, with these fields added or replaced.
     fn with(change: Value) -> Value {
         let mut account = json!({ "account_no": "6228650000001234567", "account_type": "1", "balance": "1200.50" });
         account.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused_with_its_place() {
+    fn rejects_invalid_answers_with_a_pointer() {
         let cases = [
             (answer(json!({ "answers": [] })), "/answers"),
             (answer(json!({ "outcome": "NONE" })), "/answers"),
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_mean_one_thing_only_is_taken() {
+    fn accepts_unambiguous_variants() {
         let money = |account: &Account| (account.currency.clone(), account.balance.clone(), account.wealth_value.clone());
         let some = |text: &str| Some(text.to_owned());
         let cases = [
@@ -298,31 +298,36 @@ mod tests {
         assert!(none.answers.is_empty());
     }
 
-    /// The first counted as no money, the second as twice the money.
+    /// The first would count as no money, and the second as twice the money.
     #[test]
-    fn a_failed_search_and_an_account_that_comes_twice_are_refused() {
-        let refused = |change: Value| read(&answer(change)).err().and_then(|fault| fault.place.pointer);
-        let said = |outcome: &str, status: &str| refused(json!({ "outcome": outcome, "status": status, "answers": [] }));
-        assert_eq!(said("NONE", "TIMEOUT").as_deref(), Some("/status"));
-        assert_eq!([said("NONE", "ANSWERED"), said("NONE", "0000"), said("PARTIAL", "FAILED")], [None, None, None]);
+    fn rejects_a_failed_search_and_a_duplicate_account() {
+        let rejected_at = |change: Value| read(&answer(change)).err().and_then(|fault| fault.place.pointer);
+        let with_status =
+            |outcome: &str, status: &str| rejected_at(json!({ "outcome": outcome, "status": status, "answers": [] }));
+        assert_eq!(with_status("NONE", "TIMEOUT").as_deref(), Some("/status"));
+        assert_eq!(
+            [with_status("NONE", "ANSWERED"), with_status("NONE", "0000"), with_status("PARTIAL", "FAILED")],
+            [None, None, None]
+        );
         let twice = |number: &str, kind: &str| {
             let account = json!({ "account_no": number, "account_type": kind, "balance": "8000.00" });
-            refused(json!({ "answers": [account, account] }))
+            rejected_at(json!({ "answers": [account, account] }))
         };
         assert_eq!(twice("6228650000001234567", "1").as_deref(), Some("/answers/1/account_no"));
         assert_eq!([twice("6228650000001234567", "2"), twice("4567", "1")], [None, None]);
     }
 
     #[test]
-    fn departments_answer_with_things_and_incomes() {
-        let one = |own: &str, item: Value| super::super::parse::read(&answer(json!({ "answers": [item] })), &[own.to_owned()]);
+    fn parses_assets_and_incomes_from_departments() {
+        let parse_one =
+            |kind: &str, item: Value| super::super::parse::read(&answer(json!({ "answers": [item] })), &[kind.to_owned()]);
         let car = json!({ "name": "小型轿车", "number": "吉A12345", "value": "60000", "since": "2015-03-01" });
-        let item = one("VEHICLE", car).unwrap().items.remove(0);
+        let item = parse_one("VEHICLE", car).unwrap().items.remove(0);
         assert_eq!(
             (item.kind.as_str(), item.number_tail4.as_str(), item.value.as_deref()),
             ("VEHICLE", "2345", Some("60000.00"))
         );
-        for (own, item, pointer) in [
+        for (kind, item, pointer) in [
             ("VEHICLE", json!({ "number": "吉A12345" }), "/answers/0/name"),
             ("VEHICLE", json!({ "kind": "HOUSE", "name": "x" }), "/answers/0/kind"),
             ("VEHICLE", json!({ "name": "x", "price": "60000" }), "/answers/0/price"),
@@ -330,29 +335,32 @@ mod tests {
             ("FUND", json!({ "name": "公积金" }), "/answers/0/value"),
             ("FUND", json!({ "value": "1.000" }), "/answers/0/value"),
         ] {
-            assert_eq!(one(own, item).unwrap_err().place.pointer.as_deref(), Some(pointer));
+            assert_eq!(parse_one(kind, item).unwrap_err().place.pointer.as_deref(), Some(pointer));
         }
     }
 
     #[test]
-    fn kinds_are_known_by_code_and_name() {
+    fn matches_kinds_by_code_or_name() {
         for (kinds, asked) in [(json!(["DEPOSIT"]), true), (json!(["理财", "存款"]), true), (json!(["WEALTH"]), false)] {
             assert_eq!(is_asked(&kinds, "DEPOSIT"), asked, "{kinds}");
         }
     }
 
-    /// The mark counted as a digit of the tail, so a joint account was two.
+    /// An invisible character in the last digits would make a joint account count twice.
     #[test]
-    fn unseen_marks_are_no_part_of_an_answer() {
+    fn ignores_invisible_characters_in_an_answer() {
         for number in ["\u{202d}6228650000001234567\u{202c}", "62286500000012345\u{200b}67", "6228 6500 0000 1234 567"] {
-            let told = read(&with(json!({ "account_no": number, "balance": "\u{202d}1200.50\u{202c}" }))).unwrap();
-            assert_eq!((told.answers[0].account_tail4.as_str(), told.answers[0].balance.as_deref()), ("4567", Some("1200.50")));
+            let parsed = read(&with(json!({ "account_no": number, "balance": "\u{202d}1200.50\u{202c}" }))).unwrap();
+            assert_eq!(
+                (parsed.answers[0].account_tail4.as_str(), parsed.answers[0].balance.as_deref()),
+                ("4567", Some("1200.50"))
+            );
         }
     }
 
-    /// Providers were asked with the marks, and found nobody.
+    /// Providers would find nobody under a number with invisible characters.
     #[test]
-    fn a_pasted_number_is_asked_as_it_is_seen() {
+    fn strips_invisible_characters_from_a_queried_number() {
         let passport = Subject { id_type: "03".to_owned(), ..Subject::resident("王建国", "\u{202d}E12345678\u{202c}") };
         assert_eq!(passport.normalized_for_query().id_number, "E12345678");
         assert!(passport.is("王\u{ad}建国", "03", "E12345678"));

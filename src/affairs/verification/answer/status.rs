@@ -37,37 +37,38 @@ pub(super) fn check_status(status: &Value, outcome: &str) -> Result<(), Fault> {
 /// Returns whether the status reports a failed or unfinished search. Banks use their own structures, so every nested string
 /// is checked.
 fn is_undone(status: &Value) -> bool {
-    let is_no_success = |name: &str, said: &Value| name.eq_ignore_ascii_case("success") && (*said == false || *said == "false");
+    let is_no_success =
+        |name: &str, value: &Value| name.eq_ignore_ascii_case("success") && (*value == false || *value == "false");
     match status {
-        Value::String(said) => {
-            let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(said.trim()));
-            known.is_some_and(|state| NOT_SEARCHED_STATES.contains(&state.code.as_str())) || speaks_of_failure(said)
+        Value::String(value) => {
+            let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(value.trim()));
+            known.is_some_and(|state| NOT_SEARCHED_STATES.contains(&state.code.as_str())) || speaks_of_failure(value)
         }
         Value::Array(list) => list.iter().any(is_undone),
-        Value::Object(members) => members.iter().any(|(name, said)| is_no_success(name, said) || is_undone(said)),
+        Value::Object(members) => members.iter().any(|(name, value)| is_no_success(name, value) || is_undone(value)),
         _ => false,
     }
 }
 
-fn speaks_of_failure(said: &str) -> bool {
-    compact_upper(said, LONGEST).split([',', ';', '。']).any(|clause| {
+fn speaks_of_failure(text: &str) -> bool {
+    compact_upper(text, LONGEST).split([',', ';', '。']).any(|clause| {
         let clause: String = clause.chars().filter(|c| c.is_alphanumeric()).collect();
-        let is_meant = |(at, word): (usize, &str)| !is_negated(&clause[..at], &clause[at + word.len()..]);
-        WAITING.contains(&clause.as_str()) || FAILURE_TERMS.split(' ').any(|word| clause.match_indices(word).any(is_meant))
+        let is_meant = |(at, term): (usize, &str)| !is_negated(&clause[..at], &clause[at + term.len()..]);
+        WAITING.contains(&clause.as_str()) || FAILURE_TERMS.split(' ').any(|term| clause.match_indices(term).any(is_meant))
     })
 }
 
 /// Returns whether the surrounding text negates a failure term, as in `NO_ERROR`, 未发现异常, `0 errors`, `ErrorCode=0000` and
 /// 失败0笔.
-fn is_negated(before: &str, behind: &str) -> bool {
+fn is_negated(before: &str, after: &str) -> bool {
     let is_zero = |digits: Option<&str>| digits.is_some_and(|digits| digits.parse::<u8>() == Ok(0));
     let apart = |c: char| !c.is_ascii_digit();
     let is_none = |value: &str| NOT_BEHIND.contains(&value) || is_zero(value.split(apart).next()) && !value.starts_with("0X");
-    let mut values = BETWEEN.split(' ').filter_map(|part| behind.strip_prefix(part));
+    let mut values = BETWEEN.split(' ').filter_map(|part| after.strip_prefix(part));
     // A real failure can be followed by a zero that counts something else: 查询失败：0条记录.
-    let is_counted = NOT_BEHIND.contains(&behind) || is_zero(Some(behind.trim_end_matches('笔')));
+    let is_counted = NOT_BEHIND.contains(&after) || is_zero(Some(after.trim_end_matches('笔')));
     let is_last_of_some = before.ends_with('等') && before.starts_with(['无', '未', '没']) && !before.starts_with("无法");
-    let is_denied_before = NOT_BEFORE.split(' ').any(|word| before.ends_with(word)) || is_zero(before.rsplit(apart).next());
+    let is_denied_before = NOT_BEFORE.split(' ').any(|term| before.ends_with(term)) || is_zero(before.rsplit(apart).next());
     is_denied_before || is_last_of_some || is_counted || values.any(is_none)
 }
 
@@ -77,9 +78,9 @@ mod tests {
 
     use super::*;
 
-    /// Each of these counted as no money.
+    /// Each of these would otherwise count as "no money".
     #[test]
-    fn a_failure_is_heard_wherever_its_word_stands() {
+    fn detects_a_failure_term_anywhere_in_the_status() {
         let failures = "FAILED|error|TIME_OUT|System Error|INTERNAL_ERROR|DB_TIMEOUT|TIMED_OUT|ERROR: core timeout|ErrorCode=9001|\
                         PENDING|系统异常|查询失败。|查询失败：核心系统超时|数据库错误|系统繁忙，请稍后再试|处理中|无数据，查询超时|发现异常|\
                         未知错误|ERROR 0x80|500 Error|ERROR 0001|失败10笔|因网络等故障未能查询|查询失败：0条记录|TIMEOUT: 0 records";
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_of_failure_that_is_denied_is_none() {
+    fn ignores_a_negated_failure_term() {
         let good = "ANSWERED|0000|查询成功|无异常|未发现异常|没有任何错误|NO_ERROR|No errors|errors: none|ErrorCode=0000|错误码：0|\
                     查询成功，未见异常|无冻结等异常情况|成功1笔，失败0笔|查询成功，如有异常请联系本行|success, 0 errors|failCount=0|\
                     ErrorCode=0000 ErrorMsg=OK|Processing completed|省分行处理中心已答复|一个账户状态异常";

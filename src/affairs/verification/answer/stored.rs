@@ -10,19 +10,20 @@ use crate::verification::storage::VerificationStore;
 use store::Error;
 
 /// Decrypts and normalizes a stored answer. `kinds` are the data kinds of its request.
-pub(in crate::verification) fn open(books: &VerificationStore, sealed: &str, kinds: &Value) -> Result<Answer, Error> {
-    books.open(sealed).map(|answer| normalize_legacy(answer, kinds))
+pub(in crate::verification) fn open(verifications: &VerificationStore, sealed: &str, kinds: &Value) -> Result<Answer, Error> {
+    verifications.open(sealed).map(|answer| normalize_legacy(answer, kinds))
 }
 
 /// Normalizes an answer. Accounts that the current parser rejects stay as they were stored.
 fn normalize_legacy(mut answer: Answer, kinds: &Value) -> Answer {
     let has_wealth = parse::is_asked(kinds, "WEALTH");
-    for kept in &mut answer.answers {
-        let Ok(today) = parse::account(&json!(kept.without_fingerprints()), 0) else { continue };
+    for stored in &mut answer.answers {
+        let Ok(current) = parse::account(&json!(stored.without_fingerprints()), 0) else { continue };
         // If a product's value was not stored, we cannot tell whether its balance is that value.
-        let (balance, wealth_value) = if has_wealth { (today.balance, today.wealth_value) } else { (kept.balance.take(), None) };
-        let (account_tail4, number_mark) = (std::mem::take(&mut kept.account_tail4), kept.number_mark);
-        *kept = Account { account_tail4, number_mark, balance, wealth_value, ..today };
+        let (balance, wealth_value) =
+            if has_wealth { (current.balance, current.wealth_value) } else { (stored.balance.take(), None) };
+        let (account_tail4, number_mark) = (std::mem::take(&mut stored.account_tail4), stored.number_mark);
+        *stored = Account { account_tail4, number_mark, balance, wealth_value, ..current };
     }
     if matches!(answer.outcome.as_str(), "NONE" | "MISMATCH") {
         answer.answers.retain(|account| !parse::is_blank(account));
@@ -40,15 +41,15 @@ mod tests {
         json!({ "query_no": "Q-1", "subject": subject, "outcome": outcome, "answers": [account] })
     }
 
-    fn taken(told: &Value, kinds: &Value) -> Answer {
-        let mut answer = parse::read(told, &["DEPOSIT".to_owned(), "WEALTH".to_owned()]).unwrap();
+    fn taken(raw: &Value, kinds: &Value) -> Answer {
+        let mut answer = parse::read(raw, &["DEPOSIT".to_owned(), "WEALTH".to_owned()]).unwrap();
         parse::drop_unrequested(&mut answer, kinds);
         answer
     }
 
-    /// A joint account of the type `01` counted twice when the answers about its owners came before and after the upgrade.
+    /// A joint account must count once, even if its owners' answers arrived before and after the upgrade.
     #[test]
-    fn what_the_released_version_kept_is_what_the_bank_says_again() {
+    fn a_legacy_answer_normalizes_to_the_current_format() {
         let kinds = json!(["DEPOSIT", "WEALTH"]);
         for (outcome, account) in [
             ("FOUND", json!({ "account_no": "4567", "account_type": "01", "balance": "5.00", "joint": true })),
@@ -57,21 +58,17 @@ mod tests {
             ("FOUND", json!({ "balance": "5.00", "large_outflows": [{ "date": "2017-03-01", "amount": "50000" }] })),
             ("NONE", json!({ "account_no": "0000", "balance": "0.00" })),
         ] {
-            let told = told(outcome, &account);
-            assert_eq!(
-                normalize_legacy(serde_json::from_value(told.clone()).unwrap(), &kinds),
-                taken(&told, &kinds),
-                "{account}"
-            );
+            let raw = told(outcome, &account);
+            assert_eq!(normalize_legacy(serde_json::from_value(raw.clone()).unwrap(), &kinds), taken(&raw, &kinds), "{account}");
         }
     }
 
     #[test]
-    fn no_money_is_lost_of_what_is_kept_today_or_not_understood() {
+    fn normalization_keeps_current_and_unparsable_accounts() {
         let product = json!({ "account_no": "6228 567", "account_type": "4", "balance": "5.00", "wealth_value": "7.00" });
         for kinds in [json!(["DEPOSIT"]), json!(["WEALTH"]), json!(["DEPOSIT", "WEALTH"])] {
-            let today = taken(&told("FOUND", &product), &kinds);
-            assert_eq!(normalize_legacy(today.clone(), &kinds), today, "{kinds}");
+            let current = taken(&told("FOUND", &product), &kinds);
+            assert_eq!(normalize_legacy(current.clone(), &kinds), current, "{kinds}");
         }
         let odd: Answer = serde_json::from_value(told("NONE", &json!({ "account_type": "A", "balance": "5.00" }))).unwrap();
         assert_eq!(normalize_legacy(odd.clone(), &json!(["DEPOSIT"])), odd);

@@ -12,7 +12,7 @@ use store::{
     ledger::{Entry, Kind},
 };
 
-/// A refused answer.
+/// A rejected answer.
 pub(super) struct RejectedAnswer {
     pub number: String,
     /// Keyed hash of the answer, so that a resent answer maps to the same rejection.
@@ -47,13 +47,13 @@ fn rows(rows: &[Value]) -> Arg {
 }
 
 pub(super) async fn write(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     tx: &mut Tx,
     provider: &str,
     work: PendingWrites,
-    told_at: i64,
+    notified_at: i64,
 ) -> Result<(), Error> {
-    books.lock_ledger(tx).await?;
+    verifications.lock_ledger(tx).await?;
     if !work.answered.is_empty() {
         // Take the time after acquiring the lock. The next report lists answers replaced since the last report, which may
         // have been issued while we waited.
@@ -71,10 +71,10 @@ pub(super) async fn write(
     }
     let mut entries = work.rows;
     if !work.refused.is_empty() {
-        entries.extend(store_rejections(tx, provider, &work.refused, told_at).await?);
+        entries.extend(store_rejections(tx, provider, &work.refused, notified_at).await?);
     }
     if !entries.is_empty() {
-        books.append_to_ledger(tx, entries).await?;
+        verifications.append_to_ledger(tx, entries).await?;
     }
     reopen(tx, &work.requests, &work.corrected).await
 }
@@ -92,46 +92,55 @@ async fn store_answers(tx: &mut Tx, answered: &[Value], now: i64) -> Result<(), 
                AND (verification_query.state <> 'CANCELLED' OR verification_query.acked = 1)";
     let touched = tx.execute(sql, &[rows(answered), now.into()]).await?;
     // On a conflict, the caller retries against the current state.
-    if touched == answered.len() as u64 { Ok(()) } else { Err(Error::Taken("the query was answered or taken back".to_owned())) }
+    if touched == answered.len() as u64 {
+        Ok(())
+    } else {
+        Err(Error::Taken("the query was answered or cancelled concurrently".to_owned()))
+    }
 }
 
 /// Stores rejections and returns their ledger entries. The queries stay open for a valid answer until their deadline. A
 /// resent answer adds no second ledger entry.
-async fn store_rejections(tx: &mut Tx, provider: &str, refused: &[RejectedAnswer], told_at: i64) -> Result<Vec<Entry>, Error> {
+async fn store_rejections(
+    tx: &mut Tx,
+    provider: &str,
+    rejected: &[RejectedAnswer],
+    notified_at: i64,
+) -> Result<Vec<Entry>, Error> {
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let line = |one: &RejectedAnswer| {
         let fault = &one.fault;
         json!([one.number, one.digest, fault.code, text(&fault.place.pointer), text(&fault.expected)])
     };
-    let lines: Vec<Value> = refused.iter().map(line).collect();
+    let lines: Vec<Value> = rejected.iter().map(line).collect();
     let sql = "INSERT INTO verification_refusal (query_no, digest, provider, code, pointer, expected, at, told_at, tries, next_at) \
                SELECT value ->> 0, value ->> 1, $2, value ->> 2, value ->> 3, value ->> 4, CAST($3 AS BIGINT), CAST($4 AS BIGINT), 0, 0 \
                FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING query_no, code";
-    let fresh = tx.read(sql, &[rows(&lines), provider.into(), clock::millis().into(), told_at.into()]).await?;
+    let inserted = tx.read(sql, &[rows(&lines), provider.into(), clock::millis().into(), notified_at.into()]).await?;
     let sql = "UPDATE verification_query SET fault = r.code, \
                state = CASE WHEN verification_query.state IN ('CREATED', 'SENT') THEN 'ACKED' ELSE verification_query.state END \
                FROM (SELECT value ->> 0 AS number, value ->> 2 AS code FROM {rows}) AS r WHERE query_no = r.number \
                AND COALESCE(verification_query.state NOT IN ('ANSWERED', 'CANCELLED'), FALSE)";
     tx.execute(sql, &[rows(&lines)]).await?;
-    flag_rejected_corrections(tx, &fresh).await?;
-    let noted = |row: &store::Row| entry(Kind::Refused, &row.text(0), json!({ "provider": provider, "code": row.text(1) }));
-    Ok(fresh.iter().map(noted).collect())
+    flag_rejected_corrections(tx, &inserted).await?;
+    let to_entry = |row: &store::Row| entry(Kind::Refused, &row.text(0), json!({ "provider": provider, "code": row.text(1) }));
+    Ok(inserted.iter().map(to_entry).collect())
 }
 
 /// Stores the error code on answered queries whose correction was rejected. The old answer stays in force, but the decision
 /// maker must know that the provider tried to change it.
 ///
-/// `fresh` has the query number and code of each new rejection. Answers rejected for being older are ignored.
-async fn flag_rejected_corrections(tx: &mut Tx, fresh: &[store::Row]) -> Result<(), Error> {
+/// `inserted` has the query number and code of each new rejection. Answers rejected for being older are ignored.
+async fn flag_rejected_corrections(tx: &mut Tx, inserted: &[store::Row]) -> Result<(), Error> {
     let older = SECOND_ANSWER.to_string();
-    let doubted: Vec<Value> =
-        fresh.iter().filter(|row| row.text(1) != older).map(|row| json!([row.text(0), row.text(1)])).collect();
+    let flagged: Vec<Value> =
+        inserted.iter().filter(|row| row.text(1) != older).map(|row| json!([row.text(0), row.text(1)])).collect();
     // Skip closed requests: they have no answers and reject even an identical answer.
     let sql = "UPDATE verification_query SET fault = r.code \
                FROM (SELECT value ->> 0 AS number, value ->> 1 AS code FROM {rows}) AS r WHERE query_no = r.number \
                AND verification_query.answer <> ''";
-    if !doubted.is_empty() {
-        tx.execute(sql, &[rows(&doubted)]).await?;
+    if !flagged.is_empty() {
+        tx.execute(sql, &[rows(&flagged)]).await?;
     }
     Ok(())
 }

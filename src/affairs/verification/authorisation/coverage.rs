@@ -28,7 +28,7 @@ const NO_GUARDIAN: &str = "无监护人 没有监护人 不适用 无需 不需 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal(pub Code, pub &'static str);
 
-const NOT_COVERED: Refusal = Refusal(INCOMPLETE, "a person of the request is not covered by the authorisation");
+const NOT_COVERED: Refusal = Refusal(INCOMPLETE, "a person in the request is not covered by the authorisation");
 
 /// The persons, data kinds, division and date that a request needs an authorisation for.
 pub struct RequestedScope<'a> {
@@ -59,7 +59,7 @@ pub(in crate::verification) fn check_still_valid(
     wanted: &RequestedScope<'_>,
 ) -> Result<(), Refusal> {
     let Some(stored) = stored else {
-        return Err(Refusal(NO_AUTHORISATION, "no authorisation of this number is stored"));
+        return Err(Refusal(NO_AUTHORISATION, "no authorisation with this number is stored"));
     };
     let authorisation = &stored.authorisation;
     if stored.revoked {
@@ -67,10 +67,10 @@ pub(in crate::verification) fn check_still_valid(
     }
     let (signed, end) = (clock::parse_day(&authorisation.signed_at), clock::parse_day(&authorisation.valid_to));
     if signed.is_none_or(|signed| wanted.today < signed) || end.is_none_or(|end| end < wanted.today) {
-        return Err(Refusal(EXPIRED, "the authorisation does not hold on this day"));
+        return Err(Refusal(EXPIRED, "the authorisation is not valid on this day"));
     }
     if wanted.kinds.is_empty() || !wanted.kinds.iter().all(|kind| is_within(&authorisation.scope, kind)) {
-        return Err(Refusal(OUT_OF_SCOPE, "a kind of query was not signed for"));
+        return Err(Refusal(OUT_OF_SCOPE, "a query kind is outside the signed scope"));
     }
     if !authorisation.division.starts_with(stem(wanted.division)) {
         return Err(Refusal(OTHER_DIVISION, "the household does not belong to the operator's division"));
@@ -131,11 +131,11 @@ fn has_minor_guardian(member: &Member, authorisation: &Authorisation) -> bool {
 /// Returns whether the guardian column refers to a person. Forms use `无` or a dash for "none". `母亲` (mother) and `同上` (as
 /// above) are not names but do refer to a person.
 fn is_guardian(written: &str) -> bool {
-    let word = written.trim_matches(|sign: char| !sign.is_alphanumeric());
-    let plain = compact_upper(word, word.len());
-    let is_zeros = plain.chars().all(|sign| matches!(sign, '0' | '.'));
-    let is_no = is_zeros || crate::yes_or_no(word) == Some(false) || NO_GUARDIAN.split(' ').any(|no| no == plain);
-    word == "同上" || !(is_no || nameless(word) == Some(Unnamed::Unknown))
+    let trimmed = written.trim_matches(|character: char| !character.is_alphanumeric());
+    let plain = compact_upper(trimmed, trimmed.len());
+    let is_zeros = plain.chars().all(|character| matches!(character, '0' | '.'));
+    let is_no = is_zeros || crate::yes_or_no(trimmed) == Some(false) || NO_GUARDIAN.split(' ').any(|no| no == plain);
+    trimmed == "同上" || !(is_no || nameless(trimmed) == Some(Unnamed::Unknown))
 }
 
 /// Returns whether the member is under 18 on the date. A member of unknown age counts as an adult.
@@ -153,8 +153,8 @@ fn birth(member: &Member) -> Option<Date> {
 }
 
 fn age(birth: Date, today: Date) -> i32 {
-    let had = (today.month() as u8, today.day()) >= (birth.month() as u8, birth.day());
-    today.year() - birth.year() - i32::from(!had)
+    let had_birthday = (today.month() as u8, today.day()) >= (birth.month() as u8, birth.day());
+    today.year() - birth.year() - i32::from(!had_birthday)
 }
 
 #[cfg(test)]
@@ -164,9 +164,9 @@ mod tests {
 
     use super::*;
 
-    /// Banks were asked about an adult who had not signed, and about a child without a guardian.
+    /// Banks must not be queried about an adult who has not signed, or about a child without a guardian.
     #[test]
-    fn a_remark_or_the_own_name_is_no_guardian_and_a_household_register_tells_the_age() {
+    fn requires_a_real_guardian_and_reads_age_from_a_household_register() {
         let signs = |id_type: &str, signed: bool, guardian: &str, today: Date| {
             let member = json!({ "name": "王小明", "id_type": id_type, "id_number": "220171200909090027", "signed": signed,
                 "guardian": guardian });
@@ -179,24 +179,26 @@ mod tests {
         assert_eq!([signs("02", true, "", child), signs("02", true, "", adult)], [false, true]);
     }
 
-    /// Banks were asked about a father for whom his son of seven had signed.
+    /// A father's consent is invalid if his seven-year-old son signed it.
     #[test]
-    fn a_child_of_the_household_is_nobodys_guardian() {
-        let holds = |signed: bool, guardian: &str, signed_at: &str| {
+    fn a_child_of_the_household_cannot_be_a_guardian() {
+        let is_valid = |signed: bool, guardian: &str, signed_at: &str| {
             let father = json!({ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" });
             let mut members = json!([father, { "name": "王小明", "id_number": "220171200909090027", "guardian": "李秀英" }]);
             (members[0]["signed"], members[0]["guardian"]) = (signed.into(), guardian.into());
-            let paper = json!({ "no": "SQ1", "division": "220102003001", "signed_at": signed_at, "valid_to": "2036-06-27",
+            let document = json!({ "no": "SQ1", "division": "220102003001", "signed_at": signed_at, "valid_to": "2036-06-27",
                 "scope": ["DEPOSIT"], "image_sha256": "", "members": members });
-            let stored = StoredAuthorisation { authorisation: serde_json::from_value(paper).unwrap(), revoked: false };
+            let stored = StoredAuthorisation { authorisation: serde_json::from_value(document).unwrap(), revoked: false };
             let (kinds, subjects) = (["DEPOSIT".to_owned()], [serde_json::from_value(father).unwrap()]);
             let wanted =
                 RequestedScope { division: "220102000000", kinds: &kinds, subjects: &subjects, today: date!(2028 - 07 - 03) };
             check_still_valid(Some(&stored), &wanted).is_ok()
         };
-        assert!(!holds(false, "王小明", "2017-07-03"), "he has grown up since, and has not signed again");
+        assert!(!is_valid(false, "王小明", "2017-07-03"), "the son has grown up since, but has not signed again");
         assert!(
-            holds(false, "王小明", "2028-07-03") && holds(true, "王小明", "2017-07-03") && holds(false, "李秀英", "2017-07-03")
+            is_valid(false, "王小明", "2028-07-03")
+                && is_valid(true, "王小明", "2017-07-03")
+                && is_valid(false, "李秀英", "2017-07-03")
         );
     }
 }

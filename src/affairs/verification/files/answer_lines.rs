@@ -23,26 +23,26 @@ pub struct FileAnswer {
 /// Groups lines by query number into answers. An answer has one line per account, or a single line without an account.
 pub fn answers(lines: &[Vec<String>]) -> Vec<FileAnswer> {
     let mut answers: Vec<FileAnswer> = Vec::new();
-    let mut places = BTreeMap::new();
+    let mut indexes = BTreeMap::new();
     for (row, fields) in (FIRST..).zip(lines) {
         let head = json!({ "query_no": fields[1], "outcome": fields[5], "answers": [],
             "subject": { "name": fields[2], "id_type": fields[3], "id_number": fields[4] } });
-        let place = *places.entry(&fields[1]).or_insert_with(|| {
+        let index = *indexes.entry(&fields[1]).or_insert_with(|| {
             answers.push(FileAnswer { value: head.clone(), row, accounts: Vec::new() });
             answers.len() - 1
         });
-        let told = &mut answers[place];
+        let answer = &mut answers[index];
         for field in ["subject", "outcome"] {
             // If lines disagree, store both values like a duplicate field, so that the answer is rejected as ambiguous.
-            if told.value[field] != head[field] {
-                told.value[field] = json!([told.value[field], head[field]]);
+            if answer.value[field] != head[field] {
+                answer.value[field] = json!([answer.value[field], head[field]]);
             }
         }
         if has_account(fields)
-            && let Some(list) = told.value["answers"].as_array_mut()
+            && let Some(list) = answer.value["answers"].as_array_mut()
         {
             list.push(account(&fields[6..]));
-            told.accounts.push(row);
+            answer.accounts.push(row);
         }
     }
     answers
@@ -51,10 +51,10 @@ pub fn answers(lines: &[Vec<String>]) -> Vec<FileAnswer> {
 /// Finds answers that may be missing an account, and returns their query numbers with the line of the stray account.
 ///
 /// A stray account line has a query number that does not belong to its person. It is attributed to the person that it names,
-/// or else to the person last named above it. `asked` maps the bank's query numbers to the queried ID numbers, where those
+/// or else to the person last named above it. `queried` maps the bank's query numbers to the queried ID numbers, where those
 /// can still be read.
-pub fn incomplete_answers(lines: &[Vec<String>], asked: &BTreeMap<String, Option<String>>) -> BTreeMap<String, u64> {
-    let is_in_place = |fields: &[String]| match asked.get(&fields[1]) {
+pub fn incomplete_answers(lines: &[Vec<String>], queried: &BTreeMap<String, Option<String>>) -> BTreeMap<String, u64> {
+    let matches_query = |fields: &[String]| match queried.get(&fields[1]) {
         Some(Some(person)) => fields[4].is_empty() || canonical_id_number(person) == canonical_id_number(&fields[4]),
         Some(None) => true,
         None => false,
@@ -65,11 +65,11 @@ pub fn incomplete_answers(lines: &[Vec<String>], asked: &BTreeMap<String, Option
         if !fields[4].is_empty() {
             person = fields[4].as_str();
         }
-        if fields[5] != "NONE" && has_account(fields) && !is_in_place(fields) {
+        if fields[5] != "NONE" && has_account(fields) && !matches_query(fields) {
             lost.entry(canonical_id_number(person)).or_insert(row);
         }
     }
-    let ours = lines.iter().filter(|fields| is_in_place(fields));
+    let ours = lines.iter().filter(|fields| matches_query(fields));
     ours.filter_map(|fields| lost.get(&canonical_id_number(&fields[4])).map(|row| (fields[1].clone(), *row))).collect()
 }
 
@@ -100,8 +100,8 @@ impl FileAnswer {
             _ => None,
         };
         let field = parts.iter().rev().find(|part| part.parse::<usize>().is_err()).copied().unwrap_or_default();
-        let why = fault.expected.as_deref().unwrap_or(&fault.message);
-        fit_error_text(&format!("line {} {field}: {why}", account.unwrap_or(&self.row)))
+        let reason = fault.expected.as_deref().unwrap_or(&fault.message);
+        fit_error_text(&format!("line {} {field}: {reason}", account.unwrap_or(&self.row)))
     }
 }
 
@@ -115,8 +115,8 @@ pub fn error(fault: &Fault) -> String {
 
 /// Like [`error`], but prefixes the extension unless it is `RSP`. The hub's `.ERR` has the same name for all three file
 /// types, and banks assume that it refers to the `.RSP`.
-pub fn error_for_extension(ending: &str, fault: &Fault) -> String {
-    if ending == "RSP" { error(fault) } else { fit_error_text(&format!("{ending}: {}", error(fault))) }
+pub fn error_for_extension(extension: &str, fault: &Fault) -> String {
+    if extension == "RSP" { error(fault) } else { fit_error_text(&format!("{extension}: {}", error(fault))) }
 }
 
 /// Drops non-ASCII characters and truncates to the field width. The width is in bytes, and a message may list codes in

@@ -51,8 +51,8 @@ pub fn write(form: LineFormat, layout: Layout, values: &[&str]) -> Result<Vec<u8
         // Names are user input. A line break would start a new line, and spreadsheets evaluate text that looks like a
         // formula. A character outside the charset would be written as `&#58853;`, and the bank would find nobody.
         if value.contains(char::is_control) || GB18030.encode(value).2 || *name == "name" && is_formula(value) {
-            let fault = Fault::new(FILE_FORM, "a value cannot stand in a file as it is").at_column(*name);
-            return Err(fault.expected("a text of GB 18030 on one line that does not begin like a formula"));
+            let fault = Fault::new(FILE_FORM, "a value cannot be written to the file safely").at_column(*name);
+            return Err(fault.expected("GB 18030 text on one line that does not start like a formula"));
         }
         match form {
             LineFormat::Csv => {
@@ -64,7 +64,7 @@ pub fn write(form: LineFormat, layout: Layout, values: &[&str]) -> Result<Vec<u8
             LineFormat::Fixed => {
                 let bytes = GB18030.encode(value).0;
                 if bytes.len() > *width {
-                    let fault = Fault::new(FILE_FORM, "a value does not fit its place in the file").at_column(*name);
+                    let fault = Fault::new(FILE_FORM, "a value is too long for its fixed-width field").at_column(*name);
                     return Err(fault.expected(format!("at most {width} bytes")));
                 }
                 line.extend_from_slice(&bytes);
@@ -85,17 +85,17 @@ fn quoted(value: &str) -> String {
 /// # Errors
 /// The charset, the number of fields or the type letter is wrong.
 pub fn read(form: LineFormat, layout: Layout, line: &[u8]) -> Result<Vec<String>, Fault> {
-    let wrong = |expected: String| Fault::new(FILE_FORM, "a line of the file is not of the agreed form").expected(expected);
+    let invalid = |expected: String| Fault::new(FILE_FORM, "a line of the file is not in the agreed format").expected(expected);
     let text = |bytes: &[u8]| {
         let text = GB18030.decode_without_bom_handling_and_without_replacement(bytes);
-        text.map(|text| text.trim().to_owned()).ok_or_else(|| wrong("text in GBK".to_owned()))
+        text.map(|text| text.trim().to_owned()).ok_or_else(|| invalid("text in GBK".to_owned()))
     };
     let fields = match form {
         LineFormat::Csv => split(&text(line)?),
         LineFormat::Fixed => {
             let length: usize = layout.iter().map(|(_, width)| width).sum();
             if line.len() != length {
-                return Err(wrong(format!("{length} bytes")));
+                return Err(invalid(format!("{length} bytes")));
             }
             let mut at = 0;
             let mut fields = Vec::with_capacity(layout.len());
@@ -107,8 +107,8 @@ pub fn read(form: LineFormat, layout: Layout, line: &[u8]) -> Result<Vec<String>
         }
     };
     if fields.len() != layout.len() || fields[0] != layout[0].0 {
-        let apart = if form == LineFormat::Csv { " with commas" } else { "" };
-        return Err(wrong(format!("{} fields{apart}, the first `{}`", layout.len(), layout[0].0)));
+        let separator = if form == LineFormat::Csv { " with commas" } else { "" };
+        return Err(invalid(format!("{} fields{separator}, the first `{}`", layout.len(), layout[0].0)));
     }
     Ok(fields)
 }

@@ -103,7 +103,7 @@ impl BatchFileName {
 
     /// Parses a file name with the prefix `series`, for any bank. Also returns the extension.
     pub fn parse<'a>(series: &str, file: &'a str) -> Option<(Self, &'a str)> {
-        let (stem, ending) = file.rsplit_once('.')?;
+        let (stem, extension) = file.rsplit_once('.')?;
         let mut parts = stem.strip_prefix(series)?.strip_prefix('_')?.rsplitn(3, '_');
         let (seq, day, bank) = (parts.next()?, parts.next()?, parts.next()?);
         let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -111,14 +111,14 @@ impl BatchFileName {
         if day.len() != 8 || seq.len() < 4 || !digits(day) || !digits(seq) || bank.contains(['/', '\\']) {
             return None;
         }
-        Some((Self { bank: bank.to_owned(), day: day.to_owned(), seq: seq.parse().ok()? }, ending))
+        Some((Self { bank: bank.to_owned(), day: day.to_owned(), seq: seq.parse().ok()? }, extension))
     }
 
     /// Parses a file name for this prefix and bank, ignoring case. Returns the extension in upper case.
     pub fn of(series: &str, bank: &str, file: &str) -> Option<(Self, String)> {
         let file = file.to_ascii_uppercase();
-        let (name, ending) = Self::parse(series, &file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
-        Some((Self { bank: bank.to_owned(), ..name }, ending.to_owned()))
+        let (name, extension) = Self::parse(series, &file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
+        Some((Self { bank: bank.to_owned(), ..name }, extension.to_owned()))
     }
 }
 

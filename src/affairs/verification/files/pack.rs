@@ -42,40 +42,42 @@ pub fn unpack<'a>(
     bytes: &'a [u8],
     is_signed: impl Fn(&[u8], &str) -> bool,
 ) -> Result<Vec<&'a [u8]>, Fault> {
-    let half =
-        || Fault::new(FILE_INCOMPLETE, "half a file, or its last line is no trailer of 3 fields").expected("a last line `T`");
+    let truncated =
+        || Fault::new(FILE_INCOMPLETE, "file truncated, or last line is not a 3-field trailer").expected("a last line `T`");
     // Names in such a file would be decoded as different names. The message goes to the bank and must fit 60 bytes.
     if encoding_rs::Encoding::for_bom(bytes).is_some() {
         return Err(Fault::new(FILE_FORM, "the file begins with a byte order mark: write it in GBK").at_row(1));
     }
     let lines = lines(bytes);
-    let [(header_at, first), details @ .., (trailer_at, last)] = lines.as_slice() else { return Err(half()) };
+    let [(header_at, first), details @ .., (trailer_at, last)] = lines.as_slice() else { return Err(truncated()) };
     let header = line::read(form, HEADER, first).map_err(|fault| fault.at_row(1))?;
-    let Ok(trailer) = line::read(form, TRAILER, last) else { return Err(half()) };
+    let Ok(trailer) = line::read(form, TRAILER, last) else { return Err(truncated()) };
     let same = header[1] == FORM
         && header[2].eq_ignore_ascii_case(&name.bank)
         && header[3] == name.day
         && header[4].parse() == Ok(name.seq);
     if !same {
-        return Err(Fault::new(FILE_FORM, "the header speaks of another file")
+        return Err(Fault::new(FILE_FORM, "the header does not match the file name")
             .at_row(1)
-            .expected("form, bank, day and number of the name"));
+            .expected("format, bank, date, number as in the name"));
     }
     if header[5].parse() != Ok(details.len()) || trailer[1].parse() != Ok(details.len()) {
-        let fault = Fault::new(FILE_COUNT, "header, trailer and lines disagree about their number");
-        return Err(fault.expected(format!("{} as there are lines", details.len())));
+        let fault = Fault::new(FILE_COUNT, "header or trailer count does not match the lines");
+        return Err(fault.expected(format!("{}, the number of detail lines", details.len())));
     }
     let body = &bytes[header_at + first_end(&bytes[*header_at..])..*trailer_at];
     let digest = match header[6].as_str() {
         "SHA256" => hex::encode(Sha256::digest(body)),
         "SM3" => hex::encode(Sm3::digest(body)),
-        _ => return Err(Fault::new(FILE_FORM, "the header names no known digest").at_row(1).expected("SHA256 or SM3")),
+        _ => {
+            return Err(Fault::new(FILE_FORM, "the header names an unknown digest algorithm").at_row(1).expected("SHA256 or SM3"));
+        }
     };
     if !digest.eq_ignore_ascii_case(&header[7]) {
-        return Err(Fault::new(FILE_DIGEST, "the lines do not have the digest that the header names"));
+        return Err(Fault::new(FILE_DIGEST, "the lines do not match the digest in the header"));
     }
     if !is_signed(&bytes[..*trailer_at], &trailer[2]) {
-        return Err(Fault::new(FILE_SIGNATURE, "the signature of the file does not fit"));
+        return Err(Fault::new(FILE_SIGNATURE, "the signature of the file is invalid"));
     }
     Ok(details.iter().map(|(_, line)| *line).collect())
 }
@@ -112,8 +114,8 @@ pub fn was_damaged(form: LineFormat, details: &[&[u8]]) -> Result<bool, Fault> {
 fn lines(bytes: &[u8]) -> Vec<(usize, &[u8])> {
     // DOS ends a file with Ctrl-Z, and mainframes pad the last block with zeros or spaces. Spaces before those bytes may
     // belong to the trailer.
-    let said = bytes.iter().rposition(|byte| !b"\x1A\0\r\n ".contains(byte)).map_or(0, |at| at + 1);
-    let end = bytes[said..].iter().position(|byte| b"\x1A\0".contains(byte)).map_or(bytes.len(), |at| said + at);
+    let content_end = bytes.iter().rposition(|byte| !b"\x1A\0\r\n ".contains(byte)).map_or(0, |at| at + 1);
+    let end = bytes[content_end..].iter().position(|byte| b"\x1A\0".contains(byte)).map_or(bytes.len(), |at| content_end + at);
     let mut at = 0;
     let mut lines = Vec::new();
     for line in bytes[..end].split_inclusive(|byte| *byte == b'\n') {

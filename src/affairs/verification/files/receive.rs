@@ -18,42 +18,42 @@ use store::{Arg, Error, ledger::Kind, sealed::UNDECRYPTABLE};
 const MOST_TRIES: i64 = 5;
 
 /// Processes every file in `in`. An unusable file stays there, gets one `.ERR` reply, and does not block other files.
-pub async fn take(books: &VerificationStore, bank: &str, folder: &dyn DropBox, now: i64) -> Result<LaneCounts, Error> {
+pub async fn take(verifications: &VerificationStore, bank: &str, folder: &dyn DropBox, now: i64) -> Result<LaneCounts, Error> {
     let mut counts = LaneCounts::default();
     let names = match folder.list().await {
         Ok(names) => names,
         Err(fault) => {
-            tracing::warn!(code = %fault.code, "the folder of a bank is looked at again later");
+            tracing::warn!(code = %fault.code, "cannot list a bank's folder, retrying later");
             return Ok(counts);
         }
     };
     for file in names {
-        let Some((name, ending)) = BatchFileName::of(QUERIES, bank, &file) else { continue };
+        let Some((name, extension)) = BatchFileName::of(QUERIES, bank, &file) else { continue };
         let bytes = match folder.read(&file).await {
             Ok(Some(bytes)) => bytes,
             Ok(None) => continue,
             Err(fault) => {
-                tracing::warn!(code = %fault.code, "a file of a bank is read again later");
+                tracing::warn!(code = %fault.code, "cannot read a bank's file, retrying later");
                 continue;
             }
         };
-        let visit = InboundFile { books, bank, folder, name: &name, file: &file, bytes: &bytes, now };
-        let (answered, refused) = match visit.seen().previous_result().await? {
+        let inbound = InboundFile { books: verifications, bank, folder, name: &name, file: &file, bytes: &bytes, now };
+        let (answered, refused) = match inbound.seen().previous_result().await? {
             // Already processed: either its deletion failed or the bank sent it twice.
-            Some(fault) if fault.is_empty() => visit.handle_duplicate(&ending).await?,
+            Some(fault) if fault.is_empty() => inbound.handle_duplicate(&extension).await?,
             // Do not reprocess it on every pass. Its rejections would flood the log, and its answers would be rejected once
             // their request is closed.
-            Some(fault) if fault == FOLDER_UNAVAILABLE.to_string() => visit.retry_removal(&ending).await?,
+            Some(fault) if fault == FOLDER_UNAVAILABLE.to_string() => inbound.retry_removal(&extension).await?,
             // Rejected earlier for its signature, but the partner file now has the bank's key.
-            Some(fault) if fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => {
-                visit.process_file(&ending, true).await?
+            Some(fault) if fault == FILE_SIGNATURE.to_string() && inbound.details().is_ok() => {
+                inbound.process_file(&extension, true).await?
             }
             // Already rejected. A fixed file with the same name would have a different digest.
             Some(_) => {
                 folder.pass_over(&file);
                 continue;
             }
-            None => visit.process_file(&ending, false).await?,
+            None => inbound.process_file(&extension, false).await?,
         };
         counts.answered += answered;
         counts.refused += refused;
@@ -86,23 +86,23 @@ impl InboundFile<'_> {
     /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it is told otherwise
     /// each time the file is removed. Answers are still applied to queries that have only now become known, for example after
     /// a restore.
-    async fn handle_duplicate(&self, ending: &str) -> Result<(usize, usize), Error> {
-        let rows = if ending == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
+    async fn handle_duplicate(&self, extension: &str) -> Result<(usize, usize), Error> {
+        let rows = if extension == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
         let answered = self.seen().take_again(&rows).await?;
         // Until the answers are in the database, the file is their only copy.
-        if !answered.waiting.is_empty() || !self.remove_file(ending).await? {
+        if !answered.waiting.is_empty() || !self.remove_file(extension).await? {
             return Ok((answered.taken, 0));
         }
         // An error about the resent file has identical bytes, and this may be that error. Resend to be safe.
-        if ending == "ERR" && self.is_about_damage().unwrap_or(false) {
+        if extension == "ERR" && self.is_about_damage().unwrap_or(false) {
             self.set_request_file_state("MADE", &["PUT"]).await?;
         }
         Ok(self.report_superseded(answered).await)
     }
 
     /// Retries deleting a processed `.RSP` file. Its answers are not evaluated again until the deletion succeeds.
-    async fn retry_removal(&self, ending: &str) -> Result<(usize, usize), Error> {
-        if !self.remove_file(ending).await? {
+    async fn retry_removal(&self, extension: &str) -> Result<(usize, usize), Error> {
+        if !self.remove_file(extension).await? {
             return Ok((0, 0));
         }
         self.seen().mark_processed(&[]).await?;
@@ -112,23 +112,23 @@ impl InboundFile<'_> {
 
     /// Reports to the bank the answers that a later answer has superseded. The other rejections were reported before.
     async fn report_superseded(&self, mut answered: FileOutcome) -> (usize, usize) {
-        let overtaken = SECOND_ANSWER.to_string();
-        answered.refused.retain(|(code, _)| *code == overtaken);
+        let superseded = SECOND_ANSWER.to_string();
+        answered.refused.retain(|(code, _)| *code == superseded);
         if !answered.refused.is_empty() {
             self.upload_errors(&answered.refused).await;
         }
         (answered.taken, answered.refused.len())
     }
 
-    async fn process_file(&self, ending: &str, was_refused: bool) -> Result<(usize, usize), Error> {
+    async fn process_file(&self, extension: &str, was_rejected: bool) -> Result<(usize, usize), Error> {
         let mut counts = (0, 0);
-        let looked = match ending {
+        let result = match extension {
             "ACK" => self.handle_ack().await?,
             "ERR" => self.handle_err().await?,
             "RSP" => match self.rows() {
                 Ok(rows) => {
-                    let seen = self.seen();
-                    let answered = if was_refused { seen.take_again(&rows).await? } else { seen.take(&rows).await? };
+                    let received = self.seen();
+                    let answered = if was_rejected { received.take_again(&rows).await? } else { received.take(&rows).await? };
                     self.set_request_file_state("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
                     counts = (answered.taken, answered.refused.len());
                     if !answered.refused.is_empty() && !self.upload_errors(&answered.refused).await {
@@ -137,7 +137,7 @@ impl InboundFile<'_> {
                     }
                     if !answered.waiting.is_empty() {
                         if self.seen().mark_processed(&answered.waiting).await? {
-                            tracing::warn!(code = %UNDECRYPTABLE, "answers whose requests cannot be opened wait in their file");
+                            tracing::warn!(code = %UNDECRYPTABLE, "answers stay in their file because their requests cannot be decrypted");
                         }
                         return Ok(counts);
                     }
@@ -147,15 +147,15 @@ impl InboundFile<'_> {
             },
             _ => return Ok(counts),
         };
-        match looked {
+        match result {
             Ok(()) => {
                 self.seen().mark_processed(&[]).await?;
-                self.remove_file(ending).await?;
+                self.remove_file(extension).await?;
             }
             // The file may still be uploading.
             Err(_) if !self.folder.is_at_rest(self.file) => {}
             Err(fault) => {
-                self.reject_file(ending, &fault).await?;
+                self.reject_file(extension, &fault).await?;
                 counts.1 += 1;
             }
         }
@@ -164,8 +164,9 @@ impl InboundFile<'_> {
 
     /// Verifies the file and returns its detail lines.
     fn details(&self) -> Result<Vec<&[u8]>, Fault> {
-        let whole = pack::unpack(self.folder.form(), self.name, self.bytes, |content, text| self.folder.is_signed(content, text));
-        whole.map_err(|fault| fault.in_file(self.file))
+        let unpacked =
+            pack::unpack(self.folder.form(), self.name, self.bytes, |content, text| self.folder.is_signed(content, text));
+        unpacked.map_err(|fault| fault.in_file(self.file))
     }
 
     fn rows(&self) -> Result<Vec<Vec<String>>, Fault> {
@@ -191,7 +192,7 @@ impl InboundFile<'_> {
     /// Handles the bank's rejection of a request file. A file damaged in transit is uploaded again. Any other error ends the
     /// queries that it sent for the first time.
     async fn handle_err(&self) -> Result<Result<(), Fault>, Error> {
-        let on_the_way = match self.is_about_damage() {
+        let is_damaged = match self.is_about_damage() {
             Ok(damaged) => damaged,
             Err(fault) => return Ok(Err(fault.in_file(self.file))),
         };
@@ -201,7 +202,7 @@ impl InboundFile<'_> {
                    refusals = refusals + CASE state WHEN 'MADE' THEN 0 ELSE 1 END \
                    WHERE name = $1 AND (state = 'MADE' OR (state IN ('PUT', 'ACKED') AND refusals + 1 < $3))";
         let args: [Arg; 3] = [self.name.stem().into(), self.now.into(), MOST_TRIES.into()];
-        if on_the_way && self.books.store.write(sql, &args).await? == 1 {
+        if is_damaged && self.books.store.write(sql, &args).await? == 1 {
             // Resend the queries with the same numbers, even if they were acknowledged.
             let sql = "UPDATE verification_query SET state = 'SENT' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'ACKED', FALSE)";
             self.books.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
@@ -215,7 +216,7 @@ impl InboundFile<'_> {
                    AND EXISTS (SELECT 1 FROM verification_file f WHERE f.name = $2 AND f.state = 'REFUSED')";
         let args: [Arg; 3] = [self.bank.into(), self.name.stem().into(), FILE_REFUSED.to_string().into()];
         if self.books.store.write(sql, &args).await? > 0 {
-            tracing::error!(code = %FILE_REFUSED, file = self.name.stem().as_str(), "a bank refuses a file of queries");
+            tracing::error!(code = %FILE_REFUSED, file = self.name.stem().as_str(), "a bank rejected a request file");
         }
         Ok(Ok(()))
     }
@@ -229,16 +230,16 @@ impl InboundFile<'_> {
     }
 
     /// Deletes the file from the folder and returns whether that succeeded. The next pass retries after a failure.
-    async fn remove_file(&self, ending: &str) -> Result<bool, Error> {
-        if ending != "RSP" {
+    async fn remove_file(&self, extension: &str) -> Result<bool, Error> {
+        if extension != "RSP" {
             // The next `.ACK` or `.ERR` for this request file has identical bytes but refers to the next upload. Forget this
             // file before deleting it, because nothing would retry that afterwards.
             let sql = "DELETE FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
             self.books.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
         }
         if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
-            tracing::warn!(code = %fault.code, "a file of a bank is removed later");
-            if ending == "RSP" {
+            tracing::warn!(code = %fault.code, "cannot delete a bank's file, retrying later");
+            if extension == "RSP" {
                 self.seen().mark_removal_failed().await?;
             } else {
                 self.seen().mark_processed(&[]).await?;
@@ -254,20 +255,20 @@ impl InboundFile<'_> {
         let lines =
             errors.iter().map(|(code, text)| line::write(form, line::ERROR, &["E", code, text])).collect::<Result<Vec<_>, _>>();
         let content = lines.and_then(|lines| pack::pack(form, self.name, &lines, |content| self.folder.sign(content)));
-        let told = match content {
+        let uploaded = match content {
             Ok(content) => self.folder.put(&format!("{}.ERR", self.name.stem()), &content).await,
             Err(fault) => Err(fault),
         };
-        if let Err(fault) = &told {
-            tracing::warn!(code = %fault.code, "a bank is told later what of its file cannot be used");
+        if let Err(fault) = &uploaded {
+            tracing::warn!(code = %fault.code, "cannot upload an error file to a bank, retrying later");
         }
-        told.is_ok()
+        uploaded.is_ok()
     }
 
     /// Reports an unusable file to the bank, the ledger and the log, once per content.
-    async fn reject_file(&self, ending: &str, fault: &Fault) -> Result<(), Error> {
+    async fn reject_file(&self, extension: &str, fault: &Fault) -> Result<(), Error> {
         let code = fault.code.to_string();
-        if !self.upload_errors(&[(code.clone(), answer_lines::error_for_extension(ending, fault))]).await {
+        if !self.upload_errors(&[(code.clone(), answer_lines::error_for_extension(extension, fault))]).await {
             return Ok(());
         }
         let mut tx = self.books.store.begin().await?;
@@ -283,7 +284,7 @@ impl InboundFile<'_> {
             self.books.append_to_ledger(&mut tx, vec![entry(Kind::Refused, self.file, body)]).await?;
             tx.commit().await?;
         }
-        tracing::error!(code = %fault.code, reason = %fault, "a file of a bank cannot be used");
+        tracing::error!(code = %fault.code, reason = %fault, "a bank's file is invalid");
         Ok(())
     }
 }

@@ -93,36 +93,36 @@ impl ReceivedFile<'_> {
 
     async fn take_as(&self, rows: &[Vec<String>], may_be_old: bool) -> Result<FileOutcome, Error> {
         let sql = "SELECT waiting, at FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
-        let noted = self.books.store.read(sql, &self.args()).await?;
-        if noted.is_empty() {
+        let stored = self.books.store.read(sql, &self.args()).await?;
+        if stored.is_empty() {
             self.mark_started().await?;
         }
         let waiting: BTreeSet<&str> =
-            noted.iter().flat_map(|row| row.str(0).split_whitespace()).filter(|no| *no != ALL).collect();
+            stored.iter().flat_map(|row| row.str(0).split_whitespace()).filter(|no| *no != ALL).collect();
         let (mut all, mut answered) = (answers(rows), FileOutcome::default());
-        all.retain(|told| waiting.is_empty() || waiting.contains(told.number()));
+        all.retain(|answer| waiting.is_empty() || waiting.contains(answer.number()));
         answered.refused = self.reject_incomplete(rows, &mut all).await?;
-        let (not_yet, mut again) =
+        let (not_yet, mut to_resend) =
             (Fault::new(UNDECRYPTABLE, "not taken yet, send it again").at_pointer("/query_no"), Vec::new());
-        let later = match noted.first().filter(|first| !may_be_old && first.str(0) == ALL) {
+        let later = match stored.first().filter(|first| !may_be_old && first.str(0) == ALL) {
             Some(first) => self.answered_since(&all, first.int(1)).await?,
             None => BTreeSet::new(),
         };
         let (old, new): (Vec<FileAnswer>, Vec<FileAnswer>) =
-            all.into_iter().partition(|told| may_be_old || later.contains(told.number()));
+            all.into_iter().partition(|answer| may_be_old || later.contains(answer.number()));
         for (chunk, may_be_old) in
             old.chunks(CHUNK).map(|chunk| (chunk, true)).chain(new.chunks(CHUNK).map(|chunk| (chunk, false)))
         {
-            let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
+            let values: Vec<Value> = chunk.iter().map(|answer| answer.value.clone()).collect();
             let each = self.accept_each(&values, may_be_old).await?;
-            for (told, taken) in chunk.iter().zip(each) {
-                match taken {
+            for (answer, outcome) in chunk.iter().zip(each) {
+                match outcome {
                     Some(AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. }) => answered.taken += 1,
                     Some(AnswerOutcome::Known) => {}
-                    Some(AnswerOutcome::Refused(fault)) => answered.refused.push((fault.code.to_string(), told.error(&fault))),
+                    Some(AnswerOutcome::Refused(fault)) => answered.refused.push((fault.code.to_string(), answer.error(&fault))),
                     None => {
-                        answered.waiting.push(told.number().to_owned());
-                        again.push((UNDECRYPTABLE.to_string(), told.error(&not_yet)));
+                        answered.waiting.push(answer.number().to_owned());
+                        to_resend.push((UNDECRYPTABLE.to_string(), answer.error(&not_yet)));
                     }
                 }
             }
@@ -130,7 +130,7 @@ impl ReceivedFile<'_> {
         // The bank fixes rejections with a new file of the same name. That overwrites the waiting answers, so ask for them
         // again too.
         if !answered.refused.is_empty() {
-            answered.refused.extend(again);
+            answered.refused.extend(to_resend);
         }
         Ok(answered)
     }
@@ -153,20 +153,20 @@ impl ReceivedFile<'_> {
     /// Rejects, and removes from `all`, the answers that may be missing an account. Otherwise the remaining accounts would
     /// count as all that the person owns. Returns the code and message of each rejection.
     async fn reject_incomplete(&self, rows: &[Vec<String>], all: &mut Vec<FileAnswer>) -> Result<Vec<(String, String)>, Error> {
-        let lacking = incomplete_answers(rows, &self.queried_id_numbers(rows).await?);
+        let incomplete = incomplete_answers(rows, &self.queried_id_numbers(rows).await?);
         let (mut stray, mut refused) = (Vec::new(), Vec::new());
-        for told in all.as_slice() {
-            if let Some(line) = lacking.get(told.number()) {
-                let fault = Fault::new(BAD_ANSWER, "an account of the answer may stand under another number");
+        for answer in all.as_slice() {
+            if let Some(line) = incomplete.get(answer.number()) {
+                let fault = Fault::new(BAD_ANSWER, "an account of this answer may be listed under another query number");
                 let fault = fault.at_pointer("/query_no").expected(format!("not taken, line {line} may belong to it"));
-                refused.push((BAD_ANSWER.to_string(), told.error(&fault)));
-                stray.push((told.number(), &told.value));
+                refused.push((BAD_ANSWER.to_string(), answer.error(&fault)));
+                stray.push((answer.number(), &answer.value));
             }
         }
         if !stray.is_empty() {
             answer::record_misdirected(self.books, self.bank, &stray).await?;
         }
-        all.retain(|told| !lacking.contains_key(told.number()));
+        all.retain(|answer| !incomplete.contains_key(answer.number()));
         Ok(refused)
     }
 
@@ -177,16 +177,16 @@ impl ReceivedFile<'_> {
                    WHERE (q.provider || '') = $2 AND q.query_no IN (SELECT value ->> 0 FROM {rows})";
         // PostgreSQL rejects text that contains a zero byte.
         let numbers: Vec<&str> = rows.iter().map(|fields| fields[1].as_str()).filter(|number| !number.contains('\0')).collect();
-        let mut asked = BTreeMap::new();
+        let mut id_numbers = BTreeMap::new();
         for chunk in numbers.chunks(CHUNK) {
             let args = [Arg::rows(chunk.iter().copied()), self.bank.into()];
             for row in self.books.store.read(sql, &args).await? {
                 let members: Vec<Subject> = self.books.open(row.str(2)).unwrap_or_default();
-                let member = usize::try_from(row.int(1)).ok().and_then(|place| members.get(place));
-                asked.insert(row.text(0), member.map(|member| member.id_number.clone()));
+                let member = usize::try_from(row.int(1)).ok().and_then(|index| members.get(index));
+                id_numbers.insert(row.text(0), member.map(|member| member.id_number.clone()));
             }
         }
-        Ok(asked)
+        Ok(id_numbers)
     }
 
     /// Returns whether this file may predate accepted answers. Earlier releases ignored names in a different case, so the

@@ -22,40 +22,42 @@ const REMINDER_WORKDAYS: u32 = 3;
 
 /// Creates a file from the due queries and uploads pending files. Returns the number of queries sent.
 pub async fn send(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     bank: &str,
     folder: &dyn DropBox,
     now: i64,
 ) -> Result<usize, Error> {
-    remind(books, bank, now).await?;
-    migrate_from_calls(books, bank).await?;
-    create_request_file(books, agreements, bank, folder.form(), now).await?;
+    remind(verifications, bank, now).await?;
+    migrate_from_calls(verifications, bank).await?;
+    create_request_file(verifications, agreements, bank, folder.form(), now).await?;
     let sql = "SELECT name, tries, day, seq FROM verification_file WHERE provider = $1 AND state = 'MADE' AND next_at <= $2 ORDER BY day, seq LIMIT 16";
     let mut sent = 0;
-    for row in books.store.read(sql, &[bank.into(), now.into()]).await? {
+    for row in verifications.store.read(sql, &[bank.into(), now.into()]).await? {
         let name = BatchFileName { bank: bank.to_owned(), day: row.text(2), seq: row.int(3) };
         // Check again, because an authorisation may have been revoked since the file was created.
         let condition = "q.file = $2 AND COALESCE(q.state = 'SENT', FALSE) AND q.due_at > $3 ORDER BY q.query_no";
-        let queries = due::ready(books, agreements, bank, condition, &[row.text(0).into(), now.into()]).await?;
-        let left = match queries.require_all() {
-            Ok(queries) => upload_request_file(folder, &name, &records_still_allowed(books, row.str(0), queries).await?).await,
+        let queries = due::ready(verifications, agreements, bank, condition, &[row.text(0).into(), now.into()]).await?;
+        let uploaded = match queries.require_all() {
+            Ok(queries) => {
+                upload_request_file(folder, &name, &records_still_allowed(verifications, row.str(0), queries).await?).await
+            }
             Err(error) => Err(error.fault()),
         };
-        sent += left.as_ref().unwrap_or(&0);
-        let (state, next) = match left {
+        sent += uploaded.as_ref().unwrap_or(&0);
+        let (state, next) = match uploaded {
             Ok(0) => ("VOID", now),
             Ok(_) => {
-                clear_send_errors(books, row.str(0)).await?;
+                clear_send_errors(verifications, row.str(0)).await?;
                 ("PUT", now)
             }
             Err(fault) => {
-                tracing::warn!(code = %fault.code, "a request file is put again later");
+                tracing::warn!(code = %fault.code, "cannot upload a request file, retrying later");
                 ("MADE", now + worker::retry_delay_ms(row.int(1)))
             }
         };
         let sql = "UPDATE verification_file SET state = $2, tries = tries + 1, next_at = $3 WHERE name = $1 AND state = 'MADE'";
-        books.store.write(sql, &[row.text(0).into(), state.into(), next.into()]).await?;
+        verifications.store.write(sql, &[row.text(0).into(), state.into(), next.into()]).await?;
     }
     Ok(sent)
 }
@@ -64,45 +66,45 @@ pub async fn send(
 ///
 /// They are found by `next_at`, which a call always sets. It is also cleared on queries already in a file, which have it from
 /// a delay or reminder, so that later passes do not read them again.
-async fn migrate_from_calls(books: &VerificationStore, bank: &str) -> Result<(), Error> {
+async fn migrate_from_calls(verifications: &VerificationStore, bank: &str) -> Result<(), Error> {
     let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > $3 \
                ORDER BY next_at LIMIT $2";
-    let rows = books.store.read(sql, &[bank.into(), MAX_QUERIES_PER_FILE.into(), UNTIMED.into()]).await?;
+    let rows = verifications.store.read(sql, &[bank.into(), MAX_QUERIES_PER_FILE.into(), UNTIMED.into()]).await?;
     let numbers: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
     if !numbers.is_empty() {
         let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = $2 \
                    WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'SENT'";
-        books.store.write(sql, &[Arg::rows(&numbers), UNTIMED.into()]).await?;
+        verifications.store.write(sql, &[Arg::rows(&numbers), UNTIMED.into()]).await?;
     }
     Ok(())
 }
 
 /// Clears earlier send errors from the queries of an uploaded file. Otherwise a report would give them as the reason why the
 /// bank did not answer.
-async fn clear_send_errors(books: &VerificationStore, file: &str) -> Result<(), Error> {
+async fn clear_send_errors(verifications: &VerificationStore, file: &str) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET fault = '' WHERE file = $1 AND (state || '') = 'SENT' AND fault NOT IN ('', $2, $3)";
     let args: [Arg; 3] = [file.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
-    books.store.write(sql, &args).await?;
+    verifications.store.write(sql, &args).await?;
     Ok(())
 }
 
 /// Assigns due queries to a new request file. Retries of the upload use the same file name.
 pub(in crate::verification) async fn create_request_file(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     agreements: &Agreements,
     bank: &str,
     form: line::LineFormat,
     now: i64,
 ) -> Result<(), Error> {
     let condition = "q.state = 'CREATED' AND q.file = '' AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.query_no LIMIT $3";
-    let queries = due::ready(books, agreements, bank, condition, &[now.into(), MAX_QUERIES_PER_FILE.into()])
+    let queries = due::ready(verifications, agreements, bank, condition, &[now.into(), MAX_QUERIES_PER_FILE.into()])
         .await?
-        .defer_undecryptable(books, now)
+        .defer_undecryptable(verifications, now)
         .await?;
     // A name or number that is too long for its field would block the whole file.
-    let unfit = |query: &Query| query.event.as_ref().is_some_and(|event| query_line(form, &event.data.record).is_err());
-    let (unfit, mut queries): (Vec<Query>, Vec<Query>) = queries.into_iter().partition(unfit);
-    fail(books, &unfit).await?;
+    let unencodable = |query: &Query| query.event.as_ref().is_some_and(|event| query_line(form, &event.data.record).is_err());
+    let (unencodable, mut queries): (Vec<Query>, Vec<Query>) = queries.into_iter().partition(unencodable);
+    fail(verifications, &unencodable).await?;
     // A bank may reject a whole file because of a repeated query number, so new queries wait for the next file.
     if queries.iter().any(|query| query.attempts > 0 && query.event.is_some()) {
         queries.retain(|query| query.attempts > 0);
@@ -116,13 +118,13 @@ pub(in crate::verification) async fn create_request_file(
                    WHERE (state || '') = 'CREATED' AND query_no IN (SELECT value ->> 0 FROM {rows})";
         let args: [Arg; 3] =
             [Value::Array(bad).to_string().into(), NO_AGREEMENT.to_string().into(), (now + worker::retry_delay_ms(9)).into()];
-        books.store.write(sql, &args).await?;
+        verifications.store.write(sql, &args).await?;
     }
     if good.is_empty() {
         return Ok(());
     }
     let day = clock::today_in_digits();
-    let mut tx = books.store.begin().await?;
+    let mut tx = verifications.store.begin().await?;
     let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM verification_file WHERE provider = $1 AND day = $2";
     let seq = tx.read(sql, &[bank.into(), day.as_str().into()]).await?.first().map_or(1, |row| row.int(0));
     let seq = store::restored::number(&mut tx, &day, seq).await?;
@@ -132,7 +134,7 @@ pub(in crate::verification) async fn create_request_file(
         return Ok(());
     }
     if is_fixed && seq == MAX_FIXED_WIDTH_SEQ {
-        tracing::warn!(code = %FILE_FORM, "a bank gets its last file of the day: further queries wait for tomorrow");
+        tracing::warn!(code = %FILE_FORM, "a bank has reached its daily file limit, so further queries wait until tomorrow");
     }
     let name = BatchFileName { bank: bank.to_owned(), day: day.clone(), seq }.stem();
     // Combine both columns in one condition. With two, PostgreSQL estimates a single row and compares every waiting query
@@ -152,15 +154,15 @@ pub(in crate::verification) async fn create_request_file(
 }
 
 /// Fails queries that cannot be encoded in the bank's format. The report lists them.
-async fn fail(books: &VerificationStore, queries: &[Query]) -> Result<(), Error> {
+async fn fail(verifications: &VerificationStore, queries: &[Query]) -> Result<(), Error> {
     if queries.is_empty() {
         return Ok(());
     }
     let numbers: Vec<Value> = queries.iter().map(|query| json!([query.number])).collect();
     let sql = "UPDATE verification_query SET state = 'FAILED', fault = $2 \
                WHERE (state || '') = 'CREATED' AND query_no IN (SELECT value ->> 0 FROM {rows})";
-    books.store.write(sql, &[Value::Array(numbers).to_string().into(), FILE_FORM.to_string().into()]).await?;
-    tracing::warn!(code = %FILE_FORM, "a query does not fit into the files of its bank");
+    verifications.store.write(sql, &[Value::Array(numbers).to_string().into(), FILE_FORM.to_string().into()]).await?;
+    tracing::warn!(code = %FILE_FORM, "a query cannot be encoded in its bank's file format");
     Ok(())
 }
 
@@ -170,14 +172,14 @@ fn query_line(form: line::LineFormat, record: &Value) -> Result<Vec<u8>, Fault> 
 }
 
 /// Requeues unanswered queries for a new file before they expire. Each is repeated once, with the same query number.
-async fn remind(books: &VerificationStore, bank: &str, now: i64) -> Result<(), Error> {
+async fn remind(verifications: &VerificationStore, bank: &str, now: i64) -> Result<(), Error> {
     let sql = "SELECT name FROM verification_file WHERE provider = $1 AND remind_at > 0 AND remind_at <= $2 AND state IN ('PUT', 'ACKED', 'ANSWERED')";
-    let files = books.store.read(sql, &[bank.into(), now.into()]).await?;
+    let files = verifications.store.read(sql, &[bank.into(), now.into()]).await?;
     if files.is_empty() {
         return Ok(());
     }
     let names = Value::Array(files.iter().map(|row| json!([row.text(0)])).collect()).to_string();
-    let mut tx = books.store.begin().await?;
+    let mut tx = verifications.store.begin().await?;
     let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $4, \
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END WHERE provider = $2 AND state IN ('SENT', 'ACKED') \
                AND attempts = 1 AND due_at > $3 AND file IN (SELECT value ->> 0 FROM {rows})";
@@ -186,20 +188,20 @@ async fn remind(books: &VerificationStore, bank: &str, now: i64) -> Result<(), E
     tx.execute(sql, &[names.into()]).await?;
     tx.commit().await?;
     if open > 0 {
-        tracing::warn!("a bank is reminded of queries that it left open");
+        tracing::warn!("reminding a bank of its unanswered queries");
     }
     Ok(())
 }
 
 /// Returns the records of a file that may still be sent. A query whose agreement has ended since is removed from the file and
 /// requeued.
-async fn records_still_allowed(books: &VerificationStore, file: &str, queries: Vec<Query>) -> Result<Vec<Value>, Error> {
+async fn records_still_allowed(verifications: &VerificationStore, file: &str, queries: Vec<Query>) -> Result<Vec<Value>, Error> {
     let ended: Vec<String> = queries.iter().filter(|query| query.event.is_none()).map(|query| query.number.clone()).collect();
     if !ended.is_empty() {
         let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $3, attempts = attempts - 1, \
                    sent_at = CASE attempts WHEN 1 THEN 0 ELSE sent_at END \
                    WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = $2";
-        books.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into(), UNTIMED.into()]).await?;
+        verifications.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into(), UNTIMED.into()]).await?;
     }
     Ok(queries.into_iter().filter_map(|query| query.event).map(|event| event.data.record).collect())
 }

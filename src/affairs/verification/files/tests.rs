@@ -24,10 +24,10 @@ fn open(form: LineFormat, bytes: &[u8]) -> Result<Vec<&[u8]>, Fault> {
 }
 
 #[test]
-fn what_was_packed_is_read_again_in_gbk() {
+fn round_trips_a_file_in_gbk() {
     for form in [LineFormat::Csv, LineFormat::Fixed] {
         let file = file(form);
-        assert!(file.windows(2).any(|two| two == [0xCD, 0xF5]), "王 as GBK has it");
+        assert!(file.windows(2).any(|two| two == [0xCD, 0xF5]), "王 is encoded in GBK");
         let rows = fields(form, QUERY, &open(form, &file).unwrap()).unwrap();
         assert_eq!(rows[0], ["D", "Q-1", "王建国", "01", "220171197001010053", "20170630"]);
         assert_eq!(rows[1][2], "李, \"𠮷\"", "{form:?}");
@@ -35,10 +35,10 @@ fn what_was_packed_is_read_again_in_gbk() {
 }
 
 #[test]
-fn half_a_file_is_never_taken() {
+fn rejects_a_truncated_file() {
     for form in [LineFormat::Csv, LineFormat::Fixed] {
         let file = file(form);
-        // The end of the last line alone may be missing.
+        // Only the final line ending may be missing.
         for length in 0..file.len() - 2 {
             assert!(open(form, &file[..length]).is_err(), "{form:?} {length}");
         }
@@ -52,12 +52,11 @@ fn half_a_file_is_never_taken() {
     }
 }
 
-/// Each was called half a file, or one with a wrong digest.
 #[test]
-fn what_systems_put_around_a_file_is_no_part_of_it() {
+fn ignores_padding_and_eof_markers_around_a_file() {
     for form in [LineFormat::Csv, LineFormat::Fixed] {
         let file = file(form);
-        for (before, behind) in [
+        for (before, after) in [
             ("", "\r\n\x1A"),
             ("", "\x1A"),
             ("", "\r\n\x1A\r\n"),
@@ -66,25 +65,28 @@ fn what_systems_put_around_a_file_is_no_part_of_it() {
             ("", "\r\n\x1A  \r\n"),
             ("\r\n", ""),
         ] {
-            let other = [before.as_bytes(), &file[..file.len() - 2], behind.as_bytes()].concat();
-            assert_eq!(open(form, &other).unwrap(), open(form, &file).unwrap(), "{before:?} {behind:?}");
+            let other = [before.as_bytes(), &file[..file.len() - 2], after.as_bytes()].concat();
+            assert_eq!(open(form, &other).unwrap(), open(form, &file).unwrap(), "{before:?} {after:?}");
         }
         assert!(open(form, &[file.as_slice(), b"\x1AD".as_slice()].concat()).is_err());
     }
 }
 
-/// The bank heard only that a line was not of the agreed form.
+/// The bank needs the specific cause, not a generic format error.
 #[test]
-fn a_byte_order_mark_is_named() {
+fn the_error_names_a_byte_order_mark() {
     for form in [LineFormat::Csv, LineFormat::Fixed] {
         let fault = open(form, &["\u{feff}".as_bytes(), file(form).as_slice()].concat()).unwrap_err();
         assert!(fault.code == FILE_FORM && fault.message.contains("byte order mark"), "{fault:?}");
-        assert!(line::write(form, line::ERROR, &["E", "CH-6804", fault.message.as_str()]).is_ok(), "it can be told");
+        assert!(
+            line::write(form, line::ERROR, &["E", "CH-6804", fault.message.as_str()]).is_ok(),
+            "the message fits an error line"
+        );
     }
 }
 
 #[test]
-fn a_mark_is_taken_off_and_gbk_stays() {
+fn decode_bom_strips_the_mark_and_leaves_gbk_unchanged() {
     let text = "\u{feff}E,CH-6801,半个文件\r\n";
     let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -95,7 +97,7 @@ fn a_mark_is_taken_off_and_gbk_stays() {
 }
 
 #[test]
-fn a_changed_byte_another_name_and_a_foreign_signature_are_found() {
+fn rejects_a_wrong_digest_name_or_signature() {
     for form in [LineFormat::Csv, LineFormat::Fixed] {
         let file = file(form);
         let at = file.windows(3).position(|three| three == b"Q-1").unwrap();
@@ -120,7 +122,7 @@ fn the_digest_may_be_sm3() {
 }
 
 #[test]
-fn names_tell_bank_day_and_number() {
+fn parses_bank_date_and_number_from_file_names() {
     assert_eq!(BatchFileName::parse(QUERIES, "JLHD_CITIC_20170703_0007.RSP"), Some((name(), "RSP")));
     assert_eq!(name().stem(), "JLHD_CITIC_20170703_0007");
     assert_eq!(BatchFileName::of(QUERIES, "CITIC", "jlhd_citic_20170703_0007.rsp"), Some((name(), "RSP".to_owned())));
@@ -131,7 +133,7 @@ fn names_tell_bank_day_and_number() {
         let name = BatchFileName { bank: "a_b".to_owned(), seq: 10_000, ..name() };
         assert_eq!(BatchFileName::of(series, "a_b", &format!("{}.ack", name.stem_in(series))), Some((name, "ACK".to_owned())));
     }
-    // A bank that joins has the code of its file, or its slug.
+    // A new bank is identified by the code in its partner file, or by its slug.
     for bank in ["bank-yilian", "RCB2"] {
         let name = BatchFileName { bank: bank.to_owned(), ..name() };
         assert_eq!(BatchFileName::parse(QUERIES, &format!("{}.RSP", name.stem())), Some((name, "RSP")));
@@ -148,7 +150,7 @@ fn names_tell_bank_day_and_number() {
 }
 
 #[test]
-fn lines_of_one_query_are_one_answer_with_its_accounts() {
+fn groups_the_lines_of_one_query_into_one_answer() {
     let row = |text: &str| line::read(LineFormat::Csv, ANSWER, text.as_bytes()).unwrap();
     let rows = [
         row("D,Q-1,A,01,1,FOUND,6228000012345678,1,0,CNY,5.00,0.00,1,2017-03-01:9.00;2017-04-01:8.00"),
@@ -173,16 +175,16 @@ fn lines_of_one_query_are_one_answer_with_its_accounts() {
 }
 
 #[test]
-fn what_people_type_stays_text_in_files_for_others() {
+fn rejects_formulas_and_control_characters_in_names() {
     for name in ["=HYPERLINK(\"http://x.example\")", "@SUM(A1)", "王丽\n李强", "王\t丽"] {
         let fault = line::write(LineFormat::Csv, QUERY, &["D", "Q-1", name, "01", "220171197001010053", "20170630"]).unwrap_err();
         assert_eq!((fault.code, fault.place.column.as_deref()), (FILE_FORM, Some("name")), "{name:?}");
     }
 }
 
-/// Such an `.ERR` was itself refused, and the file that it asked for never came again.
+/// If such an `.ERR` were rejected, the damaged file would never be resent.
 #[test]
-fn the_text_of_a_refusal_may_be_anything() {
+fn accepts_any_message_text_in_an_error_line() {
     for (form, text, damaged) in [
         (LineFormat::Csv, "E,CH-6801,文件不完整", true),
         (LineFormat::Csv, "E,CH-6802,count 1, expected 2", true),
@@ -195,16 +197,15 @@ fn the_text_of_a_refusal_may_be_anything() {
     assert!(super::pack::was_damaged(LineFormat::Csv, &[b"D,CH-6801,x".as_slice()]).is_err());
 }
 
-/// The name was read in any case, and then its header spoke of another file.
+/// File names are case-insensitive, so the header must be too.
 #[test]
 fn the_header_may_name_its_bank_in_any_case() {
     let lower = BatchFileName { bank: "citic".to_owned(), ..name() };
     assert!(unpack(LineFormat::Csv, &lower, &file(LineFormat::Csv), |_, _| true).is_ok());
 }
 
-/// Whatever was wrong, bank and operator heard that some line was not of the agreed form.
 #[test]
-fn who_is_refused_hears_the_line_and_what_it_lacks() {
+fn file_errors_give_the_line_and_the_expected_format() {
     let good: &[u8] = b"D,Q-1,A,01,220171197001010053,NONE,,,,,,,,\r\n";
     let in_utf8 = "D,Q-2,王建国,01,220171197001010053,NONE,,,,,,,,\r\n".as_bytes();
     for (title, detail, expected) in [
@@ -218,6 +219,6 @@ fn who_is_refused_hears_the_line_and_what_it_lacks() {
         let fault = open(LineFormat::Csv, &file).and_then(|details| fields(LineFormat::Csv, ANSWER, &details)).unwrap_err();
         assert_eq!(answer_lines::error_for_extension("RSP", &fault), expected);
         assert_eq!(answer_lines::error_for_extension("ACK", &fault), format!("ACK: {expected}"));
-        assert!(!fault.to_string().contains("220171"), "it goes into the log");
+        assert!(!fault.to_string().contains("220171"), "the error is logged, so it must not contain an ID number");
     }
 }

@@ -93,8 +93,8 @@ impl HouseholdAssets {
     }
 
     fn total(&self) -> Decimal {
-        let beside = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
-        self.by_kind.values().copied().chain(beside).sum()
+        let other_assets = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
+        self.by_kind.values().copied().chain(other_assets).sum()
     }
 
     /// Returns one entry for each foreign currency with a non-zero total.
@@ -114,17 +114,17 @@ impl HouseholdAssets {
         let money = |amount: &Decimal| format!("{amount:.2}");
         let accounts =
             self.by_kind.iter().map(|(kind, sum)| json!({ "kind": kind, "found": money(sum), "declared": declared[*kind] }));
-        let things = self.things.iter().map(|(kind, (count, worth))| {
+        let items = self.things.iter().map(|(kind, (count, worth))| {
             json!({ "kind": kind, "found": worth.as_ref().map(money), "count": count, "declared": declared[kind.as_str()] })
         });
-        accounts.chain(things).collect()
+        accounts.chain(items).collect()
     }
 }
 
-pub(super) fn compose(books: &VerificationStore, head: &Row, queries: &[&Row]) -> Result<Value, Error> {
-    let members: Vec<Subject> = books.open(&head.text(1))?;
-    let mut told: Value = books.open(&head.text(2))?;
-    if let Some(declared) = told.get_mut("declared").and_then(Value::as_object_mut) {
+pub(super) fn compose(verifications: &VerificationStore, head: &Row, queries: &[&Row]) -> Result<Value, Error> {
+    let members: Vec<Subject> = verifications.open(&head.text(1))?;
+    let mut declaration: Value = verifications.open(&head.text(2))?;
+    if let Some(declared) = declaration.get_mut("declared").and_then(Value::as_object_mut) {
         *declared = by_code(std::mem::take(declared));
     }
     let request: Value = serde_json::from_str(&head.text(4)).unwrap_or_default();
@@ -132,21 +132,21 @@ pub(super) fn compose(books: &VerificationStore, head: &Row, queries: &[&Row]) -
     for row in queries {
         let (provider, member) = (row.text(0), row.int(1));
         if row.text(2) == "ANSWERED" {
-            let answer = stored::open(books, row.str(4), &request["kinds"])?;
+            let answer = stored::open(verifications, row.str(4), &request["kinds"])?;
             if answer.outcome == "PARTIAL" {
-                let why = json!({ "member": member, "state": "ANSWERED", "code": "", "outcome": "PARTIAL" });
-                missing.entry(provider.clone()).or_default().push(why);
+                let detail = json!({ "member": member, "state": "ANSWERED", "code": "", "outcome": "PARTIAL" });
+                missing.entry(provider.clone()).or_default().push(detail);
             }
             answers.push(MemberAnswer { provider, member, answer });
         } else {
-            let why = json!({ "member": member, "state": row.text(2), "code": row.text(5) });
-            missing.entry(provider).or_default().push(why);
+            let detail = json!({ "member": member, "state": row.text(2), "code": row.text(5) });
+            missing.entry(provider).or_default().push(detail);
         }
     }
     joint_assets::dedup_joint_assets(&mut answers);
     let mut found = HouseholdAssets::default();
-    for said in &answers {
-        found.add(&said.provider, said.member, &said.answer);
+    for member_answer in &answers {
+        found.add(&member_answer.provider, member_answer.member, &member_answer.answer);
     }
     // Do not report zero for a kind that was not requested.
     found.by_kind.retain(|code, sum| !sum.is_zero() || is_asked(&request, code));
@@ -154,29 +154,29 @@ pub(super) fn compose(books: &VerificationStore, head: &Row, queries: &[&Row]) -
         missing.into_iter().map(|(provider, members)| json!({ "provider": provider, "queries": members })).collect();
     // A cancelled query means that the authorisation ended before the query was answered.
     let invalid = queries.iter().any(|row| row.text(2) == "CANCELLED");
-    let limit = limit(&told).filter(|_| is_about_money(&request) || !found.total().is_zero());
-    let heads = Decimal::from(members.len().max(1));
-    let per_capita = found.total() / heads;
-    let discrepancies = discrepancies(&found, &told);
+    let limit = limit(&declaration).filter(|_| is_about_money(&request) || !found.total().is_zero());
+    let member_count = Decimal::from(members.len().max(1));
+    let per_capita = found.total() / member_count;
+    let discrepancies = discrepancies(&found, &declaration);
     let so_far = match limit {
         // Without any answer there is no evidence either way.
         _ if answers.is_empty() => None,
         Some(limit) if per_capita > limit => Some("EXCEED"),
         _ if !discrepancies.is_empty() => Some("INCONSISTENT"),
         // The hub has no exchange rates, so it cannot decide.
-        Some(limit) if found.upper_bound().is_none_or(|most| most / heads > limit) => Some("PARTIAL"),
+        Some(limit) if found.upper_bound().is_none_or(|bound| bound / member_count > limit) => Some("PARTIAL"),
         // Without a monthly standard there is no limit to compare with.
         limit => limit.map(|_| "WITHIN"),
     };
     let money = |amount: &Decimal| format!("{amount:.2}");
     Ok(json!({
-        "household": told["household"],
+        "household": declaration["household"],
         "as_of": head.text(0),
         "members": members.len(),
         "result": if invalid { Some("INVALID") } else if missing.is_empty() { so_far } else { Some("PARTIAL") },
         "result_of_answers": so_far,
         "coverage": { "asked": queries.len(), "answered": answers.len(), "missing": missing },
-        "by_kind": found.by_kind(&told["declared"]),
+        "by_kind": found.by_kind(&declaration["declared"]),
         "by_bank": found.by_bank.iter().map(|(bank, sums)| json!({ "provider": bank, "deposit_total": money(&sums[0]), "wealth_total": money(&sums[1]) })).collect::<Vec<_>>(),
         "total": money(&found.total()),
         "per_capita": money(&to_the_fen(per_capita)),
@@ -208,42 +208,45 @@ fn is_about_money(request: &Value) -> bool {
 fn by_code(declared: Map<String, Value>) -> Map<String, Value> {
     let kinds = CodeLists::embedded().get("query_kind");
     let mut coded = Map::new();
-    for (kind, said) in declared {
+    for (kind, value) in declared {
         let code = kinds.and_then(|kinds| kinds.find(&kind)).map_or(kind, |entry| entry.code.clone());
-        let both = coded.get(&code).and_then(amount).zip(amount(&said));
-        coded.insert(code, both.map_or(said, |(one, other)| format!("{:.2}", one + other).into()));
+        let both = coded.get(&code).and_then(amount).zip(amount(&value));
+        coded.insert(code, both.map_or(value, |(one, other)| format!("{:.2}", one + other).into()));
     }
     coded
 }
 
-fn limit(told: &Value) -> Option<Decimal> {
+fn limit(declaration: &Value) -> Option<Decimal> {
     // Systems send 0 for an unknown value.
-    Some(amount(&told["standard_month"]).filter(|standard| !standard.is_zero())? * Decimal::from(LIMIT_IN_MONTHLY_STANDARDS))
+    Some(
+        amount(&declaration["standard_month"]).filter(|standard| !standard.is_zero())?
+            * Decimal::from(LIMIT_IN_MONTHLY_STANDARDS),
+    )
 }
 
 /// Parses a user-entered amount such as `1,480.5`. New requests reject `1, 480`, but it must still parse in stored requests.
-fn amount(told: &Value) -> Option<Decimal> {
-    money::yuan(&told.as_str()?.replace(char::is_whitespace, "")).ok()?.parse().ok()
+fn amount(value: &Value) -> Option<Decimal> {
+    money::yuan(&value.as_str()?.replace(char::is_whitespace, "")).ok()?.parse().ok()
 }
 
 /// Lists undeclared and understated assets, name mismatches and reported deaths.
-fn discrepancies(found: &HouseholdAssets, told: &Value) -> Vec<Value> {
+fn discrepancies(found: &HouseholdAssets, declaration: &Value) -> Vec<Value> {
     let mut list = found.mismatches.clone();
-    let Some(declared) = told["declared"].as_object().filter(|declared| !declared.is_empty()) else { return list };
+    let Some(declared) = declaration["declared"].as_object().filter(|declared| !declared.is_empty()) else { return list };
     for (kind, sum) in &found.by_kind {
         match declared.get(*kind).and_then(amount) {
             None if *sum > Decimal::ZERO => list.push(json!({ "kind": "UNDECLARED_ASSET", "asset": kind })),
-            Some(said) if *sum > said => list.push(json!({ "kind": "UNDERSTATED", "asset": kind })),
+            Some(declared_amount) if *sum > declared_amount => list.push(json!({ "kind": "UNDERSTATED", "asset": kind })),
             _ => {}
         }
     }
     for (kind, (_, worth)) in found.things.iter().filter(|(kind, _)| *kind != DEATH) {
-        let said = declared.get(kind).and_then(amount).unwrap_or_default();
+        let declared_amount = declared.get(kind).and_then(amount).unwrap_or_default();
         if worth.is_some_and(|worth| worth.is_zero()) && MONEY.contains(&kind.as_str()) {
             // An empty brokerage or fund account, or a wage of 0.00, need not be declared, just like an empty bank account.
-        } else if said.is_zero() {
+        } else if declared_amount.is_zero() {
             list.push(json!({ "kind": "UNDECLARED_ASSET", "asset": kind }));
-        } else if worth.is_some_and(|worth| worth > said) {
+        } else if worth.is_some_and(|worth| worth > declared_amount) {
             list.push(json!({ "kind": "UNDERSTATED", "asset": kind }));
         }
     }
@@ -255,55 +258,55 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_declared_in_words_is_declared_and_an_empty_depot_is_nothing() {
-        let said = json!({ "存款": "300", "deposit": "200.00" });
-        let told = json!({ "declared": by_code(said.as_object().unwrap().clone()) });
-        let things = [("SECURITY", Some(Decimal::ZERO)), ("FUND", Some(Decimal::ZERO)), ("VEHICLE", None)]
+    fn matches_declared_kinds_by_name_and_ignores_empty_accounts() {
+        let declared = json!({ "存款": "300", "deposit": "200.00" });
+        let declaration = json!({ "declared": by_code(declared.as_object().unwrap().clone()) });
+        let items = [("SECURITY", Some(Decimal::ZERO)), ("FUND", Some(Decimal::ZERO)), ("VEHICLE", None)]
             .map(|(kind, worth)| (kind.to_owned(), (1, worth)));
         let found =
-            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..HouseholdAssets::default() };
-        assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
+            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: items.into(), ..HouseholdAssets::default() };
+        assert_eq!(discrepancies(&found, &declaration), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
     }
 
     #[test]
-    fn a_fen_more_than_was_declared_is_understated() {
-        let things = [("HOUSE".to_owned(), (1, Some(Decimal::from(500))))];
+    fn one_fen_more_than_declared_is_understated() {
+        let items = [("HOUSE".to_owned(), (1, Some(Decimal::from(500))))];
         let found =
-            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..HouseholdAssets::default() };
-        let told = |said: &str| discrepancies(&found, &json!({ "declared": { "DEPOSIT": said, "HOUSE": said } }));
-        assert!(told("500.00").is_empty());
-        assert_eq!(told("499.99"), ["DEPOSIT", "HOUSE"].map(|asset| json!({ "kind": "UNDERSTATED", "asset": asset })));
+            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: items.into(), ..HouseholdAssets::default() };
+        let check = |declared: &str| discrepancies(&found, &json!({ "declared": { "DEPOSIT": declared, "HOUSE": declared } }));
+        assert!(check("500.00").is_empty());
+        assert_eq!(check("499.99"), ["DEPOSIT", "HOUSE"].map(|asset| json!({ "kind": "UNDERSTATED", "asset": asset })));
     }
 
-    /// 23,040.01 yuan of two persons exceeded the limit of 11,520.00 with 11,520.00 a head.
+    /// 23,040.01 yuan for two persons exceeds the limit of 11,520.00, so it must not be shown as 11,520.00 each.
     #[test]
-    fn half_a_fen_goes_up() {
+    fn rounds_half_a_fen_up() {
         assert_eq!(to_the_fen(Decimal::new(2_304_001, 2) / Decimal::TWO).to_string(), "11520.01");
     }
 
-    /// As nothing declared it would make the household `INCONSISTENT`.
+    /// Treating it as undeclared would make the household `INCONSISTENT`.
     #[test]
-    fn what_an_earlier_version_took_as_declared_stays_declared() {
+    fn parses_declared_amounts_stored_by_an_earlier_release() {
         let found = HouseholdAssets { by_kind: [("DEPOSIT", 1200.into())].into(), ..HouseholdAssets::default() };
-        for said in ["1, 200", "1 200"] {
-            assert!(discrepancies(&found, &json!({ "declared": { "DEPOSIT": said } })).is_empty(), "{said}");
+        for declared in ["1, 200", "1 200"] {
+            assert!(discrepancies(&found, &json!({ "declared": { "DEPOSIT": declared } })).is_empty(), "{declared}");
         }
     }
 
-    /// Such answers were taken once, and the next version of their report reads them again.
+    /// An earlier release accepted such answers, and the next report version reads them again.
     #[test]
-    fn a_product_that_was_kept_without_its_value_is_not_nothing() {
+    fn a_stored_product_without_a_value_still_counts_as_an_asset() {
         let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
         let item = json!({ "kind": "WEALTH", "name": "稳利", "number_tail4": "", "value": null, "since": null });
         let answer = json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", "items": [item] });
         let mut found = HouseholdAssets::default();
         found.add("ICBC", 0, &serde_json::from_value(answer).unwrap());
-        let told = json!({ "declared": { "DEPOSIT": "1.00" } });
-        assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "WEALTH" })]);
+        let declaration = json!({ "declared": { "DEPOSIT": "1.00" } });
+        assert_eq!(discrepancies(&found, &declaration), [json!({ "kind": "UNDECLARED_ASSET", "asset": "WEALTH" })]);
     }
 
     #[test]
-    fn a_debt_is_no_asset_and_takes_none_away() {
+    fn a_debt_does_not_offset_assets() {
         let answer = |accounts: Value| -> Answer {
             let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
             serde_json::from_value(json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", "answers": accounts }))

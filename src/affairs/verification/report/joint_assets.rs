@@ -22,10 +22,10 @@ pub(super) fn dedup_joint_assets(all: &mut [MemberAnswer]) {
     for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
         drop_ambiguous_fingerprints(answers);
         mark_other_owners(answers);
-        let told = joint_outflows(answers);
-        keep_largest(answers.iter_mut().map(|said| &mut said.answer.answers).collect(), joint_account_key);
-        keep_outflows(answers, told);
-        keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), property_key);
+        let outflows = joint_outflows(answers);
+        keep_largest(answers.iter_mut().map(|entry| &mut entry.answer.answers).collect(), joint_account_key);
+        keep_outflows(answers, outflows);
+        keep_largest(answers.iter_mut().map(|entry| &mut entry.answer.items).collect(), property_key);
     }
 }
 
@@ -33,28 +33,29 @@ pub(super) fn dedup_joint_assets(all: &mut [MemberAnswer]) {
 /// could match any of them.
 fn drop_ambiguous_fingerprints(answers: &mut [MemberAnswer]) {
     let mut numbers = Vec::new();
-    for Answer { answers, items, .. } in answers.iter_mut().map(|said| &mut said.answer) {
+    for Answer { answers, items, .. } in answers.iter_mut().map(|entry| &mut entry.answer) {
         numbers.extend(answers.iter_mut().map(|account| (&account.account_tail4, &mut account.number_mark)));
         numbers.extend(items.iter_mut().map(|item| (&item.number_tail4, &mut item.number_mark)));
     }
-    let ends: BTreeSet<&String> = numbers.iter().filter(|(_, mark)| mark.is_none()).map(|(end, _)| *end).collect();
-    for (_, mark) in numbers.into_iter().filter(|(end, _)| ends.contains(end)) {
+    let tails: BTreeSet<&String> = numbers.iter().filter(|(_, mark)| mark.is_none()).map(|(tail, _)| *tail).collect();
+    for (_, mark) in numbers.into_iter().filter(|(tail, _)| tails.contains(tail)) {
         *mark = None;
     }
 }
 
 /// Returns the large outflows of joint accounts, each with its account key.
 fn joint_outflows(answers: &[MemberAnswer]) -> Vec<([String; 3], Value)> {
-    let accounts = answers.iter().flat_map(|said| &said.answer.answers).filter_map(|one| Some((joint_account_key(one)?.0, one)));
+    let accounts =
+        answers.iter().flat_map(|entry| &entry.answer.answers).filter_map(|one| Some((joint_account_key(one)?.0, one)));
     accounts.flat_map(|(key, one)| one.large_outflows.iter().map(move |outflow| (key.clone(), outflow.clone()))).collect()
 }
 
-/// Copies the outflows in `told` to the account entries that survived deduplication. A bank may list an outflow only under
+/// Copies the outflows in `outflows` to the account entries that survived deduplication. A bank may list an outflow only under
 /// the owner who made it.
-fn keep_outflows(answers: &mut [MemberAnswer], told: Vec<([String; 3], Value)>) {
+fn keep_outflows(answers: &mut [MemberAnswer], outflows: Vec<([String; 3], Value)>) {
     let mut kept = joint_outflows(answers);
-    for one in told {
-        let mut accounts = answers.iter_mut().flat_map(|said| &mut said.answer.answers);
+    for one in outflows {
+        let mut accounts = answers.iter_mut().flat_map(|entry| &mut entry.answer.answers);
         if !kept.contains(&one)
             && let Some(account) = accounts.find(|account| joint_account_key(account).is_some_and(|(key, _)| key == one.0))
         {
@@ -71,12 +72,12 @@ fn known_by(tail: &str, mark: Option<u8>) -> String {
 /// Marks an account as joint if another member's answer marks the same account, because a bank may flag it for one owner
 /// only. The amount must match too, since last digits can be equal by chance.
 fn mark_other_owners(answers: &mut [MemberAnswer]) {
-    let marked = |said: &MemberAnswer| said.answer.answers.iter().filter_map(joint_account_key).collect::<Vec<_>>();
+    let marked = |entry: &MemberAnswer| entry.answer.answers.iter().filter_map(joint_account_key).collect::<Vec<_>>();
     let all: Vec<AssetKey> = answers.iter().flat_map(marked).collect();
-    for said in answers {
+    for entry in answers {
         // If the same answer also has the marked account, this is a second deposit under the same card.
-        let own = marked(said);
-        for account in said.answer.answers.iter_mut().filter(|account| is_number(&account.account_tail4)) {
+        let own = marked(entry);
+        for account in entry.answer.answers.iter_mut().filter(|account| is_number(&account.account_tail4)) {
             let is_shared = account_key(account).is_some_and(|mark| all.contains(&mark) && !own.contains(&mark));
             account.joint |= is_shared;
         }
@@ -103,12 +104,12 @@ fn account_key(account: &Account) -> Option<AssetKey> {
 /// Returns the key of a house or vehicle. They have no joint flag and their numbers often end alike, so the key includes name
 /// and value. Most vehicles are listed as `小型轿车` without a value, and use their date instead.
 fn property_key(item: &AssetItem) -> Option<AssetKey> {
-    let told = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
+    let detail = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
     let key = || {
         [
             known_by(&item.number_tail4, item.number_mark),
             format!("{} {}", item.kind, item.name),
-            told.cloned().unwrap_or_default(),
+            detail.cloned().unwrap_or_default(),
         ]
     };
     let is_known = match item.kind.as_str() {
@@ -135,18 +136,18 @@ fn is_number(tail: &str) -> bool {
 
 /// Keeps each asset only in the list that reports the largest total for it. Totals are compared because one card may have
 /// several deposits.
-fn keep_largest<T>(lists: Vec<&mut Vec<T>>, mark: fn(&T) -> Option<AssetKey>) {
+fn keep_largest<T>(lists: Vec<&mut Vec<T>>, key_of: fn(&T) -> Option<AssetKey>) {
     let mut sums: BTreeMap<[String; 3], BTreeMap<usize, Decimal>> = BTreeMap::new();
     for (at, list) in lists.iter().enumerate() {
-        for (key, amount) in list.iter().filter_map(mark) {
+        for (key, amount) in list.iter().filter_map(key_of) {
             *sums.entry(key).or_default().entry(at).or_default() += amount;
         }
     }
     for (at, list) in lists.into_iter().enumerate() {
         list.retain(|one| {
-            let told = mark(one).and_then(|(key, _)| sums.get(&key));
-            let largest = told.and_then(|told| told.iter().max_by_key(|(_, sum)| **sum));
-            largest.is_none_or(|(place, _)| *place == at)
+            let totals = key_of(one).and_then(|(key, _)| sums.get(&key));
+            let largest = totals.and_then(|totals| totals.iter().max_by_key(|(_, sum)| **sum));
+            largest.is_none_or(|(index, _)| *index == at)
         });
     }
 }
@@ -157,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// What is left of what these providers say under `field`, each about another member.
+    /// Deduplicates answers that have these lists under `field`, each about a different member.
     fn kept(field: &str, lists: &[(&str, Value)]) -> Vec<MemberAnswer> {
         let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
         let mut all = Vec::new();
@@ -169,16 +170,16 @@ mod tests {
         all
     }
 
-    /// The amounts of it.
+    /// Returns the amounts that remain after deduplication.
     fn left(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
         let all = kept(field, lists);
-        let balances = all.iter().flat_map(|said| &said.answer.answers).filter_map(|account| account.balance.clone());
-        balances.chain(all.iter().flat_map(|said| &said.answer.items).filter_map(|item| item.value.clone())).collect()
+        let balances = all.iter().flat_map(|entry| &entry.answer.answers).filter_map(|account| account.balance.clone());
+        balances.chain(all.iter().flat_map(|entry| &entry.answer.items).filter_map(|item| item.value.clone())).collect()
     }
 
-    /// After a correction about one owner it counted twice.
+    /// It must count once even after a correction about one owner.
     #[test]
-    fn a_joint_account_is_the_households_once() {
+    fn a_joint_account_counts_once() {
         let joint = |tail: &str, balance: &str| json!({ "account_tail4": tail, "balance": balance, "joint": true });
         let (both, own) = (joint("4567", "5"), json!({ "account_tail4": "4567", "balance": "1" }));
         let unmarked = |tail: &str| json!({ "account_tail4": tail, "balance": "5" });
@@ -200,9 +201,9 @@ mod tests {
         }
     }
 
-    /// Two members had an account each with somebody else, and only the larger counted.
+    /// Two members may each share a different account with someone else.
     #[test]
-    fn joint_accounts_that_only_end_alike_are_two() {
+    fn joint_accounts_with_only_equal_last_digits_both_count() {
         let joint = |mark: Option<u8>, balance: &str| {
             ("ICBC", json!([{ "account_tail4": "0001", "number_mark": mark, "balance": balance, "joint": true }]))
         };
@@ -211,64 +212,64 @@ mod tests {
         }
     }
 
-    /// The two flats of a household counted as one, and it had declared one.
+    /// Otherwise a second, undeclared flat would go unnoticed.
     #[test]
-    fn houses_that_only_end_alike_are_two() {
+    fn houses_with_only_equal_last_digits_both_count() {
         let flat = |mark: u8| {
-            let told = json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "0001", "number_mark": mark, "value": "9", "since": null });
-            ("housing", json!([told]))
+            let item = json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "0001", "number_mark": mark, "value": "9", "since": null });
+            ("housing", json!([item]))
         };
         assert_eq!([8, 7].map(|other| left("items", &[flat(7), flat(other)]).len()), [2, 1]);
     }
 
-    /// It went with the entry that was left out.
+    /// The outflow must survive when its entry is dropped as a duplicate.
     #[test]
-    fn an_outflow_counts_once_under_whichever_owner_it_stands() {
+    fn an_outflow_counts_once_under_any_owner() {
         let owner = |has: bool| {
             let outflows = Vec::from_iter(has.then(|| json!({ "date": "2017-03-01", "amount": "500000.00" })));
             ("ICBC", json!([{ "account_tail4": "4567", "balance": "5", "joint": true, "large_outflows": outflows }]))
         };
-        for told in [[true, false, false], [false, false, true], [true, true, false], [true; 3]] {
-            let all = kept("answers", &told.map(owner));
+        for owners in [[true, false, false], [false, false, true], [true, true, false], [true; 3]] {
+            let all = kept("answers", &owners.map(owner));
             assert_eq!(
                 all.iter().flat_map(|said| &said.answer.answers).flat_map(|one| &one.large_outflows).count(),
                 1,
-                "{told:?}"
+                "{owners:?}"
             );
         }
     }
 
-    /// Spouses who had declared their home were said to have understated it.
+    /// Otherwise spouses who declared their home would appear to have understated it.
     #[test]
-    fn a_house_of_two_members_is_one_house() {
+    fn a_house_owned_by_two_members_counts_once() {
         let house =
             |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
         let lists = [("housing", json!([house("9")])), ("housing", json!([house("9"), house("7")]))];
         assert_eq!(left("items", &lists), ["9", "7"]);
         let unnumbered = json!([{ "kind": "HOUSE", "name": "住宅", "number_tail4": "不详", "value": "9", "since": null }]);
         assert_eq!(left("items", &[("housing", unnumbered.clone()), ("housing", unnumbered)]), ["9", "9"]);
-        // So it was with their car. Equal shares in a business are two.
+        // The same applies to a car. Equal shares in a business both count.
         for (kind, expected) in [("VEHICLE", vec!["9"]), ("BUSINESS", vec!["9", "9"])] {
-            let thing = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
-            assert_eq!(left("items", &[("office", thing.clone()), ("office", thing)]), expected);
+            let item = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
+            assert_eq!(left("items", &[("office", item.clone()), ("office", item)]), expected);
         }
     }
 
-    /// 吉A12AB3 counted twice, and spouses who had declared it were said to have understated it.
+    /// A plate such as 吉A12AB3 identifies a car too.
     #[test]
-    fn a_car_with_capitals_in_its_plate_is_one_car() {
+    fn a_car_with_letters_in_its_plate_counts_once() {
         for (tail, count) in [("2AB3", 1), ("23AB", 1), ("000A", 1), ("XX12", 2), ("**12", 2), ("0000", 2), ("NULL", 2)] {
             let car = json!([{ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": tail, "value": "9", "since": null }]);
             assert_eq!(left("items", &[("office", car.clone()), ("office", car)]).len(), count, "{tail}");
         }
     }
 
-    /// Two plates that end alike were one car.
+    /// Two plates may end in the same digits.
     #[test]
-    fn cars_without_a_value_are_told_apart_by_their_days() {
+    fn distinguishes_cars_without_a_value_by_date() {
         let car = |since: &str| {
-            let told = json!({ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": "8888", "value": null, "since": since });
-            property_key(&serde_json::from_value::<AssetItem>(told).unwrap()).unwrap()
+            let item = json!({ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": "8888", "value": null, "since": since });
+            property_key(&serde_json::from_value::<AssetItem>(item).unwrap()).unwrap()
         };
         assert_ne!(car("2015-03-01"), car("2016-08-09"));
     }

@@ -20,27 +20,27 @@ pub use view::{newest, purge_expired_details, report_for_status, status, version
 
 /// Issues a report for each request whose queries have all ended and whose current answers are not in a report yet. Returns
 /// the number issued.
-pub async fn issue_due(books: &VerificationStore) -> Result<usize, Error> {
+pub async fn issue_due(verifications: &VerificationStore) -> Result<usize, Error> {
     let sql = "SELECT v.request_no, v.version FROM verification v WHERE v.state = 'OPEN' \
                AND NOT EXISTS (SELECT 1 FROM verification_query q WHERE q.request_no = v.request_no \
                     AND COALESCE(q.state IN ('CREATED', 'SENT', 'ACKED'), FALSE)) \
                AND (v.version = 0 OR v.appealed = 1 OR (SELECT COUNT(*) FROM verification_query q WHERE q.request_no = v.request_no AND q.state = 'ANSWERED') \
                     <> (SELECT r.answered FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version))";
     let (mut issued, mut failed) = (0, None);
-    for row in books.store.read(sql, &[]).await? {
-        let mut tries = 1;
+    for row in verifications.store.read(sql, &[]).await? {
+        let mut attempt = 1;
         loop {
-            match issue(books, &row.text(0), row.int(1)).await {
-                Ok(fresh) => {
-                    issued += usize::from(fresh);
+            match issue(verifications, &row.text(0), row.int(1)).await {
+                Ok(is_issued) => {
+                    issued += usize::from(is_issued);
                     break;
                 }
                 // A failing report must not block the others.
-                Err(error) if tries == TRIES => {
+                Err(error) if attempt == TRIES => {
                     failed = Some(error);
                     break;
                 }
-                Err(_) => tries += 1,
+                Err(_) => attempt += 1,
             }
         }
     }
@@ -52,19 +52,19 @@ pub async fn issue_due(books: &VerificationStore) -> Result<usize, Error> {
 /// Partners may hold reports that a database restore has lost, and would mistake a new verdict with the same number for a
 /// duplicate. So after a restore, versions continue from the restore time in Unix seconds. Requests whose authorisation was
 /// signed on a later day are exempt, because they cannot have lost reports.
-async fn next_version(books: &VerificationStore, request_no: &str, version: i64) -> Result<i64, Error> {
-    let Some(restored) = store::restored::last(&books.store).await? else { return Ok(version + 1) };
+async fn next_version(verifications: &VerificationStore, request_no: &str, version: i64) -> Result<i64, Error> {
+    let Some(restored) = store::restored::last(&verifications.store).await? else { return Ok(version + 1) };
     let sql = "SELECT a.signed_at FROM verification v JOIN authorisation a ON a.no = v.authorisation WHERE v.request_no = $1";
-    let rows = books.store.read(sql, &[request_no.into()]).await?;
+    let rows = verifications.store.read(sql, &[request_no.into()]).await?;
     let is_later = rows.first().is_some_and(|row| row.text(0) > clock::day_of(restored));
     Ok(if is_later { version + 1 } else { version.max(restored / 1000) + 1 })
 }
 
 /// Issues the next version of a report. Returns false if another process already has.
-async fn issue(books: &VerificationStore, request_no: &str, version: i64) -> Result<bool, Error> {
-    let next = next_version(books, request_no, version).await?;
-    let mut tx = books.store.begin().await?;
-    books.lock_ledger(&mut tx).await?;
+async fn issue(verifications: &VerificationStore, request_no: &str, version: i64) -> Result<bool, Error> {
+    let next = next_version(verifications, request_no, version).await?;
+    let mut tx = verifications.store.begin().await?;
+    verifications.lock_ledger(&mut tx).await?;
     let moved = tx
         .execute(
             "UPDATE verification SET version = $3, state = 'REPORTED', appealed = 0 WHERE request_no = $1 AND version = $2",
@@ -81,9 +81,9 @@ async fn issue(books: &VerificationStore, request_no: &str, version: i64) -> Res
     let queries = tx.read(sql, &[request_no.into()]).await?;
     let Some(head) = head.first() else { return Ok(false) };
     let report_no = format!("{request_no}-R{next}");
-    let turns = group_by_member(&queries);
-    let mut body = compose(books, head, &turns.iter().map(|turns| in_force(turns)).collect::<Vec<_>>())?;
-    body["appeals"] = appeals(books, &turns, head)?;
+    let groups = group_by_member(&queries);
+    let mut body = compose(verifications, head, &groups.iter().map(|groups| in_force(groups)).collect::<Vec<_>>())?;
+    body["appeals"] = appeals(verifications, &groups, head)?;
     body["corrections"] = corrections(&mut tx, request_no, version).await?;
     body["report_no"] = report_no.as_str().into();
     body["request_no"] = request_no.into();
@@ -98,12 +98,12 @@ async fn issue(books: &VerificationStore, request_no: &str, version: i64) -> Res
         report_no.as_str().into(),
         result.as_str().into(),
         i64::try_from(answered).unwrap_or_default().into(),
-        books.seal(&body).into(),
+        verifications.seal(&body).into(),
         clock::millis().into(),
     ];
     tx.execute(sql, &args).await?;
     let proof = json!({ "report": report_no, "result": result, "coverage": body["coverage"] });
-    books.append_to_ledger(&mut tx, vec![entry(Kind::Reported, request_no, proof)]).await?;
+    verifications.append_to_ledger(&mut tx, vec![entry(Kind::Reported, request_no, proof)]).await?;
     tx.commit().await?;
     Ok(true)
 }
@@ -115,28 +115,28 @@ fn group_by_member(queries: &[Row]) -> Vec<&[Row]> {
 
 /// Returns the newest answered query of a group, or the newest query if none was answered. An unanswered appeal leaves the
 /// earlier answer in force.
-fn in_force(turns: &[Row]) -> &Row {
-    turns.iter().rfind(|row| row.text(2) == "ANSWERED").unwrap_or(&turns[turns.len() - 1])
+fn in_force(rounds: &[Row]) -> &Row {
+    rounds.iter().rfind(|row| row.text(2) == "ANSWERED").unwrap_or(&rounds[rounds.len() - 1])
 }
 
 /// Returns the result of each appeal query: changed, confirmed or unanswered. An appeal's answer has a different reference
 /// date than the request.
-fn appeals(books: &VerificationStore, turns: &[&[Row]], head: &Row) -> Result<Value, Error> {
+fn appeals(verifications: &VerificationStore, rounds: &[&[Row]], head: &Row) -> Result<Value, Error> {
     let request: Value = serde_json::from_str(head.str(4)).unwrap_or_default();
-    let said = |row: &Row| stored::open(books, row.str(4), &request["kinds"]);
-    let mut told = Vec::new();
-    for turns in turns.iter().filter(|turns| turns.len() > 1) {
-        let newest = &turns[turns.len() - 1];
-        let before = in_force(&turns[..turns.len() - 1]);
-        let result = match (newest.text(2) == "ANSWERED", before.text(2) == "ANSWERED") {
+    let answer_of = |row: &Row| stored::open(verifications, row.str(4), &request["kinds"]);
+    let mut results = Vec::new();
+    for rounds in rounds.iter().filter(|rounds| rounds.len() > 1) {
+        let newest = &rounds[rounds.len() - 1];
+        let previous = in_force(&rounds[..rounds.len() - 1]);
+        let result = match (newest.text(2) == "ANSWERED", previous.text(2) == "ANSWERED") {
             (false, _) => "NO_ANSWER",
-            (true, true) if said(newest)?.agrees(&said(before)?) => "CONFIRMED",
+            (true, true) if answer_of(newest)?.agrees(&answer_of(previous)?) => "CONFIRMED",
             (true, _) => "CHANGED",
         };
-        let as_of = Some(in_force(turns).str(7)).filter(|day| !day.is_empty()).unwrap_or_else(|| head.str(0));
-        told.push(json!({ "provider": newest.text(0), "member": newest.int(1), "result": result, "as_of": as_of }));
+        let as_of = Some(in_force(rounds).str(7)).filter(|day| !day.is_empty()).unwrap_or_else(|| head.str(0));
+        results.push(json!({ "provider": newest.text(0), "member": newest.int(1), "result": result, "as_of": as_of }));
     }
-    Ok(Value::Array(told))
+    Ok(Value::Array(results))
 }
 
 /// Lists the providers and members whose answers were corrected since report `version` was issued.

@@ -53,54 +53,54 @@ fn usual_kinds() -> Vec<String> {
 }
 
 impl Request {
-    pub(super) fn check(&self, roll: &ProviderRegistry) -> Result<(), Fault> {
-        let wrong = |pointer: &str, expected: &str| {
-            Err(Fault::new(UNREADABLE, "the request cannot be used").at_pointer(pointer).expected(expected))
+    pub(super) fn check(&self, providers: &ProviderRegistry) -> Result<(), Fault> {
+        let invalid = |pointer: &str, expected: &str| {
+            Err(Fault::new(UNREADABLE, "the request is invalid").at_pointer(pointer).expected(expected))
         };
         let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         if self.request_no.as_deref().is_some_and(|number| number.is_empty() || number.len() > 40 || !plain(number)) {
-            return wrong("/request_no", "1 to 40 letters, digits, hyphens");
+            return invalid("/request_no", "1 to 40 letters, digits, hyphens");
         }
         if self.division.len() != 12 || !self.division.bytes().all(|byte| byte.is_ascii_digit()) {
-            return wrong("/division", "a division code of 12 digits");
+            return invalid("/division", "a division code of 12 digits");
         }
         if self.operator.trim().is_empty() || self.operator.chars().count() > 60 {
-            return wrong("/operator", "who asks, 1 to 60 characters");
+            return invalid("/operator", "the requester's name, 1 to 60 characters");
         }
         if clock::parse_day(&self.as_of).is_none_or(|day| day > clock::today()) {
-            return wrong("/as_of", "a day like 2017-07-03, not in the future");
+            return invalid("/as_of", "a date such as 2017-07-03, not in the future");
         }
         let members = self.members.iter().all(|member| !member.name.trim().is_empty() && !member.id_number.trim().is_empty());
         if self.members.is_empty() || self.members.len() > 50 || !members {
-            return wrong("/members", "1 to 50 persons with name and number");
+            return invalid("/members", "1 to 50 persons with name and number");
         }
         if let Some(at) = self.members.iter().position(|member| !name::is_plausible(&member.name)) {
-            return wrong(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
+            return invalid(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
         }
         if let Some(at) = self.members.iter().position(|member| !is_valid_id_type(&member.id_type)) {
-            return wrong(&format!("/members/{at}/id_type"), EXPECTED_ID_TYPE);
+            return invalid(&format!("/members/{at}/id_type"), EXPECTED_ID_TYPE);
         }
         if let Some(at) = self.members.iter().position(|member| !is_valid_id_number(&member.id_type, &member.id_number)) {
-            return wrong(&format!("/members/{at}/id_number"), EXPECTED_ID_NUMBER);
+            return invalid(&format!("/members/{at}/id_number"), EXPECTED_ID_NUMBER);
         }
         // The limit is per person, so the head count must be right.
         let clashes = |at: &usize| self.members[..*at].iter().any(|earlier| earlier.clashes(&self.members[*at]));
         if let Some(at) = (1..self.members.len()).find(clashes) {
-            return wrong(&format!("/members/{at}/id_number"), "each person once, with a number of their own");
+            return invalid(&format!("/members/{at}/id_number"), "each person once, with a number of their own");
         }
         // An unparsable amount would count as nothing declared, or as no limit.
         let amount = |text: &String| money::yuan(text).is_ok_and(|yuan| !yuan.starts_with('-'));
         if !self.standard_month.iter().all(amount) {
-            return wrong("/standard_month", "an amount like 480.00");
+            return invalid("/standard_month", "an amount like 480.00");
         }
         if !self.declared.values().all(amount) {
-            return wrong("/declared", "amounts like 1000.00, by kind");
+            return invalid("/declared", "amounts like 1000.00, by kind");
         }
         if self.declares_misspelt() {
-            return wrong("/declared", "kinds of query, like DEPOSIT");
+            return invalid("/declared", "query kinds, such as DEPOSIT");
         }
-        if let Some(at) = self.providers.iter().position(|provider| roll.find(provider).is_none()) {
-            return wrong(&format!("/providers/{at}"), "codes of providers, like ICBC");
+        if let Some(at) = self.providers.iter().position(|provider| providers.find(provider).is_none()) {
+            return invalid(&format!("/providers/{at}"), "codes of providers, like ICBC");
         }
         Ok(())
     }
@@ -109,11 +109,11 @@ impl Request {
     /// names, such as cash or cattle, are ignored.
     fn declares_misspelt(&self) -> bool {
         let Some(list) = CodeLists::embedded().get("query_kind") else { return false };
-        let is_something = |said: &str| money::yuan(said).is_ok_and(|yuan| yuan != "0.00");
-        let unknown = self.declared.iter().filter(|(name, said)| list.find(name).is_none() && is_something(said));
+        let is_something = |amount: &str| money::yuan(amount).is_ok_and(|yuan| yuan != "0.00");
+        let unknown = self.declared.iter().filter(|(name, amount)| list.find(name).is_none() && is_something(amount));
         let unknown: Vec<String> = unknown.map(|(name, _)| name.to_uppercase()).collect();
-        let asked = self.kinds.iter().filter_map(|kind| list.find(kind));
-        asked.filter(|kind| !self.declared.keys().any(|name| is_same_kind(name, &kind.code))).any(|kind| {
+        let requested = self.kinds.iter().filter_map(|kind| list.find(kind));
+        requested.filter(|kind| !self.declared.keys().any(|name| is_same_kind(name, &kind.code))).any(|kind| {
             let stem = kind.code.get(..5).unwrap_or(kind.code.as_str());
             let is_near = |name: &String| {
                 name.contains(stem) || name.contains(kind.zh.as_str()) || strsim::damerau_levenshtein(name, &kind.code) <= 1

@@ -31,8 +31,8 @@ pub fn query_no(keys: &Keys, request_no: &str, subject: &Subject, provider: &str
 
 /// Returns the string that replaces the provider code in an appeal's query numbers. It includes the reference date, because a
 /// restored database may reuse a round number and answer files carry no date.
-pub(in crate::verification) fn appeal_provider_key(provider: &str, turn: i64, as_of: &str) -> String {
-    format!("{provider}/{turn}/{as_of}")
+pub(in crate::verification) fn appeal_provider_key(provider: &str, round: i64, as_of: &str) -> String {
+    format!("{provider}/{round}/{as_of}")
 }
 
 /// Returns a keyed hash of a request's content.
@@ -47,11 +47,12 @@ pub(super) fn legacy_content_hash(request: &Request) -> String {
 
 /// Returns a request's own number, or a number derived from its content. A request numbered by data format 1 keeps that
 /// number.
-pub(super) async fn request_number(books: &VerificationStore, request: &Request) -> Result<String, Error> {
+pub(super) async fn request_number(verifications: &VerificationStore, request: &Request) -> Result<String, Error> {
     if let Some(own) = &request.request_no {
         return Ok(own.clone());
     }
     let former = format!("HD-{}", legacy_content_hash(request));
-    let rows = books.store.read("SELECT state FROM verification WHERE request_no = $1", &[former.as_str().into()]).await?;
-    Ok(if rows.is_empty() { format!("HD-{}", content_hash(&books.keys, request)) } else { former })
+    let rows =
+        verifications.store.read("SELECT state FROM verification WHERE request_no = $1", &[former.as_str().into()]).await?;
+    Ok(if rows.is_empty() { format!("HD-{}", content_hash(&verifications.keys, request)) } else { former })
 }

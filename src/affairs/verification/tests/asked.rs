@@ -1,4 +1,4 @@
-//! Who is asked, how often and until when, and the five fields that leave.
+//! Tests of which providers are queried, with which retries and deadlines, and which fields they get.
 
 use base::{agreements::partner::AnswerDeadline, clock};
 use serde_json::{Value, json};
@@ -14,12 +14,18 @@ use super::{
 };
 
 #[tokio::test]
-async fn partner_files_say_who_answers_what() {
-    let desk = desk().await;
-    let asked = |kind: &str| {
-        desk.books.roll.providers_for(&[kind.to_owned()], &[]).iter().map(|source| source.code().to_owned()).collect::<Vec<_>>()
+async fn partner_files_define_which_provider_answers_each_kind() {
+    let fixture = desk().await;
+    let providers_for = |kind: &str| {
+        fixture
+            .books
+            .roll
+            .providers_for(&[kind.to_owned()], &[])
+            .iter()
+            .map(|source| source.code().to_owned())
+            .collect::<Vec<_>>()
     };
-    assert_eq!((asked("DEPOSIT").len(), asked("WEALTH").len()), (17, 17));
+    assert_eq!((providers_for("DEPOSIT").len(), providers_for("WEALTH").len()), (17, 17));
     for (kind, provider) in [
         ("VEHICLE", "public-security"),
         ("TAX", "tax"),
@@ -29,9 +35,9 @@ async fn partner_files_say_who_answers_what() {
         ("WAGE", "hrss"),
         ("BUSINESS", "industry-commerce"),
     ] {
-        assert_eq!(asked(kind), [provider], "{kind}");
+        assert_eq!(providers_for(kind), [provider], "{kind}");
     }
-    assert_eq!(desk.books.roll.find("ICBC").unwrap().partner, "bank-icbc");
+    assert_eq!(fixture.books.roll.find("ICBC").unwrap().partner, "bank-icbc");
 }
 
 fn car(query: &Value) -> Reply {
@@ -39,73 +45,79 @@ fn car(query: &Value) -> Reply {
         "answers": [{ "name": "小型轿车", "number": "吉A12345", "since": "2015-03-01" }] }))
 }
 
-/// One request, one report over all who were asked; it names who has not answered.
+/// One report covers all providers, and names those that did not answer.
 #[tokio::test]
-async fn vehicles_are_asked_beside_seventeen_banks() {
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({ "scope": ["DEPOSIT", "WEALTH", "VEHICLE", "TAX"] })))
+async fn queries_departments_together_with_seventeen_banks() {
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({ "scope": ["DEPOSIT", "WEALTH", "VEHICLE", "TAX"] })))
         .await
         .unwrap()
         .unwrap();
-    let begun = begin(&desk.books, &ask(json!({ "kinds": ["DEPOSIT", "VEHICLE", "TAX"] })), "operator").await.unwrap();
-    assert_eq!(begun, RequestOutcome::Open { request_no: "HD1".to_owned(), queries: 19 });
-    let street = Street::new(&[("public-security", car), ("ICBC", away)]);
+    let outcome = begin(&fixture.books, &ask(json!({ "kinds": ["DEPOSIT", "VEHICLE", "TAX"] })), "operator").await.unwrap();
+    assert_eq!(outcome, RequestOutcome::Open { request_no: "HD1".to_owned(), queries: 19 });
+    let fakes = Street::new(&[("public-security", car), ("ICBC", away)]);
     for days in [0, 20] {
         let now = clock::millis() + days * clock::DAY_MS;
-        pass(&desk.books, &desk.agreements, &street.providers(), now).await.unwrap();
+        pass(&fixture.books, &fixture.agreements, &fakes.providers(), now).await.unwrap();
     }
-    let report = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
+    let report = report::newest(&fixture.books, "HD1").await.unwrap().unwrap();
     let missing: Vec<&Value> = report["coverage"]["missing"].as_array().unwrap().iter().map(|one| &one["provider"]).collect();
     assert_eq!((missing, &report["result"]), (vec![&json!("ICBC"), &json!("tax")], &json!("PARTIAL")));
     assert_eq!(report["by_kind"], json!([{ "kind": "VEHICLE", "found": null, "count": 1, "declared": null }]));
     assert_eq!(report["discrepancies"], json!([{ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" }]));
 }
 
-/// What a provider owes, with its deadline; a query that it has lost comes again.
 #[tokio::test]
-async fn a_provider_sees_what_it_owes_and_may_have_it_again() {
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
-    begin(&desk.books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
-    let street = Street::new(&[("CMB", |_| Reply::Acknowledged)]);
-    let next = async || pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap().sent;
+async fn a_provider_can_list_open_queries_and_have_them_resent() {
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&fixture.books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
+    let fakes = Street::new(&[("CMB", |_| Reply::Acknowledged)]);
+    let next = async || pass(&fixture.books, &fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap().sent;
     assert_eq!((next().await, next().await), (1, 0));
-    let event = street.banks["CMB"].asked.lock().unwrap()[0].clone();
-    let owed = outstanding::list(&desk.books, "CMB", (0, ""), 10).await.unwrap();
+    let event = fakes.banks["CMB"].asked.lock().unwrap()[0].clone();
+    let open = outstanding::list(&fixture.books, "CMB", (0, ""), 10).await.unwrap();
     let delivery = event.deliveryid.as_ref().unwrap().as_str();
-    assert_eq!((&owed[0].shown["delivery_id"], &owed[0].shown["due_at"]), (&json!(delivery), &json!(event.dueat)));
-    assert!(outstanding::list(&desk.books, "ICBC", (0, ""), 10).await.unwrap().is_empty());
-    for id in [owed[0].number.as_str(), delivery] {
-        let again =
-            outstanding::resend(&desk.books, &desk.agreements, "CMB", id, outstanding::QueryTransport::Called).await.unwrap();
-        std::assert_matches!(again, outstanding::ResendOutcome::Sent);
+    assert_eq!((&open[0].shown["delivery_id"], &open[0].shown["due_at"]), (&json!(delivery), &json!(event.dueat)));
+    assert!(outstanding::list(&fixture.books, "ICBC", (0, ""), 10).await.unwrap().is_empty());
+    for id in [open[0].number.as_str(), delivery] {
+        let resent = outstanding::resend(&fixture.books, &fixture.agreements, "CMB", id, outstanding::QueryTransport::Called)
+            .await
+            .unwrap();
+        std::assert_matches!(resent, outstanding::ResendOutcome::Sent);
         assert_eq!((next().await, next().await), (1, 0));
     }
-    let boxed =
-        outstanding::resend(&desk.books, &desk.agreements, "CMB", delivery, outstanding::QueryTransport::Mailbox).await.unwrap();
-    std::assert_matches!(boxed, outstanding::ResendOutcome::Event(again) if again.deliveryid == event.deliveryid);
+    let to_mailbox =
+        outstanding::resend(&fixture.books, &fixture.agreements, "CMB", delivery, outstanding::QueryTransport::Mailbox)
+            .await
+            .unwrap();
+    std::assert_matches!(to_mailbox, outstanding::ResendOutcome::Event(again) if again.deliveryid == event.deliveryid);
     std::assert_matches!(
-        outstanding::resend(&desk.books, &desk.agreements, "ICBC", delivery, outstanding::QueryTransport::Mailbox).await.unwrap(),
+        outstanding::resend(&fixture.books, &fixture.agreements, "ICBC", delivery, outstanding::QueryTransport::Mailbox)
+            .await
+            .unwrap(),
         outstanding::ResendOutcome::None
     );
-    // A partner that was paused could have every open query laid into its mailbox.
-    control::pause(&desk.books.store, &desk.books.keys.ledger, PauseTarget::Partner, "bank-cmb", ("li", "")).await.unwrap();
-    let boxed =
-        outstanding::resend(&desk.books, &desk.agreements, "CMB", delivery, outstanding::QueryTransport::Mailbox).await.unwrap();
-    std::assert_matches!(boxed, outstanding::ResendOutcome::Paused);
+    // A paused partner cannot have queries put into its mailbox.
+    control::pause(&fixture.books.store, &fixture.books.keys.ledger, PauseTarget::Partner, "bank-cmb", ("li", "")).await.unwrap();
+    let to_mailbox =
+        outstanding::resend(&fixture.books, &fixture.agreements, "CMB", delivery, outstanding::QueryTransport::Mailbox)
+            .await
+            .unwrap();
+    std::assert_matches!(to_mailbox, outstanding::ResendOutcome::Paused);
 }
 
 #[tokio::test]
 async fn a_bank_sees_five_fields_and_nothing_else() {
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
-    begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
-    let street = Street::new(&[]);
-    pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&fixture.books, &ask(json!({})), "operator").await.unwrap();
+    let fakes = Street::new(&[]);
+    pass(&fixture.books, &fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap();
     let mut numbers = std::collections::BTreeSet::new();
-    for (_, bank) in street.banks.iter().filter(|(code, _)| *code != "public-security") {
-        let asked = bank.asked.lock().unwrap();
-        let [query] = asked.as_slice() else { panic!("one query") };
+    for (_, bank) in fakes.banks.iter().filter(|(code, _)| *code != "public-security") {
+        let queries = bank.asked.lock().unwrap();
+        let [query] = queries.as_slice() else { panic!("one query") };
         let record = query.data.record.as_object().unwrap();
         assert_eq!(record.keys().collect::<Vec<_>>(), ["as_of", "query_no", "subject"]);
         assert_eq!(record["subject"].as_object().unwrap().keys().collect::<Vec<_>>(), ["id_number", "id_type", "name"]);
@@ -119,81 +131,81 @@ async fn a_bank_sees_five_fields_and_nothing_else() {
 
 #[tokio::test]
 async fn an_unreachable_bank_gets_the_same_number_again() {
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
-    begin(&desk.books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
-    let street = Street::new(&[("CMB", away)]);
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&fixture.books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
+    let fakes = Street::new(&[("CMB", away)]);
     let now = clock::millis();
     for step in 0..4 {
-        pass(&desk.books, &desk.agreements, &street.providers(), now + step * 60_000).await.unwrap();
+        pass(&fixture.books, &fixture.agreements, &fakes.providers(), now + step * 60_000).await.unwrap();
     }
-    let asked = street.banks["CMB"].asked.lock().unwrap();
-    assert_eq!(asked.len(), 4);
-    assert!(asked.iter().all(|query| query.data.record["query_no"] == asked[0].data.record["query_no"]));
+    let queries = fakes.banks["CMB"].asked.lock().unwrap();
+    assert_eq!(queries.len(), 4);
+    assert!(queries.iter().all(|query| query.data.record["query_no"] == queries[0].data.record["query_no"]));
 }
 
 #[test]
 fn batch_answers_are_due_after_five_workdays() {
     use time::macros::date;
     let due = request::due(AnswerDeadline::Workdays(5), date!(2017 - 09 - 28), 0);
-    // Friday 29 and Saturday 30 September (worked), then the week of the National Day; 9, 10 and 11 October.
+    // Friday 29 and Saturday 30 September were working days. After the National Day week come 9, 10 and 11 October.
     assert_eq!(clock::rfc3339_of(due), "2017-10-11T17:00:00+08:00");
     assert_eq!(request::due(AnswerDeadline::Time(std::time::Duration::from_secs(7200)), date!(2017 - 09 - 28), 0), 7_200_000);
 }
 
-/// The console said that it was sent again, and nothing left for a bank that had acknowledged its query.
+/// A reminder must also reach a bank that has acknowledged its query.
 #[tokio::test]
-async fn a_reminder_reaches_who_has_acknowledged_and_is_sent_once() {
+async fn a_reminder_resends_acknowledged_queries_once() {
     fn later(_: &Value) -> Reply {
         Reply::Acknowledged
     }
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
-    begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
-    let (street, now) = (Street::new(&[("ICBC", later)]), clock::millis());
-    for (minutes, open, packets) in [(0, 17, 17), (30, 1, 18), (31, 1, 18)] {
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&fixture.books, &ask(json!({})), "operator").await.unwrap();
+    let (fakes, now) = (Street::new(&[("ICBC", later)]), clock::millis());
+    for (minutes, open, sent) in [(0, 17, 17), (30, 1, 18), (31, 1, 18)] {
         let at = now + minutes * 60_000;
-        let mut tx = desk.books.store.begin().await.unwrap();
+        let mut tx = fixture.books.store.begin().await.unwrap();
         assert_eq!(outstanding::remind(&mut tx, "HD1", at).await.unwrap(), open);
         tx.commit().await.unwrap();
-        pass(&desk.books, &desk.agreements, &street.providers(), at).await.unwrap();
-        assert_eq!(street.packets(), packets, "{minutes}");
+        pass(&fixture.books, &fixture.agreements, &fakes.providers(), at).await.unwrap();
+        assert_eq!(fakes.packets(), sent, "{minutes}");
     }
-    // A reminder after the last day cancelled what the bank had taken, and the report said INVALID.
-    desk.books.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
+    // A reminder after the authorisation has expired must not cancel acknowledged queries.
+    fixture.books.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
     let at = now + 3_600_000;
-    let mut tx = desk.books.store.begin().await.unwrap();
+    let mut tx = fixture.books.store.begin().await.unwrap();
     assert_eq!(outstanding::remind(&mut tx, "HD1", at).await.unwrap(), 0);
     tx.commit().await.unwrap();
-    assert_eq!(pass(&desk.books, &desk.agreements, &street.providers(), at).await.unwrap().cancelled, 0);
+    assert_eq!(pass(&fixture.books, &fixture.agreements, &fakes.providers(), at).await.unwrap().cancelled, 0);
 }
 
 #[tokio::test]
-async fn a_conflict_refuses_the_first_try_only() {
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
-    begin(&desk.books, &ask(json!({})), "operator").await.unwrap();
+async fn a_conflict_is_a_rejection_only_on_the_first_attempt() {
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&fixture.books, &ask(json!({})), "operator").await.unwrap();
     let lost: Behaviour = |_| Reply::Unavailable(base::error::Fault::new(super::super::UNAVAILABLE, "no answer"));
     let conflict: Behaviour = |_| Reply::Conflict;
     for (minutes, icbc) in [(0, lost), (10, conflict)] {
-        let street = Street::new(&[("ICBC", icbc), ("ABC", conflict)]);
-        pass(&desk.books, &desk.agreements, &street.providers(), clock::millis() + minutes * 60_000).await.unwrap();
+        let fakes = Street::new(&[("ICBC", icbc), ("ABC", conflict)]);
+        pass(&fixture.books, &fixture.agreements, &fakes.providers(), clock::millis() + minutes * 60_000).await.unwrap();
     }
     let sql = "SELECT state FROM verification_query WHERE provider IN ('ABC', 'ICBC') ORDER BY provider";
-    let states: Vec<String> = desk.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    let states: Vec<String> = fixture.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
     assert_eq!(states, ["REFUSED", "ACKED"]);
 }
 
-/// An office that names its clerks by their identity numbers had these in the ledger for ever, also of a request that was refused.
+/// Some offices identify clerks by ID number, and the ledger is permanent, even for rejected requests.
 #[tokio::test]
-async fn the_number_of_whoever_asks_is_not_kept() {
-    let desk = desk().await;
-    authorisation::submit_synthetic(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+async fn redacts_the_operators_id_number() {
+    let fixture = desk().await;
+    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
     for (number, signed) in [("HD1", "SQ1"), ("HD2", "SQ2")] {
         let request = ask(json!({ "request_no": number, "authorisation": signed, "operator": "li 220171199008210137" }));
-        begin(&desk.books, &request, "operator").await.unwrap();
+        begin(&fixture.books, &request, "operator").await.unwrap();
     }
     let sql = "SELECT operator FROM verification UNION ALL SELECT body FROM ledger WHERE kind IN ('asked', 'refused')";
-    let kept: Vec<String> = desk.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
-    assert!(kept.len() == 4 && kept.iter().all(|text| text.contains("li ***")), "{kept:?}");
+    let stored: Vec<String> = fixture.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    assert!(stored.len() == 4 && stored.iter().all(|text| text.contains("li ***")), "{stored:?}");
 }

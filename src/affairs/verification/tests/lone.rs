@@ -1,4 +1,4 @@
-//! The folder of a bank, with one file.
+//! A fake bank folder that contains one file.
 
 use std::cell::Cell;
 
@@ -11,13 +11,13 @@ use super::super::{
 };
 
 thread_local! {
-    /// How often the test of this thread has had a file removed.
+    /// Number of file deletions in this thread's test.
     pub(super) static REMOVED: Cell<usize> = const { Cell::new(0) };
-    /// How often it has had an `.ERR` put.
+    /// Number of `.ERR` files uploaded.
     pub(super) static TOLD: Cell<usize> = const { Cell::new(0) };
-    /// Whether signatures fit.
+    /// Whether signatures are valid.
     pub(super) static SIGNED: Cell<bool> = const { Cell::new(true) };
-    /// Whether files cannot be removed.
+    /// Whether deleting files fails.
     pub(super) static STUCK: Cell<bool> = const { Cell::new(false) };
 }
 

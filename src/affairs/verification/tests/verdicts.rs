@@ -1,4 +1,4 @@
-//! Answers and requests as other people's programs write them, and the verdicts that follow. The limit is 11,520 yuan.
+//! Tests of the verdicts for answers and requests in the forms that other systems write. The limit is 11,520 yuan.
 
 use base::clock;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use super::{
     Desk, Street, WIFE, ask, desk, paper,
 };
 
-/// A desk that asks one provider again and again.
+/// A fixture that submits a series of requests, each to one provider.
 struct Trial {
     desk: Desk,
     count: usize,
@@ -22,31 +22,31 @@ struct Trial {
 
 impl Trial {
     async fn new() -> Self {
-        let desk = desk().await;
+        let fixture = desk().await;
         let scope = json!({ "scope": ["DEPOSIT", "WEALTH", "SECURITY", "VEHICLE"] });
-        authorisation::submit_synthetic(&desk.books, &paper(scope)).await.unwrap().unwrap();
-        Self { desk, count: 0 }
+        authorisation::submit_synthetic(&fixture.books, &paper(scope)).await.unwrap().unwrap();
+        Self { desk: fixture, count: 0 }
     }
 
-    /// The report after these answers, or the place of the first refusal.
+    /// Returns the report after these answers, or the JSON pointer of the first rejection.
     async fn report(&mut self, provider: &str, mut change: Value, answers: &[Value]) -> Result<Value, String> {
         self.count += 1;
-        let (books, number) = (&self.desk.books, format!("HD{}", self.count));
+        let (verifications, number) = (&self.desk.books, format!("HD{}", self.count));
         change["request_no"] = json!(number);
         change["providers"] = json!([provider]);
-        begin(books, &ask(change), "operator").await.map_err(|fault| fault.place.pointer.unwrap())?;
+        begin(verifications, &ask(change), "operator").await.map_err(|fault| fault.place.pointer.unwrap())?;
         let subject = Subject::resident("王建国", WIFE);
         for more in answers {
-            let query = query_no(&books.keys, &number, &subject, provider);
+            let query = query_no(&verifications.keys, &number, &subject, provider);
             let mut value = json!({ "query_no": query, "subject": subject, "outcome": "FOUND" });
             value.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-            if let AnswerOutcome::Refused(fault) = answer::accept_answer(books, provider, &value).await.unwrap() {
+            if let AnswerOutcome::Refused(fault) = answer::accept_answer(verifications, provider, &value).await.unwrap() {
                 return Err(fault.place.pointer.unwrap());
             }
         }
-        let street = Street::new(&[("CMB", |_| Reply::Acknowledged)]);
-        pass(books, &self.desk.agreements, &street.providers(), clock::millis()).await.unwrap();
-        Ok(report::newest(books, &number).await.unwrap().unwrap())
+        let fakes = Street::new(&[("CMB", |_| Reply::Acknowledged)]);
+        pass(verifications, &self.desk.agreements, &fakes.providers(), clock::millis()).await.unwrap();
+        Ok(report::newest(verifications, &number).await.unwrap().unwrap())
     }
 }
 
@@ -55,8 +55,8 @@ fn has(account: Value) -> Value {
 }
 
 #[tokio::test]
-async fn money_counts_once_however_it_is_told() {
-    let mut trial = Trial::new().await;
+async fn counts_money_once_in_any_representation() {
+    let mut harness = Trial::new().await;
     for (answer, result, total) in [
         (has(json!({ "kind": "WEALTH", "name": "稳利", "value": "1000000.00" })), "EXCEED", "1000000.00"),
         (has(json!({ "account_type": "4", "balance": "8000.00", "wealth_value": "8000.00" })), "WITHIN", "8000.00"),
@@ -64,73 +64,72 @@ async fn money_counts_once_however_it_is_told() {
         (has(json!({ "balance": "11520.01" })), "EXCEED", "11520.01"),
         (json!({ "as_of": "20170630", "totals": { "deposit_total": "5" }, "answers": [{ "balance": "5" }] }), "WITHIN", "5.00"),
     ] {
-        let report = trial.report("CMB", json!({ "declared": {} }), &[answer]).await.unwrap();
+        let report = harness.report("CMB", json!({ "declared": {} }), &[answer]).await.unwrap();
         assert_eq!((&report["result"], &report["total"]), (&json!(result), &json!(total)), "{report}");
     }
     let depots = json!({ "answers": [{ "value": "90000.00" }, { "value": "-85000.00" }] });
-    let report = trial.report("securities", json!({ "kinds": ["SECURITY"] }), &[depots]).await.unwrap();
-    assert_eq!(report["total"], "90000.00", "a debt takes no asset away");
+    let report = harness.report("securities", json!({ "kinds": ["SECURITY"] }), &[depots]).await.unwrap();
+    assert_eq!(report["total"], "90000.00", "a debt does not offset an asset");
 }
 
-/// A million dollars were within the limit.
 #[tokio::test]
-async fn nobody_is_within_the_limit_beside_foreign_money_that_may_exceed_it() {
-    let mut trial = Trial::new().await;
+async fn foreign_currency_that_may_exceed_the_limit_prevents_within() {
+    let mut harness = Trial::new().await;
     let million = json!([{ "currency": "USD", "total": "1000000.00" }]);
     for (yuan, dollars, result, totals) in [
         ("5", "1000000", "PARTIAL", million.clone()),
         ("20000", "1000000", "EXCEED", million),
         ("5", "100", "WITHIN", json!([{ "currency": "USD", "total": "100.00" }])),
-        // At 30 yuan each these dollars are 11,490 yuan.
+        // At 30 yuan each, these dollars are worth 11,490 yuan.
         ("30", "383", "WITHIN", json!([{ "currency": "USD", "total": "383.00" }])),
         ("30.01", "383", "PARTIAL", json!([{ "currency": "USD", "total": "383.00" }])),
         ("5", "0", "WITHIN", json!([])),
         ("5", "-70", "WITHIN", json!([])),
     ] {
         let answer = json!({ "answers": [{ "balance": yuan }, { "currency": "USD", "balance": dollars }] });
-        let report = trial.report("CMB", json!({}), &[answer]).await.unwrap();
+        let report = harness.report("CMB", json!({}), &[answer]).await.unwrap();
         assert_eq!((&report["result"], &report["foreign_totals"]), (&json!(result), &totals), "{report}");
     }
     let gold = [has(json!({ "currency": "XAU", "balance": "1" }))];
-    assert_eq!(trial.report("CMB", json!({}), &gold).await.unwrap()["result"], "PARTIAL", "metals have no bound");
+    assert_eq!(harness.report("CMB", json!({}), &gold).await.unwrap()["result"], "PARTIAL", "metals have no bound");
 }
 
 #[tokio::test]
-async fn what_would_hide_money_is_refused() {
-    let mut trial = Trial::new().await;
+async fn rejects_answers_that_could_hide_money() {
+    let mut harness = Trial::new().await;
     let with = |field: &str, value: &str, balance: &str| json!({ field: value, "answers": [{ "balance": balance }] });
     let stale = vec![with("answered_at", "2017-07-03T10:00:00", "90000"), with("answered_at", "2017-07-03T09:00:00", "1")];
     for (answers, pointer) in [
         (vec![has(json!({ "kind": "WEALTH", "name": "稳利" }))], "/answers/0/value"),
         (vec![json!({ "outcome": "NONE", "totals": { "deposit_total": "1000000.00" } })], "/totals/deposit_total"),
         (vec![with("as_of", "2017-07-31", "1")], "/as_of"),
-        // A Thursday for a Friday.
+        // A balance of Thursday for a query about Friday.
         (vec![with("as_of", "2017-06-29", "1")], "/as_of"),
         (stale, "/answered_at"),
     ] {
-        assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), pointer);
+        assert_eq!(harness.report("CMB", json!({}), &answers).await.unwrap_err(), pointer);
     }
     let none = [json!({ "outcome": "NONE", "totals": { "deposit_total": "90000.00" } })];
-    assert_eq!(trial.report("securities", json!({ "kinds": ["SECURITY"] }), &none).await.unwrap_err(), "/totals/deposit_total");
-    assert_eq!(trial.report("CMB", json!({ "declared": { "DEPOSITS": "1000.00" } }), &[]).await.unwrap_err(), "/declared");
+    assert_eq!(harness.report("securities", json!({ "kinds": ["SECURITY"] }), &none).await.unwrap_err(), "/totals/deposit_total");
+    assert_eq!(harness.report("CMB", json!({ "declared": { "DEPOSITS": "1000.00" } }), &[]).await.unwrap_err(), "/declared");
 }
 
-/// Shares that were bought after the day made the household exceed the limit on it.
+/// Shares bought after the reference date must not count as owned on it.
 #[tokio::test]
-async fn what_was_not_yet_owned_is_refused() {
-    let mut trial = Trial::new().await;
+async fn rejects_assets_acquired_after_the_reference_date() {
+    let mut harness = Trial::new().await;
     for (value, since, refused) in
         [("90000", "2017-07-01", Some("/answers/1/since")), ("90000", "2017-06-30", None), ("0", "2017-07-01", None)]
     {
         let depots = json!({ "answers": [{ "value": "5" }, { "value": value, "since": since }] });
-        let report = trial.report("securities", json!({ "kinds": ["SECURITY"] }), &[depots]).await;
+        let report = harness.report("securities", json!({ "kinds": ["SECURITY"] }), &[depots]).await;
         assert_eq!(report.err().as_deref(), refused, "{value} since {since}");
     }
 }
 
 #[tokio::test]
-async fn what_changes_no_verdict_is_taken() {
-    let mut trial = Trial::new().await;
+async fn accepts_inconsistencies_that_cannot_change_the_verdict() {
+    let mut harness = Trial::new().await;
     let with = |field: &str, value: Value| json!({ field: value, "answers": [{ "balance": "5" }] });
     let product = json!([{ "kind": "WEALTH", "name": "稳利", "value": "70" }]);
     let partial = json!({ "outcome": "PARTIAL", "totals": { "deposit_total": "9" }, "answers": [{ "balance": "5" }] });
@@ -139,7 +138,7 @@ async fn what_changes_no_verdict_is_taken() {
     for (change, answers) in [
         (json!({ "declared": { "DEPOSIT": "5", "CASH": "200", "WEALTHS": "0" } }), vec![has(json!({ "balance": "5" }))]),
         (json!({}), vec![json!({ "outcome": "NONE", "as_of": "2017-07-03" })]),
-        // A Friday for a Sunday.
+        // A balance of Friday for a query about Sunday.
         (json!({ "as_of": "2017-07-02" }), vec![with("as_of", json!("2017-06-30"))]),
         (json!({}), vec![with("answered_at", json!("2017-07-03T10:00:00")), with("answered_at", json!("2017-07-03"))]),
         (json!({}), vec![json!({ "totals": { "wealth_total": "70" }, "answers": product })]),
@@ -148,30 +147,30 @@ async fn what_changes_no_verdict_is_taken() {
         (json!({}), vec![partial]),
         (json!({}), vec![overdrawn]),
     ] {
-        assert_eq!(trial.report("CMB", change, &answers).await.err(), None, "{answers:?}");
+        assert_eq!(harness.report("CMB", change, &answers).await.err(), None, "{answers:?}");
     }
 }
 
 #[tokio::test]
-async fn a_report_says_nothing_of_what_was_not_asked_or_given() {
-    let mut trial = Trial::new().await;
+async fn a_report_omits_kinds_and_limits_that_were_not_requested() {
+    let mut harness = Trial::new().await;
     let deposit = json!({ "balance": "500.00", "large_outflows": [{ "amount": "50000.00" }] });
     let all = [json!({ "answers": [deposit, { "currency": "USD", "balance": "5" }, { "account_type": "4", "balance": "70" }] })];
-    let report = trial.report("CMB", json!({ "kinds": ["WEALTH"] }), &all).await.unwrap();
+    let report = harness.report("CMB", json!({ "kinds": ["WEALTH"] }), &all).await.unwrap();
     assert_eq!(report["by_kind"], json!([{ "kind": "WEALTH", "found": "70.00", "declared": null }]));
     assert_eq!((&report["large_outflows"], &report["foreign_currencies"]), (&json!(0), &json!([])));
-    let report = trial.report("CMB", json!({ "standard_month": "0", "declared": {} }), &all).await.unwrap();
+    let report = harness.report("CMB", json!({ "standard_month": "0", "declared": {} }), &all).await.unwrap();
     assert_eq!((&report["result"], &report["total"]), (&Value::Null, &json!("570.00")));
     let car = [has(json!({ "name": "小型轿车", "value": "900000.00" }))];
-    let report = trial.report("public-security", json!({ "kinds": ["VEHICLE"], "declared": {} }), &car).await.unwrap();
-    assert_eq!(report["result"], Value::Null, "nobody was asked about money");
+    let report = harness.report("public-security", json!({ "kinds": ["VEHICLE"], "declared": {} }), &car).await.unwrap();
+    assert_eq!(report["result"], Value::Null, "no financial kind was requested");
 }
 
-/// One person counted as two and halved the money of each; two counted as one.
+/// The limit is per person, so counting one person twice or two persons once changes the verdict.
 #[tokio::test]
-async fn a_number_is_one_person() {
+async fn each_id_number_must_be_one_person() {
     const OLD: &str = "220171700101005";
-    let mut trial = Trial::new().await;
+    let mut harness = Trial::new().await;
     let person = |name: &str, id_type: &str, number: &str| json!({ "name": name, "id_type": id_type, "id_number": number });
     let head = person("王建国", "01", WIFE);
     for members in [
@@ -181,92 +180,99 @@ async fn a_number_is_one_person() {
         json!([person("王建国", "03", "E10345678"), person("王建国", "99", "E10345678")]),
         json!([person("王大宝", "99", "X1"), person("王小宝", "99", "X1")]),
     ] {
-        assert_eq!(trial.report("CMB", json!({ "members": members }), &[]).await.unwrap_err(), "/members/1/id_number");
+        assert_eq!(harness.report("CMB", json!({ "members": members }), &[]).await.unwrap_err(), "/members/1/id_number");
     }
-    // Banks were asked with these as they are written.
+    // These would be sent to banks unchanged.
     for id_type in ["1", "居民身份证", "ID", ""] {
         let members = json!({ "members": [person("王建国", id_type, WIFE)] });
         assert_eq!(authorisation::check(&paper(members.clone())).unwrap_err().place.pointer.unwrap(), "/members/0/id_type");
-        assert_eq!(trial.report("CMB", members, &[]).await.unwrap_err(), "/members/0/id_type");
+        assert_eq!(harness.report("CMB", members, &[]).await.unwrap_err(), "/members/0/id_type");
     }
     let renamed = json!({ "members": [head, person("王卫东", "01", WIFE)] });
-    assert_eq!(trial.report("CMB", renamed, &[json!({ "outcome": "NONE" })]).await.unwrap()["members"], 1, "a former name");
+    assert_eq!(harness.report("CMB", renamed, &[json!({ "outcome": "NONE" })]).await.unwrap()["members"], 1, "a former name");
     let old = json!({ "subject": { "name": "王建国", "id_number": OLD }, "answers": [{ "balance": "5" }] });
-    assert_eq!(trial.report("CMB", json!({}), &[old]).await.unwrap()["total"], "5.00", "an old account has the old number");
+    assert_eq!(harness.report("CMB", json!({}), &[old]).await.unwrap()["total"], "5.00", "an old account has the old number");
 }
 
-/// Banks were asked for it as it was typed, found nothing, and the household was `WITHIN`.
+/// Banks would find nothing, and the household would appear to be `WITHIN`.
 #[tokio::test]
-async fn a_mistyped_identity_number_is_refused() {
-    let mut trial = Trial::new().await;
+async fn rejects_a_mistyped_id_number() {
+    let mut harness = Trial::new().await;
     let members =
         |id_type: &str, number: &str| json!({ "members": [{ "name": "王建国", "id_type": id_type, "id_number": number }] });
     for number in ["220171197001010054", "220171197001010000", "22017119700101005", "2.20171E+17", "'220171197001010053", "无"] {
         let refused = authorisation::check(&paper(members("01", number))).unwrap_err();
         assert_eq!(refused.place.pointer.unwrap(), "/members/0/id_number", "{number}");
-        assert_eq!(trial.report("CMB", members("01", number), &[]).await.unwrap_err(), "/members/0/id_number", "{number}");
+        assert_eq!(harness.report("CMB", members("01", number), &[]).await.unwrap_err(), "/members/0/id_number", "{number}");
         assert!(authorisation::check(&paper(members("99", number))).is_ok(), "{number}");
     }
-    let is_taken = |(id_type, number): (&str, &str)| authorisation::check(&paper(members(id_type, number))).is_ok();
-    assert_eq!([("02", "220171197001010054"), ("03", "无"), ("99", &"7".repeat(31))].map(is_taken), [false; 3]);
-    assert_eq!([("02", "220171197001010053"), ("02", "004512378"), ("03", "E52817364")].map(is_taken), [true; 3]);
+    let is_accepted = |(id_type, number): (&str, &str)| authorisation::check(&paper(members(id_type, number))).is_ok();
+    assert_eq!([("02", "220171197001010054"), ("03", "无"), ("99", &"7".repeat(31))].map(is_accepted), [false; 3]);
+    assert_eq!([("02", "220171197001010053"), ("02", "004512378"), ("03", "E52817364")].map(is_accepted), [true; 3]);
 }
 
-/// A bank that compares texts found nobody.
+/// A bank that compares strings would otherwise find nobody.
 #[tokio::test]
-async fn an_identity_number_leaves_with_its_18_characters() {
-    for (written, asked) in
+async fn sends_an_id_number_in_its_18_character_form() {
+    for (written, expected) in
         [("220171700101005", WIFE), ("220171 19700101 ００５３", WIFE), ("22017119700101904x", "22017119700101904X")]
     {
-        let desk = desk().await;
+        let fixture = desk().await;
         let signed = json!({ "members": [{ "name": "王建国", "id_number": written, "signed": true }] });
-        authorisation::submit_synthetic(&desk.books, &paper(signed)).await.unwrap().unwrap();
+        authorisation::submit_synthetic(&fixture.books, &paper(signed)).await.unwrap().unwrap();
         let request = ask(json!({ "members": [{ "name": "王建国", "id_number": written }], "providers": ["CMB"] }));
-        begin(&desk.books, &request, "operator").await.unwrap();
-        let street = Street::new(&[]);
-        pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
-        assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "WITHIN");
-        assert_eq!(street.banks["CMB"].asked.lock().unwrap()[0].data.record["subject"]["id_number"], asked);
+        begin(&fixture.books, &request, "operator").await.unwrap();
+        let fakes = Street::new(&[]);
+        pass(&fixture.books, &fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap();
+        assert_eq!(report::newest(&fixture.books, "HD1").await.unwrap().unwrap()["result"], "WITHIN");
+        assert_eq!(fakes.banks["CMB"].asked.lock().unwrap()[0].data.record["subject"]["id_number"], expected);
     }
 }
 
 #[tokio::test]
-async fn a_child_under_the_number_of_a_parent_is_a_head_or_is_refused() {
-    let desk = desk().await;
-    for (id_type, heads) in [("99", Some(2)), ("01", None)] {
+async fn a_child_under_a_parents_number_is_counted_or_rejected() {
+    let fixture = desk().await;
+    for (id_type, expected_queries) in [("99", Some(2)), ("01", None)] {
         let members =
             json!([{ "name": "王建国", "id_number": WIFE }, { "name": "王小明", "id_type": id_type, "id_number": WIFE }]);
         let mut signed = members.clone();
         signed[0]["signed"] = true.into();
         signed[1]["guardian"] = "王建国".into();
-        authorisation::submit_synthetic(&desk.books, &paper(json!({ "no": id_type, "members": signed }))).await.unwrap().unwrap();
+        authorisation::submit_synthetic(&fixture.books, &paper(json!({ "no": id_type, "members": signed })))
+            .await
+            .unwrap()
+            .unwrap();
         let request = ask(json!({ "request_no": id_type, "authorisation": id_type, "members": members, "providers": ["CMB"] }));
-        let begun = begin(&desk.books, &request, "operator").await.unwrap();
-        assert_eq!(if let RequestOutcome::Open { queries, .. } = begun { Some(queries) } else { None }, heads, "{id_type}");
+        let outcome = begin(&fixture.books, &request, "operator").await.unwrap();
+        assert_eq!(
+            if let RequestOutcome::Open { queries, .. } = outcome { Some(queries) } else { None },
+            expected_queries,
+            "{id_type}"
+        );
     }
 }
 
-/// The answer of ten o'clock, which the bank had taken back, took the place of that of eleven.
+/// The repeat at eleven retracts the answer of ten o'clock, which arrives later.
 #[tokio::test]
-async fn the_same_again_is_the_latest_and_corrects_nothing() {
-    let mut trial = Trial::new().await;
+async fn a_repeated_answer_updates_the_time_but_is_not_a_correction() {
+    let mut harness = Trial::new().await;
     let at = |hour: u8, one: &str, other: &str| json!({ "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": one }, { "balance": other }] });
     let answers = [at(9, "1", "2"), at(11, "2", "1"), at(10, "90000", "2")];
-    assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), "/answered_at");
-    let replaced = trial.desk.books.store.read("SELECT query_no FROM verification_earlier", &[]).await.unwrap();
-    assert!(replaced.is_empty(), "another order is no other answer");
+    assert_eq!(harness.report("CMB", json!({}), &answers).await.unwrap_err(), "/answered_at");
+    let replaced = harness.desk.books.store.read("SELECT query_no FROM verification_earlier", &[]).await.unwrap();
+    assert!(replaced.is_empty(), "a different order is not a different answer");
 }
 
-/// After a slip in the year every correction was refused as the older answer.
+/// A mistyped year must not make every correction look older.
 #[tokio::test]
-async fn an_answer_that_is_dated_far_ahead_can_be_corrected() {
-    let mut trial = Trial::new().await;
+async fn a_far_future_answer_can_be_corrected() {
+    let mut harness = Trial::new().await;
     let at = |hours: i64, balance: &str| {
         let time = clock::rfc3339_of(clock::millis() + hours * 3_600_000);
         json!({ "answered_at": time, "answers": [{ "balance": balance }] })
     };
-    let report = trial.report("CMB", json!({}), &[at(9_000, "90000"), at(0, "5")]).await.unwrap();
+    let report = harness.report("CMB", json!({}), &[at(9_000, "90000"), at(0, "5")]).await.unwrap();
     assert_eq!(report["total"], "5.00");
-    // China's time, written as UTC, keeps its order.
-    assert_eq!(trial.report("CMB", json!({}), &[at(8, "5"), at(7, "90000")]).await.unwrap_err(), "/answered_at");
+    // China time written as UTC still orders the answers.
+    assert_eq!(harness.report("CMB", json!({}), &[at(8, "5"), at(7, "90000")]).await.unwrap_err(), "/answered_at");
 }

@@ -55,12 +55,12 @@ const AGREEMENT_KEYS: [&str; 16] = [
 /// The default daily lookup quota of a partner: enough for an office's cases, too low to copy a register.
 const QUESTIONS_PER_DAY: u32 = 500;
 
-pub(super) fn agreements(root: &Section<'_>, codes: &[String], known: &ValidationContext<'_>) -> Vec<Agreement> {
+pub(super) fn agreements(root: &Section<'_>, codes: &[String], context: &ValidationContext<'_>) -> Vec<Agreement> {
     let mut agreements: Vec<Agreement> = Vec::new();
     for section in root.sections("agreement", &AGREEMENT_KEYS) {
-        let Some(mut agreement) = agreement(&section, known) else { continue };
+        let Some(mut agreement) = agreement(&section, context) else { continue };
         if agreements.iter().any(|other| other.id == agreement.id) {
-            section.report_error(DUPLICATE, "id", format!("agreement `{}` is there twice", agreement.id), "an id of its own");
+            section.report_error(DUPLICATE, "id", format!("agreement `{}` is defined twice", agreement.id), "a unique id");
         }
         agreement.codes = codes.to_vec();
         agreements.push(agreement);
@@ -68,14 +68,14 @@ pub(super) fn agreements(root: &Section<'_>, codes: &[String], known: &Validatio
     agreements
 }
 
-fn agreement(section: &Section<'_>, known: &ValidationContext<'_>) -> Option<Agreement> {
+fn agreement(section: &Section<'_>, context: &ValidationContext<'_>) -> Option<Agreement> {
     let id = section.text("id");
     let dataset = section.text("dataset");
     let purpose = section.text("purpose");
     let legal_basis = section.text("legal_basis");
     let validity = validity(section);
     let divisions = divisions(section);
-    let listed = dataset.as_deref().and_then(|dataset| known_fields(section, dataset, known));
+    let listed = dataset.as_deref().and_then(|dataset| known_fields(section, dataset, context));
     let fields = fields(section, dataset.as_deref().unwrap_or_default(), listed.as_deref());
     let key = section.texts("key");
     for name in key.iter().filter(|name| !fields.contains_key(*name)) {
@@ -101,8 +101,8 @@ fn agreement(section: &Section<'_>, known: &ValidationContext<'_>) -> Option<Agr
     let scope = scope(section, when);
     let (valid_from, valid_to) = validity?;
     let plan = ProjectionPlan::new(&fields, &key);
-    let first = dataset.as_deref().and_then(|dataset| (known.fields)(&format!("{dataset}/v1")));
-    let is_of_first = first.is_some_and(|first| fields.keys().all(|field| first.contains(field)));
+    let first = dataset.as_deref().and_then(|dataset| (context.fields)(&format!("{dataset}/v1")));
+    let fits_first_version = first.is_some_and(|first| fields.keys().all(|field| first.contains(field)));
     Some(Agreement {
         id: id?,
         dataset: dataset?,
@@ -123,7 +123,7 @@ fn agreement(section: &Section<'_>, known: &ValidationContext<'_>) -> Option<Agr
         fields,
         plan,
         concealment: None,
-        is_of_first,
+        is_of_first: fits_first_version,
     })
 }
 
@@ -132,7 +132,7 @@ fn when(section: &Section<'_>) -> DisclosureMode {
         None | Some("recorded") => DisclosureMode::Recorded,
         Some("requested") => DisclosureMode::Requested,
         Some(_) => {
-            section.report_error(INVALID, "when", "there is no such occasion", "recorded or requested");
+            section.report_error(INVALID, "when", "`when` has an invalid value", "recorded or requested");
             DisclosureMode::Requested
         }
     }
@@ -148,8 +148,8 @@ fn withdraw(section: &Section<'_>, when: DisclosureMode) -> bool {
         section.report_error(
             INVALID,
             "withdraw",
-            "what is given on request is not withdrawn",
-            "`withdraw` with `when = \"recorded\"` only",
+            "data disclosed on request cannot be withdrawn",
+            "`withdraw` only with `when = \"recorded\"`",
         );
     }
     withdraw
@@ -162,14 +162,14 @@ fn scope(section: &Section<'_>, when: DisclosureMode) -> Option<Vec<String>> {
         section.report_error(
             INVALID,
             "authorisation",
-            "no list names what to sign for",
+            "`authorisation` is neither a boolean nor a non-empty list",
             "kinds like [\"DEPOSIT\"], true or false",
         );
         return Some(Vec::new());
     }
     if when != DisclosureMode::Requested {
-        let expected = "`authorisation` with `when = \"requested\"` only";
-        section.report_error(INVALID, "authorisation", "records that go out by themselves wait for no signature", expected);
+        let expected = "`authorisation` only with `when = \"requested\"`";
+        section.report_error(INVALID, "authorisation", "pushed records cannot require an authorisation", expected);
     }
     Some(kinds(section, "authorisation"))
 }
@@ -177,7 +177,12 @@ fn scope(section: &Section<'_>, when: DisclosureMode) -> Option<Vec<String>> {
 fn division_digits(section: &Section<'_>) -> usize {
     let digits = section.number("division_digits", 2..=12, 12);
     if !matches!(digits, 2 | 4 | 6 | 9 | 12) {
-        section.report_error(INVALID, "division_digits", "a division code has no such level", "2, 4, 6, 9 or 12");
+        section.report_error(
+            INVALID,
+            "division_digits",
+            "division codes have no level with this many digits",
+            "2, 4, 6, 9 or 12",
+        );
     }
     digits as usize
 }
@@ -186,7 +191,7 @@ fn validity(section: &Section<'_>) -> Option<(Date, Date)> {
     let (from, to) = (section.date("valid_from"), section.date("valid_to"));
     let (from, to) = (from?, to?);
     if to < from {
-        section.report_error(VALIDITY, "valid_to", "the agreement ends before it begins", "a day not before `valid_from`");
+        section.report_error(VALIDITY, "valid_to", "the agreement ends before it begins", "a date on or after `valid_from`");
     }
     Some((from, to))
 }
@@ -196,18 +201,18 @@ fn divisions(section: &Section<'_>) -> Vec<String> {
     let shaped = |text: &String| matches!(text.len(), 2 | 4 | 6 | 9 | 12) && text.bytes().all(|byte| byte.is_ascii_digit());
     if divisions.is_empty() || !divisions.iter().all(shaped) {
         let expected = "division codes of 2, 4, 6, 9 or 12 digits, like [\"22\"]";
-        section.report_error(INVALID, "divisions", "an agreement names the divisions it covers", expected);
+        section.report_error(INVALID, "divisions", "`divisions` is missing or invalid", expected);
     }
     divisions.iter().map(|code| crate::domain::division::stem(code).to_owned()).collect()
 }
 
-fn known_fields(section: &Section<'_>, dataset: &str, known: &ValidationContext<'_>) -> Option<Vec<String>> {
+fn known_fields(section: &Section<'_>, dataset: &str, context: &ValidationContext<'_>) -> Option<Vec<String>> {
     // An agreement covers all versions of a dataset, so it must not name a version.
-    let fields = (known.fields)(dataset).filter(|_| !dataset.contains('/'));
-    if fields.is_none() && !known.datasets.is_empty() && !known.datasets.contains(&dataset) {
+    let fields = (context.fields)(dataset).filter(|_| !dataset.contains('/'));
+    if fields.is_none() && !context.datasets.is_empty() && !context.datasets.contains(&dataset) {
         let span = section.get("dataset").map_or(0..0, toml::Spanned::span);
         let fault = section.report.at(UNKNOWN_DATASET, &span, format!("unknown dataset `{dataset}`")).at_column("dataset");
-        section.report.push(with_suggestion(fault, dataset, &known.datasets));
+        section.report.push(with_suggestion(fault, dataset, &context.datasets));
     }
     fields
 }
@@ -215,13 +220,13 @@ fn known_fields(section: &Section<'_>, dataset: &str, known: &ValidationContext<
 fn fields(section: &Section<'_>, dataset: &str, listed: Option<&[String]>) -> BTreeMap<String, Form> {
     let mut fields = BTreeMap::new();
     let Some(table) = section.open_section("fields") else {
-        section.report_error(MISSING, "fields", "`[agreement.fields]` is missing", "the fields the partner may have");
+        section.report_error(MISSING, "fields", "`[agreement.fields]` is missing", "the fields that the partner may receive");
         return fields;
     };
     for (field, span, value) in table.entries() {
         let written = value.get_ref().as_str().unwrap_or_default();
         let Some(form) = Form::parse(written) else {
-            let fault = section.report.at(UNKNOWN_FORM, &value.span(), format!("`{field}` has no form `{written}`"));
+            let fault = section.report.at(UNKNOWN_FORM, &value.span(), format!("`{field}` has the unknown form `{written}`"));
             section.report.push(with_suggestion(fault.at_column(field), written, &Form::ALL.map(Form::as_str)));
             continue;
         };
@@ -233,7 +238,12 @@ fn fields(section: &Section<'_>, dataset: &str, listed: Option<&[String]>) -> BT
     for outer in fields.keys() {
         let inner = format!("{outer}.");
         if fields.keys().any(|field| field.starts_with(&inner)) {
-            table.report_error(STRUCTURE, outer, format!("`{outer}` is listed beside its inner fields"), "only the inner fields");
+            table.report_error(
+                STRUCTURE,
+                outer,
+                format!("`{outer}` is listed together with its inner fields"),
+                "only the inner fields",
+            );
         }
     }
     fields
@@ -273,7 +283,7 @@ fn filter(section: &Section<'_>) -> Vec<(String, Value)> {
             _ => Value::Null,
         };
         if wanted.is_null() {
-            table.report_error(INVALID, field, format!("`{field}` cannot be compared"), "a text, a whole number, true or false");
+            table.report_error(INVALID, field, format!("`{field}` cannot be compared"), "a string, an integer, true or false");
         }
         filter.push((field.to_owned(), wanted));
     }

@@ -23,7 +23,7 @@ pub(super) fn query(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Q
     let format = section.get("format").and_then(|_| section.optional_text("format"));
     if format.as_ref().is_some_and(|format| !QUERY_FORMATS.contains(&format.as_str())) {
         let expected = format!("one of {}", QUERY_FORMATS.join(", "));
-        section.report_error(INVALID, "format", "queries have no such format", &expected);
+        section.report_error(INVALID, "format", "unknown query format", &expected);
     }
     let (public_key, next_public_key) = public_keys(&section);
     let url = match written.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) {
@@ -42,8 +42,8 @@ pub(super) fn public_keys(section: &Section<'_>) -> (Option<String>, Option<Stri
         section.report_error(
             MISSING,
             "public_key",
-            "`public_key` is missing beside `next_public_key`",
-            "the key that signs today",
+            "`next_public_key` requires `public_key`",
+            "the partner's current signing key",
         );
     }
     (section.optional_text("public_key"), section.optional_text("next_public_key"))
@@ -55,8 +55,8 @@ pub(super) fn server(section: &Section<'_>, lookup: &SecretResolver<'_>, url: &s
     let host = section.get("host_key").and_then(|_| section.optional_text("host_key"));
     if url.starts_with("sftp:") && (key.is_none() || host.is_none()) {
         let missing = if key.is_none() { "key_file" } else { "host_key" };
-        let message = format!("`{missing}` is missing beside an SFTP folder");
-        section.report_error(MISSING, missing, message, "our secret key in a file, the server's host key");
+        let message = format!("an SFTP URL requires `{missing}`");
+        section.report_error(MISSING, missing, message, "the hub's private key file and the server's host key");
     }
     key.zip(host).map(|(key, host)| (relative_to_file(lookup.file, &key), host))
 }
@@ -69,7 +69,7 @@ pub(super) fn networks(section: &Section<'_>, key: &str) -> Vec<Network> {
     for text in &section.texts(key) {
         match text.parse() {
             Ok(network) => networks.push(network),
-            Err(form) => section.report_error(INVALID, key, format!("`{text}` is no network"), form),
+            Err(expected) => section.report_error(INVALID, key, format!("`{text}` is not a valid network"), expected),
         }
     }
     networks

@@ -29,8 +29,8 @@ pub(super) struct SecretResolver<'a> {
 }
 
 impl SecretResolver<'_> {
-    pub fn record_missing(&self, what: Unreachable) {
-        self.missing.borrow_mut().get_or_insert(what);
+    pub fn record_missing(&self, reason: Unreachable) {
+        self.missing.borrow_mut().get_or_insert(reason);
     }
 }
 
@@ -48,11 +48,11 @@ pub(super) fn address(section: &Section<'_>, lookup: &SecretResolver<'_>, url: S
 
 /// Handles an unset variable: reports an error if the partner must be reachable, and otherwise marks it unreachable.
 fn unset(section: &Section<'_>, lookup: &SecretResolver<'_>, key: &str, variable: &str) {
-    let why = Unreachable::Unset(variable.to_owned());
+    let reason = Unreachable::Unset(variable.to_owned());
     if lookup.required {
-        section.report_error(SECRET, key, why.to_string(), "a value in the environment or under [env]");
+        section.report_error(SECRET, key, reason.to_string(), "a value in the environment or under [env]");
     } else {
-        lookup.record_missing(why);
+        lookup.record_missing(reason);
     }
 }
 
@@ -71,7 +71,7 @@ fn secret(section: &Section<'_>, lookup: &SecretResolver<'_>, name: &str) -> Opt
         let path = relative_to_file(lookup.file, &section.optional_text(&by_file)?);
         let secret = crate::text_file::read(&path).ok().map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
         if secret.is_none() {
-            section.report_error(SECRET, &by_file, "the file of the secret cannot be read or is empty", "a readable file");
+            section.report_error(SECRET, &by_file, "the secret file is unreadable or empty", "a readable file");
         }
         return secret.map(SecretString::from);
     }
@@ -86,7 +86,7 @@ fn secret(section: &Section<'_>, lookup: &SecretResolver<'_>, name: &str) -> Opt
         section.report_error(
             SECRET_EXPOSED,
             name,
-            format!("`{name}` is written in the file"),
+            format!("`{name}` must not be written in the partner file itself"),
             "a variable like ${NAME}, or a file",
         );
         return None;

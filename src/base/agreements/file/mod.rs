@@ -52,10 +52,15 @@ const ROOT_KEYS: [&str; 15] = [
 ];
 
 /// Parses a partner file, or returns all of its errors.
-pub(super) fn read(file: &Path, text: &str, keys: &AgreementKeys, known: &ValidationContext<'_>) -> Result<Partner, Vec<Fault>> {
+pub(super) fn read(
+    file: &Path,
+    text: &str,
+    keys: &AgreementKeys,
+    context: &ValidationContext<'_>,
+) -> Result<Partner, Vec<Fault>> {
     let shown = file.display().to_string();
     let root = DeTable::parse(text).map_err(|error| {
-        let fault = Fault::new(SYNTAX, format!("not TOML: {}", error.message())).in_file(&shown);
+        let fault = Fault::new(SYNTAX, format!("invalid TOML: {}", error.message())).in_file(&shown);
         vec![crate::text_file::at_toml(fault, text, &error)]
     })?;
     let report = ErrorCollector::new(&shown, text);
@@ -63,8 +68,8 @@ pub(super) fn read(file: &Path, text: &str, keys: &AgreementKeys, known: &Valida
     let stem = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let slug = section.text("slug").unwrap_or_default();
     if !slug.is_empty() && (slug != stem || !is_slug(&slug)) {
-        let expected = format!("`{stem}`, small letters, digits and hyphens");
-        section.report_error(SLUG, "slug", "the slug must be the name of the file", &expected);
+        let expected = format!("`{stem}`, in lower-case letters, digits and hyphens");
+        section.report_error(SLUG, "slug", "the slug must match the file name", &expected);
     }
     let name = section.text("name").unwrap_or_default();
     check_envelope(&section);
@@ -73,14 +78,14 @@ pub(super) fn read(file: &Path, text: &str, keys: &AgreementKeys, known: &Valida
     let requests = section.number("requests_per_second", 1..=10_000, REQUESTS_PER_SECOND);
     let persons_per_day = NonZeroU32::new(section.number("persons_per_day", 1..=1_000_000, 0));
     let endpoint_networks = networks(&section, "endpoint_networks");
-    let lookup = SecretResolver { keys, file, required: known.required.contains(&slug.as_str()), missing: RefCell::default() };
+    let lookup = SecretResolver { keys, file, required: context.required.contains(&slug.as_str()), missing: RefCell::default() };
     let query = query(&section, &lookup);
     let may = section.texts("may");
     let client_certificates = fingerprints(&section);
-    let sends = sends(&section, known);
+    let sends = sends(&section, context);
     let conformance = section.get("conformance").and_then(|_| section.optional_text("conformance"));
     let transport = transport(&section, &lookup);
-    let agreements = agreement::agreements(&section, &codes, known);
+    let agreements = agreement::agreements(&section, &codes, context);
     let answers = provider::provider(&section, &slug, &agreements);
     let faults = report.into_faults();
     let unreachable = lookup.missing.into_inner();
@@ -88,7 +93,7 @@ pub(super) fn read(file: &Path, text: &str, keys: &AgreementKeys, known: &Valida
         Some((transport, rate_per_second)) if faults.is_empty() => Ok(Partner {
             slug,
             name,
-            schemas_url: format!("{}/{schemas_token}", known.schemas),
+            schemas_url: format!("{}/{schemas_token}", context.schemas),
             schemas_token,
             codes,
             transport: if unreachable.is_some() { mailbox_only(transport) } else { transport },
@@ -113,8 +118,8 @@ pub(super) fn read(file: &Path, text: &str, keys: &AgreementKeys, known: &Valida
 /// Accepts `envelope = "standard"`, which existing files have, and rejects every other value.
 fn check_envelope(root: &Section<'_>) {
     if root.optional_text("envelope").is_some_and(|form| form != "standard") {
-        let cure = "no `envelope` line: tell the partner that `sequence` is a string, then remove the line";
-        root.report_error(UNSUPPORTED_FORM, "envelope", "events are only delivered in the standard envelope", cure);
+        let expected = "no `envelope` line: tell the partner that `sequence` is a string, then remove the line";
+        root.report_error(UNSUPPORTED_FORM, "envelope", "events are only delivered in the standard envelope", expected);
     }
 }
 
@@ -133,24 +138,24 @@ fn schemas_token(keys: &AgreementKeys, slug: &str) -> String {
 }
 
 /// Parses the `dataset = "field"` entries of `[sends]`.
-fn sends(root: &Section<'_>, known: &ValidationContext<'_>) -> BTreeMap<String, String> {
+fn sends(root: &Section<'_>, context: &ValidationContext<'_>) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let Some(section) = root.open_section("sends") else { return found };
     for (dataset, ..) in section.entries() {
         let Some(field) = section.optional_text(dataset) else { continue };
-        if !known.datasets.is_empty() && !known.datasets.contains(&dataset) {
+        if !context.datasets.is_empty() && !context.datasets.contains(&dataset) {
             section.report_error(
                 agreement::UNKNOWN_DATASET,
                 dataset,
-                "there is no such dataset",
-                "`civilhub schema list` shows them",
+                "unknown dataset",
+                "a dataset that `civilhub schema list` shows",
             );
-        } else if (known.fields)(dataset).is_some_and(|fields| !agreement::is_known(&fields, &field)) {
+        } else if (context.fields)(dataset).is_some_and(|fields| !agreement::is_known(&fields, &field)) {
             section.report_error(
                 agreement::UNKNOWN_FIELD,
                 dataset,
                 "the dataset has no such field",
-                "the field that names an object",
+                "the field that identifies a record",
             );
         }
         found.insert(dataset.to_owned(), field);
@@ -166,8 +171,8 @@ fn fingerprints(root: &Section<'_>) -> Vec<String> {
     };
     let found: Vec<String> = root.texts("client_certificates").into_iter().map(plain).collect();
     if found.iter().any(|text| text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit())) {
-        let expected = "as `openssl x509 -noout -fingerprint -sha256 -in FILE` prints it";
-        root.report_error(INVALID, "client_certificates", "this is no SHA-256 of a certificate", expected);
+        let expected = "a fingerprint as `openssl x509 -noout -fingerprint -sha256 -in FILE` prints it";
+        root.report_error(INVALID, "client_certificates", "this is not a SHA-256 certificate fingerprint", expected);
     }
     found
 }

@@ -14,7 +14,7 @@ use crate::{
 
 /// The dataset of queries.
 const QUERY: &str = "asset-query";
-/// The default answer deadline in workdays. `ON_LINE` is the default for online providers.
+/// The default answer deadline in workdays. `ONLINE` is the default for online providers.
 const WORKDAYS: u32 = 5;
 const ON_LINE: AnswerDeadline = AnswerDeadline::Time(Duration::from_secs(2 * 3600));
 const LONGEST: Duration = Duration::from_secs(30 * 86_400);
@@ -28,21 +28,21 @@ pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement])
     let code = section.get("code").and_then(|_| section.optional_text("code")).unwrap_or_else(|| slug.to_owned());
     let kinds = kinds(&section, "answers");
     if section.get("answers").is_none() {
-        section.report_error(MISSING, "answers", "a provider answers something", "codes of `query_kind`, like VEHICLE");
+        section.report_error(MISSING, "answers", "`answers` is missing", "codes of `query_kind`, like VEHICLE");
     }
     let format = format.unwrap_or_else(|| "json".to_owned());
     if ["csv", "fixed"].contains(&format.as_str())
         && !kinds.iter().all(|kind| ProviderSettings::ACCOUNTS.contains(&kind.as_str()))
     {
         let expected = "DEPOSIT and WEALTH, or another `format` under [query]";
-        section.report_error(INVALID, "answers", "files have columns for accounts only", expected);
+        section.report_error(INVALID, "answers", "the file formats only support bank accounts", expected);
     }
     if format == "fixed" && code.len() > 8 {
-        section.report_error(INVALID, "code", "the header of a file has no room for the code", "a `code` of up to 8 bytes");
+        section.report_error(INVALID, "code", "the code is too long for a fixed-width file header", "a `code` of up to 8 bytes");
     }
     if !agreements.iter().any(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested) {
         let expected = "an agreement on `asset-query` with `when = \"requested\"`";
-        section.report_error(MISSING, "answers", "no agreement lets a query leave", expected);
+        section.report_error(MISSING, "answers", "no agreement allows sending queries to this provider", expected);
     }
     Some(ProviderSettings { code, kinds, within: within(&section), format })
 }
@@ -54,35 +54,41 @@ pub(super) fn kinds(section: &Section<'_>, key: &str) -> Vec<String> {
     for written in section.texts(key) {
         match list.and_then(|list| list.find(&written)) {
             Some(entry) => kinds.push(entry.code.clone()),
-            None => section.report_error(INVALID, key, "no query asks for such a kind", "codes of `query_kind`, like VEHICLE"),
+            None => section.report_error(INVALID, key, "unknown query kind", "codes of `query_kind`, like VEHICLE"),
         }
     }
     kinds
 }
 
 fn within(section: &Section<'_>) -> AnswerDeadline {
-    let usual = AnswerDeadline::Workdays(WORKDAYS);
-    let Some(text) = section.get("within").and_then(|_| section.optional_text("within")) else { return usual };
+    let default_deadline = AnswerDeadline::Workdays(WORKDAYS);
+    let Some(text) = section.get("within").and_then(|_| section.optional_text("within")) else { return default_deadline };
     let days = text.strip_suffix(" workdays").and_then(|days| days.parse::<u32>().ok()).filter(|days| (1..=60).contains(days));
     let time = clock::duration(&text).filter(|time| !time.is_zero() && *time <= LONGEST);
     days.map(AnswerDeadline::Workdays).or_else(|| time.map(AnswerDeadline::Time)).unwrap_or_else(|| {
-        section.report_error(INVALID, "within", "`within` is no time", "a time like 2h, or like 5 workdays");
-        usual
+        section.report_error(
+            INVALID,
+            "within",
+            "`within` is not a valid deadline",
+            "a duration such as 2h, or a number of workdays such as 5 workdays",
+        );
+        default_deadline
     })
 }
 
 /// Returns the default provider settings for a file without `[provider]`. If its query agreement names a bank in
 /// `bank_codes`, it answers account queries with that bank's format and deadline.
 fn bank_defaults(agreements: &[Agreement], format: Option<String>) -> Option<ProviderSettings> {
-    let asked = agreements.iter().find(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested)?;
-    let (_, code) = asked.filter.iter().find(|(field, _)| field == "provider")?;
+    let query_agreement =
+        agreements.iter().find(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested)?;
+    let (_, code) = query_agreement.filter.iter().find(|(field, _)| field == "provider")?;
     let bank = CodeLists::embedded().get("bank_codes")?.entries.iter().find(|bank| *code == bank.code.as_str())?;
-    let (usual, within) = match bank.more.get("query_transport_for_demo").map(String::as_str) {
+    let (default_format, within) = match bank.more.get("query_transport_for_demo").map(String::as_str) {
         Some("xml_https") => ("xml", ON_LINE),
         Some("sftp_csv") => ("csv", AnswerDeadline::Workdays(WORKDAYS)),
         Some("sftp_fixed") => ("fixed", AnswerDeadline::Workdays(WORKDAYS)),
         _ => ("json", ON_LINE),
     };
     let kinds = ProviderSettings::ACCOUNTS.map(str::to_owned).to_vec();
-    Some(ProviderSettings { code: bank.code.clone(), kinds, within, format: format.unwrap_or_else(|| usual.to_owned()) })
+    Some(ProviderSettings { code: bank.code.clone(), kinds, within, format: format.unwrap_or_else(|| default_format.to_owned()) })
 }

@@ -81,13 +81,13 @@ impl<'a> Section<'a> {
     }
 
     fn invalid(&self, key: &str, expected: &str) {
-        self.report_error(INVALID, key, format!("`{key}` of {} cannot be used", self.name), expected);
+        self.report_error(INVALID, key, format!("`{key}` of {} is invalid", self.name), expected);
     }
 
     /// Reads a required, non-blank string.
     pub fn text(&self, key: &str) -> Option<String> {
         if self.get(key).is_none() {
-            self.report_error(MISSING, key, format!("`{key}` of {} is missing", self.name), "a text");
+            self.report_error(MISSING, key, format!("`{key}` of {} is missing", self.name), "a string");
         }
         self.optional_text(key)
     }
@@ -95,7 +95,7 @@ impl<'a> Section<'a> {
     pub fn optional_text(&self, key: &str) -> Option<String> {
         let text = self.get(key)?.get_ref().as_str().map(str::trim).filter(|text| !text.is_empty());
         if text.is_none() {
-            self.invalid(key, "a text that is not blank");
+            self.invalid(key, "a non-blank string");
         }
         text.map(str::to_owned)
     }
@@ -105,7 +105,7 @@ impl<'a> Section<'a> {
         let Some(value) = self.get(key) else { return default };
         let number = value.get_ref().as_integer().and_then(|number| u32::from_str_radix(number.as_str(), number.radix()).ok());
         number.filter(|number| range.contains(number)).unwrap_or_else(|| {
-            self.invalid(key, &format!("a whole number from {} to {}", range.start(), range.end()));
+            self.invalid(key, &format!("an integer from {} to {}", range.start(), range.end()));
             default
         })
     }
@@ -122,12 +122,12 @@ impl<'a> Section<'a> {
     pub fn texts(&self, key: &str) -> Vec<String> {
         let Some(value) = self.get(key) else { return Vec::new() };
         let Some(list) = value.get_ref().as_array() else {
-            self.invalid(key, "a list of texts");
+            self.invalid(key, "a list of strings");
             return Vec::new();
         };
         let texts: Vec<String> = list.iter().filter_map(|item| item.get_ref().as_str()).map(str::to_owned).collect();
         if texts.len() != list.iter().count() {
-            self.invalid(key, "a list of texts");
+            self.invalid(key, "a list of strings");
         }
         texts
     }
@@ -135,7 +135,7 @@ impl<'a> Section<'a> {
     /// Reads a required date, given as a string or a TOML date.
     pub fn date(&self, key: &str) -> Option<Date> {
         let Some(value) = self.get(key) else {
-            self.report_error(MISSING, key, format!("`{key}` of {} is missing", self.name), "a day like 2017-07-01");
+            self.report_error(MISSING, key, format!("`{key}` of {} is missing", self.name), "a date such as 2017-07-01");
             return None;
         };
         let text = match value.get_ref() {
@@ -145,17 +145,17 @@ impl<'a> Section<'a> {
         };
         let day = clock::parse_day(&text);
         if day.is_none() {
-            self.invalid(key, "a day like 2017-07-01");
+            self.invalid(key, "a date such as 2017-07-01");
         }
         day
     }
 
-    /// Reads a duration such as `500ms`, `10s`, `2m` or `1h`, between 1 ms and `most`.
-    pub fn duration(&self, key: &str, default: Duration, most: Duration) -> Duration {
+    /// Reads a duration such as `500ms`, `10s`, `2m` or `1h`, between 1 ms and `max`.
+    pub fn duration(&self, key: &str, default: Duration, max: Duration) -> Duration {
         let Some(value) = self.get(key) else { return default };
         let duration = value.get_ref().as_str().and_then(clock::duration);
-        duration.filter(|duration| !duration.is_zero() && *duration <= most).unwrap_or_else(|| {
-            self.invalid(key, &format!("a time like 500ms, 10s or 2m, at most {} s", most.as_secs()));
+        duration.filter(|duration| !duration.is_zero() && *duration <= max).unwrap_or_else(|| {
+            self.invalid(key, &format!("a duration such as 500ms, 10s or 2m, at most {} s", max.as_secs()));
             default
         })
     }

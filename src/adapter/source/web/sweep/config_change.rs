@@ -10,13 +10,13 @@ impl<P: PageFetcher> Sweep<P> {
     /// Decodes a position, and resets it if it was stored under different options. A position without a fingerprint is
     /// accepted as it is.
     pub(super) fn decode_position(&self, position: &Position) -> SweepPosition {
-        let (plan, place) = (&self.plan, serde_json::from_value::<SweepPosition>(position.0.clone()).unwrap_or_default());
+        let (plan, stored) = (&self.plan, serde_json::from_value::<SweepPosition>(position.0.clone()).unwrap_or_default());
         let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, plan.first_page, &plan.asks));
         let pages = fingerprint("", &(plan.page_size, plan.cursor));
-        let is_among_pages = place.page.is_some() || place.cursor.is_some();
-        let is_lost = place.of.is_some_and(|known| known.0 != list || (is_among_pages && known.1 != pages));
-        let place = if is_lost { SweepPosition { is_sought: true, ..SweepPosition::default() } } else { place };
-        SweepPosition { of: Some((list, pages)), high: place.high.filter(|high| !self.is_far_ahead(*high)), ..place }
+        let is_mid_sweep = stored.page.is_some() || stored.cursor.is_some();
+        let is_invalid = stored.of.is_some_and(|previous| previous.0 != list || (is_mid_sweep && previous.1 != pages));
+        let stored = if is_invalid { SweepPosition { is_sought: true, ..SweepPosition::default() } } else { stored };
+        SweepPosition { of: Some((list, pages)), high: stored.high.filter(|high| !self.is_far_ahead(*high)), ..stored }
     }
 }
 
@@ -37,39 +37,39 @@ mod tests {
 
     const ROWS: u64 = 50;
 
-    /// A row for each second, in pages of this size.
+    /// A fake API with one row per second and the given page size.
     struct Seconds(u64);
 
     #[async_trait]
     impl PageFetcher for Seconds {
-        async fn page(&self, since: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-            let PageRef::Number(page) = mark else { return Ok(Page::Beyond) };
+        async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+            let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
             let all = (0..ROWS).map(|no| (no, format!("2017-07-03 09:00:{no:02}")));
-            let asked = all.filter(|(_, at)| since.is_none_or(|since| at.as_str() >= since));
-            let shown = asked.zip(0_u64..).filter(|(_, place)| place / self.0 + 1 == *page);
+            let matching = all.filter(|(_, at)| since.is_none_or(|since| at.as_str() >= since));
+            let shown = matching.zip(0_u64..).filter(|(_, index)| index / self.0 + 1 == *page);
             let rows = shown.map(|((no, at), _)| (no, Ok(json!({ "no": no, "at": at, "changed": at })))).collect();
             Ok(Page::Rows(rows, NextPage::Numbered { total: None }))
         }
     }
 
-    /// How many rows so many reads give at most, until the poll ends, and how often they ask for a reading of all.
+    /// Reads until the poll ends, at most `reads` times. Returns the number of rows and of full rereads requested.
     async fn read(plan: PagingPlan, position: &mut Position, reads: usize) -> (u64, u64) {
         let pages = Seconds(plan.page_size);
-        let (mut sweep, mut rows, mut readings) = (Sweep::new(plan, pages), 0, 0);
+        let (mut sweep, mut rows, mut rereads) = (Sweep::new(plan, pages), 0, 0);
         for _ in 0..reads {
             let batch = sweep.read(position, 1000).await.unwrap();
-            readings += u64::from(batch.requests_full_reread());
+            rereads += u64::from(batch.requests_full_reread());
             (*position, rows) = (batch.next, rows + batch.rows.len() as u64);
             if !batch.more {
                 break;
             }
         }
-        (rows, readings)
+        (rows, rereads)
     }
 
-    /// A first load was slow, `page_size` was raised, and it went on at the same number of a page.
+    /// A stored page number is meaningless after `page_size` changes.
     #[tokio::test]
-    async fn pages_of_another_size_are_read_again() {
+    async fn changing_the_page_size_mid_sweep_requests_a_reread() {
         let mut position = Position::default();
         assert_eq!(read(plan(), &mut position, 1).await, (20, 0));
         assert_eq!(read(PagingPlan { page_size: 2, ..plan() }, &mut position, 1).await, (0, 0));
@@ -77,10 +77,10 @@ mod tests {
         assert_eq!(read(PagingPlan { page_size: 5, ..plan() }, &mut position, 9).await, (0, 0), "between sweeps no page is kept");
     }
 
-    /// Its older rows never came. From the poll, those that had come would be counted twice.
+    /// A reread delivers the older rows of the new list. A poll would count rows that were already delivered twice.
     #[tokio::test]
-    async fn another_list_is_read_again() {
-        for (changed, readings) in [
+    async fn changing_the_list_requests_a_reread() {
+        for (changed, rereads) in [
             (PagingPlan { overlap: 1, ..plan() }, 0),
             (PagingPlan { shown: "all".to_owned(), ..plan() }, 1),
             (PagingPlan { updated: "changed".to_owned(), ..plan() }, 1),
@@ -88,13 +88,13 @@ mod tests {
         ] {
             let mut position = Position::default();
             assert_eq!(read(plan(), &mut position, 9).await, (ROWS, 0));
-            assert_eq!(read(changed, &mut position, 9).await, (0, readings));
+            assert_eq!(read(changed, &mut position, 9).await, (0, rereads));
             assert!(position.0["since"].is_string() && position.0.get("is_sought").is_none());
         }
     }
 
     #[tokio::test]
-    async fn a_position_of_the_released_version_holds() {
+    async fn accepts_a_position_without_a_fingerprint() {
         let mut position = Position(json!({ "since": "2017-07-03 09:00:47" }));
         assert_eq!(read(plan(), &mut position, 9).await, (3, 0));
     }

@@ -47,19 +47,19 @@ impl<P: PageFetcher> Sweep<P> {
         let is_below_total = std::mem::take(&mut run.is_below_total);
         let again = self.states.wanted.clone();
         let mut batch = Batch { load, again, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
-        let mut place = run.at.clone();
-        let mut window = DedupWindow::from_json(&place.window);
+        let mut position = run.at.clone();
+        let mut window = DedupWindow::from_json(&position.window);
         for (print, bad) in std::mem::take(&mut run.bad) {
-            if window.insert(place.high.unwrap_or_default(), print) {
+            if window.insert(position.high.unwrap_or_default(), print) {
                 batch.bad.push(bad);
             }
         }
         while batch.rows.len() < max {
             let Some(item) = run.rows.pop() else { break };
-            let units = item.units.or(place.high).unwrap_or_default();
-            if item.units.is_some() && !self.is_far_ahead(units) && place.high.is_none_or(|high| units >= high) {
-                place.high = Some(units);
-                place.newest = Some(item.updated.clone());
+            let units = item.units.or(position.high).unwrap_or_default();
+            if item.units.is_some() && !self.is_far_ahead(units) && position.high.is_none_or(|high| units >= high) {
+                position.high = Some(units);
+                position.newest = Some(item.updated.clone());
             }
             // Each pass may have seen another state of the row. Combine all of them, or a revert to the first would not count
             // as a change.
@@ -76,46 +76,46 @@ impl<P: PageFetcher> Sweep<P> {
         }
         batch.more = !run.rows.is_empty() || run.next.is_some();
         if run.rows.is_empty() {
-            self.advance_position(&mut place, &mut window, run.next.clone());
-            place.edge = if place.page.is_some() { std::mem::take(&mut run.edge) } else { Vec::new() };
+            self.advance_position(&mut position, &mut window, run.next.clone());
+            position.edge = if position.page.is_some() { std::mem::take(&mut run.edge) } else { Vec::new() };
         }
-        if place.is_sought {
+        if position.is_sought {
             // Most of these rows were read before and would be counted twice. Drop them and request a reread, which publishes
             // only changes.
-            place.is_sought = batch.more;
+            position.is_sought = batch.more;
             let again = (!batch.more).then(String::new);
             batch = Batch { more: batch.more, load: batch.load.take(), again, ..Batch::default() };
         }
         window.shrink();
-        place.window = window.to_json();
-        batch.next = Position(serde_json::to_value(&place).unwrap_or_default());
-        run.at = place;
+        position.window = window.to_json();
+        batch.next = Position(serde_json::to_value(&position).unwrap_or_default());
+        run.at = position;
         batch
     }
 
     /// Advances the position after a fully emitted run, to the next pages or to the next sweep.
-    fn advance_position(&self, place: &mut SweepPosition, window: &mut DedupWindow, next: Option<PageRef>) {
+    fn advance_position(&self, position: &mut SweepPosition, window: &mut DedupWindow, next: Option<PageRef>) {
         let ended = next.is_none();
-        (place.page, place.cursor) = match next {
+        (position.page, position.cursor) = match next {
             // Rows may have shifted to an earlier page, so the last page is read again.
             Some(PageRef::Number(page)) => (Some(page - 1), None),
             Some(PageRef::Cursor(cursor)) => (None, cursor),
             None => (None, None),
         };
-        let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
-        place.hides_rows &= !ended;
-        let is_whole = ended && !std::mem::take(&mut place.unsettled);
-        if let (true, Some(high), Some(newest)) = (is_whole, place.high, &place.newest) {
+        let elapsed = position.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
+        position.hides_rows &= !ended;
+        let is_complete = ended && !std::mem::take(&mut position.unsettled);
+        if let (true, Some(high), Some(newest)) = (is_complete, position.high, &position.newest) {
             // Cap at the current time, so that one row from a fast clock does not hide later changes.
             let mut from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
             // After a slow sweep, go back by its duration. A row on the first pages may have changed long before the newest
             // row on the last pages.
-            if took > (self.plan.overlap / 2).max(1_000) {
-                let before = place.since.as_deref().and_then(|since| self.plan.kind_of(since).parse_units(since));
-                from = from.saturating_sub(took / 1_000 * 1_000 + 1_000).max(before.unwrap_or(i64::MIN).min(from));
+            if elapsed > (self.plan.overlap / 2).max(1_000) {
+                let previous = position.since.as_deref().and_then(|since| self.plan.kind_of(since).parse_units(since));
+                from = from.saturating_sub(elapsed / 1_000 * 1_000 + 1_000).max(previous.unwrap_or(i64::MIN).min(from));
             }
             window.forget_before(from);
-            place.since = self.plan.kind_of(newest).format_units(from, newest).or_else(|| place.since.take());
+            position.since = self.plan.kind_of(newest).format_units(from, newest).or_else(|| position.since.take());
         }
     }
 }

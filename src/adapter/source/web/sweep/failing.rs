@@ -20,8 +20,8 @@ struct Numbered<F>(F);
 
 #[async_trait]
 impl<F: Fn(u64) -> Result<Page, Error> + Send + Sync> PageFetcher for Numbered<F> {
-    async fn page(&self, _: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        if let PageRef::Number(page) = mark { (self.0)(*page) } else { Ok(Page::Beyond) }
+    async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        if let PageRef::Number(page) = page_ref { (self.0)(*page) } else { Ok(Page::Beyond) }
     }
 }
 
@@ -36,10 +36,9 @@ async fn read(pages: impl Fn(u64) -> Result<Page, Error> + Send + Sync) -> Batch
     Sweep::new(PagingPlan { page_size: 10, loads, ..plan() }, Numbered(pages)).read(&Position::default(), 1000).await.unwrap()
 }
 
-/// Regression test: the server hid one row of a page and failed on the next. The remaining rows were deleted without a
-/// warning.
+/// A server may hide one row of a page and fail on the next page. The remaining rows must not be deleted without a warning.
 #[tokio::test]
-async fn a_refusal_behind_a_short_page_deletes_only_where_a_total_says_that_it_is_the_end() {
+async fn error_after_a_short_page_deletes_only_if_the_total_is_reached() {
     for (total, expected) in [(None, (true, false, true)), (Some(200), (true, true, false)), (Some(19), (false, false, true))] {
         let batch = read(|at| if at > 2 { Err(Error::Refused(status_error(400))) } else { Ok(page(at, 19, total)) }).await;
         let has_moved = batch.next.0["since"].is_string();
@@ -48,25 +47,25 @@ async fn a_refusal_behind_a_short_page_deletes_only_where_a_total_says_that_it_i
     }
 }
 
-/// Regression test: two rows with a `<` in a string silently prevented all later pages from being requested.
+/// Unreadable pages must not silently stop the paging.
 #[tokio::test]
-async fn pages_that_cannot_be_read_are_passed_as_far_as_the_total_goes() {
-    for (total, rows, is_told) in [(Some(60), 40, false), (None, 10, true)] {
-        let spoiled = || Page::Spoiled(vec![Fault::new(jsonfile::SHAPE, "no list")]);
-        let batch = read(|at| Ok(if matches!(at, 2 | 3) { spoiled() } else { page(at, 60, total) })).await;
+async fn skips_unreadable_pages_until_the_total_is_reached() {
+    for (total, rows, is_reported) in [(Some(60), 40, false), (None, 10, true)] {
+        let unreadable = || Page::Spoiled(vec![Fault::new(jsonfile::SHAPE, "no list")]);
+        let batch = read(|at| Ok(if matches!(at, 2 | 3) { unreadable() } else { page(at, 60, total) })).await;
         assert_eq!((batch.rows.len(), batch.bad.len()), (rows, 2));
-        assert_eq!(batch.bad.iter().any(|bad| bad.faults[0].message.contains("later pages")), is_told);
+        assert_eq!(batch.bad.iter().any(|bad| bad.faults[0].message.contains("later pages")), is_reported);
     }
 }
 
-/// Regression test: the dead letter of such a row was empty, so the row could not be identified.
+/// The dead letter needs the raw row, so that the row can be identified.
 #[tokio::test]
-async fn a_row_that_cannot_be_read_is_kept_with_its_page() {
+async fn reports_an_unreadable_row_with_its_content_and_page() {
     let unread = || Err(BadRow::new(4, vec![Fault::new(xml::PATH, "unread")], b"<r>A&B</r>"));
     let rows = || vec![(1, unread()), (2, Ok(json!({ "no": 7 })))];
     let batch =
         read(|at| Ok(if at == 1 { Page::Rows(rows(), NextPage::Numbered { total: Some(2) }) } else { Page::Beyond })).await;
-    let kept: Vec<&str> = batch.bad.iter().map(|bad| bad.raw.as_str()).collect();
-    assert_eq!(kept, [STANDARD.encode("<r>A&B</r>"), STANDARD.encode(r#"{"no":7}"#)]);
+    let raw: Vec<&str> = batch.bad.iter().map(|bad| bad.raw.as_str()).collect();
+    assert_eq!(raw, [STANDARD.encode("<r>A&B</r>"), STANDARD.encode(r#"{"no":7}"#)]);
     assert!(batch.bad.iter().all(|bad| bad.faults[0].message.ends_with("(on page 1)")));
 }

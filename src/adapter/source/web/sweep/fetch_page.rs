@@ -14,8 +14,8 @@ impl<P: PageFetcher> Sweep<P> {
     ///
     /// After one successful page, a rejection counts as a login failure only if it says so, because it may mean "no more
     /// rows". If the password changed just then, the next run fails at its first page.
-    pub(super) async fn log_in_and_fetch(&self, place: &SweepPosition) -> Result<PageRun, Error> {
-        let fetching = Box::pin(self.fetch(place));
+    pub(super) async fn log_in_and_fetch(&self, position: &SweepPosition) -> Result<PageRun, Error> {
+        let fetching = Box::pin(self.fetch(position));
         let Some(account) = &self.account else { return fetching.await };
         self.is_let_in.store(false, Ordering::Relaxed);
         let login = async move {
@@ -30,90 +30,91 @@ impl<P: PageFetcher> Sweep<P> {
     }
 
     /// Returns the first page of the run at this position.
-    pub(super) fn first_page_of(&self, place: &SweepPosition) -> PageRef {
+    pub(super) fn first_page_of(&self, position: &SweepPosition) -> PageRef {
         match self.plan.cursor {
-            true => PageRef::Cursor(place.cursor.clone()),
-            false => PageRef::Number(place.page.unwrap_or(self.plan.first_page)),
+            true => PageRef::Cursor(position.cursor.clone()),
+            false => PageRef::Number(position.page.unwrap_or(self.plan.first_page)),
         }
     }
 
     /// Requests one page, and retries once if it is unreadable or has disappeared. The response may have been truncated or
     /// come from a gateway.
-    pub(super) async fn page(&self, place: &SweepPosition, mark: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
-        let since = place.since.as_deref().or(self.plan.start.as_deref());
+    pub(super) async fn page(&self, position: &SweepPosition, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
+        let since = position.since.as_deref().or(self.plan.start.as_deref());
         // A later run starts with a page that existed a moment ago.
-        let was_there = place.page.is_some_and(|first| *mark == PageRef::Number(first));
-        let page = match self.pages.page(since, mark).await? {
-            Page::Spoiled(_) => self.pages.page(since, mark).await?,
+        let existed = position.page.is_some_and(|first| *page_ref == PageRef::Number(first));
+        let page = match self.pages.page(since, page_ref).await? {
+            Page::Spoiled(_) => self.pages.page(since, page_ref).await?,
             // Request the first page too. If the server is unavailable that fails, and the sweep keeps its position.
-            Page::Beyond if was_there => {
+            Page::Beyond if existed => {
                 self.pages.page(since, &PageRef::Number(self.plan.first_page)).await?;
-                self.pages.page(since, mark).await?
+                self.pages.page(since, page_ref).await?
             }
             page => page,
         };
-        if self.plan.cursor && is_blank(&page) && !self.will_repeat_range(place, pass) {
-            return self.confirm_end(since, mark, pass).await;
+        if self.plan.cursor && is_blank(&page) && !self.will_repeat_range(position, pass) {
+            return self.confirm_end(since, page_ref, pass).await;
         }
         Ok(page)
     }
 
     /// Returns the pages that never had a list and cannot be the end, because a later page had one or earlier pages indicated
     /// more rows.
-    pub(super) fn missing_pages(&self, place: &SweepPosition, pass: &PassResult) -> Vec<u64> {
+    pub(super) fn missing_pages(&self, position: &SweepPosition, pass: &PassResult) -> Vec<u64> {
         // After an unreadable page the sweep is repeated anyway.
         if pass.spoiled {
             return Vec::new();
         }
         let last = pass.answered.last().copied();
-        let before_last = place.page.unwrap_or(self.plan.first_page)..last.unwrap_or_default();
+        let before_last = position.page.unwrap_or(self.plan.first_page)..last.unwrap_or_default();
         let after_last = pass.unexpected_null.filter(|page| Some(*page) > last);
         before_last.filter(|page| !pass.answered.contains(page)).chain(after_last).collect()
     }
 
     /// Reports the pages from [`Self::missing_pages`] as unreadable.
-    pub(super) fn report_missing_pages(&self, place: &SweepPosition, pass: &mut PassResult) {
-        for page in self.missing_pages(place, pass) {
+    pub(super) fn report_missing_pages(&self, position: &SweepPosition, pass: &mut PassResult) {
+        for page in self.missing_pages(position, pass) {
             self.report_null_page(pass, &PageRef::Number(page));
         }
     }
 
     /// Reports a page that has null for its list as a failure.
-    pub(super) fn report_null_page(&self, pass: &mut PassResult, mark: &PageRef) {
-        let fault = Fault::new(jsonfile::SHAPE, "the page has no list of rows, and nothing shows that the rows have ended");
-        let fault = fault.at_pointer(self.plan.pointer.clone().unwrap_or_default()).expected("a list, if only an empty one");
-        let hint = "ask the operator why it fails; if it is rightly empty, set `total`, or `code` and `good`";
-        self.report_unreadable_page(pass, mark, vec![fault.hint(hint)]);
+    pub(super) fn report_null_page(&self, pass: &mut PassResult, page_ref: &PageRef) {
+        let fault = Fault::new(jsonfile::SHAPE, "the page has no row list, and nothing indicates that it is past the last page");
+        let fault = fault.at_pointer(self.plan.pointer.clone().unwrap_or_default()).expected("a list, even if it is empty");
+        let hint =
+            "ask the operator of the service why the page fails. If it is meant to be empty, set `total`, or `code` and `good`";
+        self.report_unreadable_page(pass, page_ref, vec![fault.hint(hint)]);
     }
 
     /// Returns whether the next poll will request the same range again, so that a wrongly detected end loses nothing.
     ///
     /// This is never true for full loads and other one-off reads, which start at a position without a window.
-    pub(super) fn will_repeat_range(&self, place: &SweepPosition, pass: &PassResult) -> bool {
-        let follows_a_sweep = place.began.is_none() && !place.window.is_null();
-        let since = place.since.as_deref().and_then(|since| self.plan.kind_of(since).parse_units(since));
-        let newest = pass.rows.values().filter_map(|item| item.units).chain(place.high).max();
+    pub(super) fn will_repeat_range(&self, position: &SweepPosition, pass: &PassResult) -> bool {
+        let follows_a_sweep = position.began.is_none() && !position.window.is_null();
+        let since = position.since.as_deref().and_then(|since| self.plan.kind_of(since).parse_units(since));
+        let newest = pass.rows.values().filter_map(|item| item.units).chain(position.high).max();
         let moves = newest.is_some_and(|newest| since.is_none_or(|since| since < newest.saturating_sub(self.plan.overlap)));
         follows_a_sweep && (pass.pages == 0 || !moves)
     }
 
     /// Confirms the end of cursor paging, which has no second pass. A response without rows or a cursor is the end if it
     /// repeats after the first page has shown that the server is available.
-    async fn confirm_end(&self, since: Option<&str>, mark: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
-        let is_away = |page: &Page| is_blank(page) || matches!(page, Page::Spoiled(_));
+    async fn confirm_end(&self, since: Option<&str>, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
+        let is_unavailable = |page: &Page| is_blank(page) || matches!(page, Page::Spoiled(_));
         let mut first = self.pages.page(since, &PageRef::Cursor(None)).await?;
-        if is_away(&first) {
+        if is_unavailable(&first) {
             first = self.pages.page(since, &PageRef::Cursor(None)).await?;
         }
-        if *mark == PageRef::Cursor(None) {
+        if *page_ref == PageRef::Cursor(None) {
             return Ok(first);
         }
-        if is_away(&first) {
+        if is_unavailable(&first) {
             pass.spoiled = true;
             return Ok(Page::Beyond);
         }
         // Some servers discard a cursor that has reached its end.
-        match self.pages.page(since, mark).await {
+        match self.pages.page(since, page_ref).await {
             Ok(Page::Expired) => Ok(Page::Beyond),
             Err(Error::Refused(fault)) if !is_auth_failure(&fault) => Ok(Page::Beyond),
             page => page,

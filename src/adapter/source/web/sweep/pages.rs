@@ -57,5 +57,5 @@ pub enum NextPage {
 /// A paged API from which a sweep can request single pages.
 #[async_trait]
 pub trait PageFetcher: Send + Sync {
-    async fn page(&self, since: Option<&str>, mark: &PageRef) -> Result<Page, Error>;
+    async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error>;
 }

@@ -59,30 +59,31 @@ impl FetchedRow {
 
 impl PassResult {
     /// Returns whether this pass overlaps the previous run, so that no row can lie between them.
-    pub(super) fn overlaps_previous_run(&self, place: &SweepPosition) -> bool {
-        place.edge.is_empty() || self.rows.values().any(|item| place.edge.contains(&item.identity()))
+    pub(super) fn overlaps_previous_run(&self, position: &SweepPosition) -> bool {
+        position.edge.is_empty() || self.rows.values().any(|item| position.edge.contains(&item.identity()))
     }
 }
 
 impl<P: PageFetcher> Sweep<P> {
-    pub(super) async fn pass(&self, place: &SweepPosition) -> Result<PassResult, Error> {
+    pub(super) async fn pass(&self, position: &SweepPosition) -> Result<PassResult, Error> {
         let mut pass = PassResult::default();
-        let (mut seen, mut spoiled_before, mut asked, mut end) = (BTreeSet::new(), false, 0, LastPageDetector::default());
-        let mut mark = self.first_page_of(place);
+        let (mut seen, mut previous_unreadable, mut requested, mut end) =
+            (BTreeSet::new(), false, 0, LastPageDetector::default());
+        let mut page_ref = self.first_page_of(position);
         // Do not stop on an empty page. The next run starts with this run's last page, whose rows prove that the server is
         // available.
-        while asked < MAX_PAGES_PER_RUN || end.empty || end.stalled > 0 {
-            asked += 1;
-            let page = match self.page(place, &mark, &mut pass).await {
+        while requested < MAX_PAGES_PER_RUN || end.empty || end.stalled > 0 {
+            requested += 1;
+            let page = match self.page(position, &page_ref, &mut pass).await {
                 Err(Error::Refused(fault)) if end.may_mean_end(&fault) => {
                     (pass.spoiled, pass.is_broken_off) = (pass.spoiled || end.is_in_doubt(), !end.is_total_reached());
                     Page::Beyond
                 }
                 page => page?,
             };
-            let (rows, facts, next) = match page {
+            let (rows, metadata, next) = match page {
                 Page::Rows(rows, next) => (rows, Vec::new(), next),
-                Page::WithFacts(rows, facts, next) => (rows, facts, next),
+                Page::WithFacts(rows, metadata, next) => (rows, metadata, next),
                 Page::Beyond => {
                     (pass.next, pass.has_blank) = (None, true);
                     break;
@@ -92,37 +93,37 @@ impl<P: PageFetcher> Sweep<P> {
                     break;
                 }
                 Page::Spoiled(faults) => {
-                    let again = std::mem::replace(&mut spoiled_before, true).then_some(&end);
-                    self.skip_unreadable_page(&mut pass, &mark, faults, again);
+                    let consecutive = std::mem::replace(&mut previous_unreadable, true).then_some(&end);
+                    self.skip_unreadable_page(&mut pass, &page_ref, faults, consecutive);
                     let Some(next) = pass.next.clone() else { break };
-                    mark = next;
+                    page_ref = next;
                     continue;
                 }
             };
-            spoiled_before = false;
+            previous_unreadable = false;
             self.is_let_in.store(true, Ordering::Relaxed);
-            if self.ends_by_repeating(&mark, &rows, &next, &mut end)? {
+            if self.ends_by_repeating(&page_ref, &rows, &next, &mut end)? {
                 pass.next = None;
                 break;
             }
-            self.record_list_presence(&mut pass, &mark, &next, rows.is_empty(), &end);
-            pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
+            self.record_list_presence(&mut pass, &page_ref, &next, rows.is_empty(), &end);
+            pass.next = self.next(&page_ref, rows.len() as u64, next, &mut end);
             pass.pages += u64::from(!rows.is_empty());
             pass.has_blank |= rows.is_empty();
-            self.collect_rows(&mut pass, &mark, rows, &facts);
-            let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES || asked == 1) else { break };
+            self.collect_rows(&mut pass, &page_ref, rows, &metadata);
+            let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES || requested == 1) else { break };
             if let PageRef::Cursor(Some(cursor)) = &next
-                && (!seen.insert(cursor.clone()) || next == mark)
+                && (!seen.insert(cursor.clone()) || next == page_ref)
             {
-                return Err(self.refused(CURSOR_STUCK, "a cursor leads back to a page before", "check `cursor` and `next`"));
+                return Err(self.refused(CURSOR_STUCK, "the cursor points back to an earlier page", "check `cursor` and `next`"));
             }
-            mark = next;
+            page_ref = next;
         }
         if pass.next.is_none() && (!pass.spoiled || pass.is_broken_off) {
             // With cursors, a full page without a next cursor is a valid end regardless of the total. It only deserves a
             // warning.
             pass.is_cut = end.is_cut() && !self.plan.cursor;
-            let missed = end.total_if_short(self.plan.page_size).filter(|_| place.since.is_none() || pass.is_cut);
+            let missed = end.total_if_short(self.plan.page_size).filter(|_| position.since.is_none() || pass.is_cut);
             pass.is_below_total = self.warn_of_total(missed);
         }
         pass.total = end.total_if_consistent(self.plan.page_size);
@@ -131,43 +132,44 @@ impl<P: PageFetcher> Sweep<P> {
 
     /// Reports an unreadable page and chooses the next one.
     ///
-    /// `again` is set if the previous page was unreadable too. The server is then considered broken and paging stops, unless
-    /// its total indicates more pages.
+    /// `consecutive` is set if the previous page was unreadable too. The server is then considered broken and paging stops,
+    /// unless its total indicates more pages.
     fn skip_unreadable_page(
         &self,
         pass: &mut PassResult,
-        mark: &PageRef,
+        page_ref: &PageRef,
         mut faults: Vec<Fault>,
-        again: Option<&LastPageDetector>,
+        consecutive: Option<&LastPageDetector>,
     ) {
-        let goes_on = |page: u64| again.is_none_or(|end| end.has_pages_after((page + 1).saturating_sub(self.plan.first_page)));
-        pass.next = match mark {
-            PageRef::Number(page) if goes_on(*page) => Some(PageRef::Number(page + 1)),
+        let should_continue =
+            |page: u64| consecutive.is_none_or(|end| end.has_pages_after((page + 1).saturating_sub(self.plan.first_page)));
+        pass.next = match page_ref {
+            PageRef::Number(page) if should_continue(*page) => Some(PageRef::Number(page + 1)),
             _ => None,
         };
         if let (None, Some(first)) = (&pass.next, faults.first_mut()) {
-            first.message.push_str("; later pages are not asked for");
+            first.message.push_str(", so later pages were not requested");
         }
-        self.report_unreadable_page(pass, mark, faults);
+        self.report_unreadable_page(pass, page_ref, faults);
     }
 
     /// Returns whether paging ends because this page has only rows of earlier pages. A page with a link never ends it.
     fn ends_by_repeating(
         &self,
-        mark: &PageRef,
+        page_ref: &PageRef,
         rows: &[PageRow],
         next: &NextPage,
         end: &mut LastPageDetector,
     ) -> Result<bool, Error> {
-        let repeats = !self.plan.cursor && end.repeats(rows.iter().map(|(print, _)| *print));
+        let repeats = !self.plan.cursor && end.repeats(rows.iter().map(|(fingerprint, _)| *fingerprint));
         let is_linked = matches!(next, NextPage::Linked { .. });
         end.stalled = if is_linked && (repeats || rows.is_empty()) { end.stalled + 1 } else { 0 };
         if end.stalled > MAX_STALLED_PAGES {
             let hint = "ask the operator of the service, or page by `offset`, `cursor` or `link = \"none\"`";
-            return Err(self.refused(LINK_LOOP, "the links to the next page go on without leading to new rows", hint));
+            return Err(self.refused(LINK_LOOP, "the next-page links continue but return no new rows", hint));
         }
         if repeats && !is_linked {
-            self.check_repeat_is_end(mark, end)?;
+            self.check_repeat_is_end(page_ref, end)?;
         }
         Ok(repeats && !is_linked)
     }
@@ -177,27 +179,31 @@ impl<P: PageFetcher> Sweep<P> {
     fn record_list_presence(
         &self,
         pass: &mut PassResult,
-        mark: &PageRef,
+        page_ref: &PageRef,
         next: &NextPage,
         is_empty: bool,
         end: &LastPageDetector,
     ) {
-        pass.answered.extend(definite_page_number(mark, next));
+        pass.answered.extend(definite_page_number(page_ref, next));
         if is_empty && matches!(next, NextPage::InDoubt { total } if !end.may_be_null(*total)) {
-            match mark {
+            match page_ref {
                 PageRef::Number(page) => pass.unexpected_null = pass.unexpected_null.or(Some(*page)),
-                PageRef::Cursor(_) => self.report_null_page(pass, mark),
+                PageRef::Cursor(_) => self.report_null_page(pass, page_ref),
             }
         }
     }
 
     /// Checks whether a repeated page is an acceptable end. Some servers repeat a page when asked past the end, but a
     /// repeated full first page means that paging is ignored.
-    fn check_repeat_is_end(&self, mark: &PageRef, end: &LastPageDetector) -> Result<(), Error> {
-        if end.short || matches!(mark, PageRef::Number(page) if *page > self.plan.first_page + 1) {
+    fn check_repeat_is_end(&self, page_ref: &PageRef, end: &LastPageDetector) -> Result<(), Error> {
+        if end.short || matches!(page_ref, PageRef::Number(page) if *page > self.plan.first_page + 1) {
             return Ok(());
         }
-        Err(self.refused(PAGES_REPEAT, "two pages are the same", "check the parameters of page and size"))
+        Err(self.refused(
+            PAGES_REPEAT,
+            "the server returned the same page twice",
+            "check the page number and page size parameters",
+        ))
     }
 
     /// Logs a warning, once, that the pages fell short of the total `missed`. Returns whether there is such a total.
@@ -207,7 +213,7 @@ impl<P: PageFetcher> Sweep<P> {
         let Some(rows) = missed else { return false };
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             let (system, object) = (&self.plan.system, &self.plan.object);
-            tracing::warn!(system = %system, object = %object, code = %BELOW_TOTAL, rows, "the server counts more rows than its pages have");
+            tracing::warn!(system = %system, object = %object, code = %BELOW_TOTAL, rows, "the server's total is higher than the number of rows in its pages");
         }
         true
     }
@@ -217,9 +223,9 @@ impl<P: PageFetcher> Sweep<P> {
     }
 
     /// Returns the page to request after one with `rows` rows, or `None` at the end.
-    fn next(&self, mark: &PageRef, rows: u64, next: NextPage, end: &mut LastPageDetector) -> Option<PageRef> {
-        let may_be_last = self.plan.ends_short && definite_page_number(mark, &next).is_some();
-        match (mark, next) {
+    fn next(&self, page_ref: &PageRef, rows: u64, next: NextPage, end: &mut LastPageDetector) -> Option<PageRef> {
+        let may_be_last = self.plan.ends_short && definite_page_number(page_ref, &next).is_some();
+        match (page_ref, next) {
             (PageRef::Cursor(_), NextPage::Cursor(next)) => {
                 end.observe_cursor_page(rows, self.plan.page_size);
                 next.map(|cursor| PageRef::Cursor(Some(cursor)))
@@ -249,34 +255,34 @@ impl<P: PageFetcher> Sweep<P> {
         }
     }
 
-    pub(super) fn collect_rows(&self, pass: &mut PassResult, mark: &PageRef, rows: Vec<PageRow>, facts: &[RowMetadata]) {
+    pub(super) fn collect_rows(&self, pass: &mut PassResult, page_ref: &PageRef, rows: Vec<PageRow>, facts: &[RowMetadata]) {
         let (seen, edge) = (Instant::now(), rows.len().saturating_sub(OVERLAP_ROWS));
         pass.edge.clear();
         pass.bytes += facts.chunk_by(Arc::ptr_eq).filter_map(<[RowMetadata]>::first).map(|shared| weight(shared)).sum::<usize>();
-        for (at, (print, row)) in rows.into_iter().enumerate() {
+        for (index, (print, row)) in rows.into_iter().enumerate() {
             let read = row.and_then(|data| {
                 pass.bytes += weight(&data);
                 match self.key_and_time(&data) {
                     Ok((key, updated)) => {
-                        let (print, facts) = (fingerprint(&key, &data), facts.get(at).map_or_else(empty_metadata, Arc::clone));
+                        let (print, facts) = (fingerprint(&key, &data), facts.get(index).map_or_else(empty_metadata, Arc::clone));
                         Ok(FetchedRow { units: self.plan.units(&updated), updated, key, seen, print, data, facts })
                     }
                     Err(mut fault) => {
-                        fault.place.pointer = self.plan.pointer.as_ref().map(|pointer| format!("{pointer}/{at}"));
-                        Err(decode::BadRow::new(at as u64 + 1, vec![fault], data.to_string().as_bytes()))
+                        fault.place.pointer = self.plan.pointer.as_ref().map(|pointer| format!("{pointer}/{index}"));
+                        Err(decode::BadRow::new(index as u64 + 1, vec![fault], data.to_string().as_bytes()))
                     }
                 }
             });
             match read {
                 Ok(item) => {
-                    let name = item.identity();
-                    pass.edge.extend((at >= edge).then_some(name));
-                    pass.doubles.observe(name, &item.updated, pass.pages);
+                    let identity = item.identity();
+                    pass.edge.extend((index >= edge).then_some(identity));
+                    pass.doubles.observe(identity, &item.updated, pass.pages);
                     pass.rows.insert((item.key.clone(), item.print), item);
                 }
                 Err(decode::BadRow { mut faults, raw, .. }) => {
                     pass.spoiled |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
-                    if let (PageRef::Number(page), Some(first)) = (mark, faults.first_mut()) {
+                    if let (PageRef::Number(page), Some(first)) = (page_ref, faults.first_mut()) {
                         first.message = format!("{} (on page {page})", first.message);
                     }
                     // Identify the row by its content, so that it is reported once.
@@ -294,16 +300,16 @@ impl<P: PageFetcher> Sweep<P> {
     }
 
     /// Records an unreadable page as a bad row. It is reported once a day and requested again in every sweep.
-    pub(super) fn report_unreadable_page(&self, pass: &mut PassResult, mark: &PageRef, faults: Vec<Fault>) {
+    pub(super) fn report_unreadable_page(&self, pass: &mut PassResult, page_ref: &PageRef, faults: Vec<Fault>) {
         pass.pages += 1;
         pass.spoiled = true;
         let code = faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
-        let page = match mark {
+        let page = match page_ref {
             PageRef::Number(page) => page.to_string(),
             PageRef::Cursor(cursor) => format!("{:016x}", fingerprint(cursor.as_deref().unwrap_or_default(), &Value::Null)),
         };
         let origin = format!("page/{page}/{code}/{}", clock::iso_date(clock::today()));
-        let shown = match mark {
+        let shown = match page_ref {
             PageRef::Number(page) => format!("{}?page={page}", self.plan.shown),
             PageRef::Cursor(_) => self.plan.shown.clone(),
         };
@@ -313,12 +319,12 @@ impl<P: PageFetcher> Sweep<P> {
 
     /// Extracts the key and the change time of a row.
     fn key_and_time(&self, data: &Value) -> Result<(String, String), Fault> {
-        let shape = |what: &str| Fault::new(jsonfile::SHAPE, what.to_owned());
+        let shape = |message: &str| Fault::new(jsonfile::SHAPE, message.to_owned());
         if !data.is_object() {
             return Err(shape("the row is not an object"));
         }
         let updated = scalar(field(data, &self.plan.updated))
-            .ok_or_else(|| shape("the row has no time of change").at_column(&self.plan.updated))?;
+            .ok_or_else(|| shape("the row has no modification time").at_column(&self.plan.updated))?;
         let mut parts = Vec::new();
         for name in &self.plan.key {
             parts.push(scalar(field(data, name)).ok_or_else(|| shape("the row has no key").at_column(name))?);
@@ -337,8 +343,8 @@ pub(super) fn scalar(value: Option<&Value>) -> Option<String> {
 }
 
 /// Returns the page number if the response had a real list.
-fn definite_page_number(mark: &PageRef, next: &NextPage) -> Option<u64> {
-    match (mark, next) {
+fn definite_page_number(page_ref: &PageRef, next: &NextPage) -> Option<u64> {
+    match (page_ref, next) {
         (PageRef::Number(page), NextPage::Numbered { .. } | NextPage::Linked { .. }) => Some(*page),
         _ => None,
     }

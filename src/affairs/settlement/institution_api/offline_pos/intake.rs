@@ -21,47 +21,47 @@ type Years = FxHashMap<(String, i64), (i64, i64)>;
 
 impl InstitutionApi {
     pub(super) async fn process_sales(&self, till: &OfflineTerminal<'_>, sales: &[OfflineSale]) -> Result<(), Error> {
-        let asked: Vec<_> = sales.iter().map(|sale| (sale.number.clone(), sale.sold_on)).collect();
-        let snapshots = self.desk.register.look_up_all(&asked).await?;
+        let queries: Vec<_> = sales.iter().map(|sale| (sale.number.clone(), sale.sold_on)).collect();
+        let snapshots = self.desk.register.look_up_all(&queries).await?;
         let numbers: Vec<&str> = sales.iter().map(|sale| sale.number.as_str()).collect();
         let holders: FxHashMap<&str, _> =
             self.desk.usage_row_keys(&numbers).await?.into_iter().zip(numbers).map(|(all, one)| (one, all)).collect();
-        let counted = |sale: &OfflineSale| -> Vec<_> {
+        let usage_keys = |sale: &OfflineSale| -> Vec<_> {
             holders[sale.number.as_str()].iter().map(|holder| (holder.clone(), i64::from(sale.sold_on.year()))).collect()
         };
         let mut tx = self.desk.store.begin().await?;
         let claimed = self.claim_sale_numbers(&mut tx, till, sales).await?;
-        let fresh: Vec<(&OfflineSale, &Snapshot)> =
+        let new_sales: Vec<(&OfflineSale, &Snapshot)> =
             sales.iter().zip(snapshots.iter().map(AsRef::as_ref)).filter(|(sale, _)| claimed.contains(&sale.seq)).collect();
-        if fresh.is_empty() {
+        if new_sales.is_empty() {
             return Ok(());
         }
-        let mut years = self.lock_years(&mut tx, fresh.iter().flat_map(|(sale, _)| counted(sale)).collect()).await?;
+        let mut years = self.lock_years(&mut tx, new_sales.iter().flat_map(|(sale, _)| usage_keys(sale)).collect()).await?;
         let before = years.clone();
-        let mut unheard = self.unsynced_sales(&mut tx, till, &fresh).await?;
+        let mut unsynced = self.unsynced_sales(&mut tx, till, &new_sales).await?;
         let now = till.first_heard.unwrap_or_else(clock::millis);
         let limit = i64::from(till.policy.pharmacy.must_sync_within_hours) * 3_600_000;
         let (mut outcomes, mut buyers) = (Vec::new(), Vec::new());
-        for (sale, known) in fresh {
+        for (sale, snapshot) in new_sales {
             let person = self.desk.hash.hex(&sale.number);
-            let heard = unheard.entry(person.clone()).or_default();
-            let mut outcome = match self.limit_violation(till, sale, peak_unsynced_aid(heard, sale.sold_at, now)) {
+            let history = unsynced.entry(person.clone()).or_default();
+            let mut outcome = match self.limit_violation(till, sale, peak_unsynced_aid(history, sale.sold_at, now)) {
                 Some(reason) => SaleOutcome { state: "refused", reason: reason.to_owned(), ..SaleOutcome::default() },
                 None => {
-                    let had = counted(sale)
+                    let used = usage_keys(sale)
                         .iter()
                         .filter_map(|key| years.get(key))
                         .fold((0, 0), |sum, year| (sum.0 + year.0, sum.1 + year.1));
                     let year = years.entry((person.clone(), i64::from(sale.sold_on.year()))).or_default();
-                    self.settle_sale(till, (sale, known), &person, had, year)
+                    self.settle_sale(till, (sale, snapshot), &person, used, year)
                 }
             };
             outcome.late = now - sale.sold_at > limit;
             // If the buyer's county is unknown, the pharmacy's county pays.
-            outcome.county = known.home.get(..6).unwrap_or(&till.contract.county).to_owned();
-            heard.push(SyncedSale { sold_at: sale.sold_at, heard_at: now, given: outcome.aid + outcome.loss, is_own: true });
+            outcome.county = snapshot.home.get(..6).unwrap_or(&till.contract.county).to_owned();
+            history.push(SyncedSale { sold_at: sale.sold_at, heard_at: now, given: outcome.aid + outcome.loss, is_own: true });
             outcomes.push((sale.seq, outcome));
-            buyers.push(known);
+            buyers.push(snapshot);
         }
         write(&mut tx, till, &outcomes, &before, &years).await?;
         // A sale's outcome discloses eligibility. Use a separate ledger chain, so that online calls do not wait for a batch.
@@ -117,21 +117,21 @@ impl InstitutionApi {
         &self,
         tx: &mut Tx,
         till: &OfflineTerminal<'_>,
-        fresh: &[(&OfflineSale, &Snapshot)],
+        new_sales: &[(&OfflineSale, &Snapshot)],
     ) -> Result<FxHashMap<String, Vec<SyncedSale>>, Error> {
-        let first = fresh.iter().map(|(sale, _)| sale.sold_at).min().unwrap_or_default();
-        let persons: BTreeSet<[String; 1]> = fresh.iter().map(|(sale, _)| [self.desk.hash.hex(&sale.number)]).collect();
+        let first = new_sales.iter().map(|(sale, _)| sale.sold_at).min().unwrap_or_default();
+        let persons: BTreeSet<[String; 1]> = new_sales.iter().map(|(sale, _)| [self.desk.hash.hex(&sale.number)]).collect();
         let sql = "SELECT person, sold_at, at, aid + loss, till FROM aid_sale WHERE institution = $2 AND at > $3 AND state IN ('settled', 'loss') \
                    AND person IN (SELECT value ->> 0 FROM {rows}) \
                    AND COALESCE((SELECT l.status FROM settlement l WHERE l.settle_no = aid_sale.settle_no), '') <> 'REVERSED'";
         let args = [json!(persons).to_string().into(), till.caller.institution.as_str().into(), first.into()];
-        let mut unheard: FxHashMap<String, Vec<SyncedSale>> = FxHashMap::default();
+        let mut unsynced: FxHashMap<String, Vec<SyncedSale>> = FxHashMap::default();
         for row in tx.read(sql, &args).await? {
-            let heard =
+            let synced =
                 SyncedSale { sold_at: row.int(1), heard_at: row.int(2), given: row.int(3), is_own: row.str(4) == till.name };
-            unheard.entry(row.text(0)).or_default().push(heard);
+            unsynced.entry(row.text(0)).or_default().push(synced);
         }
-        Ok(unheard)
+        Ok(unsynced)
     }
 }
 
@@ -155,7 +155,7 @@ async fn write(
     }
     let changed: Vec<Value> = years
         .iter()
-        .filter(|(key, now)| before.get(key) != Some(now))
+        .filter(|(key, usage)| before.get(key) != Some(usage))
         .map(|((person, year), (aid, deductible))| json!([person, year, aid, deductible]))
         .collect();
     if !changed.is_empty() {

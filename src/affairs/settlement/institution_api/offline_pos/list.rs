@@ -34,22 +34,22 @@ impl InstitutionApi {
         let today = clock::today();
         let contract = self.contract(caller, today).await?;
         if !contract.pharmacy {
-            return Err(Fault::new(NO_CONTRACT, "lists are for the tills of pharmacies").into());
+            return Err(Fault::new(NO_CONTRACT, "eligibility lists are only available to pharmacies").into());
         }
         self.desk.policy_for(today).await?;
         // Concurrent callers wait for one build. Otherwise each would hold a database connection that hospitals need, for
         // seconds.
-        let mut kept = self.lists.get_with((contract.county.clone(), today), Arc::default).lock_owned().await;
-        if let Some(list) = &*kept {
+        let mut cached = self.lists.get_with((contract.county.clone(), today), Arc::default).lock_owned().await;
+        if let Some(list) = &*cached {
             return Ok(list.clone());
         }
         // Build in a separate task, so that a terminal that disconnects early finds the list when it retries.
-        let (window, county) = (self.clone(), contract.county.clone());
-        let making = async move {
-            let list = Box::pin(window.make_list(&county)).await?;
-            Ok(kept.insert(list).clone())
+        let (api, county) = (self.clone(), contract.county.clone());
+        let build = async move {
+            let list = Box::pin(api.make_list(&county)).await?;
+            Ok(cached.insert(list).clone())
         };
-        tokio::spawn(making).await.map_err(|_| Error::Unknown("the list could not be made".to_owned()))?
+        tokio::spawn(build).await.map_err(|_| Error::Unknown("the eligibility list could not be built".to_owned()))?
     }
 
     async fn make_list(&self, county: &str) -> Result<Value, Error> {
@@ -86,8 +86,8 @@ impl InstitutionApi {
     /// still have records there and are filtered out.
     async fn offline_allowances(&self, numbers: &[String], county: &[String]) -> Result<Vec<(String, Decimal)>, Error> {
         let (today, policy) = (clock::today(), self.desk.policy()?);
-        let asked: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
-        let snapshots = self.desk.register.look_up_all(&asked).await?;
+        let queries: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
+        let snapshots = self.desk.register.look_up_all(&queries).await?;
         let holders = self.desk.usage_row_keys(&numbers.iter().map(String::as_str).collect::<Vec<_>>()).await?;
         let sql = "SELECT person, aid FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) \
                    AND year = $2 AND COALESCE(service = 'pharmacy', FALSE)";
@@ -106,8 +106,8 @@ impl InstitutionApi {
 
 /// Returns how much a terminal may grant a person who has `used` this many fen this year. Aid that requires an application is
 /// never granted at the counter, online or offline.
-fn allowed(rule: &Rule, used: i64, most: Decimal) -> Option<Decimal> {
-    let left = rule.annual_cap.map_or(most, |cap| (cap - yuan(used)).min(most));
+fn allowed(rule: &Rule, used: i64, limit: Decimal) -> Option<Decimal> {
+    let left = rule.annual_cap.map_or(limit, |cap| (cap - yuan(used)).min(limit));
     (rule.one_stop && left > Decimal::ZERO).then_some(left)
 }
 
@@ -130,12 +130,12 @@ mod tests {
     use super::*;
     use crate::settlement::{institution_api::contract::Contract, policy::Policy, processing::SettlementService};
 
-    /// Pharmacies that asked at once had a list made each, and those of the ninth county at every call.
+    /// Concurrent callers share one build, and the cache holds the lists of many counties.
     #[tokio::test]
-    async fn the_list_of_a_county_is_made_once() {
+    async fn builds_the_list_of_a_county_once() {
         let dir = tempfile::tempdir().unwrap();
         let store = Box::pin(store::Store::scratch(dir.path())).await.unwrap();
-        let window = InstitutionApi::new(
+        let api = InstitutionApi::new(
             SettlementService::new(store, base::config::keys::Keys::dry_run(), Arc::new(Policy::built_in().unwrap())),
             0,
         );
@@ -144,55 +144,55 @@ mod tests {
         for county in (220_101..220_121).map(|code: u32| code.to_string()) {
             let record = json!({ "type": "PHARMACY", "division_code": county, "designated": true, "status": "open",
                 "contract_from": "2017-01-01" });
-            window.contracts.insert(county.clone(), Arc::new(Contract::read(&record)));
+            api.contracts.insert(county.clone(), Arc::new(Contract::read(&record)));
             let caller = Caller { institution: county, partner: String::new(), persons_per_day: None };
-            let (one, other) = tokio::join!(Box::pin(window.till_list(&caller)), Box::pin(window.till_list(&caller)));
+            let (one, other) = tokio::join!(Box::pin(api.till_list(&caller)), Box::pin(api.till_list(&caller)));
             made.push((caller, [one.unwrap(), other.unwrap()]));
         }
-        window.lists.run_pending_tasks();
+        api.lists.run_pending_tasks();
         for (caller, lists) in made {
-            let again = Box::pin(window.till_list(&caller)).await.unwrap();
-            // Each making has a salt of its own, and midnight brings another.
-            assert!(lists.iter().all(|list| *list == again) || clock::today() != day, "{}", caller.institution);
+            let cached = Box::pin(api.till_list(&caller)).await.unwrap();
+            // Each build has its own salt. A new list is built after midnight.
+            assert!(lists.iter().all(|list| *list == cached) || clock::today() != day, "{}", caller.institution);
         }
     }
 
-    /// The list had those whose bills the window refuses.
+    /// Bills for such aid are rejected at the counter.
     #[test]
-    fn aid_by_application_is_on_no_list() {
+    fn aid_that_needs_an_application_is_not_listed() {
         let rule = Policy::built_in().unwrap().rule("DB", "pharmacy", None, time::macros::date!(2017 - 07 - 03)).unwrap();
-        let most = yuan(20_000);
-        assert_eq!([0, 25_000, 30_000].map(|used| allowed(&rule, used, most)), [Some(most), Some(yuan(5_000)), None]);
-        assert_eq!(allowed(&Rule { one_stop: false, ..rule }, 0, most), None);
+        let limit = yuan(20_000);
+        assert_eq!([0, 25_000, 30_000].map(|used| allowed(&rule, used, limit)), [Some(limit), Some(yuan(5_000)), None]);
+        assert_eq!(allowed(&Rule { one_stop: false, ..rule }, 0, limit), None);
     }
 
-    /// Where it took longer than the tills of a county wait, none of them ever got one.
+    /// Otherwise a list that takes longer to build than the terminals' timeout would never be delivered.
     #[tokio::test]
-    async fn a_list_is_made_although_its_till_hangs_up() {
+    async fn finishes_the_list_after_the_terminal_disconnects() {
         let dir = tempfile::tempdir().unwrap();
         let store = Box::pin(store::Store::scratch(dir.path())).await.unwrap();
-        let window = InstitutionApi::new(
+        let api = InstitutionApi::new(
             SettlementService::new(store, base::config::keys::Keys::dry_run(), Arc::new(Policy::built_in().unwrap())),
             0,
         );
         let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
             "contract_from": "2017-01-01" });
-        window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
+        api.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
         let caller = Caller { institution: "P1".to_owned(), partner: String::new(), persons_per_day: None };
         for _ in 0..20 {
             tokio::select! {
                 biased;
-                _ = Box::pin(window.till_list(&caller)) => panic!("it has to ask the store"),
+                _ = Box::pin(api.till_list(&caller)) => panic!("the call must wait for the database"),
                 () = std::future::ready(()) => {}
             }
         }
-        let (_, kept) = window.lists.iter().next().unwrap();
-        assert!(Arc::strong_count(&kept) < 5, "who has hung up still waits for a turn");
-        assert!(kept.lock().await.is_some());
+        let (_, cached) = api.lists.iter().next().unwrap();
+        assert!(Arc::strong_count(&cached) < 5, "disconnected callers are still waiting for the lock");
+        assert!(cached.lock().await.is_some());
     }
 
     #[test]
-    fn a_list_ends_with_the_calendar_at_the_latest() {
+    fn expiry_saturates_at_the_maximum_date() {
         let made = time::macros::datetime!(2017-07-03 09:00 +8);
         assert_eq!(expiry(made, 24), "2017-07-04T09:00:00+08:00");
         assert_eq!(expiry(made, 99_999_999), "9999-12-31T23:59:59.999+08:00");
@@ -200,7 +200,7 @@ mod tests {
 
     /// `printf %s 220171197001010053 | openssl dgst -sha256 -hmac 00ff -binary | head -c 9 | base64`
     #[test]
-    fn a_till_makes_the_same_hash_with_common_tools() {
+    fn salted_hash_matches_openssl() {
         assert_eq!(salted_hash("00ff", "220171197001010053"), "A/cPE1b2yC7a");
     }
 }

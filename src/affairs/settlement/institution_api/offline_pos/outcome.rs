@@ -34,23 +34,23 @@ pub(super) struct SaleOutcome {
 }
 
 impl InstitutionApi {
-    /// Computes a sale's outcome. `had` is the person's total annual aid and deductible so far. `year` is the usage row of
+    /// Computes a sale's outcome. `used` is the person's total annual aid and deductible so far. `year` is the usage row of
     /// the ID number shown, and is updated.
     pub(super) fn settle_sale(
         &self,
         till: &OfflineTerminal<'_>,
-        (sale, known): (&OfflineSale, &Snapshot),
+        (sale, snapshot): (&OfflineSale, &Snapshot),
         person: &str,
-        had: (i64, i64),
+        used: (i64, i64),
         year: &mut (i64, i64),
     ) -> SaleOutcome {
         let lost = |reason: String| SaleOutcome { state: "loss", reason, loss: sale.given, ..SaleOutcome::default() };
-        let rule = |category| Some((category, till.policy.rule(category, "pharmacy", Some(&known.home), sale.sold_on).ok()?));
-        let Some((category, rule)) = known.category.and_then(rule) else {
+        let rule = |category| Some((category, till.policy.rule(category, "pharmacy", Some(&snapshot.home), sale.sold_on).ok()?));
+        let Some((category, rule)) = snapshot.category.and_then(rule) else {
             return lost("the person was not entitled on this day".to_owned());
         };
         let mut amounts = sale.amounts.clone();
-        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(had.0), yuan(had.1));
+        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(used.0), yuan(used.1));
         // Leave out the special payment. It does not affect the aid, and it fits the aid actually granted but may not fit the
         // policy's full amount.
         let special = fen(std::mem::take(&mut amounts.special_pay));
@@ -67,7 +67,7 @@ impl InstitutionApi {
         let key = format!("{}-{visit}-1", till.caller.institution);
         let day = clock::iso_date(sale.sold_on);
         let settle_no = format!("JS{}{}", day.replace('-', ""), unlike_numbers(&Sha256::digest(&key)[..8]));
-        let details = Map::from_iter([("snapshot".to_owned(), known.version.as_str().into())]);
+        let details = Map::from_iter([("snapshot".to_owned(), snapshot.version.as_str().into())]);
         let body = sale.amounts.detail_json(&sale.number, &rule.version, sale.sold_on, &details);
         // The patient paid what the pharmacy charged, whatever the county bears.
         let personal = fen(computed.personal_pay) + fen(computed.aid_pay) - special - sale.given;
@@ -79,8 +79,8 @@ impl InstitutionApi {
             person,
             i64::from(sale.sold_on.year()),
             category,
-            known.home,
-            known.home.get(..6),
+            snapshot.home,
+            snapshot.home.get(..6),
             fen(sale.amounts.total),
             aid,
             personal,
@@ -127,17 +127,17 @@ mod tests {
         policy::{Policy, Rule},
     };
 
-    /// Small sales never used the deductible up: each was a loss of the county, and the cap was blamed.
+    /// Otherwise small sales would never use up the deductible, and each would be a loss for the county.
     #[test]
     fn a_sale_below_the_deductible_is_settled() {
         let rule = Policy::built_in().unwrap().rule("DB", "pharmacy", None, time::macros::date!(2017 - 07 - 03)).unwrap();
-        let why = |rule: &Rule, had: i64| {
+        let reason = |rule: &Rule, used: i64| {
             let sale =
-                BillAmounts { total: yuan(3_000), in_scope: yuan(3_000), aid_paid_ytd: yuan(had), ..BillAmounts::default() };
+                BillAmounts { total: yuan(3_000), in_scope: yuan(3_000), aid_paid_ytd: yuan(used), ..BillAmounts::default() };
             nothing_to_settle(&rule.compute(&sale).unwrap())
         };
-        assert_eq!(why(&Rule { deductible: yuan(5_000), ..rule.clone() }, 0), None);
-        assert_eq!([why(&rule, 0), why(&rule, 30_000)], [None, Some("the cap of the year is used up")]);
-        assert_eq!(why(&Rule { bands: Vec::new(), ..rule }, 0), Some("the policy gives nothing for this sale"));
+        assert_eq!(reason(&Rule { deductible: yuan(5_000), ..rule.clone() }, 0), None);
+        assert_eq!([reason(&rule, 0), reason(&rule, 30_000)], [None, Some("the cap of the year is used up")]);
+        assert_eq!(reason(&Rule { bands: Vec::new(), ..rule }, 0), Some("the policy gives nothing for this sale"));
     }
 }

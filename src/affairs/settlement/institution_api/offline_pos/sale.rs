@@ -34,15 +34,15 @@ pub(super) struct OfflineSale {
 }
 
 impl OfflineSale {
-    /// Parses and validates a sale. `heard_at` is when its batch arrived, in Unix milliseconds.
+    /// Parses and validates a sale. `received_at` is when its batch arrived, in Unix milliseconds.
     ///
     /// # Errors
     /// The first invalid field, with its JSON pointer.
-    pub(super) fn read(sale: &Value, hash: &KeyedHash, heard_at: i64) -> Result<Self, Fault> {
+    pub(super) fn read(sale: &Value, hash: &KeyedHash, received_at: i64) -> Result<Self, Fault> {
         let sale = sale.as_object().ok_or_else(|| invalid_field("", "an object"))?;
         let seq = sale.get("seq").and_then(Value::as_i64).filter(|seq| *seq > 0);
-        let seq = seq.ok_or_else(|| invalid_field("seq", "the number that the till gave the sale, from 1"))?;
-        let moment = moment(sale, heard_at)?;
+        let seq = seq.ok_or_else(|| invalid_field("seq", "the terminal's sequence number for the sale, starting at 1"))?;
+        let moment = moment(sale, received_at)?;
         let amounts = BillAmounts::of_bill(sale, &["seq", "sold_at", "id_number", "name", "aid_pay", "personal_pay"])?;
         let given = given(sale, &amounts)?;
         let number = normalize_id_number(&text(sale, "id_number")?)?;
@@ -72,11 +72,13 @@ impl OfflineSale {
     }
 }
 
-fn moment(sale: &Map<String, Value>, heard_at: i64) -> Result<OffsetDateTime, Fault> {
+fn moment(sale: &Map<String, Value>, received_at: i64) -> Result<OffsetDateTime, Fault> {
     let moment = OffsetDateTime::parse(&text(sale, "sold_at")?, &Rfc3339);
-    let moment = moment.map_err(|_| invalid_field("sold_at", "a moment such as 2017-07-03T09:00:00+08:00"))?;
-    if moment.unix_timestamp() * 1000 > heard_at + MAX_CLOCK_SKEW_MS {
-        return Err(Fault::new(BAD_DAY, "the sale lies in the future").at_pointer("/sold_at").hint("set the clock of the till"));
+    let moment = moment.map_err(|_| invalid_field("sold_at", "a timestamp such as 2017-07-03T09:00:00+08:00"))?;
+    if moment.unix_timestamp() * 1000 > received_at + MAX_CLOCK_SKEW_MS {
+        return Err(Fault::new(BAD_DAY, "the sale is dated in the future")
+            .at_pointer("/sold_at")
+            .hint("correct the terminal's clock"));
     }
     Ok(moment)
 }
@@ -84,21 +86,24 @@ fn moment(sale: &Map<String, Value>, heard_at: i64) -> Result<OffsetDateTime, Fa
 /// Parses and validates the aid that the pharmacy granted, and returns it in fen.
 fn given(sale: &Map<String, Value>, bill: &BillAmounts) -> Result<i64, Fault> {
     let given = amount(sale.get("aid_pay").unwrap_or(&Value::Null), "/aid_pay", false)?;
-    let before = bill.basic_pay + bill.critical_pay + bill.commercial_pay + bill.hospital_discount;
-    let most = bill.in_scope.min(bill.total - bill.special_pay) - before;
-    if given > Decimal::ZERO && given <= most {
+    let other_payments = bill.basic_pay + bill.critical_pay + bill.commercial_pay + bill.hospital_discount;
+    let limit = bill.in_scope.min(bill.total - bill.special_pay) - other_payments;
+    if given > Decimal::ZERO && given <= limit {
         return Ok(fen(given));
     }
-    Err(invalid_field("aid_pay", "what the pharmacy gave: more than 0, and no more than was in scope and nobody else paid"))
+    Err(invalid_field(
+        "aid_pay",
+        "the aid that the pharmacy granted: more than 0, and at most the in-scope amount that no other payer covered",
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A repeat that wrote 0 for what the first try left out was refused as another sale.
+    /// A retry may write 0 for an amount that the first attempt omitted.
     #[test]
-    fn an_amount_of_nothing_may_be_left_out_of_a_repeat() {
+    fn an_omitted_amount_matches_zero_in_a_retry() {
         let hash = KeyedHash::new(&[7; 32]);
         let with = |field: &str, paid: Value| {
             let mut sale = json!({ "seq": 1, "sold_at": "2017-07-03T09:00:00+08:00", "id_number": "220171197001010053",

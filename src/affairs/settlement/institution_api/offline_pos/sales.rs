@@ -32,39 +32,39 @@ impl InstitutionApi {
     pub(in super::super) async fn till_sales(
         &self,
         caller: &Caller,
-        given: &Map<String, Value>,
-        first_heard: Option<i64>,
+        params: &Map<String, Value>,
+        first_received_at: Option<i64>,
     ) -> Result<Value, Error> {
-        let contract = match first_heard {
+        let contract = match first_received_at {
             Some(at) => self.contract_as_of(&caller.institution, at).await?,
             None => self.contract_of(&caller.institution).await?.as_ref().clone(),
         };
         let contract = contract.filter(|contract| contract.pharmacy);
-        let contract = contract.ok_or_else(|| Fault::new(NO_CONTRACT, "no pharmacy of this code is known"))?;
-        let name = if given.contains_key("till") { text(given, "till")? } else { "1".to_owned() };
+        let contract = contract.ok_or_else(|| Fault::new(NO_CONTRACT, "no pharmacy has this code"))?;
+        let name = if params.contains_key("till") { text(params, "till")? } else { "1".to_owned() };
         if name.len() > 8 || !name.bytes().all(|c| c.is_ascii_alphanumeric()) {
             return Err(invalid_field("till", "1 to 8 letters and digits").into());
         }
-        let sent = given.get("sales").and_then(Value::as_array).filter(|sales| (1..=MAX_SALES).contains(&sales.len()));
+        let sent = params.get("sales").and_then(Value::as_array).filter(|sales| (1..=MAX_SALES).contains(&sales.len()));
         let sent = sent.ok_or_else(|| {
-            Fault::new(MISSING, "the sales are missing or too many")
+            Fault::new(MISSING, "the sales are missing or exceed the limit")
                 .at_pointer("/sales")
                 .expected(format!("1 to {MAX_SALES} sales"))
         })?;
-        let (mut good, mut answers) = (BTreeMap::new(), Vec::new());
-        for (place, sale) in sent.iter().enumerate() {
-            match OfflineSale::read(sale, &self.desk.hash, first_heard.unwrap_or_else(clock::millis)) {
-                Ok(sale) if good.contains_key(&sale.seq) => answers.push(json!({ "seq": sale.seq, "error": twice(place) })),
-                Ok(sale) => drop(good.insert(sale.seq, sale)),
+        let (mut valid, mut results) = (BTreeMap::new(), Vec::new());
+        for (index, sale) in sent.iter().enumerate() {
+            match OfflineSale::read(sale, &self.desk.hash, first_received_at.unwrap_or_else(clock::millis)) {
+                Ok(sale) if valid.contains_key(&sale.seq) => results.push(json!({ "seq": sale.seq, "error": twice(index) })),
+                Ok(sale) => drop(valid.insert(sale.seq, sale)),
                 Err(mut fault) => {
                     let field = fault.place.pointer.take().unwrap_or_default();
-                    answers.push(
-                        json!({ "seq": sale["seq"].as_i64(), "error": fault.at_pointer(format!("/sales/{place}{field}")) }),
+                    results.push(
+                        json!({ "seq": sale["seq"].as_i64(), "error": fault.at_pointer(format!("/sales/{index}{field}")) }),
                     );
                 }
             }
         }
-        let sales: Vec<OfflineSale> = good.into_values().collect();
+        let sales: Vec<OfflineSale> = valid.into_values().collect();
         // Reject the whole batch before storing anything, so that the terminal resends it. A sale that is too old or outside
         // the contract uses no cap, and must not block the others.
         let policy = self.desk.policy()?;
@@ -73,10 +73,10 @@ impl InstitutionApi {
                 self.desk.policy_for(sale.sold_on).await?;
             }
         }
-        let till = OfflineTerminal { caller, name: &name, contract: &contract, policy, first_heard };
+        let till = OfflineTerminal { caller, name: &name, contract: &contract, policy, first_heard: first_received_at };
         self.process_sales(&till, &sales).await?;
-        answers.extend(self.outcomes(&till, &sales).await?);
-        Ok(json!({ "results": answers, "missing": gaps(&self.desk.store, caller.institution.as_str(), &name).await? }))
+        results.extend(self.outcomes(&till, &sales).await?);
+        Ok(json!({ "results": results, "missing": gaps(&self.desk.store, caller.institution.as_str(), &name).await? }))
     }
 
     /// Loads the outcomes from the database, so that new and repeated sales get the same response.
@@ -89,9 +89,9 @@ impl InstitutionApi {
         let shown = |row: &store::Row| {
             let seq = row.int(0);
             if sent.get(&seq).is_none_or(|sale| !sale.matches_hash(row.str(1), &self.desk.hash)) {
-                tracing::error!(code = %KEY_REUSED, "a till used a number for another sale");
-                let fault = Fault::new(KEY_REUSED, "the number was used for another sale")
-                    .hint("a till that begins anew needs a name of its own: `till`");
+                tracing::error!(code = %KEY_REUSED, "a terminal reused a sequence number for a different sale");
+                let fault = Fault::new(KEY_REUSED, "the sequence number was already used for a different sale")
+                    .hint("a terminal that restarts its numbering needs a new name in `till`");
                 return json!({ "seq": seq, "error": fault });
             }
             let money = |column: usize| format!("{:.2}", yuan(row.int(column)));
@@ -116,18 +116,18 @@ async fn gaps(store: &Store, institution: &str, till: &str) -> Result<BTreeSet<[
                WHERE a.after_gap = 1 AND a.institution = (SELECT $1) AND a.till = (SELECT $2)) AS numbers WHERE seq > seen + 1";
     let mut gaps = BTreeSet::new();
     // Old gaps that are never filled must not hide new gaps.
-    for (order, most) in [("ASC", GAPS), ("DESC", MAX_SALES)] {
-        let rows = store.read(&format!("{sql} ORDER BY seq {order} LIMIT {most}"), &[institution.into(), till.into()]).await?;
+    for (order, limit) in [("ASC", GAPS), ("DESC", MAX_SALES)] {
+        let rows = store.read(&format!("{sql} ORDER BY seq {order} LIMIT {limit}"), &[institution.into(), till.into()]).await?;
         gaps.extend(rows.iter().map(|row| [row.int(0) + 1, row.int(1) - 1]));
-        if rows.len() < most {
+        if rows.len() < limit {
             break;
         }
     }
     Ok(gaps)
 }
 
-fn twice(place: usize) -> Fault {
-    Fault::new(processing::BAD_REQUEST, "the batch has a number twice").at_pointer(format!("/sales/{place}/seq"))
+fn twice(index: usize) -> Fault {
+    Fault::new(processing::BAD_REQUEST, "the batch contains a sequence number twice").at_pointer(format!("/sales/{index}/seq"))
 }
 
 #[cfg(test)]
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
     use store::Arg;
 
-    /// Behind a hundred sales that were lost for good, a till heard of no other that had not arrived.
+    /// A hundred permanently lost sales must not stop newer gaps from being reported.
     #[tokio::test]
     async fn old_gaps_do_not_hide_those_of_the_last_batch() {
         let folder = tempfile::tempdir().unwrap();
@@ -143,8 +143,8 @@ mod tests {
         let sql = "INSERT INTO aid_sale SELECT 'P', $2, CAST(value ->> 0 AS BIGINT), '', '', '', '', '', '', 0, 0, 0, '', 0, 0, '', 1 FROM {rows}";
         for (till, sales, second) in [("A", 150_i64, 101_i64), ("B", 700, 201)] {
             store.write(sql, &[Arg::rows((1..=sales).map(|sale| (2 * sale).to_string())), till.into()]).await.unwrap();
-            let named: BTreeSet<[i64; 2]> = (1..=100).chain(second..=sales).map(|sale| [2 * sale - 1; 2]).collect();
-            assert_eq!(gaps(&store, "P", till).await.unwrap(), named, "{till}");
+            let expected: BTreeSet<[i64; 2]> = (1..=100).chain(second..=sales).map(|sale| [2 * sale - 1; 2]).collect();
+            assert_eq!(gaps(&store, "P", till).await.unwrap(), expected, "{till}");
         }
     }
 }

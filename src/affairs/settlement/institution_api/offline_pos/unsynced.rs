@@ -15,32 +15,32 @@ pub(super) struct SyncedSale {
 ///
 /// Later sales from the same terminal count too, because batches may arrive in any order. A terminal's clock may be ahead, so
 /// sale times are capped at the time of receipt.
-pub(super) fn peak_unsynced_aid(heard: &[SyncedSale], sold_at: i64, now: i64) -> i64 {
+pub(super) fn peak_unsynced_aid(synced: &[SyncedSale], sold_at: i64, now: i64) -> i64 {
     let sold_at = sold_at.min(now - 1);
     let mut steps = Vec::new();
-    for other in heard {
+    for other in synced {
         let from = other.sold_at.min(other.heard_at - 1);
         if other.heard_at > sold_at && (other.is_own || from <= sold_at) {
             steps.extend([(from, other.given), (other.heard_at, -other.given)]);
         }
     }
     steps.sort_unstable();
-    let (mut open, mut most) = (0_i64, 0_i64);
+    let (mut open, mut peak) = (0_i64, 0_i64);
     for (_, step) in steps {
         open += step;
-        most = most.max(open);
+        peak = peak.max(open);
     }
-    most
+    peak
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Sent last first, or by a clock that was a minute ahead, any number of sales was paid.
+    /// Neither sending the sales in reverse order nor a fast clock may bypass the limit.
     #[test]
-    fn the_limit_holds_in_any_order_and_by_any_clock() {
-        for (why, others, is_own, sold_at, open) in [
+    fn the_limit_applies_in_any_order_and_with_clock_skew() {
+        for (case, others, is_own, sold_at, open) in [
             ("in order", [(1, 50), (2, 60)], true, 3, 200),
             ("last first", [(3, 50), (2, 60)], true, 1, 200),
             ("ahead", [(101, 100), (102, 100)], true, 103, 200),
@@ -48,8 +48,8 @@ mod tests {
             ("heard between", [(10, 20), (20, 30)], true, 1, 100),
             ("another till, later", [(3, 50), (2, 60)], false, 1, 0),
         ] {
-            let heard = others.map(|(sold_at, heard_at)| SyncedSale { sold_at, heard_at, given: 100, is_own });
-            assert_eq!(peak_unsynced_aid(&heard, sold_at, 100), open, "{why}");
+            let synced = others.map(|(sold_at, received_at)| SyncedSale { sold_at, heard_at: received_at, given: 100, is_own });
+            assert_eq!(peak_unsynced_aid(&synced, sold_at, 100), open, "{case}");
         }
     }
 }

@@ -67,7 +67,7 @@ impl Balances {
         let (header, rows) = b",\t;"
             .iter()
             .find_map(|separator| split_header(text, *separator))
-            .ok_or_else(|| bad_file("no row names the columns"))?;
+            .ok_or_else(|| bad_file("no header row was found"))?;
         check_header(&header)?;
         let (mut faults, mut is_empty) = (Vec::new(), true);
         for (line, cells) in rows {
@@ -91,7 +91,7 @@ impl Balances {
         let cell = |column: Column| positions(header, column).next().and_then(|at| cells.get(at));
         let required = |column: Column| cell(column).unwrap_or_default();
         if cell(YEAR).is_some_and(|year| text::nfkc(year).trim_end_matches('年') != self.year.to_string()) {
-            return Err(Fault::new(BAD_BALANCE_ROW, "the row is of another year")
+            return Err(Fault::new(BAD_BALANCE_ROW, "the row is for another year")
                 .at_column(YEAR[0])
                 .expected(self.year.to_string()));
         }

@@ -99,8 +99,9 @@ impl SettlementService {
         if self.store.read(IS_OPEN, &[i64::from(year).into(), first_day.into(), began.into()]).await?.is_empty() {
             let fault = Fault::new(NO_OPENING_BALANCES, format!("the opening balances of {year} have not been imported"));
             let command = format!("`civilhub settle opening --year {year}`");
-            let hint =
-                format!("the operator runs {command} with `--input FILE`, or with `--none` if no aid was paid outside the hub");
+            let hint = format!(
+                "the operator must run {command} with `--input FILE`, or with `--none` if no aid was paid outside the hub"
+            );
             return Err(fault.hint(hint).into());
         }
         opened.insert(year, ());
