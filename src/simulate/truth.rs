@@ -129,26 +129,26 @@ impl GroundTruth {
         self.known.clear();
     }
 
-    /// Records that a valid row has exported the fact `what` about a person, for later systems to consult.
-    pub fn share_fact(&mut self, what: &'static str, person: u64, value: &str) {
-        self.known.insert((what, person), value.to_owned());
+    /// Records that a valid row has exported `fact` about a person, for later systems to consult.
+    pub fn share_fact(&mut self, fact: &'static str, person: u64, value: &str) {
+        self.known.insert((fact, person), value.to_owned());
     }
 
     /// Returns a fact about a person of the current family, if a valid row has exported it.
-    pub fn shared_fact(&self, what: &'static str, person: u64) -> Option<&str> {
-        self.known.get(&(what, person)).map(String::as_str)
+    pub fn shared_fact(&self, fact: &'static str, person: u64) -> Option<&str> {
+        self.known.get(&(fact, person)).map(String::as_str)
     }
 
     /// Counts a written row.
-    pub fn row(&mut self, spot: &RowRef<'_>) {
-        let system = self.systems.entry(spot.system).or_default();
+    pub fn row(&mut self, row_ref: &RowRef<'_>) {
+        let system = self.systems.entry(row_ref.system).or_default();
         system.rows += 1;
-        *system.objects.entry(spot.object).or_default() += 1;
+        *system.objects.entry(row_ref.object).or_default() += 1;
     }
 
     /// Counts a row with a delete marker.
-    pub fn deleted(&mut self, spot: &RowRef<'_>) {
-        self.systems.entry(spot.system).or_default().deleted += 1;
+    pub fn deleted(&mut self, row_ref: &RowRef<'_>) {
+        self.systems.entry(row_ref.system).or_default().deleted += 1;
     }
 
     /// Counts a row, and records its person and its defect if it has them.
@@ -157,57 +157,58 @@ impl GroundTruth {
     /// The ground truth cannot be written.
     pub fn record_row(
         &mut self,
-        spot: &RowRef<'_>,
+        row_ref: &RowRef<'_>,
         person: Option<(&TrueIdentity, &str)>,
         kind: Option<DefectKind>,
     ) -> Result<(), Error> {
-        self.row(spot);
+        self.row(row_ref);
         if let Some((who, note)) = person {
-            self.record_person(who, spot, note)?;
+            self.record_person(who, row_ref, note)?;
         }
-        kind.map_or(Ok(()), |kind| self.fault(spot, kind))
+        kind.map_or(Ok(()), |kind| self.fault(row_ref, kind))
     }
 
     /// Records that a row refers to a person.
     ///
     /// # Errors
     /// The ground truth cannot be written.
-    pub fn record_person(&mut self, who: &TrueIdentity, spot: &RowRef<'_>, as_recorded: &str) -> Result<(), Error> {
+    pub fn record_person(&mut self, who: &TrueIdentity, row_ref: &RowRef<'_>, as_recorded: &str) -> Result<(), Error> {
         let (no, birth) = (who.no.to_string(), iso_date(who.birth));
-        let line = [&no, &who.name, &who.number, &birth, spot.system, spot.object, spot.key, as_recorded];
+        let line = [&no, &who.name, &who.number, &birth, row_ref.system, row_ref.object, row_ref.key, as_recorded];
         self.persons.write_record(line).map_err(|error| self.broken(error))
     }
 
-    /// Records a planted defect in a row, or in a whole file if `spot` has no key.
+    /// Records a planted defect in a row, or in a whole file if `row_ref` has no key.
     ///
     /// # Errors
     /// The ground truth cannot be written.
-    pub fn fault(&mut self, spot: &RowRef<'_>, kind: DefectKind) -> Result<(), Error> {
-        let system = self.systems.entry(spot.system).or_default();
+    pub fn fault(&mut self, row_ref: &RowRef<'_>, kind: DefectKind) -> Result<(), Error> {
+        let system = self.systems.entry(row_ref.system).or_default();
         match kind.outcome() {
-            ExpectedOutcome::Rejected if spot.key.is_empty() => system.rejected_files += 1,
+            ExpectedOutcome::Rejected if row_ref.key.is_empty() => system.rejected_files += 1,
             ExpectedOutcome::Rejected => system.rejected += 1,
             ExpectedOutcome::Fixed => system.fixed += 1,
             ExpectedOutcome::Duplicate => system.duplicates += 1,
             ExpectedOutcome::Superseded => system.superseded += 1,
         }
-        let row = if spot.row == 0 { String::new() } else { spot.row.to_string() };
-        let line = [spot.system, spot.object, spot.file, &row, spot.key, spot.parent, kind.word(), kind.outcome().word()];
+        let row = if row_ref.row == 0 { String::new() } else { row_ref.row.to_string() };
+        let line =
+            [row_ref.system, row_ref.object, row_ref.file, &row, row_ref.key, row_ref.parent, kind.word(), kind.outcome().word()];
         self.faults.write_record(line).map_err(|error| self.broken(error))
     }
 
     /// Counts a row of a file that must be rejected entirely.
-    pub fn in_rejected_file(&mut self, spot: &RowRef<'_>) {
-        self.systems.entry(spot.system).or_default().rows_in_rejected_files += 1;
+    pub fn in_rejected_file(&mut self, row_ref: &RowRef<'_>) {
+        self.systems.entry(row_ref.system).or_default().rows_in_rejected_files += 1;
     }
 
     /// Records that a row violates a supervision rule, such as R1 (paid after death).
     ///
     /// # Errors
     /// The ground truth cannot be written.
-    pub fn alert(&mut self, rule: &str, who: &TrueIdentity, spot: &RowRef<'_>) -> Result<(), Error> {
+    pub fn alert(&mut self, rule: &str, who: &TrueIdentity, row_ref: &RowRef<'_>) -> Result<(), Error> {
         let no = who.no.to_string();
-        let line = [rule, &no, spot.system, spot.object, spot.key];
+        let line = [rule, &no, row_ref.system, row_ref.object, row_ref.key];
         self.alerts.write_record(line).map_err(|error| self.broken(error))
     }
 

@@ -73,9 +73,9 @@ fn hide_values_from_planner(sql: &str) -> String {
 }
 
 pub(super) fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query<'static, sqlx::Any, sqlx::any::AnyArguments> {
-    let unfolded = sql.contains("{rows}");
-    let general = (unfolded && store.backend == Backend::Postgres).then(|| hide_values_from_planner(sql));
-    let sql = general.as_deref().unwrap_or(sql);
+    let has_rows = sql.contains("{rows}");
+    let generic_sql = (has_rows && store.backend == Backend::Postgres).then(|| hide_values_from_planner(sql));
+    let sql = generic_sql.as_deref().unwrap_or(sql);
     let columns = match (store.backend, args.first()) {
         (Backend::Postgres, Some(Arg::Rows(rows))) => rows.columns(),
         _ => None,
@@ -83,7 +83,7 @@ pub(super) fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query
     let text = columns.as_ref().map_or_else(|| store.unfold(sql), |columns| rows::over_columns(sql, columns.len(), args.len()));
     let mut columns = columns.into_iter().flatten();
     let query = args.iter().enumerate().fold(sqlx::query(AssertSqlSafe(text)), |query, (index, arg)| match arg {
-        Arg::Text(text) if unfolded && index == 0 => query.bind(escaped_without_nul(text).into_owned()),
+        Arg::Text(text) if has_rows && index == 0 => query.bind(escaped_without_nul(text).into_owned()),
         Arg::Text(text) => query.bind(without_nul(text).into_owned()),
         Arg::Int(number) => query.bind(*number),
         Arg::Null => query.bind(None::<String>),

@@ -79,8 +79,8 @@ impl ControlView {
     }
 
     pub fn is_paused(&self, subject: PauseTarget, name: &str) -> bool {
-        let asked = self.0.borrow();
-        !asked.paused.is_empty() && asked.paused.contains_key(&(subject, name.to_owned()))
+        let state = self.0.borrow();
+        !state.paused.is_empty() && state.paused.contains_key(&(subject, name.to_owned()))
     }
 
     /// Returns when an immediate poll of the system was last requested, in Unix milliseconds, or 0 if never.
@@ -107,12 +107,12 @@ impl ControlPoller {
         while !self.sender.is_closed() {
             tokio::time::sleep(POLL_INTERVAL).await;
             match load_state(&self.store).await {
-                Ok(asked) => drop(self.sender.send_if_modified(|before| {
-                    let news = **before != asked;
-                    *before = Arc::new(asked);
-                    news
+                Ok(state) => drop(self.sender.send_if_modified(|current| {
+                    let changed = **current != state;
+                    *current = Arc::new(state);
+                    changed
                 })),
-                Err(error) => tracing::debug!(%error, "orders are looked for again"),
+                Err(error) => tracing::debug!(%error, "cannot poll operator requests, retrying"),
             }
         }
     }
@@ -125,24 +125,24 @@ impl ControlPoller {
 pub async fn load_state(store: &Store) -> Result<ControlState, Error> {
     let sql = "SELECT kind, name, paused, who, why, at, turn_at FROM control \
                UNION ALL SELECT DISTINCT 'again', system, CAST(0 AS BIGINT), '', '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM reread WHERE state = 'open'";
-    let mut asked = ControlState::default();
+    let mut state = ControlState::default();
     for row in store.read(sql, &[]).await? {
         let subject = match row.text(0).as_str() {
             "adapter" => PauseTarget::Adapter,
             "partner" => PauseTarget::Partner,
             _ => {
-                asked.again.insert(row.text(1));
+                state.again.insert(row.text(1));
                 continue;
             }
         };
         if row.int(2) != 0 {
-            asked.paused.insert((subject, row.text(1)), pause_of(&row));
+            state.paused.insert((subject, row.text(1)), pause_of(&row));
         }
         if row.int(6) != 0 {
-            asked.turns.insert(row.text(1), row.int(6));
+            state.turns.insert(row.text(1), row.int(6));
         }
     }
-    Ok(asked)
+    Ok(state)
 }
 
 /// Queries whether a system or partner is paused, for callers without [`ControlView`].
@@ -198,16 +198,16 @@ async fn decide(
     sql: &str,
     kind: Kind,
     (subject, name): (PauseTarget, &str),
-    (who, why): (&str, &str),
+    (who, reason): (&str, &str),
 ) -> Result<bool, Error> {
-    let why = base::telemetry::log::redact_numbers(why);
+    let reason = base::telemetry::log::redact_numbers(reason);
     let mut tx = store.begin().await?;
-    let args = [subject.as_str().into(), name.into(), who.into(), why.as_str().into(), clock::millis().into()];
+    let args = [subject.as_str().into(), name.into(), who.into(), reason.as_str().into(), clock::millis().into()];
     if tx.execute(sql, &args).await? == 0 {
         return Ok(false);
     }
     let system = if subject == PauseTarget::Adapter { name } else { "" };
-    let body = json!({ "kind": subject.as_str(), "name": name, "who": who, "reason": why });
+    let body = json!({ "kind": subject.as_str(), "name": name, "who": who, "reason": reason });
     append_shared(key, &mut tx, "operator", &[operator_entry(kind, system, body)]).await?;
     tx.commit().await?;
     Ok(true)
@@ -235,33 +235,33 @@ mod tests {
     use base::config::keys::Keys;
 
     #[tokio::test]
-    async fn orders_are_heard_and_say_who_and_why() {
+    async fn view_sees_pause_and_poll_requests_and_ledger_records_them() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let key = Keys::dry_run().ledger;
-        let (orders, watch) = ControlView::of(&store).await.unwrap();
+        let (view, watch) = ControlView::of(&store).await.unwrap();
         let watching = tokio::spawn(watch.run());
-        assert!(!orders.is_paused(PauseTarget::Adapter, "funeral") && orders.poll_requested_at("funeral") == 0);
+        assert!(!view.is_paused(PauseTarget::Adapter, "funeral") && view.poll_requested_at("funeral") == 0);
         assert!(!resume(&store, &key, PauseTarget::Adapter, "funeral", ("li", "")).await.unwrap(), "it was not paused");
         assert!(pause(&store, &key, PauseTarget::Adapter, "funeral", ("li", "they migrate")).await.unwrap());
         assert!(!pause(&store, &key, PauseTarget::Adapter, "funeral", ("wang", "me too")).await.unwrap());
         read_now(&store, "funeral").await.unwrap();
-        let mut heard = orders.0.clone();
-        tokio::time::timeout(Duration::from_secs(5), heard.changed()).await.unwrap().unwrap();
-        assert!(orders.is_paused(PauseTarget::Adapter, "funeral") && !orders.is_paused(PauseTarget::Partner, "funeral"));
-        assert!(orders.poll_requested_at("funeral") > 0);
+        let mut receiver = view.0.clone();
+        tokio::time::timeout(Duration::from_secs(5), receiver.changed()).await.unwrap().unwrap();
+        assert!(view.is_paused(PauseTarget::Adapter, "funeral") && !view.is_paused(PauseTarget::Partner, "funeral"));
+        assert!(view.poll_requested_at("funeral") > 0);
         let paused = &load_state(&store).await.unwrap().paused;
         assert_eq!(paused[&(PauseTarget::Adapter, "funeral".to_owned())].why, "they migrate");
         assert!(resume(&store, &key, PauseTarget::Adapter, "funeral", ("li", "done")).await.unwrap());
-        let told = crate::ledger::page::before(&store, "operator", i64::MAX, 9).await.unwrap();
-        assert_eq!(told.iter().map(|row| row.kind.as_str()).collect::<Vec<_>>(), ["resumed", "paused"]);
-        assert!(told[1].body.contains("they migrate") && told[1].body.contains("li"));
-        drop((orders, heard));
+        let entries = crate::ledger::page::before(&store, "operator", i64::MAX, 9).await.unwrap();
+        assert_eq!(entries.iter().map(|row| row.kind.as_str()).collect::<Vec<_>>(), ["resumed", "paused"]);
+        assert!(entries[1].body.contains("they migrate") && entries[1].body.contains("li"));
+        drop((view, receiver));
         tokio::time::timeout(Duration::from_secs(5), watching).await.unwrap().unwrap();
         store.write("DROP TABLE control", &[]).await.unwrap();
         assert!(
             !is_paused(&store, PauseTarget::Adapter, "funeral").await.unwrap(),
-            "it failed on a store of the released version"
+            "a database without the control table must count as not paused"
         );
     }
 }

@@ -37,14 +37,14 @@ pub enum DeliveryTable {
 /// Compression ran out of memory.
 pub fn encrypt_bodies(keys: &Keys, deliveries: &[(&str, &[u8])]) -> Result<Vec<String>, Error> {
     let mut bodies = Vec::with_capacity(deliveries.len());
-    for together in pack_chunks(deliveries, MAX_PER_PACK, |(_, body)| body.len()) {
-        match together {
-            [others @ .., (last, _)] if together.len() >= MIN_PER_PACK && keys.packs() => {
-                let pack = Pack::of(together.iter().flat_map(|(id, body)| [id.as_bytes(), body]))?;
+    for chunk in pack_chunks(deliveries, MAX_PER_PACK, |(_, body)| body.len()) {
+        match chunk {
+            [others @ .., (last, _)] if chunk.len() >= MIN_PER_PACK && keys.packs() => {
+                let pack = Pack::of(chunk.iter().flat_map(|(id, body)| [id.as_bytes(), body]))?;
                 bodies.extend(std::iter::repeat_n(format!("{PACK_REFERENCE_PREFIX}{last}"), others.len()));
                 bodies.push(keys.seal(&pack.compressed()?));
             }
-            _ => bodies.extend(together.iter().map(|(_, body)| keys.seal(body))),
+            _ => bodies.extend(chunk.iter().map(|(_, body)| keys.seal(body))),
         }
     }
     Ok(bodies)
@@ -56,27 +56,27 @@ impl DeliveryTable {
     /// # Errors
     /// The database failed, or a delivery may have been encrypted with other keys.
     pub async fn read(self, store: &Store, keys: &Keys, ids: &[&str]) -> Result<BTreeMap<String, Vec<u8>>, Error> {
-        let mut opening =
+        let mut decryptor =
             DeliveryDecryptor { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new(), shut_at: None };
         let rows = self.rows(store, ids).await?;
         for row in &rows {
-            opening.take(row);
+            decryptor.take(row);
         }
-        let left = rows.iter().filter(|row| !opening.found.contains_key(row.str(0)));
-        let holders: BTreeSet<&str> = left.filter_map(|row| row.str(1).strip_prefix(PACK_REFERENCE_PREFIX)).collect();
+        let remaining = rows.iter().filter(|row| !decryptor.found.contains_key(row.str(0)));
+        let holders: BTreeSet<&str> = remaining.filter_map(|row| row.str(1).strip_prefix(PACK_REFERENCE_PREFIX)).collect();
         for holders in Vec::from_iter(holders).chunks(STEP) {
             for row in self.rows(store, holders).await? {
-                opening.take(&row);
+                decryptor.take(&row);
             }
         }
-        if let Some(at) = opening.shut_at {
+        if let Some(at) = decryptor.shut_at {
             if !process::is_damaged(&process::list(store).await?, &process::digest_of(keys), at) {
                 return Err(crate::sealed::decryption_error());
             }
-            tracing::warn!(code = %crate::sealed::UNDECRYPTABLE, "a damaged copy of a delivery is left out");
+            tracing::warn!(code = %crate::sealed::UNDECRYPTABLE, "skipping a damaged stored delivery");
         }
         // A pack still contains deliveries whose rows have been cleared, so filter by the rows.
-        Ok(rows.iter().filter_map(|row| opening.found.remove_entry(row.str(0))).collect())
+        Ok(rows.iter().filter_map(|row| decryptor.found.remove_entry(row.str(0))).collect())
     }
 
     async fn rows(self, store: &Store, ids: &[&str]) -> Result<Vec<Row>, Error> {

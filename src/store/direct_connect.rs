@@ -14,21 +14,21 @@ use base::{config::sqlite, multi_host_url};
 /// Why a database cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
-    #[error("the URL cannot be read")]
+    #[error("the URL is invalid")]
     Url,
-    #[error("its address cannot be used: {0}")]
+    #[error("its URL is unusable: {0}")]
     Unusable(&'static str),
     #[error("there is no database file")]
     NoFile,
-    #[error("it cannot be reached")]
+    #[error("it is unreachable")]
     Unreachable,
-    #[error("its certificate is not accepted: {0}")]
+    #[error("its certificate was rejected: {0}")]
     Certificate(String),
-    #[error("it does not let the user in: wrong user or password")]
+    #[error("authentication failed: wrong user or password")]
     Credentials,
     #[error("the server has no database of that name")]
     NoDatabase,
-    #[error("it has no connection left for this user")]
+    #[error("it has reached the connection limit for this user")]
     Full,
     #[error("{}", multi_host_url::UNREADABLE)]
     Unreadable,
@@ -37,7 +37,7 @@ pub enum ConnectError {
     #[error("{0}")]
     Hindered(ServerMisconfiguration),
     /// Another error, with the database's error code.
-    #[error("it refuses (code {0})")]
+    #[error("it rejected the connection (code {0})")]
     Refused(String),
 }
 
@@ -46,8 +46,8 @@ impl From<sqlx::Error> for ConnectError {
         if let Some(cause) = Incompatibility::of(&error) {
             return Self::Incompatible(cause);
         }
-        if let Some(why) = unusable(&error) {
-            return Self::Unusable(why);
+        if let Some(reason) = unusable(&error) {
+            return Self::Unusable(reason);
         }
         if matches!(error, sqlx::Error::Configuration(_)) {
             return Self::Url;
@@ -58,10 +58,10 @@ impl From<sqlx::Error> for ConnectError {
                 return Self::Unreadable;
             }
             return multi_host_url::certificate_rejection(&text)
-                .map_or(Self::Unreachable, |why| Self::Certificate(why.to_owned()));
+                .map_or(Self::Unreachable, |reason| Self::Certificate(reason.to_owned()));
         };
-        if let Some(hindrance) = ServerMisconfiguration::of(&**database) {
-            return Self::Hindered(hindrance);
+        if let Some(misconfiguration) = ServerMisconfiguration::of(&**database) {
+            return Self::Hindered(misconfiguration);
         }
         let code = database.code().unwrap_or_default();
         match code.get(..2) {
@@ -82,42 +82,42 @@ impl From<sqlx::Error> for ConnectError {
 ///
 /// # Errors
 /// No server accepted the connection. The error is the last server's.
-pub async fn connect(url: &str, limit: Duration) -> Result<AnyConnection, ConnectError> {
+pub async fn connect(url: &str, timeout: Duration) -> Result<AnyConnection, ConnectError> {
     if multi_host_url::has_bare_password(url) {
         return Err(ConnectError::Url);
     }
-    let mut all = multi_host_url::split_hosts(url);
+    let mut servers = multi_host_url::split_hosts(url);
     // A former primary that has come back also accepts writes.
-    if all.len() > 1
+    if servers.len() > 1
         && url.starts_with("postgres")
-        && let Some(place) = Box::pin(primary::find_primary(&all)).await
+        && let Some(index) = Box::pin(primary::find_primary(&servers)).await
     {
-        all.swap(0, place);
+        servers.swap(0, index);
     }
-    let mut found = Err(ConnectError::Url);
-    for server in all {
-        match dial(&server, limit).await {
+    let mut result = Err(ConnectError::Url);
+    for server in servers {
+        match dial(&server, timeout).await {
             Ok(mut connection) => {
-                let writes = !server.starts_with("postgres") || is_primary(&mut connection, limit).await;
-                found = Ok(connection);
+                let writes = !server.starts_with("postgres") || is_primary(&mut connection, timeout).await;
+                result = Ok(connection);
                 if writes {
                     break;
                 }
             }
-            Err(trouble) if found.is_err() => found = Err(trouble),
+            Err(error) if result.is_err() => result = Err(error),
             Err(_) => {}
         }
     }
-    found
+    result
 }
 
-async fn is_primary(connection: &mut AnyConnection, limit: Duration) -> bool {
-    let asked = sqlx::query("SELECT CASE WHEN pg_is_in_recovery() THEN 0 ELSE 1 END").fetch_one(connection);
-    let answer = tokio::time::timeout(limit, asked).await;
-    matches!(answer, Ok(Ok(row)) if row.try_get::<i32, _>(0).is_ok_and(|writes| writes == 1))
+async fn is_primary(connection: &mut AnyConnection, timeout: Duration) -> bool {
+    let query = sqlx::query("SELECT CASE WHEN pg_is_in_recovery() THEN 0 ELSE 1 END").fetch_one(connection);
+    let result = tokio::time::timeout(timeout, query).await;
+    matches!(result, Ok(Ok(row)) if row.try_get::<i32, _>(0).is_ok_and(|writes| writes == 1))
 }
 
-async fn dial(url: &str, limit: Duration) -> Result<AnyConnection, ConnectError> {
+async fn dial(url: &str, timeout: Duration) -> Result<AnyConnection, ConnectError> {
     sqlx::any::install_default_drivers();
     let mut url = url.to_owned();
     if let Some(file) = sqlite::file(&url) {
@@ -129,7 +129,7 @@ async fn dial(url: &str, limit: Duration) -> Result<AnyConnection, ConnectError>
         }
     }
     let options = AnyConnectOptions::from_str(&multi_host_url::for_client(&url)).map_err(|_| ConnectError::Url)?;
-    match tokio::time::timeout(limit, AnyConnection::connect_with(&options)).await {
+    match tokio::time::timeout(timeout, AnyConnection::connect_with(&options)).await {
         Ok(connected) => Ok(connected?),
         Err(_) => Err(ConnectError::Unreachable),
     }
@@ -140,17 +140,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_database_that_is_away_is_said_to_be() {
-        let found = connect("postgres://u@127.0.0.1:9/db", Duration::from_secs(5)).await;
-        assert_eq!(found.map(|_| ()).unwrap_err(), ConnectError::Unreachable);
+    async fn reports_an_unreachable_server_and_an_invalid_url() {
+        let result = connect("postgres://u@127.0.0.1:9/db", Duration::from_secs(5)).await;
+        assert_eq!(result.map(|_| ()).unwrap_err(), ConnectError::Unreachable);
         assert_eq!(connect("postgres://[", Duration::from_secs(5)).await.map(|_| ()).unwrap_err(), ConnectError::Url);
     }
 
-    /// A PostgreSQL that turns everybody away with this code and these words.
-    fn refusing(code: &str, words: &[u8]) -> std::net::SocketAddr {
+    /// Starts a fake PostgreSQL server that rejects every client with this code and message.
+    fn refusing(code: &str, message: &[u8]) -> std::net::SocketAddr {
         use std::io::{Read, Write};
         let mut fields = format!("SFATAL\0VFATAL\0C{code}\0M").into_bytes();
-        fields.extend_from_slice(words);
+        fields.extend_from_slice(message);
         fields.extend_from_slice(b"\0\0");
         let mut refusal = vec![b'E'];
         refusal.extend(u32::try_from(fields.len() + 4).unwrap().to_be_bytes());
@@ -166,50 +166,49 @@ mod tests {
         address
     }
 
-    /// It was a bare code and "check that the server runs"; with standbys, after 20 s, that none takes writes.
+    /// The error must say how to fix it, with one server or several.
     #[tokio::test]
-    async fn a_wrong_password_or_database_is_named_with_its_cure() {
-        for (code, cure) in [("28P01", "user and password"), ("28000", "pg_hba.conf"), ("3D000", "createdb")] {
+    async fn wrong_password_or_database_error_has_a_hint() {
+        for (code, hint) in [("28P01", "user and password"), ("28000", "pg_hba.conf"), ("3D000", "createdb")] {
             let (one, other) = (refusing(code, b"no"), refusing(code, b"no"));
             for servers in [one.to_string(), format!("{one},{other}")] {
                 let url = format!("postgres://hub@{servers}/hub?sslmode=disable");
                 let fault = crate::Store::open(&url).await.err().unwrap().fault();
-                assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains(cure), "{servers}: {fault}");
+                assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains(hint), "{servers}: {fault}");
             }
         }
     }
 
-    /// A statement was said to have failed, and the cure was `civilhub migrate`.
     #[tokio::test]
-    async fn a_percent_sign_that_is_not_encoded_is_a_fault_of_the_address() {
+    async fn unencoded_percent_sign_is_a_url_error() {
         let url = format!("postgres://hub:hush%ffa@{}/hub?sslmode=disable", refusing("3D000", b"no"));
         assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), ConnectError::Url);
-        let said = crate::Store::open(&url).await.err().unwrap().fault().to_string();
-        assert!(said.contains("CH-8001") && said.contains("%25") && !said.contains("hush"), "{said}");
+        let message = crate::Store::open(&url).await.err().unwrap().fault().to_string();
+        assert!(message.contains("CH-8001") && message.contains("%25") && !message.contains("hush"), "{message}");
     }
 
-    /// The network was blamed, or the tables and the disk.
+    /// The error must point to `lc_messages`, not to the network or the disk.
     #[tokio::test]
-    async fn a_refusal_in_gbk_is_a_refusal() {
+    async fn reports_a_gbk_server_error_as_unreadable() {
         let url = format!("postgres://hub@{}/hub?sslmode=disable", refusing("28P01", b"\xb4\xed\xce\xf3"));
         assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), ConnectError::Unreadable);
         let fault = crate::Store::open(&url).await.err().unwrap().fault();
         assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains("lc_messages"), "{fault}");
     }
 
-    /// The user was taken for the host. Here it is named so that even then no other machine is asked.
+    /// A parser could take the user name for the host. The name is a local address, so no other machine is contacted even then.
     #[tokio::test]
-    async fn a_password_that_is_not_encoded_is_refused() {
+    async fn rejects_an_unencoded_password() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("postgres://{}#hush@127.0.0.1/db", listener.local_addr().unwrap());
         assert_eq!(connect(&url, Duration::from_secs(1)).await.map(|_| ()).unwrap_err(), ConnectError::Url);
-        let said = crate::Store::open(&url).await.err().unwrap().to_string();
-        assert!(said.contains("%23") && !said.contains("hush"), "{said}");
+        let message = crate::Store::open(&url).await.err().unwrap().to_string();
+        assert!(message.contains("%23") && !message.contains("hush"), "{message}");
     }
 
-    /// The address was looked up as a name, with its brackets.
+    /// The bracketed address must not be resolved as a host name.
     #[tokio::test]
-    async fn a_server_at_an_ipv6_address_is_called() {
+    async fn connects_to_an_ipv6_address() {
         // The machine may have IPv6 switched off.
         let Ok(server) = tokio::net::TcpListener::bind("[::1]:0").await else { return };
         let url = format!("postgres://hub@{}/hub", server.local_addr().unwrap());
@@ -220,15 +219,15 @@ mod tests {
         }
     }
 
-    /// The network was blamed, or a `%` in the password; with standbys, after 20 s, that none takes writes.
+    /// The error must name the TLS setting, with one server or several.
     #[tokio::test]
-    async fn a_mode_or_a_file_that_cannot_be_used_is_named() {
+    async fn reports_an_invalid_sslmode_or_tls_file() {
         use std::io::{Read, Write};
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap();
         std::thread::spawn(move || {
             for mut client in listener.incoming().flatten() {
-                // It agrees to TLS; only then the files are read.
+                // Accept TLS, because the client reads the files only after that.
                 let _ = client.write_all(b"S");
                 let _ = client.read_to_end(&mut Vec::new());
             }
@@ -236,7 +235,7 @@ mod tests {
         let key = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(key.path(), "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n").unwrap();
         let key = key.path().display();
-        for (mode, said) in [
+        for (mode, expected) in [
             ("verify_full".to_owned(), "`verify-full`"),
             (format!("verify-full&sslrootcert={key}.none"), "is missing"),
             (format!("require&sslcert={key}"), "only one of"),
@@ -244,10 +243,10 @@ mod tests {
         ] {
             for servers in [server.to_string(), format!("{server},{server}")] {
                 let url = format!("postgres://hub@{servers}/hub?sslmode={mode}");
-                let trouble = connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err();
-                assert!(trouble.to_string().contains(said), "{url}: {trouble}");
+                let error = connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err();
+                assert!(error.to_string().contains(expected), "{url}: {error}");
                 let fault = crate::Store::open(&url).await.err().unwrap().fault();
-                assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains(said), "{url}: {fault}");
+                assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains(expected), "{url}: {fault}");
             }
         }
     }

@@ -22,33 +22,33 @@ pub const NO_ROOM: Code = Code::new(8004);
 pub const POOLED: Code = Code::new(8006);
 
 /// The reason why a SQLite database is [unreachable](Error::Unreachable) until the next start.
-pub const GONE: &str = "its file or the `-wal` beside it was removed, moved or replaced while the hub ran";
+pub const GONE: &str = "its file or its `-wal` file was removed, moved or replaced while the hub was running";
 
-pub(super) const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
-const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
-const NO_URL: &str = "the URL cannot be read";
-const NO_USE: &str = "its address cannot be used";
-const NO_LOGIN: &str = "it does not let the user in";
+pub(super) const READ_ONLY: &str = "it is read-only, like a standby or a paused recovery (code 25006)";
+const TIME_IS_UP: &str = "the server cancelled the statement, as it does on a server-side timeout";
+const NO_URL: &str = "the URL is invalid";
+const NO_USE: &str = "its URL is unusable";
+const NO_LOGIN: &str = "authentication failed";
 const NO_DATABASE: &str = "the server has no database of that name";
 /// A pool keeps retrying while the server is down or full, and finally reports only a timeout.
-const NO_CONNECTION: &str = "no connection was to be had in time";
-const LACKING: &str = "a table, a column or a right is missing";
+const NO_CONNECTION: &str = "timed out waiting for a connection";
+const LACKING: &str = "a table, column or permission is missing";
 /// Prepared statement names are per connection, so behind a pooler another client's statement may run.
-const STATEMENT_MISMATCH: &str = "the answer is not of the statement that was sent";
-const DAMAGED: &str = "the file of the store is damaged";
+const STATEMENT_MISMATCH: &str = "the result does not match the statement that was sent";
+const DAMAGED: &str = "the database file is damaged";
 
 /// A database error.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("{UNREACHABLE}: the store is not reachable: {0}")]
+    #[error("{UNREACHABLE}: the database is not reachable: {0}")]
     Unreachable(String),
     #[error("{FAILED}: a statement failed: {0}")]
     Failed(String),
-    #[error("{WRITE_CONFLICT}: somebody else was quicker: {0}")]
+    #[error("{WRITE_CONFLICT}: conflict with a concurrent write: {0}")]
     Taken(String),
     #[error("{FAILED}: the migration failed: {0}")]
     Migration(String),
-    #[error("{NO_ROOM}: the store cannot write to its disk: {0}")]
+    #[error("{NO_ROOM}: the database cannot write to its disk: {0}")]
     NoRoom(String),
     /// The database, its content or the data to be written is incompatible with this hub. The inner error has its own code.
     #[error("{0}")]
@@ -61,7 +61,7 @@ impl Error {
     pub fn is_infrastructure_error(&self) -> bool {
         match self {
             Self::Unreachable(_) | Self::NoRoom(_) => true,
-            Self::Failed(why) => why.starts_with(LACKING),
+            Self::Failed(reason) => reason.starts_with(LACKING),
             Self::Unfit(fault) => [POOLED, MISCONFIGURED].contains(&fault.code),
             Self::Taken(_) | Self::Migration(_) => false,
         }
@@ -69,37 +69,40 @@ impl Error {
 
     pub fn fault(&self) -> Fault {
         match self {
-            Self::Unreachable(why) => Fault::new(UNREACHABLE, self.to_string()).hint(hint_for(why)),
+            Self::Unreachable(reason) => Fault::new(UNREACHABLE, self.to_string()).hint(hint_for(reason)),
             Self::Taken(_) => Fault::new(WRITE_CONFLICT, self.to_string()).hint("try again"),
-            Self::NoRoom(_) => {
-                Fault::new(NO_ROOM, self.to_string()).hint("make room on the disk of the store; the hub goes on by itself")
-            }
+            Self::NoRoom(_) => Fault::new(NO_ROOM, self.to_string())
+                .hint("free up space on the database's disk, and the hub resumes automatically"),
             Self::Unfit(fault) => Fault::clone(fault),
-            Self::Failed(why) if why.starts_with(DAMAGED) => {
-                Fault::new(FAILED, self.to_string()).hint("restore a whole copy of it")
+            Self::Failed(reason) if reason.starts_with(DAMAGED) => {
+                Fault::new(FAILED, self.to_string()).hint("restore the database from a complete backup")
             }
-            Self::Failed(why) if why.starts_with(STATEMENT_MISMATCH) => Fault::new(FAILED, self.to_string())
-                .hint("behind PgBouncer set `pool_mode = session`; else run `civilhub migrate`"),
-            _ => Fault::new(FAILED, self.to_string()).hint("run `civilhub migrate`; check disk space"),
+            Self::Failed(reason) if reason.starts_with(STATEMENT_MISMATCH) => Fault::new(FAILED, self.to_string())
+                .hint("behind PgBouncer, set `pool_mode = session`, otherwise run `civilhub migrate`"),
+            _ => Fault::new(FAILED, self.to_string()).hint("run `civilhub migrate` and check disk space"),
         }
     }
 }
 
 /// Returns the hint for an unreachable database, chosen by the prefix of the reason.
-fn hint_for(why: &str) -> &'static str {
-    let cures = [
+fn hint_for(message: &str) -> &'static str {
+    let hints = [
         (multi_host_url::UNREADABLE, multi_host_url::READ_THE_LOG),
-        (GONE, "make room, put back a moved store but no `-wal`, then stop the hub (do not kill it) and start it"),
-        (READ_ONLY, "promote it, or name the primary in `store.url`"),
-        (TIME_IS_UP, "see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
-        (NO_URL, "correct `store.url`, where a `%` of the password is written `%25`"),
+        (
+            GONE,
+            "free up disk space, put back a moved database file but not its `-wal`, then stop the hub (do not kill it) and \
+             start it again",
+        ),
+        (READ_ONLY, "promote it, or point `store.url` at the primary"),
+        (TIME_IS_UP, "check which sessions hold locks, and raise `lock_timeout` and `statement_timeout` for the hub's user"),
+        (NO_URL, "correct `store.url`, and write a `%` in the password as `%25`"),
         (NO_USE, multi_host_url::CORRECT_ADDRESS),
-        (NO_LOGIN, "check user and password in `store.url`, where a `%` is written `%25`, and the server's pg_hba.conf"),
-        (NO_DATABASE, "make the database (`createdb`), or correct its name in `store.url`"),
-        (NO_CONNECTION, "check `store.url`, that the server runs, and that it has a connection left (`civilhub doctor`)"),
+        (NO_LOGIN, "check the user and password in `store.url` (write `%` as `%25`), and the server's pg_hba.conf"),
+        (NO_DATABASE, "create the database (`createdb`), or correct its name in `store.url`"),
+        (NO_CONNECTION, "check `store.url`, that the server is running, and that it has a connection left (`civilhub doctor`)"),
     ];
-    let known = cures.into_iter().find(|(reason, _)| why.starts_with(*reason));
-    known.map_or("check `store.url` and that the server runs", |(_, cure)| cure)
+    let matching = hints.into_iter().find(|(reason, _)| message.starts_with(*reason));
+    matching.map_or("check `store.url` and that the server is running", |(_, hint)| hint)
 }
 
 /// Returns the reason if PostgreSQL rejected the login or the database name, where retrying would not help.
@@ -123,8 +126,8 @@ pub(super) fn unusable(error: &sqlx::Error) -> Option<&'static str> {
 
 impl From<sqlx::Error> for Error {
     fn from(error: sqlx::Error) -> Self {
-        if let Some(why) = unusable(&error) {
-            return Self::Unreachable(format!("{NO_USE}: {why}"));
+        if let Some(reason) = unusable(&error) {
+            return Self::Unreachable(format!("{NO_USE}: {reason}"));
         }
         match &error {
             sqlx::Error::Configuration(cause) => Self::Unreachable(format!("{NO_URL}: {cause}")),
@@ -137,12 +140,12 @@ impl From<sqlx::Error> for Error {
             }
             // A database error's detail may quote row values, so only its code and constraint leave this module.
             sqlx::Error::Database(database) => {
-                if let Some(hindrance) = ServerMisconfiguration::of(&**database) {
-                    return Self::Unfit(Box::new(hindrance.fault()));
+                if let Some(misconfiguration) = ServerMisconfiguration::of(&**database) {
+                    return Self::Unfit(Box::new(misconfiguration.fault()));
                 }
                 let code = database.code().unwrap_or_default();
-                if let Some(why) = login_rejection(&error) {
-                    return Self::Unreachable(format!("{why} (code {code})"));
+                if let Some(reason) = login_rejection(&error) {
+                    return Self::Unreachable(format!("{reason} (code {code})"));
                 }
                 let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
                 match &*code {
@@ -171,9 +174,9 @@ impl From<MigrateError> for Error {
             return Self::Migration(text);
         };
         match Self::from(cause) {
-            Self::Failed(why) if why.starts_with(DAMAGED) || why.starts_with(STATEMENT_MISMATCH) => Self::Failed(why),
+            Self::Failed(reason) if reason.starts_with(DAMAGED) || reason.starts_with(STATEMENT_MISMATCH) => Self::Failed(reason),
             Self::Failed(_) | Self::Taken(_) => Self::Migration(text),
-            own => own,
+            other => other,
         }
     }
 }
@@ -186,9 +189,9 @@ fn is_conflict(code: &str) -> bool {
 
 /// Returns whether a table, column or permission is missing, which no record can cause. SQLite uses one code for this and
 /// much else, so its English-only message is matched.
-fn is_missing_object(code: &str, words: &str) -> bool {
+fn is_missing_object(code: &str, message: &str) -> bool {
     match code {
-        "1" => words.starts_with("no such ") || words.starts_with("table ") && words.contains(" has no column named "),
+        "1" => message.starts_with("no such ") || message.starts_with("table ") && message.contains(" has no column named "),
         _ => matches!(code, "42P01" | "42703" | "42501"),
     }
 }
@@ -210,11 +213,11 @@ fn is_damaged(code: &str) -> bool {
 /// A setting that prevents the hub from using a running PostgreSQL server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ServerMisconfiguration {
-    #[error("a connection pooler between the hub and PostgreSQL gives each transaction another connection")]
+    #[error("a connection pooler between the hub and PostgreSQL gives each transaction a different connection")]
     Pooler,
-    #[error("a connection pooler between the hub and PostgreSQL refuses the parameter `extra_float_digits`")]
+    #[error("a connection pooler between the hub and PostgreSQL rejects the parameter `extra_float_digits`")]
     Parameter,
-    #[error("the user has no right to connect to the database")]
+    #[error("the user has no permission to connect to the database")]
     NoRight,
 }
 
@@ -234,18 +237,18 @@ impl ServerMisconfiguration {
 
     /// Converts the problem to a user-facing error with a hint.
     pub fn fault(self) -> Fault {
-        let (code, cure) = match self {
+        let (code, hint) = match self {
             Self::Pooler => (
                 POOLED,
-                "set `pool_mode = session` in PgBouncer for the hub's database, or name the server itself in `store.url`",
+                "set `pool_mode = session` in PgBouncer for the hub's database, or point `store.url` directly at the server",
             ),
             Self::Parameter => (
                 POOLED,
-                "set `ignore_startup_parameters = extra_float_digits` in PgBouncer, or name the server itself in `store.url`",
+                "set `ignore_startup_parameters = extra_float_digits` in PgBouncer, or point `store.url` directly at the server",
             ),
-            Self::NoRight => (MISCONFIGURED, "as its owner: `GRANT CONNECT ON DATABASE … TO …`"),
+            Self::NoRight => (MISCONFIGURED, "as the database's owner, run `GRANT CONNECT ON DATABASE … TO …`"),
         };
-        Fault::new(code, self.to_string()).hint(cure)
+        Fault::new(code, self.to_string()).hint(hint)
     }
 }
 
@@ -272,25 +275,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_only_reads_is_not_said_to_be_down() {
+    fn read_only_server_hint_suggests_promotion() {
         assert!(Error::Unreachable(READ_ONLY.to_owned()).fault().to_string().contains("promote it"));
     }
 
     #[test]
-    fn a_server_at_its_time_limit_is_not_said_to_be_down() {
+    fn server_timeout_hint_names_the_timeout_settings() {
         assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_timeout), [true, true, false, false]);
         assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
     }
 
-    /// It was told to check its disk.
     #[test]
-    fn an_answer_of_another_form_names_the_pooler() {
+    fn decode_error_hint_names_the_pooler() {
         assert!(Error::from(sqlx::Error::Decode("16 bytes".into())).fault().to_string().contains("`pool_mode = session`"));
     }
 
-    /// The file opens, since its first pages are whole. The cure was `civilhub migrate`.
+    /// The file still opens, because its header page is intact.
     #[tokio::test]
-    async fn a_damaged_page_is_cured_by_a_copy() {
+    async fn damaged_page_hint_suggests_a_restore() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("hub.db");
         let url = base::config::sqlite::url(&file);
@@ -302,26 +304,26 @@ mod tests {
         bytes[4096..8192].fill(0xff);
         std::fs::write(&file, bytes).unwrap();
         let store = crate::Store::open(&url).await.unwrap();
-        let told = store.read("SELECT n FROM one", &[]).await.err().unwrap().fault().to_string();
-        assert!(told.contains("restore a whole copy") && !told.contains("migrate"), "{told}");
+        let message = store.read("SELECT n FROM one", &[]).await.err().unwrap().fault().to_string();
+        assert!(message.contains("from a complete backup") && !message.contains("migrate"), "{message}");
         assert_eq!(["779", "26", "13", "22027"].map(is_damaged), [true, true, false, false]);
     }
 
     #[test]
-    fn a_server_that_gives_no_connection_may_be_full() {
+    fn pool_timeout_hint_mentions_the_connection_limit() {
         assert!(Error::from(sqlx::Error::PoolTimedOut).fault().to_string().contains("a connection left"));
     }
 
     #[test]
-    fn codes_of_the_connection_mean_unreachable() {
+    fn classifies_connection_and_disk_error_codes() {
         for code in ["14", "08006", "28P01", "3D000", "57P01", "53300"] {
             assert!(is_unavailable(code), "{code}");
         }
-        // SQLite has numbers; 53 alone would also be a full disk, which no retry mends.
+        // SQLite's codes are short numbers. Class 53 also includes a full disk, which a retry does not fix.
         for code in ["23505", "22P05", "53100", "5", "787", ""] {
             assert!(!is_unavailable(code), "{code}");
         }
-        // 778: SQLite could not write (10); 787 is a foreign key.
+        // 778 is a SQLite write error (10), and 787 is a foreign key violation.
         for (code, expected) in [("13", true), ("778", true), ("53100", true), ("58030", true), ("787", false), ("23505", false)]
         {
             assert_eq!(is_no_room(code), expected, "{code}");

@@ -33,8 +33,9 @@ pub fn reject_orphaned_wal(url: &str) -> Result<(), Error> {
     // The order matters: another process may be creating both files.
     let has_log = fs::metadata(format!("{}-wal", file.display())).is_ok_and(|log| log.len() > 0);
     if has_log && matches!(if_exists(fs::metadata(&file)), Ok(None)) {
-        let text = format!("the store `{}` is missing, but its `-wal` with the latest changes is there", file.display());
-        let hint = "put the store back; if it is lost, restore a copy; to begin with an empty one, remove the `-wal`";
+        let text = format!("the database file `{}` is missing, but its `-wal` with the latest changes exists", file.display());
+        let hint =
+            "put the database file back, or restore a backup if it is lost. To start with an empty database, remove the `-wal`";
         return Err(Error::Unfit(Box::new(Fault::new(UNREACHABLE, text).hint(hint))));
     }
     Ok(())
@@ -73,36 +74,36 @@ impl FileGuard {
     /// because the pool may now open a new connection.
     pub(super) async fn before(&self, readers: &AnyPool) -> Result<(), Error> {
         self.ensure_intact()?;
-        let mut held = self.held.lock().await;
-        let Some(known) = held.as_mut() else {
-            *held = Some(with_timeout(GuardedFiles::of(readers)).await?);
+        let mut guarded = self.held.lock().await;
+        let Some(files) = guarded.as_mut() else {
+            *guarded = Some(with_timeout(GuardedFiles::of(readers)).await?);
             return Ok(());
         };
-        if mem::take(&mut known.is_seen) { Ok(()) } else { self.check_files(known).await }
+        if mem::take(&mut files.is_seen) { Ok(()) } else { self.check_files(files).await }
     }
 
     /// Checks after a commit that it went to the right files.
     pub(super) async fn after(&self) -> Result<(), Error> {
-        let mut held = self.held.lock().await;
-        let Some(known) = held.as_mut() else { return Ok(()) };
-        known.is_seen = true;
-        self.check_files(known).await
+        let mut guarded = self.held.lock().await;
+        let Some(files) = guarded.as_mut() else { return Ok(()) };
+        files.is_seen = true;
+        self.check_files(files).await
     }
 
-    async fn check_files(&self, held: &mut GuardedFiles) -> Result<(), Error> {
-        let Some((file, log)) = &held.files else { return Ok(()) };
+    async fn check_files(&self, guarded: &mut GuardedFiles) -> Result<(), Error> {
+        let Some((file, log)) = &guarded.files else { return Ok(()) };
         let is_log_gone = log.is_gone();
         if !is_log_gone && !file.is_gone() {
             return Ok(());
         }
         self.is_lost.store(true, Ordering::Release);
         let fault = Error::Unreachable(GONE.to_owned()).fault();
-        tracing::error!(code = %fault.code, error = %fault, "the store takes nothing until the hub is started again");
+        tracing::error!(code = %fault.code, error = %fault, "the database rejects all work until the hub is restarted");
         // If the WAL is gone, checkpoint it, or its content is lost when this process exits. A WAL that is still in place is
         // kept, because the database file may be the one that was lost.
         if is_log_gone {
             // This fails on a full disk. Closing the connection retries it.
-            let _ = with_timeout(sqlx::query("PRAGMA wal_checkpoint(TRUNCATE)").execute(&mut held.connection)).await;
+            let _ = with_timeout(sqlx::query("PRAGMA wal_checkpoint(TRUNCATE)").execute(&mut guarded.connection)).await;
         }
         self.ensure_intact()
     }
@@ -110,9 +111,9 @@ impl FileGuard {
     /// Closes the dedicated connection. Call it after all others, because the last connection checkpoints the WAL and this
     /// one has the right WAL open.
     pub(super) async fn close(&self) {
-        let held = self.held.lock().await.take();
-        if let Some(held) = held {
-            let _ = held.connection.close().await;
+        let guarded = self.held.lock().await.take();
+        if let Some(guarded) = guarded {
+            let _ = guarded.connection.close().await;
         }
     }
 }
@@ -161,66 +162,66 @@ mod tests {
         open(file).await.read("SELECT COUNT(*) FROM one", &[]).await.unwrap()[0].int(0)
     }
 
-    fn is_told<T>(done: Result<T, Error>) -> bool {
-        done.is_err_and(|error| error.is_infrastructure_error() && error.fault().to_string().contains("do not kill"))
+    fn is_told<T>(result: Result<T, Error>) -> bool {
+        result.is_err_and(|error| error.is_infrastructure_error() && error.fault().to_string().contains("do not kill"))
     }
 
-    /// Commits into files that no start would read counted as done, and the hub stayed ready.
+    /// A commit to a file that the next start would not read must fail, and so must the readiness check.
     #[tokio::test]
-    async fn no_commit_counts_once_a_file_has_left_its_place() {
+    async fn commits_fail_once_a_file_is_moved_or_replaced() {
         for (name, is_replaced) in [("hub.db", false), ("hub.db", true), ("hub.db-wal", false), ("hub.db-wal", true)] {
             let dir = tempfile::tempdir().unwrap();
-            let (file, taken, aside) = (dir.path().join("hub.db"), dir.path().join(name), dir.path().join("aside"));
+            let (file, target, moved_to) = (dir.path().join("hub.db"), dir.path().join(name), dir.path().join("aside"));
             let store = with_a_row(&file).await;
-            fs::rename(&taken, &aside).unwrap();
+            fs::rename(&target, &moved_to).unwrap();
             if is_replaced {
-                fs::write(&taken, "").unwrap();
+                fs::write(&target, "").unwrap();
             }
             assert!(is_told(store.write(ROW, &[]).await), "{name}");
             assert!(is_told(store.check_writable().await) && is_told(store.read("SELECT 1", &[]).await), "{name}");
-            if taken == file {
-                fs::rename(&aside, &file).unwrap();
+            if target == file {
+                fs::rename(&moved_to, &file).unwrap();
             }
             store.close().await;
-            assert!(rows(&file).await > 0, "{name}: the cure keeps what had counted");
+            assert!(rows(&file).await > 0, "{name}: following the hint keeps the committed rows");
         }
     }
 
-    /// A start, or `civilhub migrate`, made an empty store and deleted the log.
+    /// Creating an empty database would delete the WAL.
     #[tokio::test]
-    async fn no_store_is_made_beside_the_log_of_another() {
+    async fn does_not_create_a_database_next_to_an_orphaned_wal() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, aside) = (dir.path().join("hub.db"), dir.path().join("aside"));
+        let (file, moved_to) = (dir.path().join("hub.db"), dir.path().join("aside"));
         let store = with_a_row(&file).await;
-        fs::rename(&file, &aside).unwrap();
+        fs::rename(&file, &moved_to).unwrap();
         store.close().await;
-        let said = Store::open(&sqlite::url(&file)).await.err().unwrap().to_string();
-        assert!(said.contains("put the store back") && !file.exists(), "{said}");
-        fs::rename(&aside, &file).unwrap();
+        let message = Store::open(&sqlite::url(&file)).await.err().unwrap().to_string();
+        assert!(message.contains("put the database file back") && !file.exists(), "{message}");
+        fs::rename(&moved_to, &file).unwrap();
         assert_eq!(rows(&file).await, 1);
     }
 
-    /// As on a full disk, where transactions fail before somebody removes the log.
+    /// Simulates a full disk, where transactions fail before an operator removes the WAL.
     #[tokio::test]
-    async fn what_was_in_a_removed_log_outlives_a_kill() {
+    async fn content_of_a_removed_wal_survives_a_kill() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, left) = (dir.path().join("hub.db"), dir.path().join("left.db"));
+        let (file, copy) = (dir.path().join("hub.db"), dir.path().join("left.db"));
         let store = with_a_row(&file).await;
         drop(store.begin().await.unwrap());
         fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
         assert!(is_told(store.begin().await));
-        fs::copy(&file, &left).unwrap();
-        assert_eq!(rows(&left).await, 1);
+        fs::copy(&file, &copy).unwrap();
+        assert_eq!(rows(&copy).await, 1);
     }
 
     #[tokio::test]
-    async fn what_sqlite_does_itself_is_no_loss() {
+    async fn sqlites_own_file_operations_are_not_reported() {
         let dir = tempfile::tempdir().unwrap();
         let (file, link) = (dir.path().join("hub.db"), dir.path().join("link.db"));
         fs::write(&file, "").unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();
         let store = with_a_row(&link).await;
-        // As when they have been idle for long.
+        // Close the pooled connections, as after a long idle time.
         for pool in [&store.pool, &store.writers] {
             while pool.size() > 0 {
                 pool.acquire().await.unwrap().close().await.unwrap();
@@ -232,6 +233,6 @@ mod tests {
         other.close().await;
         store.write(ROW, &[]).await.unwrap();
         fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
-        assert!(is_told(store.write(ROW, &[]).await), "the log lies beside the file, not beside the link");
+        assert!(is_told(store.write(ROW, &[]).await), "the WAL is next to the file, not next to the symlink");
     }
 }

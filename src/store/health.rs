@@ -60,29 +60,29 @@ pub struct HealthReport {
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn inspect(url: &str, limit: Duration) -> Result<HealthReport, ConnectError> {
+pub async fn inspect(url: &str, timeout: Duration) -> Result<HealthReport, ConnectError> {
     let postgres = url.starts_with("postgres");
-    let mut connection = connect(url, limit).await?;
-    let seen = async {
+    let mut connection = connect(url, timeout).await?;
+    let report = async {
         let ahead = if postgres { ahead(&mut connection).await? } else { None };
         let applied = applied(&mut connection, postgres).await?;
         let setup =
             if postgres { Some(ServerSetup::of(&mut connection).await?.with_standbys(&mut connection).await) } else { None };
-        let rights =
+        let privileges =
             if postgres { Some(UserPrivileges::of(&mut connection).await?.with_limits(&mut connection).await) } else { None };
-        Ok(HealthReport { ahead, steps: compare(applied, setup.as_ref()), setup, rights })
+        Ok(HealthReport { ahead, steps: compare(applied, setup.as_ref()), setup, rights: privileges })
     };
-    let seen = tokio::time::timeout(limit, seen).await.unwrap_or(Err(ConnectError::Unreachable));
-    let _ = tokio::time::timeout(limit, connection.close()).await;
-    seen
+    let report = tokio::time::timeout(timeout, report).await.unwrap_or(Err(ConnectError::Unreachable));
+    let _ = tokio::time::timeout(timeout, connection.close()).await;
+    report
 }
 
 /// Runs a query on a new connection with a timeout. Returns no rows if a table is missing.
-pub(super) async fn ask(url: &str, sql: String, limit: Duration) -> Result<Vec<sqlx::any::AnyRow>, ConnectError> {
-    let mut connection = connect(url, limit).await?;
-    let asked = tokio::time::timeout(limit, sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection)).await;
-    let _ = tokio::time::timeout(limit, connection.close()).await;
-    match asked {
+pub(super) async fn ask(url: &str, sql: String, timeout: Duration) -> Result<Vec<sqlx::any::AnyRow>, ConnectError> {
+    let mut connection = connect(url, timeout).await?;
+    let result = tokio::time::timeout(timeout, sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection)).await;
+    let _ = tokio::time::timeout(timeout, connection.close()).await;
+    match result {
         Err(_) => Err(ConnectError::Unreachable),
         Ok(Err(sqlx::Error::Database(error))) if matches!(error.code().as_deref(), Some("42P01" | "1")) => Ok(Vec::new()),
         Ok(rows) => Ok(rows?),
@@ -93,14 +93,14 @@ pub(super) async fn ask(url: &str, sql: String, limit: Duration) -> Result<Vec<s
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn estimate_duration(url: &str, steps: &[MigrationInfo], limit: Duration) -> Result<Duration, ConnectError> {
+pub async fn estimate_duration(url: &str, pending: &[MigrationInfo], timeout: Duration) -> Result<Duration, ConnectError> {
     let mut rows = 0;
-    for table in steps.iter().filter_map(|step| step.sql.as_deref()).flat_map(migrations::scanned_tables) {
+    for table in pending.iter().filter_map(|migration| migration.sql.as_deref()).flat_map(migrations::scanned_tables) {
         let sql = match url.starts_with("postgres") {
             true => format!("SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE oid = to_regclass('{table}')"),
             false => format!("SELECT MAX(rowid) - (SELECT MIN(rowid) FROM {table}) FROM {table}"),
         };
-        let found = ask(url, sql, limit).await?;
+        let found = ask(url, sql, timeout).await?;
         rows += found.first().and_then(|row| u64::try_from(row.try_get::<i64, _>(0).ok()?).ok()).unwrap_or_default();
     }
     Ok(Duration::from_secs(rows / ROWS_A_SECOND))
@@ -110,13 +110,13 @@ pub async fn estimate_duration(url: &str, steps: &[MigrationInfo], limit: Durati
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn passes_integrity_check(url: &str, limit: Duration) -> Result<Option<bool>, ConnectError> {
-    let size = ask(url, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size".to_owned(), limit).await?;
+pub async fn passes_integrity_check(url: &str, timeout: Duration) -> Result<Option<bool>, ConnectError> {
+    let size = ask(url, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size".to_owned(), timeout).await?;
     if size.first().and_then(|row| row.try_get::<i64, _>(0).ok()).is_none_or(|bytes| bytes > MAX_CHECKED_BYTES) {
         return Ok(None);
     }
     // Pass no error limit: in this form SQLite would read the number as a table name.
-    match ask(url, "SELECT COUNT(*) FROM pragma_quick_check WHERE quick_check = 'ok'".to_owned(), limit).await {
+    match ask(url, "SELECT COUNT(*) FROM pragma_quick_check WHERE quick_check = 'ok'".to_owned(), timeout).await {
         // Some corruption aborts the check itself with SQLITE_CORRUPT.
         Err(ConnectError::Refused(code)) if code == "11" => Ok(Some(false)),
         rows => Ok(rows?.first().and_then(|row| row.try_get::<i64, _>(0).ok()).map(|good| good == 1)),
@@ -133,7 +133,7 @@ async fn ahead(connection: &mut AnyConnection) -> Result<Option<i64>, ConnectErr
     let sql = "SELECT CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)";
     let before = clock::millis();
     let row = sqlx::query(sql).fetch_one(connection).await?;
-    Ok(row.try_get::<i64, _>(0).ok().map(|there| before.midpoint(clock::millis()) - there))
+    Ok(row.try_get::<i64, _>(0).ok().map(|server_time| before.midpoint(clock::millis()) - server_time))
 }
 
 /// The migrations recorded in the database: version to description, success and checksum.
@@ -166,20 +166,20 @@ async fn applied(connection: &mut AnyConnection, postgres: bool) -> Result<Appli
 /// Returns whether a PostgreSQL database has exactly this binary's migrations.
 pub(super) async fn is_up_to_date(connection: &mut AnyConnection, setup: &ServerSetup) -> Result<bool, sqlx::Error> {
     let applied = applied(connection, true).await?;
-    Ok(compare(applied, Some(setup)).iter().all(|step| step.state == MigrationState::Applied))
+    Ok(compare(applied, Some(setup)).iter().all(|migration| migration.state == MigrationState::Applied))
 }
 
 fn compare(mut applied: Applied, postgres: Option<&ServerSetup>) -> Vec<MigrationInfo> {
-    let mut steps = Vec::new();
-    for step in migrations::of(postgres).iter() {
-        let state = match applied.remove(&step.version) {
+    let mut infos = Vec::new();
+    for migration in migrations::of(postgres).iter() {
+        let state = match applied.remove(&migration.version) {
             None => MigrationState::Pending,
             Some((_, false, _)) => MigrationState::Broken,
-            Some((_, _, checksum)) if checksum != hex::encode(&*step.checksum) => MigrationState::Changed,
+            Some((_, _, checksum)) if checksum != hex::encode(&*migration.checksum) => MigrationState::Changed,
             Some(_) => MigrationState::Applied,
         };
-        let sql = (state == MigrationState::Pending).then(|| step.sql.as_str().to_owned());
-        steps.push(MigrationInfo { version: step.version, description: step.description.to_string(), state, sql });
+        let sql = (state == MigrationState::Pending).then(|| migration.sql.as_str().to_owned());
+        infos.push(MigrationInfo { version: migration.version, description: migration.description.to_string(), state, sql });
     }
     let newer = applied.into_iter().map(|(version, (description, ..))| MigrationInfo {
         version,
@@ -187,8 +187,8 @@ fn compare(mut applied: Applied, postgres: Option<&ServerSetup>) -> Vec<Migratio
         state: MigrationState::Newer,
         sql: None,
     });
-    steps.extend(newer);
-    steps
+    infos.extend(newer);
+    infos
 }
 
 #[cfg(test)]
@@ -196,30 +196,30 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_damaged_page_is_found_in_a_table_that_no_look_reads() {
+    async fn integrity_check_finds_a_damaged_page_that_inspect_misses() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, limit) = (dir.path().join("hub.db"), Duration::from_secs(30));
+        let (file, timeout) = (dir.path().join("hub.db"), Duration::from_secs(30));
         let url = base::config::sqlite::url(&file);
         std::fs::write(&file, "").unwrap();
-        ask(&url, "CREATE TABLE one (a TEXT)".to_owned(), limit).await.unwrap();
-        assert_eq!(passes_integrity_check(&url, limit).await, Ok(Some(true)));
-        // The second of two pages is that of the table.
+        ask(&url, "CREATE TABLE one (a TEXT)".to_owned(), timeout).await.unwrap();
+        assert_eq!(passes_integrity_check(&url, timeout).await, Ok(Some(true)));
+        // The second of the two pages holds the table.
         let mut bytes = std::fs::read(&file).unwrap();
         let half = bytes.len() / 2;
         bytes[half..].fill(0xff);
         std::fs::write(&file, bytes).unwrap();
-        assert!(inspect(&url, limit).await.is_ok());
-        assert_eq!(passes_integrity_check(&url, limit).await, Ok(Some(false)));
+        assert!(inspect(&url, timeout).await.is_ok());
+        assert_eq!(passes_integrity_check(&url, timeout).await, Ok(Some(false)));
     }
 
     #[tokio::test]
-    async fn a_file_is_looked_at_and_not_made() {
+    async fn inspect_reports_migration_states_and_creates_no_file() {
         let dir = tempfile::tempdir().unwrap();
         let url = format!("sqlite://{}", dir.path().join("hub.db").display());
-        let limit = Duration::from_secs(5);
-        assert_eq!(inspect(&url, limit).await.map(|_| ()).unwrap_err(), ConnectError::NoFile);
+        let timeout = Duration::from_secs(5);
+        assert_eq!(inspect(&url, timeout).await.map(|_| ()).unwrap_err(), ConnectError::NoFile);
         let store = super::super::Store::open(&url).await.unwrap();
-        let states = async || inspect(&url, limit).await.unwrap().steps.iter().map(|step| step.state).collect::<Vec<_>>();
+        let states = async || inspect(&url, timeout).await.unwrap().steps.iter().map(|step| step.state).collect::<Vec<_>>();
         assert!(states().await.iter().all(|state| *state == MigrationState::Pending));
         store.migrate().await.unwrap();
         assert!(states().await.iter().all(|state| *state == MigrationState::Applied));

@@ -23,7 +23,7 @@ const OF_POSTGRES: &str = "SELECT CASE WHEN x.indisprimary THEN CAST(r.relname A
 pub struct Index {
     pub name: String,
     pub table: String,
-    /// Whether it keeps a row from being there twice.
+    /// Whether the index enforces uniqueness.
     pub is_unique: bool,
     /// The index exists, but PostgreSQL has not finished building it.
     pub is_invalid: bool,
@@ -35,31 +35,37 @@ pub struct Index {
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn find_missing(url: &str, limit: Duration) -> Result<Vec<Index>, ConnectError> {
+pub async fn find_missing(url: &str, timeout: Duration) -> Result<Vec<Index>, ConnectError> {
     let postgres = url.starts_with("postgres");
-    let rows = health::ask(url, if postgres { OF_POSTGRES } else { OF_SQLITE }.to_owned(), limit).await?;
-    let mut there = BTreeMap::new();
+    let rows = health::ask(url, if postgres { OF_POSTGRES } else { OF_SQLITE }.to_owned(), timeout).await?;
+    let mut existing = BTreeMap::new();
     for row in &rows {
-        there.insert(row.try_get::<String, _>(0)?, row.try_get::<i64, _>(1)? == 1);
+        existing.insert(row.try_get::<String, _>(0)?, row.try_get::<i64, _>(1)? == 1);
     }
-    let lacks = |index: Index| match there.get(&index.name) {
+    let if_missing = |index: Index| match existing.get(&index.name) {
         None => Some(index),
         Some(false) => Some(Index { is_invalid: true, cure: format!("REINDEX INDEX CONCURRENTLY {}", index.name), ..index }),
         Some(true) => None,
     };
-    Ok(expected(postgres).into_iter().filter_map(lacks).collect())
+    Ok(expected(postgres).into_iter().filter_map(if_missing).collect())
 }
 
 fn expected(postgres: bool) -> Vec<Index> {
     let mut all: Vec<Index> = Vec::new();
     for statement in migrations::statements(if postgres { "postgres" } else { "sqlite" }) {
-        let words: Vec<&str> = statement.split(' ').collect();
-        match words[..] {
+        let tokens: Vec<&str> = statement.split(' ').collect();
+        match tokens[..] {
             ["CREATE", "INDEX", name, "ON", table, ..] | ["CREATE", "UNIQUE", "INDEX", name, "ON", table, ..] => {
                 // Build concurrently, because the hub keeps writing.
-                let cure = statement.replacen("INDEX ", if postgres { "INDEX CONCURRENTLY " } else { "INDEX " }, 1);
-                let is_unique = words[1] == "UNIQUE";
-                all.push(Index { name: name.to_owned(), table: table.to_owned(), is_unique, is_invalid: false, cure });
+                let repair_sql = statement.replacen("INDEX ", if postgres { "INDEX CONCURRENTLY " } else { "INDEX " }, 1);
+                let is_unique = tokens[1] == "UNIQUE";
+                all.push(Index {
+                    name: name.to_owned(),
+                    table: table.to_owned(),
+                    is_unique,
+                    is_invalid: false,
+                    cure: repair_sql,
+                });
             }
             // SQLite cannot lose a table's keys without losing the table.
             ["CREATE", "TABLE", table, ..] if postgres => all.extend(keys(table, &statement)),
@@ -98,25 +104,25 @@ fn keys(table: &str, statement: &str) -> Vec<Index> {
 mod tests {
     use super::*;
 
-    /// Also tells of a new step that makes or drops an index in words that are not understood here.
+    /// Also fails if a new migration creates or drops an index with syntax that this module does not parse.
     #[tokio::test]
-    async fn every_index_is_missed_and_its_cure_makes_it() {
+    async fn finds_and_repairs_every_dropped_index() {
         let dir = tempfile::tempdir().unwrap();
         let store = crate::Store::scratch(dir.path()).await.unwrap();
         let url = base::config::sqlite::url(&dir.path().join("hub.db"));
-        let lacks = async || find_missing(&url, Duration::from_secs(30)).await.unwrap();
-        assert_eq!(lacks().await, []);
-        let made = store.read("SELECT name FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL", &[]).await.unwrap();
-        for row in &made {
+        let missing = async || find_missing(&url, Duration::from_secs(30)).await.unwrap();
+        assert_eq!(missing().await, []);
+        let created = store.read("SELECT name FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL", &[]).await.unwrap();
+        for row in &created {
             store.write(&format!("DROP INDEX {}", row.str(0)), &[]).await.unwrap();
         }
-        let lost = lacks().await;
-        assert_eq!(lost.len(), made.len());
-        let is_unique = |name: &str| lost.iter().find(|index| index.name == name).unwrap().is_unique;
+        let dropped = missing().await;
+        assert_eq!(dropped.len(), created.len());
+        let is_unique = |name: &str| dropped.iter().find(|index| index.name == name).unwrap().is_unique;
         assert!(is_unique("settlement_idem") && !is_unique("settlement_day"));
-        for index in &lost {
+        for index in &dropped {
             store.write(&index.cure, &[]).await.unwrap();
         }
-        assert_eq!(lacks().await, []);
+        assert_eq!(missing().await, []);
     }
 }

@@ -131,14 +131,14 @@ impl Store {
     /// Returns a high-priority handle for small, latency-sensitive transactions. On SQLite they go ahead of bulk loads in the
     /// write queue. On PostgreSQL they use reserved connections.
     pub fn high_priority(&self) -> Self {
-        let own = |pool: &Opaque<AnyPool>| self.reserved.as_ref().unwrap_or(pool).clone();
-        Self { pool: own(&self.pool), writers: own(&self.writers), hurried: true, ..self.clone() }
+        let pick = |pool: &Opaque<AnyPool>| self.reserved.as_ref().unwrap_or(pool).clone();
+        Self { pool: pick(&self.pool), writers: pick(&self.writers), hurried: true, ..self.clone() }
     }
 
-    /// Returns the size for the next batch, at most `most`. On SQLite it is smaller while [high-priority](Self::hurried) work
-    /// would be delayed.
-    pub fn batch(&self, most: usize) -> usize {
-        if self.hurried { most } else { self.writer.batch(most, Instant::now()) }
+    /// Returns the size for the next batch, at most `limit`. On SQLite it is smaller while [high-priority](Self::high_priority)
+    /// work would be delayed.
+    pub fn batch(&self, limit: usize) -> usize {
+        if self.hurried { limit } else { self.writer.batch(limit, Instant::now()) }
     }
 
     /// Reads outside a transaction.
@@ -150,8 +150,8 @@ impl Store {
                 Backend::Sqlite => with_timeout(query.fetch_all(&*self.pool)).await?,
                 Backend::Postgres => {
                     let work = async move {
-                        let mut lent = PooledConnection::of(&self.pool).await?;
-                        query.fetch_all(lent.connection()?).await
+                        let mut pooled = PooledConnection::of(&self.pool).await?;
+                        query.fetch_all(pooled.connection()?).await
                     };
                     with_timeout(Box::pin(work)).await?
                 }
@@ -165,12 +165,12 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn read_if_there(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
-        let named = match self.backend {
+        let exists_sql = match self.backend {
             Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = $1",
             Backend::Postgres => "SELECT $1 WHERE to_regclass($1) IS NOT NULL",
         };
         match self.read(sql, args).await {
-            Err(Error::Failed(_)) if self.read(named, &[table.into()]).await?.is_empty() => Ok(Vec::new()),
+            Err(Error::Failed(_)) if self.read(exists_sql, &[table.into()]).await?.is_empty() => Ok(Vec::new()),
             rows => rows,
         }
     }
@@ -185,7 +185,7 @@ impl Store {
         }
         match self.writes.status(FRESH) {
             HealthStatus::Works => return Ok(()),
-            HealthStatus::Refuses => return Err(Error::NoRoom("a write was refused a moment ago".to_owned())),
+            HealthStatus::Refuses => return Err(Error::NoRoom("a recent write was rejected".to_owned())),
             HealthStatus::Unknown => {}
         }
         let mut tx = self.begin().await?;
@@ -230,13 +230,13 @@ impl Store {
     }
 
     /// Records a disk or connection failure in the write health, and passes the result on.
-    fn track_write_health<T>(&self, done: Result<T, Error>) -> Result<T, Error> {
-        match &done {
+    fn track_write_health<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
+        match &result {
             Err(Error::NoRoom(_)) => self.writes.refused(),
             Err(Error::Unreachable(_)) => self.writes.failed(),
             _ => {}
         }
-        done
+        result
     }
 
     pub fn close(&self) -> BoxFuture<'_, ()> {
@@ -253,8 +253,8 @@ impl Store {
 
 async fn with_timeout<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, Error> {
     match tokio::time::timeout(TIME_LIMIT, work).await {
-        Ok(done) => Ok(done?),
-        Err(_) => Err(Error::Unreachable(format!("no answer within {} s", TIME_LIMIT.as_secs()))),
+        Ok(result) => Ok(result?),
+        Err(_) => Err(Error::Unreachable(format!("timed out after {} s", TIME_LIMIT.as_secs()))),
     }
 }
 

@@ -22,42 +22,42 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// Builds the migrator for a PostgreSQL server with this setup, or for SQLite if it is `None`.
 pub(super) fn of(postgres: Option<&ServerSetup>) -> Migrator {
     let (database, order) = postgres.map_or(("sqlite", TextCollation::OfTheDatabase), |setup| ("postgres", setup.order()));
-    let step = |&(version, name, sql): &(i64, &'static str, &'static str)| {
+    let migration = |&(version, name, sql): &(i64, &'static str, &'static str)| {
         let sql = for_backend(sql, database);
         let text = |sql: String| AssertSqlSafe(sql).into_sql_str();
-        let step = Migration::new(version, name.into(), MigrationType::Simple, text(sql.clone()), false);
+        let migration = Migration::new(version, name.into(), MigrationType::Simple, text(sql.clone()), false);
         match order {
             // The checksum is the same for either collation.
-            TextCollation::Bytes => Migration { sql: text(with_c_collation(&sql)), ..step },
-            TextCollation::OfTheDatabase => step,
+            TextCollation::Bytes => Migration { sql: text(with_c_collation(&sql)), ..migration },
+            TextCollation::OfTheDatabase => migration,
         }
     };
-    Migrator::with_migrations(STEPS.iter().map(step).collect())
+    Migrator::with_migrations(STEPS.iter().map(migration).collect())
 }
 
 /// Returns the names of all tables that the migrations create.
 pub(super) fn tables() -> Vec<&'static str> {
-    let lines = STEPS.iter().flat_map(|step| step.2.lines());
+    let lines = STEPS.iter().flat_map(|migration| migration.2.lines());
     lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
 }
 
 /// Returns all migration statements of one backend, each on one line without comments. Trigger bodies are split at their
 /// semicolons.
 pub(super) fn statements(database: &str) -> Vec<String> {
-    let all: String = STEPS.iter().map(|step| for_backend(step.2, database) + "\n").collect();
-    let words: Vec<&str> = all.lines().flat_map(|line| line.split("--").next().unwrap_or_default().split_whitespace()).collect();
-    words.join(" ").split(';').map(|statement| statement.trim().to_owned()).collect()
+    let all: String = STEPS.iter().map(|migration| for_backend(migration.2, database) + "\n").collect();
+    let tokens: Vec<&str> = all.lines().flat_map(|line| line.split("--").next().unwrap_or_default().split_whitespace()).collect();
+    tokens.join(" ").split(';').map(|statement| statement.trim().to_owned()).collect()
 }
 
 /// Awaits the migrations and logs progress periodically, so that a long start does not look hung.
-pub(super) async fn with_progress_log<T>(steps: impl Future<Output = T>) -> T {
-    let (began, mut steps) = (Instant::now(), pin!(steps));
+pub(super) async fn with_progress_log<T>(migrating: impl Future<Output = T>) -> T {
+    let (began, mut migrating) = (Instant::now(), pin!(migrating));
     loop {
-        if let Ok(done) = tokio::time::timeout(PROGRESS_INTERVAL, &mut steps).await {
-            return done;
+        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut migrating).await {
+            return result;
         }
         let duration_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        tracing::info!(duration_ms, "the tables are being brought up to date: `civilhub migrate plan` says how long that takes");
+        tracing::info!(duration_ms, "migrating the database: `civilhub migrate plan` estimates how long it takes");
     }
 }
 
@@ -72,8 +72,8 @@ fn with_c_collation(sql: &str) -> String {
 fn for_backend(sql: &str, database: &str) -> String {
     let mut parts = sql.split("\n-- [");
     let shared = parts.next().unwrap_or_default();
-    let own = parts.filter_map(|part| part.strip_prefix(database)?.strip_prefix(']'));
-    own.fold(shared.to_owned(), |sql, part| sql + part)
+    let sections = parts.filter_map(|part| part.strip_prefix(database)?.strip_prefix(']'));
+    sections.fold(shared.to_owned(), |sql, part| sql + part)
 }
 
 /// Returns the tables that a migration scans fully, once per scan: to index, count, search or update their rows.
@@ -87,8 +87,8 @@ pub(super) fn scanned_tables(sql: &str) -> impl Iterator<Item = &str> {
         ("UPDATE", " FROM "),
     ];
     sql.lines().flat_map(|line| {
-        let words = BEFORE.into_iter().filter(move |(start, _)| line.starts_with(*start));
-        words.filter_map(move |(_, word)| line.split_once(word)?.1.split([' ', ';']).next())
+        let patterns = BEFORE.into_iter().filter(move |(start, _)| line.starts_with(*start));
+        patterns.filter_map(move |(_, keyword)| line.split_once(keyword)?.1.split([' ', ';']).next())
     })
 }
 
@@ -96,9 +96,9 @@ pub(super) fn scanned_tables(sql: &str) -> impl Iterator<Item = &str> {
 mod tests {
     use super::*;
 
-    /// The facts that step 390 searches did not count for its time.
+    /// Migration 390 searches `fact`, which must count towards its estimated duration.
     #[test]
-    fn a_step_goes_through_what_it_changes_and_what_it_searches_for_that() {
+    fn scanned_tables_include_updated_and_searched_tables() {
         let tables = |version: i64| {
             let sql = for_backend(STEPS.iter().find(|step| step.0 == version).unwrap().2, "postgres");
             scanned_tables(&sql).collect::<Vec<_>>().join(" ")
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn each_database_gets_its_part() {
+    fn each_backend_gets_its_own_section() {
         let sql = "CREATE TABLE a;\n\n-- [sqlite]\nb;\n\n-- [postgres]\nc;\n";
         assert_eq!(for_backend(sql, "sqlite"), "CREATE TABLE a;\n\nb;\n");
         assert_eq!(for_backend(sql, "postgres"), "CREATE TABLE a;\n\nc;\n");

@@ -16,9 +16,9 @@ pub(super) fn escaped_without_nul(json: &str) -> Cow<'_, str> {
     let mut rest = json;
     while let Some(at) = rest.find(ESCAPE) {
         // After an odd number of backslashes, this one is escaped and `u0000` is literal text.
-        let before = rest[..at].bytes().rev().take_while(|byte| *byte == b'\\').count();
+        let backslashes = rest[..at].bytes().rev().take_while(|byte| *byte == b'\\').count();
         clean.push_str(&rest[..at]);
-        clean.push_str(if before % 2 == 0 { "\u{fffd}" } else { ESCAPE });
+        clean.push_str(if backslashes % 2 == 0 { "\u{fffd}" } else { ESCAPE });
         rest = &rest[at + ESCAPE.len()..];
     }
     clean.push_str(rest);

@@ -46,19 +46,19 @@ fn permission_error(url: &str) -> Option<Error> {
 /// migrations.
 fn blank() -> Option<PathBuf> {
     let mut hasher = DefaultHasher::new();
-    for step in migrations::of(None).iter() {
-        hasher.write_i64(step.version);
-        hasher.write(&step.checksum);
+    for migration in migrations::of(None).iter() {
+        hasher.write_i64(migration.version);
+        hasher.write(&migration.checksum);
     }
     Some(env::current_exe().ok()?.with_file_name(format!("blank-store-{:x}.db", hasher.finish())))
 }
 
 /// Atomically saves a closed database as the test template. If this fails, each test runs the migrations itself.
-fn save_template(closed: &Path, blank: &Path) {
-    let own = blank.with_extension(format!("{}-{:?}", std::process::id(), thread::current().id()));
+fn save_template(closed: &Path, template: &Path) {
+    let temp_path = template.with_extension(format!("{}-{:?}", std::process::id(), thread::current().id()));
     // While a WAL exists, the file is incomplete.
-    if !closed.with_extension("db-wal").exists() && fs::copy(closed, &own).is_ok() {
-        let _ = fs::rename(&own, blank);
+    if !closed.with_extension("db-wal").exists() && fs::copy(closed, &temp_path).is_ok() {
+        let _ = fs::rename(&temp_path, template);
     }
 }
 
@@ -87,7 +87,7 @@ impl Store {
         transfer::ensure_not_moved(url)?;
         file_guard::reject_orphaned_wal(url)?;
         if multi_host_url::has_bare_password(url) {
-            return Err(Error::Unreachable(format!("the URL cannot be read; {}", multi_host_url::ENCODE_PASSWORD)));
+            return Err(Error::Unreachable(format!("the URL is invalid: {}", multi_host_url::ENCODE_PASSWORD)));
         }
         if let servers @ [_, _, ..] = multi_host_url::split_hosts(url).as_slice()
             && backend == Backend::Postgres
@@ -113,12 +113,12 @@ impl Store {
     pub async fn scratch(folder: &Path) -> Result<Self, Error> {
         let file = folder.join("hub.db");
         if !file.exists()
-            && let Some(blank) = blank()
-            && fs::copy(&blank, &file).is_err()
+            && let Some(template) = blank()
+            && fs::copy(&template, &file).is_err()
         {
             let first = Self::migrated(&file).await?;
             first.close().await;
-            save_template(&file, &blank);
+            save_template(&file, &template);
         }
         Self::migrated(&file).await
     }
@@ -164,15 +164,15 @@ impl Store {
         {
             return Ok(());
         }
-        let (steps, mut tries) = (migrations::of(setup.as_ref()), 1);
+        let (migrator, mut tries) = (migrations::of(setup.as_ref()), 1);
         loop {
-            match migrations::with_progress_log(Box::pin(self.run_migrations(&steps))).await {
+            match migrations::with_progress_log(Box::pin(self.run_migrations(&migrator))).await {
                 Ok(()) => return Ok(()),
                 // SQLite has no migration lock. Of two concurrent runs, one fails and rolls back, and finds the migration
                 // applied on retry.
                 Err(_) if self.backend == Backend::Sqlite && tries < MIGRATION_TRIES => tokio::time::sleep(MIGRATION_PAUSE).await,
                 Err(error) if is_deadlock(&error) && tries < DEADLOCK_TRIES => {
-                    tracing::warn!("a step of the tables met a running process in a deadlock, and begins anew");
+                    tracing::warn!("a migration deadlocked with a running process, retrying");
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -181,29 +181,29 @@ impl Store {
     }
 
     /// Makes one attempt to run the pending migrations.
-    async fn run_migrations(&self, steps: &Migrator) -> Result<(), MigrateError> {
+    async fn run_migrations(&self, migrator: &Migrator) -> Result<(), MigrateError> {
         let mut connection = self.pool.acquire().await?;
         // With `run`, the compiler cannot prove that this future is `Send`.
-        let done = steps.run_direct(None, &mut *connection, false).await;
+        let result = migrator.run_direct(None, &mut *connection, false).await;
         // After a failure the session still holds the migration lock. Back in the pool, it would block the retry and every
         // starting process.
-        if done.is_err() && self.backend == Backend::Postgres {
+        if result.is_err() && self.backend == Backend::Postgres {
             connection.close_on_drop();
         }
-        done
+        result
     }
 
     /// Returns whether the user cannot create tables and the schema is already up to date. Migrating would fail then, because
     /// PostgreSQL denies even the initial `CREATE TABLE IF NOT EXISTS`.
     async fn is_migrated_externally(&self, setup: &setup::ServerSetup) -> Result<bool, Error> {
         let mut connection = with_timeout(self.pool.acquire()).await?;
-        let rights = with_timeout(privileges::UserPrivileges::of(&mut connection)).await?;
-        if rights.makes_tables {
+        let privileges = with_timeout(privileges::UserPrivileges::of(&mut connection)).await?;
+        if privileges.makes_tables {
             return Ok(false);
         }
         if with_timeout(health::is_up_to_date(&mut connection, setup)).await? {
             return Ok(true);
         }
-        rights.missing_permission(true).map_or(Ok(false), |fault| Err(Error::Unfit(Box::new(fault))))
+        privileges.missing_permission(true).map_or(Ok(false), |fault| Err(Error::Unfit(Box::new(fault))))
     }
 }

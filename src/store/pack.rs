@@ -21,7 +21,7 @@ impl Pack {
     }
 
     pub fn push(&mut self, text: &[u8]) -> Result<(), Error> {
-        let length = u32::try_from(text.len()).map_err(|_| Error::Failed("a text is too long to be kept".to_owned()))?;
+        let length = u32::try_from(text.len()).map_err(|_| Error::Failed("a string is too long to be stored".to_owned()))?;
         self.0.extend_from_slice(&length.to_le_bytes());
         self.0.extend_from_slice(text);
         Ok(())
@@ -49,15 +49,15 @@ impl Pack {
     }
 }
 
-/// Splits items into pack-sized chunks of at most `room` items and 1 MiB. An oversized item gets its own chunk.
-pub(crate) fn pack_chunks<T>(mut rest: &[T], room: usize, length: fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
+/// Splits items into pack-sized chunks of at most `max_items` items and 1 MiB. An oversized item gets its own chunk.
+pub(crate) fn pack_chunks<T>(mut rest: &[T], max_items: usize, length: fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
         let fits = |one: &&T| {
             bytes += length(one);
             bytes <= MAX_PACK_BYTES
         };
-        rest.split_off(..rest.iter().take(room).take_while(fits).count().max(1))
+        rest.split_off(..rest.iter().take(max_items).take_while(fits).count().max(1))
     })
 }
 
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_come_back_as_they_went() {
+    fn strings_round_trip() {
         let texts = ["".as_bytes(), "张伟".as_bytes(), &[0, 255]];
         let compressed = Pack::of(texts.into_iter()).unwrap().compressed().unwrap();
         assert_eq!(Pack::open(&compressed).unwrap().texts().unwrap(), texts);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pack_is_bounded_in_number_and_in_bytes() {
+    fn packs_are_limited_by_count_and_size() {
         let packs: Vec<_> = pack_chunks(&[1, 1, 1, 1, MAX_PACK_BYTES + 1, MAX_PACK_BYTES - 1, 1, 1], 3, |length| *length)
             .map(<[_]>::len)
             .collect();

@@ -58,10 +58,10 @@ impl<'a> Pages<'a> {
     ///
     /// # Errors
     /// The given error, unless rows may have caused it.
-    pub fn record_result(&mut self, worked: Result<usize, Error>) -> Result<(), Error> {
-        match worked {
+    pub fn record_result(&mut self, result: Result<usize, Error>) -> Result<(), Error> {
+        match result {
             Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) => self.error = Some(error),
-            worked => self.done += worked?,
+            result => self.done += result?,
         }
         Ok(())
     }
@@ -154,11 +154,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn slices_have_every_row_once() {
+    async fn slices_count_every_row_once() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         assert_eq!(crate::latest::count_hash_only(&store).await.unwrap(), 0);
-        // Only the last slice has one that is counted, then all have.
+        // At first only the last slice has a matching row, then every slice does.
         let fill = "WITH RECURSIVE n(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM n WHERE n < $1) \
                     INSERT INTO fence (object_id, sequence, said, event_id, pack) SELECT printf('%09d', n), 0, '', '', n < $1 FROM n";
         store.write(fill, &[Slices::SIZE.into()]).await.unwrap();
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bad_rows_are_stepped_over_until_a_page_is_full() {
+    async fn skips_bad_rows_until_a_page_is_full() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
         let sql = "SELECT column1, column2 FROM (VALUES (1, 'a'), (1, 'b'), (1, 'c'), (2, 'd'), (3, 'e'), (3, 'f'), (4, 'g')) \

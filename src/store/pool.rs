@@ -55,8 +55,8 @@ fn options(connections: u32) -> AnyPoolOptions {
         let free = !connection.is_in_transaction();
         Box::pin(async move {
             if free && meta.idle_for > PING_AFTER_IDLE {
-                let answer = tokio::time::timeout(PING_TIMEOUT, connection.ping()).await;
-                answer.map_err(|_| sqlx::Error::PoolTimedOut)??;
+                let result = tokio::time::timeout(PING_TIMEOUT, connection.ping()).await;
+                result.map_err(|_| sqlx::Error::PoolTimedOut)??;
             }
             Ok(free)
         })
@@ -71,20 +71,20 @@ pub(super) fn with_buffer_shrinking(options: AnyPoolOptions) -> AnyPoolOptions {
     })
 }
 
-/// Splits the PostgreSQL connections into a general pool and one for [high-priority](super::Store::hurried) work, which then
-/// never waits for a bulk load. One of each is enough, because a transaction never needs a second connection.
+/// Splits the PostgreSQL connections into a general pool and one for [high-priority](super::Store::high_priority) work, which
+/// then never waits for a bulk load. One of each is enough, because a transaction never needs a second connection.
 pub(super) fn split_connections(connections: u16) -> [u32; 2] {
-    let hurried = (connections / 3).max(1);
-    [connections.saturating_sub(hurried).max(1), hurried].map(u32::from)
+    let high_priority = (connections / 3).max(1);
+    [connections.saturating_sub(high_priority).max(1), high_priority].map(u32::from)
 }
 
 /// Opens the general and the high-priority PostgreSQL pools.
-pub(super) async fn postgres(server: AnyConnectOptions, [common, hurried]: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
+pub(super) async fn postgres(server: AnyConnectOptions, [general, high_priority]: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
     let options = |connections| {
         with_buffer_shrinking(options(connections)).after_connect(|connection, _| Box::pin(setup::session(connection)))
     };
-    let pool = options(common).connect_with(server.clone()).await?;
-    Ok([pool, options(hurried).connect_lazy_with(server)])
+    let pool = options(general).connect_with(server.clone()).await?;
+    Ok([pool, options(high_priority).connect_lazy_with(server)])
 }
 
 /// Opens the reader and writer pools of a SQLite file. Readers get a small cache, because any write invalidates it.
@@ -108,8 +108,8 @@ async fn is_usable(file: &AnyConnectOptions) -> Result<(), Error> {
     let _ = connection.close().await;
     let Err(error) = tried else { return Ok(()) };
     if matches!(error.as_database_error().and_then(DatabaseError::code).as_deref(), Some("11" | "26")) {
-        let fault = Fault::new(FAILED, "the file of the store is damaged, cut short or no database");
-        return Err(Error::Unfit(Box::new(fault.hint("restore a whole copy of it"))));
+        let fault = Fault::new(FAILED, "the database file is damaged, truncated or not a SQLite database");
+        return Err(Error::Unfit(Box::new(fault.hint("restore the database from a complete backup"))));
     }
     match Error::from(error) {
         error @ Error::NoRoom(_) => Err(error),

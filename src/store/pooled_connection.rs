@@ -46,10 +46,10 @@ impl PooledConnection {
 
     /// Acquires a connection and begins a transaction, which is rolled back unless it is committed.
     pub(super) async fn begin(pool: &AnyPool) -> Result<Self, sqlx::Error> {
-        let mut lent = Self::of(pool).await?;
-        lent.is_open = true;
-        execute_raw(lent.connection()?, "BEGIN").await?;
-        Ok(lent)
+        let mut pooled = Self::of(pool).await?;
+        pooled.is_open = true;
+        execute_raw(pooled.connection()?, "BEGIN").await?;
+        Ok(pooled)
     }
 
     pub(super) async fn commit(mut self) -> Result<(), sqlx::Error> {
@@ -83,7 +83,7 @@ impl Drop for PooledConnection {
             tokio::select! {
                 biased;
                 () = give_back(connection, is_open) => {}
-                () = wait_until_dead(pool) => tracing::warn!("a connection to the store gives no answer and is replaced"),
+                () = wait_until_dead(pool) => tracing::warn!("replacing an unresponsive database connection"),
             }
         });
     }
@@ -103,7 +103,7 @@ async fn wait_until_dead(pool: AnyPool) {
     let since = Instant::now();
     loop {
         tokio::time::sleep(WATCHDOG_INTERVAL).await;
-        let _turn = ASKING.lock().await;
+        let _guard = ASKING.lock().await;
         // Allow for the statement's transit time.
         let age = since.elapsed().saturating_sub(WATCHDOG_INTERVAL / 2);
         if matches!(timeout(WATCHDOG_INTERVAL, Box::pin(count_running(&pool, age))).await, Ok(Ok(0))) {
@@ -128,9 +128,10 @@ async fn execute_raw(connection: &mut AnyConnection, sql: &'static str) -> Resul
 mod tests {
     use super::*;
 
-    /// With a password a login of a quarter of a second took 20 s and more beside other work, and batches ran out of time.
+    /// Password hashing yields about 800 times. If each yield waited for all other tasks, a login in a busy process would time
+    /// out.
     #[tokio::test]
-    async fn a_login_does_not_stand_behind_other_tasks_at_each_of_its_steps() {
+    async fn login_does_not_yield_to_other_tasks_at_every_step() {
         sqlx::any::install_default_drivers();
         let options = sqlx::any::AnyPoolOptions::new().after_connect(|_, _| {
             Box::pin(async {
@@ -143,12 +144,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let url = format!("{}?mode=rwc", base::config::sqlite::url(&folder.path().join("hub.db")));
         let pool = options.connect_lazy(&url).unwrap();
-        let (mut login, mut turns) = (Box::pin(PooledConnection::of(&pool)), 0);
+        let (mut login, mut polls) = (Box::pin(PooledConnection::of(&pool)), 0);
         let counted = std::future::poll_fn(|context| {
-            turns += 1;
+            polls += 1;
             login.as_mut().poll(context)
         });
         assert!(counted.await.is_ok());
-        assert!(turns < 100, "{turns}");
+        assert!(polls < 100, "{polls}");
     }
 }

@@ -49,43 +49,43 @@ type Shared = Arc<Mutex<CurrentPrimary>>;
 pub(super) async fn pools(urls: &[String], connections: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
     let server = |url: &String| AnyConnectOptions::from_str(&for_client(url));
     let servers: Vec<AnyConnectOptions> = urls.iter().map(server).collect::<Result<_, _>>()?;
-    let mut eyes: Vec<ServerProbe> = servers.iter().cloned().map(ServerProbe::new).collect();
-    let (chosen, timeline) = first(&mut eyes).await?;
-    let known = Arc::new(Mutex::new(CurrentPrimary { chosen, timeline, since: Instant::now() }));
-    let pools = connections.map(|connections| pool(connections, servers[chosen].clone(), &known));
+    let mut probes: Vec<ServerProbe> = servers.iter().cloned().map(ServerProbe::new).collect();
+    let (chosen, timeline) = first(&mut probes).await?;
+    let current = Arc::new(Mutex::new(CurrentPrimary { chosen, timeline, since: Instant::now() }));
+    let pools = connections.map(|connections| pool(connections, servers[chosen].clone(), &current));
     drop(pools[0].acquire().await?);
-    tokio::spawn(follow(pools.clone(), servers, eyes, known));
+    tokio::spawn(follow(pools.clone(), servers, probes, current));
     Ok(pools)
 }
 
 /// Returns the index of the server that a starting hub would choose, if any.
 pub(super) async fn find_primary(urls: &[String]) -> Option<usize> {
     sqlx::any::install_default_drivers();
-    let eye = |url: &String| AnyConnectOptions::from_str(&for_client(url)).ok().map(ServerProbe::new);
-    let mut eyes: Vec<ServerProbe> = urls.iter().map(eye).collect::<Option<_>>()?;
-    newest(&look(&mut eyes).await, 0).map(|(place, _)| place)
+    let probe = |url: &String| AnyConnectOptions::from_str(&for_client(url)).ok().map(ServerProbe::new);
+    let mut probes: Vec<ServerProbe> = urls.iter().map(probe).collect::<Option<_>>()?;
+    newest(&look(&mut probes).await, 0).map(|(index, _)| index)
 }
 
 /// Creates a lazy pool that accepts connections only to the primary.
-fn pool(connections: u32, server: AnyConnectOptions, known: &Shared) -> AnyPool {
-    let (fresh, used) = (Arc::clone(known), Arc::clone(known));
+fn pool(connections: u32, server: AnyConnectOptions, current: &Shared) -> AnyPool {
+    let (for_connect, for_acquire) = (Arc::clone(current), Arc::clone(current));
     pool::with_buffer_shrinking(AnyPoolOptions::new())
         .max_connections(connections)
         .acquire_timeout(ACQUIRE)
         .after_connect(move |connection, _| {
-            let known = Arc::clone(&fresh);
-            Box::pin(async move { admit(connection, &known).await })
+            let current = Arc::clone(&for_connect);
+            Box::pin(async move { admit(connection, &current).await })
         })
         // Replaces the pool's own health check, which has no timeout.
         .test_before_acquire(false)
         .before_acquire(move |connection, meta| {
-            let (turned, free) = (lock(&used).since, !connection.is_in_transaction());
+            let (switched_at, free) = (lock(&for_acquire).since, !connection.is_in_transaction());
             Box::pin(async move {
                 if !free {
                     return Ok(false);
                 }
-                if meta.age > turned.elapsed() {
-                    return Err(sqlx::Error::Protocol("the connection leads to a former primary".to_owned()));
+                if meta.age > switched_at.elapsed() {
+                    return Err(sqlx::Error::Protocol("the connection is to a former primary".to_owned()));
                 }
                 within(connection.ping()).await.map(|()| true)
             })
@@ -94,51 +94,52 @@ fn pool(connections: u32, server: AnyConnectOptions, known: &Shared) -> AnyPool 
 }
 
 /// Waits for a primary at startup, and returns its index and timeline.
-async fn first(eyes: &mut [ServerProbe]) -> Result<(usize, String), sqlx::Error> {
+async fn first(probes: &mut [ServerProbe]) -> Result<(usize, String), sqlx::Error> {
     let began = Instant::now();
     loop {
-        if let Some(found) = newest(&look(eyes).await, 0) {
+        if let Some(found) = newest(&look(probes).await, 0) {
             return Ok(found);
         }
-        if began.elapsed() > START || eyes.iter().all(|eye| eye.refused.as_ref().is_some_and(is_permanent)) {
-            let refused = eyes.iter_mut().filter_map(|eye| eye.refused.take()).min_by_key(|error| !is_permanent(error));
-            return Err(refused.unwrap_or_else(|| io_error("no server of `store.url` takes writes")));
+        if began.elapsed() > START || probes.iter().all(|probe| probe.refused.as_ref().is_some_and(is_permanent)) {
+            let rejection = probes.iter_mut().filter_map(|probe| probe.refused.take()).min_by_key(|error| !is_permanent(error));
+            return Err(rejection.unwrap_or_else(|| io_error("no server in `store.url` accepts writes")));
         }
         tokio::time::sleep(PROBE_INTERVAL).await;
     }
 }
 
 /// Redirects the pools whenever another server becomes the primary. Ends when the pools close.
-async fn follow(pools: [AnyPool; 2], servers: Vec<AnyConnectOptions>, mut eyes: Vec<ServerProbe>, known: Shared) {
+async fn follow(pools: [AnyPool; 2], servers: Vec<AnyConnectOptions>, mut probes: Vec<ServerProbe>, current: Shared) {
     let mut closed = std::pin::pin!(pools[0].close_event());
     loop {
         tokio::select! {
             () = &mut closed => return,
             () = tokio::time::sleep(PROBE_INTERVAL) => {}
         }
-        let seen = look(&mut eyes).await;
-        let mut known = lock(&known);
-        let Some((chosen, timeline)) = newest(&seen, known.chosen).filter(|(_, timeline)| *timeline >= known.timeline) else {
+        let timelines = look(&mut probes).await;
+        let mut current = lock(&current);
+        let Some((chosen, timeline)) = newest(&timelines, current.chosen).filter(|(_, timeline)| *timeline >= current.timeline)
+        else {
             continue;
         };
-        if chosen != known.chosen {
-            tracing::warn!(place = chosen + 1, "another server of `store.url` is the primary now");
+        if chosen != current.chosen {
+            tracing::warn!(place = chosen + 1, "another server in `store.url` is now the primary");
             for pool in &pools {
                 pool.set_connect_options(servers[chosen].clone());
             }
-            known.since = Instant::now();
+            current.since = Instant::now();
         }
-        (known.chosen, known.timeline) = (chosen, timeline);
+        (current.chosen, current.timeline) = (chosen, timeline);
     }
 }
 
 /// Accepts a new connection only if its server is a primary on the newest known timeline.
-async fn admit(connection: &mut AnyConnection, known: &Shared) -> Result<(), sqlx::Error> {
+async fn admit(connection: &mut AnyConnection, current: &Shared) -> Result<(), sqlx::Error> {
     let timeline = within(timeline(connection)).await?;
     if timeline.is_empty() {
         return Err(io_error("the server is a standby"));
     }
-    if timeline < lock(known).timeline {
+    if timeline < lock(current).timeline {
         return Err(io_error("the server is a former primary"));
     }
     within(setup::session(connection)).await
@@ -159,7 +160,7 @@ impl ServerProbe {
 
     /// Returns the server's timeline: empty for a standby, `None` if it does not respond.
     async fn look(&mut self) -> Option<String> {
-        let asked = within(async {
+        let attempt = within(async {
             // Take the connection out during the probe, so that one that timed out is not reused.
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
@@ -169,9 +170,9 @@ impl ServerProbe {
             self.connection = Some(connection);
             Ok(timeline)
         });
-        let answer: Result<String, sqlx::Error> = asked.await;
-        let timeline = answer.as_ref().ok().cloned();
-        self.refused = answer.err().filter(|error| is_permanent(error) || error.as_database_error().is_some());
+        let result: Result<String, sqlx::Error> = attempt.await;
+        let timeline = result.as_ref().ok().cloned();
+        self.refused = result.err().filter(|error| is_permanent(error) || error.as_database_error().is_some());
         timeline
     }
 }
@@ -182,16 +183,16 @@ fn is_permanent(error: &sqlx::Error) -> bool {
 }
 
 /// Probes all servers concurrently.
-async fn look(eyes: &mut [ServerProbe]) -> Vec<Option<String>> {
-    futures_util::future::join_all(eyes.iter_mut().map(ServerProbe::look)).await
+async fn look(probes: &mut [ServerProbe]) -> Vec<Option<String>> {
+    futures_util::future::join_all(probes.iter_mut().map(ServerProbe::look)).await
 }
 
 /// Returns the primary with the newest timeline, preferring the current server on a tie.
-fn newest(seen: &[Option<String>], chosen: usize) -> Option<(usize, String)> {
-    let primaries = seen.iter().enumerate().filter_map(|(place, timeline)| Some((place, timeline.as_ref()?)));
+fn newest(timelines: &[Option<String>], chosen: usize) -> Option<(usize, String)> {
+    let primaries = timelines.iter().enumerate().filter_map(|(index, timeline)| Some((index, timeline.as_ref()?)));
     let primaries = primaries.filter(|(_, timeline)| !timeline.is_empty());
-    let best = primaries.max_by_key(|(place, timeline)| (*timeline, *place == chosen, std::cmp::Reverse(*place)));
-    best.map(|(place, timeline)| (place, timeline.clone()))
+    let best = primaries.max_by_key(|(index, timeline)| (*timeline, *index == chosen, std::cmp::Reverse(*index)));
+    best.map(|(index, timeline)| (index, timeline.clone()))
 }
 
 async fn timeline(connection: &mut AnyConnection) -> Result<String, sqlx::Error> {
@@ -204,12 +205,12 @@ async fn within<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result
         .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))
 }
 
-fn io_error(what: &str) -> sqlx::Error {
-    std::io::Error::other(what).into()
+fn io_error(message: &str) -> sqlx::Error {
+    std::io::Error::other(message).into()
 }
 
-fn lock(known: &Shared) -> std::sync::MutexGuard<'_, CurrentPrimary> {
-    known.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(current: &Shared) -> std::sync::MutexGuard<'_, CurrentPrimary> {
+    current.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -218,11 +219,11 @@ mod tests {
 
     #[test]
     fn the_newest_timeline_wins() {
-        let seen = |texts: &[Option<&str>]| texts.iter().map(|text| text.map(str::to_owned)).collect::<Vec<_>>();
-        let found = |texts: &[Option<&str>], chosen| newest(&seen(texts), chosen).map(|(place, _)| place);
-        assert_eq!(found(&[Some("00000001"), Some("")], 1), Some(0), "a standby is no choice");
-        assert_eq!(found(&[Some("00000001"), Some("00000002")], 0), Some(1), "a former primary that came back");
-        assert_eq!(found(&[Some("00000001"), Some("00000001")], 1), Some(1), "no change without a reason");
+        let timelines = |texts: &[Option<&str>]| texts.iter().map(|text| text.map(str::to_owned)).collect::<Vec<_>>();
+        let found = |texts: &[Option<&str>], chosen| newest(&timelines(texts), chosen).map(|(index, _)| index);
+        assert_eq!(found(&[Some("00000001"), Some("")], 1), Some(0), "a standby is never chosen");
+        assert_eq!(found(&[Some("00000001"), Some("00000002")], 0), Some(1), "a former primary that came back is not chosen");
+        assert_eq!(found(&[Some("00000001"), Some("00000001")], 1), Some(1), "a tie keeps the current server");
         assert_eq!(found(&[Some("00000001"), Some("00000001")], 2), Some(0));
         assert_eq!(found(&[None, Some("")], 0), None);
     }

@@ -53,27 +53,31 @@ impl UserPrivileges {
     /// until its timeout, even if pooled connections become free.
     pub fn too_few_connections(&self, processes: usize, each: u32) -> Option<Fault> {
         let (allowed, needed) = (self.connections?, i64::try_from(processes).ok()? * i64::from(each));
-        let who = if processes == 1 { "one process opens".to_owned() } else { format!("{processes} processes open") };
-        let message = format!("the user may have {allowed} connections, and {who} up to {needed}: under load the hub stalls");
-        let cure = "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database";
-        (allowed < needed).then(|| Fault::new(MISCONFIGURED, message).hint(cure))
+        let subject = if processes == 1 { "one process opens".to_owned() } else { format!("{processes} processes open") };
+        let message =
+            format!("the user is limited to {allowed} connections, but {subject} up to {needed}, so the hub stalls under load");
+        let hint = "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database";
+        (allowed < needed).then(|| Fault::new(MISCONFIGURED, message).hint(hint))
     }
 
-    /// Returns the missing permission that prevents a hub from working, if any. Creating tables is required only if
-    /// migrations are pending (`steps_to_do`).
-    pub fn missing_permission(&self, steps_to_do: bool) -> Option<Fault> {
+    /// Returns the missing permission that prevents a hub from working, if any. Creating tables is required only if migrations
+    /// are pending.
+    pub fn missing_permission(&self, has_pending_migrations: bool) -> Option<Fault> {
         if !self.writes {
-            let cure = "name the primary in `store.url`, or turn `default_transaction_read_only` off";
+            let hint = "point `store.url` at the primary, or turn `default_transaction_read_only` off";
             return Some(
-                Fault::new(MISCONFIGURED, "the database takes no writes: it is a standby, or set to be read only").hint(cure),
+                Fault::new(MISCONFIGURED, "the database does not accept writes: it is a standby, or set to read-only").hint(hint),
             );
         }
         if let Some(table) = &self.closed {
-            let cure = "as its owner: `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA … TO …`";
-            return Some(Fault::new(MISCONFIGURED, format!("the user may not read and change the table `{table}`")).hint(cure));
+            let hint = "as the table's owner, run `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA … TO …`";
+            return Some(
+                Fault::new(MISCONFIGURED, format!("the user has no permission to read and modify the table `{table}`"))
+                    .hint(hint),
+            );
         }
-        let message = "the tables are not up to date, and the user has no schema in which it may make tables";
-        let cure = "`GRANT USAGE, CREATE ON SCHEMA … TO …`, or run `civilhub migrate` as the owner of the schema";
-        (steps_to_do && !self.makes_tables).then(|| Fault::new(MISCONFIGURED, message).hint(cure))
+        let message = "migrations are pending, and the user has no schema in which it may create tables";
+        let hint = "`GRANT USAGE, CREATE ON SCHEMA … TO …`, or run `civilhub migrate` as the owner of the schema";
+        (has_pending_migrations && !self.makes_tables).then(|| Fault::new(MISCONFIGURED, message).hint(hint))
     }
 }

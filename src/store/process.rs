@@ -122,15 +122,15 @@ pub fn digest(hash: &KeyedHash, text: &str) -> String {
 /// Returns whether a value that cannot be decrypted is damaged, and not just encrypted with newer keys. That holds if all
 /// processes of the last day had the keys of `digest`, and its writer must have sent a heartbeat since `sealed_at`.
 pub fn is_damaged(processes: &[Process], digest: &str, sealed_at: i64) -> bool {
-    let known: Vec<&String> = processes.iter().filter_map(|process| process.plans.get(KEYS)).collect();
-    !known.is_empty() && known.iter().all(|known| *known == digest) && sealed_at < clock::millis() - REDELIVERY_AFTER_MS
+    let digests: Vec<&String> = processes.iter().filter_map(|process| process.plans.get(KEYS)).collect();
+    !digests.is_empty() && digests.iter().all(|digests| *digests == digest) && sealed_at < clock::millis() - REDELIVERY_AFTER_MS
 }
 
 /// Returns whether a key rotation is in progress: a possibly running process has different keys from the newest process.
 pub fn keys_differ(processes: &[Process]) -> bool {
-    let known = processes.iter().filter_map(|process| Some((process, process.plans.get(KEYS)?)));
-    let last = known.clone().max_by_key(|(process, _)| process.started_at).map(|(_, keys)| keys);
-    known.filter(|(process, _)| process.may_hold_messages()).any(|(_, keys)| Some(keys) != last)
+    let with_keys = processes.iter().filter_map(|process| Some((process, process.plans.get(KEYS)?)));
+    let last = with_keys.clone().max_by_key(|(process, _)| process.started_at).map(|(_, keys)| keys);
+    with_keys.filter(|(process, _)| process.may_hold_messages()).any(|(_, keys)| Some(keys) != last)
 }
 
 /// Returns the SQL expression for the database's clock, in Unix milliseconds.
@@ -176,10 +176,10 @@ pub async fn report_rejecting_queues(tx: &mut Tx, id: &str, queues: &str) -> Res
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn refusals(url: &str, limit: Duration) -> Result<Vec<String>, ConnectError> {
-    let lives = format!("ended = 0 AND {} - seen_at BETWEEN -{AHEAD_MS} AND {SILENT_MS}", now(backend_of(url)));
-    let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND {lives}");
-    Ok(health::ask(url, sql, limit).await?.into_iter().map(|row| Row(row).text(0)).collect())
+pub async fn refusals(url: &str, timeout: Duration) -> Result<Vec<String>, ConnectError> {
+    let is_alive = format!("ended = 0 AND {} - seen_at BETWEEN -{AHEAD_MS} AND {SILENT_MS}", now(backend_of(url)));
+    let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND {is_alive}");
+    Ok(health::ask(url, sql, timeout).await?.into_iter().map(|row| Row(row).text(0)).collect())
 }
 
 fn backend_of(url: &str) -> Backend {
@@ -234,8 +234,8 @@ pub async fn list_in(tx: &mut Tx) -> Result<Vec<Process>, Error> {
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn list_from_url(url: &str, limit: Duration) -> Result<Vec<Process>, ConnectError> {
-    let rows = health::ask(url, query(backend_of(url)), limit).await?;
+pub async fn list_from_url(url: &str, timeout: Duration) -> Result<Vec<Process>, ConnectError> {
+    let rows = health::ask(url, query(backend_of(url)), timeout).await?;
     Ok(rows.into_iter().map(|row| read(&Row(row))).collect())
 }
 
@@ -244,19 +244,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_silent_process_may_hold_is_unknown_for_a_while() {
+    fn silent_process_may_hold_unreported_records_for_a_while() {
         let held = BTreeMap::from([("records.0".to_owned(), 40), ("deliver.bank".to_owned(), 7)]);
         let process = |silent_ms, ended| Process { held: held.clone(), room: 100, silent_ms, ended, ..Process::default() };
         assert_eq!(process(1_000, false).unreported_records(), 0);
         assert_eq!(process(5_000, false).unreported_records(), 60);
         assert_eq!(process(5_000, true).unreported_records(), 0);
-        assert_eq!(process(70_000, false).unreported_records(), 0, "the broker has given it to others");
+        assert_eq!(process(70_000, false).unreported_records(), 0, "the broker has redelivered its messages");
         assert!(process(5_000, false).is_alive() && !process(15_000, false).is_alive());
     }
 
-    /// Killed while the clock was eight hours ahead, it hid a gap and held up merges and back-fills for as long.
+    /// A process killed while the clock was eight hours ahead must not hide a gap or block merges and backfills for that long.
     #[tokio::test]
-    async fn who_was_last_heard_in_the_future_is_gone() {
+    async fn heartbeat_far_in_the_future_counts_as_dead() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for id in ["ahead", "here"] {
@@ -265,23 +265,23 @@ mod tests {
             tx.commit().await.unwrap();
         }
         store.write("UPDATE process SET seen_at = seen_at + 8 * 3600000 WHERE id = 'ahead'", &[]).await.unwrap();
-        let keeping = async || list(&store).await.unwrap().iter().map(Process::may_hold_messages).collect::<Vec<_>>();
-        assert_eq!(keeping().await, [false, true]);
-        assert_eq!((forget(&store).await.unwrap(), keeping().await), (1, vec![true]));
+        let may_hold = async || list(&store).await.unwrap().iter().map(Process::may_hold_messages).collect::<Vec<_>>();
+        assert_eq!(may_hold().await, [false, true]);
+        assert_eq!((forget(&store).await.unwrap(), may_hold().await), (1, vec![true]));
     }
 
-    /// After a kill, back-fills and replays waited a minute for the process that had held the same bus.
+    /// After a kill, backfills and replays must not wait for the previous owner of the embedded bus.
     #[test]
-    fn an_embedded_bus_has_one_router() {
+    fn embedded_bus_has_only_the_latest_router() {
         let process = |role: &str, silent_ms| Process { role: role.to_owned(), silent_ms, ..Process::default() };
         let all = vec![process("all", 6_000), process("api", 0), process("all", 500)];
-        let heard = |bus| routers(all.clone(), bus).iter().map(|process| process.silent_ms).collect::<Vec<_>>();
-        assert_eq!([heard(BusKind::Embedded), heard(BusKind::Rabbitmq)], [vec![500], vec![6_000, 500]]);
+        let heartbeat_ages = |bus| routers(all.clone(), bus).iter().map(|process| process.silent_ms).collect::<Vec<_>>();
+        assert_eq!([heartbeat_ages(BusKind::Embedded), heartbeat_ages(BusKind::Rabbitmq)], [vec![500], vec![6_000, 500]]);
     }
 
-    /// A replay did not wait for a router that was heard late, and that parked the records again by its old agreements.
+    /// A replay must wait for such a router, which would park the records again under its old agreements.
     #[test]
-    fn a_router_that_is_heard_late_may_still_route() {
+    fn router_with_a_late_heartbeat_may_still_route() {
         let may =
             |role: &str, silent_ms, ended| Process { role: role.to_owned(), silent_ms, ended, ..Process::default() }.may_route();
         assert!(may("router", 15_000, false) && may("all", 15_000, false));

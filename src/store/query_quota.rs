@@ -24,28 +24,28 @@ pub enum QuotaStatus {
     Beyond,
 }
 
-/// Counts the lookup `id` against an asker's daily limit `most` under an agreement. Repeating an id on the same day is free.
+/// Counts the lookup `id` against a caller's daily `limit` under an agreement. Repeating an id on the same day is free.
 ///
 /// # Errors
 /// The database failed.
-pub async fn count(store: &Store, asker: &str, agreement: &str, id: &str, most: u32) -> Result<QuotaStatus, Error> {
+pub async fn count(store: &Store, caller: &str, agreement: &str, id: &str, limit: u32) -> Result<QuotaStatus, Error> {
     let mut tx = store.begin().await?;
-    // Serialize the asker's concurrent lookups, which could otherwise deadlock on each other's rows.
-    tx.lock_named(&format!("question {asker}")).await?;
+    // Serialize the caller's concurrent lookups, which could otherwise deadlock on each other's rows.
+    tx.lock_named(&format!("question {caller}")).await?;
     let day = clock::iso_date(clock::today());
-    let args = |id: &str, at: i64| -> [Arg; 5] { [asker.into(), agreement.into(), day.as_str().into(), id.into(), at.into()] };
-    let (question, sum) = (args(id, clock::millis()), args(&format!("sum {asker} {agreement}"), 1));
-    if tx.execute(RECORD_LOOKUP, &question).await? == 0 {
+    let args = |id: &str, at: i64| -> [Arg; 5] { [caller.into(), agreement.into(), day.as_str().into(), id.into(), at.into()] };
+    let (lookup, sum) = (args(id, clock::millis()), args(&format!("sum {caller} {agreement}"), 1));
+    if tx.execute(RECORD_LOOKUP, &lookup).await? == 0 {
         return Ok(QuotaStatus::Within);
     }
-    let asked = tx.read(ADD, &sum).await?.first().map_or(0, |row| row.int(0));
-    if asked > i64::from(most) {
+    let used = tx.read(ADD, &sum).await?.first().map_or(0, |row| row.int(0));
+    if used > i64::from(limit) {
         return Ok(QuotaStatus::Beyond);
     }
-    if asked == 1 {
+    if used == 1 {
         // Earlier days no longer count. The ledger records what was disclosed.
         tx.execute("DELETE FROM question WHERE partner = $1 AND agreement = $2 AND day < $3", &sum[..3]).await?;
     }
     tx.commit().await?;
-    Ok(if asked == i64::from(most) { QuotaStatus::Last } else { QuotaStatus::Within })
+    Ok(if used == i64::from(limit) { QuotaStatus::Last } else { QuotaStatus::Within })
 }

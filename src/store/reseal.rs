@@ -29,18 +29,23 @@ const PASSES: u32 = 10;
 const RENAMED: &[&str] = &["api_answer"];
 
 /// Re-encrypts all values that the previous keys encrypted, and returns their number. `purposes` lists the associated data to
-/// try. `tell` is called with each table's count.
+/// try. `on_progress` is called with each table's count.
 ///
 /// # Errors
 /// The database failed. Values already re-encrypted stay so.
-pub async fn reseal(store: &Store, keys: &Keys, purposes: &[&str], tell: &(dyn Fn(&str, u64) + Sync)) -> Result<u64, Error> {
-    let mut all = 0;
+pub async fn reseal(
+    store: &Store,
+    keys: &Keys,
+    purposes: &[&str],
+    on_progress: &(dyn Fn(&str, u64) + Sync),
+) -> Result<u64, Error> {
+    let mut total = 0;
     for table in tables(store).await? {
         let count = reseal_table(store, &table, keys, purposes).await?;
-        tell(&table.name, count);
-        all += count;
+        on_progress(&table.name, count);
+        total += count;
     }
-    Ok(all)
+    Ok(total)
 }
 
 /// Re-encrypts a value, or the strings in a JSON text, with the current keys. Returns `None` if nothing in it uses the
@@ -53,7 +58,7 @@ pub fn reencrypt_text(keys: &Keys, text: &str, purposes: &[&str]) -> Option<Stri
     }
     // Base64 needs no escapes, so an encrypted string is everything between two quotes. The rest is left unchanged.
     let parts: Vec<String> = text.split('"').map(|part| keys.reseal(part, purposes).unwrap_or_else(|| part.to_owned())).collect();
-    Some(parts.join("\"")).filter(|anew| anew != text)
+    Some(parts.join("\"")).filter(|reencrypted| reencrypted != text)
 }
 
 /// Re-encrypts one table. If concurrent updates can move rows past the scan, repeats until a pass finds no old value.
@@ -74,7 +79,7 @@ async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&st
             return Ok(count);
         }
     }
-    Err(Error::Taken(format!("texts under the old key keep coming into `{}`", table.name)))
+    Err(Error::Taken(format!("values encrypted with the old key keep being written to `{}`", table.name)))
 }
 
 /// The keys and text columns of a page of rows, and the position to continue from.
@@ -106,7 +111,7 @@ async fn page(store: &Store, table: &Table, last: Option<&[String]>) -> Result<P
         let rows = store.read(&sql, &[format!("({first},0)").into(), format!("({next},0)").into()]).await?;
         return Ok((rows.iter().map(read).collect(), Some(vec![next.to_string()])));
     }
-    let value = |(at, (_, sort)): (usize, &(String, KeyColumnType))| sort.of(&format!("${}", at + 1));
+    let value = |(at, (_, column_type)): (usize, &(String, KeyColumnType))| column_type.of(&format!("${}", at + 1));
     let after = match last {
         Some(_) => format!("WHERE ({names}) > ({})", table.key.iter().enumerate().map(value).collect::<Vec<_>>().join(", ")),
         None => String::new(),
@@ -123,14 +128,14 @@ async fn rewrite(
     store: &Store,
     table: &Table,
     rows: &[(Vec<String>, Vec<String>)],
-    anew: impl Fn(&str) -> Option<String>,
+    reencrypt: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<u64>, Error> {
     let mut count: Option<u64> = None;
     for (at, column) in table.texts.iter().enumerate() {
         let changed: Value = rows
             .iter()
             .filter_map(|(key, texts)| {
-                let mut row = vec![json!(texts[at]), json!(anew(&texts[at])?)];
+                let mut row = vec![json!(texts[at]), json!(reencrypt(&texts[at])?)];
                 row.extend(key.iter().map(|part| json!(part)));
                 Some(Value::Array(row))
             })
@@ -140,10 +145,10 @@ async fn rewrite(
         }
         // Qualify the columns, because `{rows}` has its own columns `id` and `key`.
         let name = &table.name;
-        let is = |(at, (column, sort)): (usize, &(String, KeyColumnType))| {
-            format!("\"{name}\".\"{column}\" = {}", sort.of(&format!("(value ->> {})", at + 2)))
+        let key_condition = |(at, (column, column_type)): (usize, &(String, KeyColumnType))| {
+            format!("\"{name}\".\"{column}\" = {}", column_type.of(&format!("(value ->> {})", at + 2)))
         };
-        let key = table.key.iter().enumerate().map(is).collect::<Vec<_>>().join(" AND ");
+        let key = table.key.iter().enumerate().map(key_condition).collect::<Vec<_>>().join(" AND ");
         let sql = format!(
             "UPDATE \"{name}\" SET \"{column}\" = value ->> 1 FROM {{rows}} WHERE {key} AND \"{name}\".\"{column}\" = value ->> 0"
         );
@@ -158,8 +163,8 @@ async fn rewrite(
 /// # Errors
 /// The database failed. Signatures already replaced stay so.
 pub async fn resign_ledger(store: &Store, keys: &Keys) -> Result<u64, Error> {
-    let Some(before) = &keys.before else { return Ok(0) };
-    let mut count = root::resign_roots(store, &before.ledger, &keys.ledger).await?;
+    let Some(old_keys) = &keys.before else { return Ok(0) };
+    let mut count = root::resign_roots(store, &old_keys.ledger, &keys.ledger).await?;
     for table in ["ledger_head", "ledger_checkpoint"] {
         let rows = store.read(&format!("SELECT chain, seq, hash, signature FROM {table}"), &[]).await?;
         let changed: Vec<Value> = rows
@@ -167,7 +172,7 @@ pub async fn resign_ledger(store: &Store, keys: &Keys) -> Result<u64, Error> {
             .filter_map(|row| {
                 let text = head_text(&row.text(0), row.int(1), &row.text(2));
                 let signature = Signature::from_slice(&hex::decode(row.text(3)).ok()?).ok()?;
-                before.ledger.verify(text.as_bytes(), &signature).ok()?;
+                old_keys.ledger.verify(text.as_bytes(), &signature).ok()?;
                 Some(json!([row.text(0), row.int(1), row.text(3), hex::encode(keys.ledger.sign(text.as_bytes()).to_bytes())]))
             })
             .collect();

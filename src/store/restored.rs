@@ -9,7 +9,7 @@ use crate::{Error, Store, Tx};
 
 /// The number of mailbox deliveries moved per statement.
 const STEP: i64 = 10_000;
-/// The number of files assumed sent at the start of a day. One more is assumed every `SECONDS_A_FILE`, which keeps numbers
+/// The number of files assumed sent at the start of a day. One more is assumed every `SECONDS_PER_FILE`, which keeps numbers
 /// within four digits.
 const FILES: i64 = 1_000;
 const SECONDS_A_FILE: i64 = 12;
@@ -29,13 +29,13 @@ pub async fn record_restore(store: &Store) -> Result<i64, Error> {
     let mut moved = 0;
     for head in tx.read("UPDATE mailbox_head SET cursor = cursor RETURNING partner, cursor, acknowledged", &[]).await? {
         let (partner, last, acknowledged) = (head.str(0), head.int(1), head.int(2));
-        let by = at.max(last) - acknowledged;
+        let offset = at.max(last) - acknowledged;
         for from in (0..).map(|step| acknowledged + step * STEP).take_while(|from| *from < last) {
             let sql = "UPDATE mailbox SET cursor = cursor + $2 WHERE partner = $1 AND cursor > $3 AND cursor <= $4";
-            tx.execute(sql, &[partner.into(), by.into(), from.into(), last.min(from + STEP).into()]).await?;
+            tx.execute(sql, &[partner.into(), offset.into(), from.into(), last.min(from + STEP).into()]).await?;
         }
         let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
-        tx.execute(sql, &[partner.into(), by.into()]).await?;
+        tx.execute(sql, &[partner.into(), offset.into()]).await?;
         moved += last - acknowledged;
     }
     tx.commit().await.map(|()| moved)

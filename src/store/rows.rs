@@ -55,14 +55,14 @@ impl Rows {
         self.cells.push((kind, self.text.len()));
     }
 
-    fn cell(&self, place: usize) -> (Kind, &str) {
-        let (start, (kind, end)) = (place.checked_sub(1).map_or(0, |before| self.cells[before].1), self.cells[place]);
+    fn cell(&self, index: usize) -> (Kind, &str) {
+        let (start, (kind, end)) = (index.checked_sub(1).map_or(0, |previous| self.cells[previous].1), self.cells[index]);
         (kind, &self.text[start..end])
     }
 
     fn each(&self) -> impl Iterator<Item = impl Iterator<Item = (Kind, &str)> + Clone> {
         let firsts = (0..self.cells.len()).step_by(self.width.max(1));
-        firsts.map(move |first| (first..first + self.width).map(|place| self.cell(place)))
+        firsts.map(move |first| (first..first + self.width).map(|index| self.cell(index)))
     }
 
     /// Encodes the rows for SQLite, as a JSONB array of arrays.
@@ -97,7 +97,7 @@ impl Rows {
             return None;
         }
         let column = |first: usize| {
-            let cells = (first..self.cells.len()).step_by(self.width).map(|place| self.cell(place));
+            let cells = (first..self.cells.len()).step_by(self.width).map(|index| self.cell(index));
             let mut column = String::with_capacity(cells.clone().map(|(_, text)| text.len() + 2).sum());
             for (kind, text) in cells {
                 column.push_str(text);
@@ -120,7 +120,7 @@ impl Rows {
 /// Rewrites a statement for [`Rows::jsonb`] or JSON text. Fields are addressed by path, because SQLite would build a path
 /// from a bare index for every cell, a third of its cost.
 pub(super) fn over_jsonb(sql: &str) -> String {
-    replace_numbered(&sql.replace("{rows}", "jsonb_each($1)"), FIELD, |place| format!("{FIELD}'$[{place}]'"))
+    replace_numbered(&sql.replace("{rows}", "jsonb_each($1)"), FIELD, |index| format!("{FIELD}'$[{index}]'"))
 }
 
 /// Replaces each `mark` that is followed by a number with `with(number)`.
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sqlite_gets_paths_for_places_and_keeps_names() {
+    fn sqlite_rewrites_indexes_to_paths_and_keeps_names() {
         assert_eq!(
             over_jsonb("SELECT value ->> 0, value ->> 'id' FROM {rows} ORDER BY value ->> 17"),
             "SELECT value ->> '$[0]', value ->> 'id' FROM jsonb_each($1) ORDER BY value ->> '$[17]'"

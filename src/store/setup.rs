@@ -113,25 +113,28 @@ impl ServerSetup {
     pub fn unfit(&self) -> Option<Fault> {
         if self.version < OLDEST {
             let message = format!("the server is PostgreSQL {}, and the hub needs {OLDEST} or later", self.version);
-            return Some(Fault::new(MISCONFIGURED, message).hint("bring the server up to date, or name another in `store.url`"));
+            return Some(Fault::new(MISCONFIGURED, message).hint("upgrade the server, or point `store.url` at another one"));
         }
         if let Some(schema) = &self.behind {
             let message = format!("the hub's tables are in the schema `{schema}`, and `search_path` now begins with another");
-            let cure = format!(
-                "`ALTER ROLE … SET search_path = {schema}` leads back to them; for a second hub name only its own schema"
+            let hint = format!(
+                "run `ALTER ROLE … SET search_path = {schema}` to use them again. For a second hub, put only its own \
+                 schema in the path"
             );
-            return Some(Fault::new(MISCONFIGURED, message).hint(cure));
+            return Some(Fault::new(MISCONFIGURED, message).hint(hint));
         }
-        let message = format!("the database has the encoding {}: one character that it lacks stops a whole batch", self.encoding);
-        let cure = "make one with `CREATE DATABASE … ENCODING 'UTF8' TEMPLATE template0`; `pg_dump` takes along what is there";
-        (!["UTF8", "SQL_ASCII"].contains(&self.encoding.as_str())).then(|| Fault::new(MISCONFIGURED, message).hint(cure))
+        let message =
+            format!("the database has the encoding {}: one character that it cannot encode fails a whole batch", self.encoding);
+        let hint =
+            "create one with `CREATE DATABASE … ENCODING 'UTF8' TEMPLATE template0`, and copy existing data with `pg_dump`";
+        (!["UTF8", "SQL_ASCII"].contains(&self.encoding.as_str())).then(|| Fault::new(MISCONFIGURED, message).hint(hint))
     }
 
     /// Returns warnings for settings that work but risk data or performance.
     pub fn drawbacks(&self) -> Vec<Fault> {
         let is_slow = self.order() == TextCollation::OfTheDatabase && !self.is_plain;
         let all = [
-            (!self.syncs, "the server runs with `fsync = off`: a power cut can take what was committed", "set `fsync = on`"),
+            (!self.syncs, "the server runs with `fsync = off`: a power failure can lose committed data", "set `fsync = on`"),
             (
                 self.async_standbys > 0,
                 "the server has an asynchronous standby: a failover to it can lose acknowledged records and settlements",
@@ -139,13 +142,13 @@ impl ServerSetup {
             ),
             (
                 is_slow,
-                "the tables order texts by the rules of a language, which makes writing slow",
-                "move them with `pg_dump` into a database that was made with `LC_COLLATE 'C' TEMPLATE template0`",
+                "the tables use a language collation, which slows down writes",
+                "move them with `pg_dump` into a database created with `LC_COLLATE 'C' TEMPLATE template0`",
             ),
         ];
         all.into_iter()
-            .filter(|(holds, ..)| *holds)
-            .map(|(_, message, cure)| Fault::new(MISCONFIGURED, message).hint(cure))
+            .filter(|(applies, ..)| *applies)
+            .map(|(_, message, hint)| Fault::new(MISCONFIGURED, message).hint(hint))
             .collect()
     }
 }
@@ -155,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_is_too_old_is_named() {
+    fn reports_a_server_that_is_too_old() {
         let of = |version| ServerSetup {
             version,
             encoding: "UTF8".to_owned(),

@@ -46,7 +46,7 @@ pub async fn ensure_not_in_use(from: &str) -> Result<(), Error> {
     let tried = sqlx::query(alone).execute(&mut connection).await;
     let _ = connection.close().await;
     match tried.map_err(Error::from) {
-        Err(Error::Taken(_)) => Err(unfit("a hub or another program has the old store open", "stop it first")),
+        Err(Error::Taken(_)) => Err(unfit("a hub or another program has the old database open", "stop it first")),
         _ => Ok(()),
     }
 }
@@ -66,7 +66,7 @@ fn mark(url: &str) -> Option<PathBuf> {
 /// The marker cannot be written.
 pub fn mark_moved(from: &str) -> std::io::Result<()> {
     let text = "This store has moved to PostgreSQL. No hub opens it while this file is here.\n";
-    mark(from).map_or(Ok(()), |mark| std::fs::write(mark, text))
+    mark(from).map_or(Ok(()), |marker| std::fs::write(marker, text))
 }
 
 /// Rejects a database that [`mark_moved`] has marked.
@@ -74,9 +74,9 @@ pub fn mark_moved(from: &str) -> std::io::Result<()> {
 /// # Errors
 /// The database has been moved.
 pub fn ensure_not_moved(url: &str) -> Result<(), Error> {
-    let Some(mark) = mark(url).filter(|mark| mark.exists()) else { return Ok(()) };
-    let hint = format!("set `store.url` to the new database; to go back to the old store, remove `{}`", mark.display());
-    Err(unfit("this store has moved to PostgreSQL", &hint))
+    let Some(marker) = mark(url).filter(|marker| marker.exists()) else { return Ok(()) };
+    let hint = format!("set `store.url` to the new database, or remove `{}` to go back to the old one", marker.display());
+    Err(unfit("this database has moved to PostgreSQL", &hint))
 }
 
 /// Copies all tables and returns the number of rows. A run that was killed after its commit is recognised as complete.
@@ -85,15 +85,18 @@ pub fn ensure_not_moved(url: &str) -> Result<(), Error> {
 /// A hub is running on the old database, the new one is not empty, or a database fails.
 pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
     if (from.backend(), to.backend()) != (Backend::Sqlite, Backend::Postgres) {
-        return Err(unfit("a store is moved from SQLite to PostgreSQL only", "name a `sqlite:` and a `postgres:` address"));
+        return Err(unfit(
+            "a database can only be moved from SQLite to PostgreSQL",
+            "give a `sqlite:` URL and a `postgres:` URL",
+        ));
     }
     from.migrate().await?;
     to.migrate().await?;
     let (mut old, mut new) = (from.begin().await?, to.begin().await?);
     if process::list_in(&mut old).await?.iter().any(Process::is_alive) {
         return Err(unfit(
-            "a hub runs on the old store",
-            "stop all its processes; one that was killed is forgotten after 10 seconds",
+            "a hub is running on the old database",
+            "stop all its processes (a killed one counts as stopped after 10 seconds)",
         ));
     }
     let mut tables: Vec<String> = old.read(TABLES, &[]).await?.iter().map(|row| row.text(0)).collect();
@@ -113,12 +116,12 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
 /// Returns the row count if the move has already happened and no hub has run since: the ledger heads and all table sizes are
 /// equal.
 async fn moved_before(old: &mut Tx, new: &mut Tx, tables: &[String]) -> Result<Option<u64>, Error> {
-    let ends = async |tx: &mut Tx| {
+    let heads = async |tx: &mut Tx| {
         let rows = tx.read("SELECT chain, hash FROM ledger_head WHERE seq > 0", &[]).await?;
         Ok::<BTreeSet<_>, Error>(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
     };
-    let there = ends(new).await?;
-    if there.is_empty() || there != ends(old).await? {
+    let new_heads = heads(new).await?;
+    if new_heads.is_empty() || new_heads != heads(old).await? {
         return Ok(None);
     }
     let mut moved = 0;
@@ -145,7 +148,7 @@ async fn copy(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
     if SEEDED_TABLES.contains(&table) {
         new.execute(&format!("DELETE FROM {table}"), &[]).await?;
     } else if !new.read(&format!("SELECT CAST(1 AS BIGINT) FROM {table} LIMIT 1"), &[]).await?.is_empty() {
-        return Err(unfit("the new database has records of a hub", "give it an empty one (`createdb`)"));
+        return Err(unfit("the new database already contains hub data", "use an empty database (`createdb`)"));
     }
     let columns: Vec<(String, bool)> =
         new.read(COLUMNS, &[table.into()]).await?.iter().map(|row| (row.text(0), row.text(1) == "bigint")).collect();
@@ -164,7 +167,7 @@ async fn copy(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
         moved += new.execute(&insert, &[page.text(2).into()]).await?;
     }
     if count(old, table).await? != moved {
-        return Err(Error::Failed(format!("not all rows of `{table}` arrived")));
+        return Err(Error::Failed(format!("not all rows of `{table}` were copied")));
     }
     // Without statistics, the first queries would scan whole tables.
     new.execute(&format!("ANALYZE {table}"), &[]).await?;
@@ -177,14 +180,14 @@ fn next_rows(table: &str, names: &str, columns: &[(String, bool)], bytes: i64) -
     // Measure only text columns, whose lengths are in the row header. For a number, SQLite would read all text before it.
     let texts = columns.iter().filter(|(_, number)| !number);
     let sizes: Vec<String> = texts.map(|(name, _)| format!(" + COALESCE(octet_length(\"{name}\"), 0)")).collect();
-    let (size, behind) = (sizes.concat(), format!("FROM {table} WHERE rowid > $1 ORDER BY rowid"));
+    let (size, remaining) = (sizes.concat(), format!("FROM {table} WHERE rowid > $1 ORDER BY rowid"));
     let fitting = format!(
         "SELECT COUNT(*) FROM (SELECT SUM(size_) OVER (ORDER BY rowid_) - size_ AS earlier \
-         FROM (SELECT rowid AS rowid_, 0{size} AS size_ {behind} LIMIT {ROWS})) WHERE earlier < {bytes}"
+         FROM (SELECT rowid AS rowid_, 0{size} AS size_ {remaining} LIMIT {ROWS})) WHERE earlier < {bytes}"
     );
     format!(
         "SELECT CAST(MAX(rowid_) AS BIGINT), COUNT(*), json_group_array(json_array({names})) \
-         FROM (SELECT rowid AS rowid_, {names} {behind} LIMIT ({fitting}))"
+         FROM (SELECT rowid AS rowid_, {names} {remaining} LIMIT ({fitting}))"
     )
 }
 
@@ -192,9 +195,9 @@ fn next_rows(table: &str, names: &str, columns: &[(String, bool)], bytes: i64) -
 mod tests {
     use super::*;
 
-    /// The files of a back-fill that a partner had not answered were more than PostgreSQL takes at once, and the store could not move.
+    /// Unacknowledged backfill files can exceed what PostgreSQL accepts in one statement.
     #[tokio::test]
-    async fn long_rows_travel_in_smaller_numbers() {
+    async fn long_rows_are_copied_in_smaller_batches() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for (pack, length) in [(1_i64, 60_usize), (2, 60), (3, 500), (4, 99), (5, 1)] {

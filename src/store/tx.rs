@@ -63,8 +63,8 @@ impl Tx {
             };
             let inner = match self.store.backend {
                 Backend::Sqlite => {
-                    let anchored = self.store.anchor.before(&self.store.pool).await;
-                    self.store.track_write_health(anchored)?;
+                    let files_intact = self.store.anchor.before(&self.store.pool).await;
+                    self.store.track_write_health(files_intact)?;
                     with_timeout(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(BackendTransaction::Sqlite)
                 }
                 Backend::Postgres => {
@@ -82,7 +82,7 @@ impl Tx {
     async fn run(&mut self, statement: &Statement) -> Result<(), Error> {
         let touched = self.execute(&statement.sql, &statement.args).await?;
         match &statement.one {
-            Some(other) if touched != 1 => Err(Error::Taken(other.clone())),
+            Some(message) if touched != 1 => Err(Error::Taken(message.clone())),
             _ => Ok(()),
         }
     }
@@ -95,13 +95,13 @@ impl Tx {
         self.add(Statement { sql: sql.into(), args: args.into(), one: None }).await
     }
 
-    /// Like [`Tx::put`], for a statement that must affect exactly one row. Otherwise the transaction fails with a conflict
-    /// whose message is `other`.
+    /// Like [`Tx::put`], for a statement that must affect exactly one row. Otherwise the transaction fails with a conflict that
+    /// has this `message`.
     ///
     /// # Errors
     /// As for [`Tx::put`].
-    pub async fn put_one(&mut self, sql: &str, args: impl Into<Vec<Arg>>, other: String) -> Result<(), Error> {
-        self.add(Statement { sql: sql.to_owned(), args: args.into(), one: Some(other) }).await
+    pub async fn put_one(&mut self, sql: &str, args: impl Into<Vec<Arg>>, message: String) -> Result<(), Error> {
+        self.add(Statement { sql: sql.to_owned(), args: args.into(), one: Some(message) }).await
     }
 
     async fn add(&mut self, statement: Statement) -> Result<(), Error> {
@@ -116,8 +116,8 @@ impl Tx {
     pub fn execute<'a>(&'a mut self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, u64> {
         Box::pin(async move {
             let query = bind(&self.store, sql, args);
-            let done = with_timeout(query.execute(self.connection().await?)).await;
-            let touched = self.track_failure(done)?.rows_affected();
+            let result = with_timeout(query.execute(self.connection().await?)).await;
+            let touched = self.track_failure(result)?.rows_affected();
             self.wrote |= touched > 0;
             Ok(touched)
         })
@@ -134,13 +134,13 @@ impl Tx {
 
     /// Records a failure in the write health. Closes a read-only session, which would stay read-only after the database
     /// becomes writable or its address moves to the primary.
-    pub(super) fn track_failure<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
-        if matches!(&done, Err(Error::Unreachable(why)) if why == READ_ONLY)
-            && let Some(ActiveTransaction { inner: BackendTransaction::Postgres(lent), .. }) = self.running()
+    pub(super) fn track_failure<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
+        if matches!(&result, Err(Error::Unreachable(why)) if why == READ_ONLY)
+            && let Some(ActiveTransaction { inner: BackendTransaction::Postgres(pooled), .. }) = self.running()
         {
-            lent.close();
+            pooled.close();
         }
-        self.store.track_write_health(done)
+        self.store.track_write_health(result)
     }
 
     /// Takes a named lock until the end of the transaction (an advisory lock on PostgreSQL). Call it before locking any row.
@@ -161,7 +161,7 @@ impl Tx {
         self.begin().await?;
         match self.running().as_mut().map(|running| &mut running.inner) {
             Some(BackendTransaction::Sqlite(transaction)) => Ok(&mut **transaction),
-            Some(BackendTransaction::Postgres(lent)) => Ok(lent.connection()?),
+            Some(BackendTransaction::Postgres(pooled)) => Ok(pooled.connection()?),
             None => Err(Error::Failed("the transaction has not begun".to_owned())),
         }
     }
@@ -178,17 +178,17 @@ impl Tx {
                 Ok(()) => self.store.anchor.after().await,
                 failed => failed,
             },
-            BackendTransaction::Postgres(lent) => with_timeout(lent.commit()).await,
+            BackendTransaction::Postgres(pooled) => with_timeout(pooled.commit()).await,
         };
         let committed = self.store.track_write_health(committed);
         if committed.is_ok() && self.wrote {
             self.store.writes.worked();
         }
         record::transaction(began);
-        if let Some(turn) = writer {
+        if let Some(guard) = writer {
             // Yield, because the next lock holder and the connection's return are scheduled on this thread only. A caller
             // that computes now would block every writer.
-            drop(turn);
+            drop(guard);
             tokio::task::yield_now().await;
         }
         committed

@@ -18,7 +18,7 @@ use base::clock;
 const EVERY: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// Opens half of the connections for [high-priority](Self::hurried) work. The other slots stay free for callers, which
+    /// Opens half of the connections for [high-priority](Self::high_priority) work. The other slots stay free for callers, which
     /// report the error if the server is unavailable.
     pub async fn open_reserve(&self) {
         let Some(pool) = &self.reserved else { return };

@@ -36,29 +36,29 @@ pub(super) struct WriteLock {
 }
 
 impl WriteLock {
-    /// Acquires the write lock. A high-priority (`hurried`) caller waits only for the running transaction, because the others
-    /// yield and queue again.
-    pub(super) async fn take(&self, hurried: bool) -> WriteGuard {
-        if hurried {
+    /// Acquires the write lock. A high-priority caller waits only for the running transaction, because the others yield and queue
+    /// again.
+    pub(super) async fn take(&self, high_priority: bool) -> WriteGuard {
+        if high_priority {
             *self.last_hurried.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
             let _waiting = WaiterGuard::on(&self.hurried);
             return Arc::clone(&self.writer).lock_owned().await;
         }
         loop {
-            let mut turn = Arc::clone(&self.writer).lock_owned().await;
-            if self.hurried.load(Ordering::Acquire) == 0 || turn.get_or_insert_with(Instant::now).elapsed() >= MAX_YIELD_TIME {
-                *turn = None;
-                return turn;
+            let mut guard = Arc::clone(&self.writer).lock_owned().await;
+            if self.hurried.load(Ordering::Acquire) == 0 || guard.get_or_insert_with(Instant::now).elapsed() >= MAX_YIELD_TIME {
+                *guard = None;
+                return guard;
             }
-            drop(turn);
+            drop(guard);
             tokio::task::yield_now().await;
         }
     }
 
-    /// Returns the batch size allowed now, at most `most`.
-    pub(super) fn batch(&self, most: usize, now: Instant) -> usize {
+    /// Returns the batch size allowed now, at most `limit`.
+    pub(super) fn batch(&self, limit: usize, now: Instant) -> usize {
         let last = *self.last_hurried.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.is_some_and(|last| now.saturating_duration_since(last) < EXPECTED) { most.min(SMALL_BATCH) } else { most }
+        if last.is_some_and(|last| now.saturating_duration_since(last) < EXPECTED) { limit.min(SMALL_BATCH) } else { limit }
     }
 }
 
@@ -87,40 +87,40 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_hurried_one_passes_those_that_came_before_it() {
-        let turns = WriteLock::default();
-        let running = turns.take(false).await;
-        let (mut other, mut hurried) = (pin!(turns.take(false)), pin!(turns.take(true)));
-        assert!((&mut other).now_or_never().is_none() && (&mut hurried).now_or_never().is_none());
+    async fn high_priority_waiter_goes_before_earlier_waiters() {
+        let lock = WriteLock::default();
+        let running = lock.take(false).await;
+        let (mut other, mut high_priority) = (pin!(lock.take(false)), pin!(lock.take(true)));
+        assert!((&mut other).now_or_never().is_none() && (&mut high_priority).now_or_never().is_none());
         drop(running);
         assert!((&mut other).now_or_never().is_none());
-        assert!(hurried.now_or_never().is_some());
+        assert!(high_priority.now_or_never().is_some());
     }
 
     #[tokio::test]
-    async fn loads_are_brief_only_while_hurried_ones_come() {
-        let turns = WriteLock::default();
-        drop(turns.take(false).await);
-        assert_eq!(turns.batch(2_048, Instant::now()), 2_048);
+    async fn batches_are_small_only_while_high_priority_work_arrives() {
+        let lock = WriteLock::default();
+        drop(lock.take(false).await);
+        assert_eq!(lock.batch(2_048, Instant::now()), 2_048);
         let before = Instant::now();
-        drop(turns.take(true).await);
-        assert_eq!([turns.batch(2_048, before), turns.batch(64, before)], [SMALL_BATCH, 64]);
-        assert_eq!(turns.batch(2_048, Instant::now() + EXPECTED), 2_048);
+        drop(lock.take(true).await);
+        assert_eq!([lock.batch(2_048, before), lock.batch(64, before)], [SMALL_BATCH, 64]);
+        assert_eq!(lock.batch(2_048, Instant::now() + EXPECTED), 2_048);
     }
 
-    /// One of them always waited, and nothing was routed until the last had been answered.
+    /// With several senders, a high-priority transaction is always waiting. Routing must still make progress.
     #[tokio::test]
-    async fn senders_that_never_pause_leave_turns_to_others() {
-        let turns = WriteLock::default();
+    async fn constant_high_priority_work_does_not_starve_others() {
+        let lock = WriteLock::default();
         let sender = async || loop {
-            let _turn = turns.take(true).await;
+            let _guard = lock.take(true).await;
             tokio::time::sleep(Duration::from_millis(1)).await;
         };
         tokio::select! {
             biased;
             _ = async { tokio::join!(sender(), sender(), sender()) } => {}
-            _ = turns.take(false) => {}
-            () = tokio::time::sleep(Duration::from_secs(10)) => panic!("it never had a turn"),
+            _ = lock.take(false) => {}
+            () = tokio::time::sleep(Duration::from_secs(10)) => panic!("the normal writer never got the lock"),
         }
     }
 }

@@ -17,8 +17,8 @@ pub(crate) const BROKEN: Code = Code::new(6647);
 /// cause.
 pub(crate) fn internal_error_response() -> Response {
     let text = format!(
-        "系统内部错误（{BROKEN}）。请重新打开页面，查看操作是否已完成，并告知系统管理员。\n\
-         The hub has failed ({BROKEN}). Open the page again to see what was done, and tell an administrator.\n"
+        "系统内部错误（{BROKEN}）。请重新打开页面，查看操作是否已完成，并告知系统管理员。\nInternal error ({BROKEN}). Reload the page to see whether the \
+         action was completed, and notify an administrator.\n"
     );
     (StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
 }
@@ -50,9 +50,9 @@ mod tests {
         time::{sleep, timeout},
     };
 
-    /// A replay was approved and never begun; a password was reset and its sessions went on.
+    /// Otherwise a replay could be approved but never started, or a password reset without ending its sessions.
     #[tokio::test]
-    async fn a_form_is_worked_to_its_end_when_the_browser_hangs_up() {
+    async fn form_handler_completes_after_the_browser_disconnects() {
         let (step, mut steps) = mpsc::unbounded_channel::<u8>();
         let handler = move || async move {
             step.send(1).unwrap();

@@ -16,7 +16,7 @@ pub(crate) async fn limit_exports(request: Request, next: Next) -> Response {
     let is_file = request.method().is_safe()
         && url::form_urlencoded::parse(query.as_bytes())
             .any(|(name, value)| matches!(&*name, "as" | "book") && !value.is_empty());
-    let _turn = if is_file { FILES.acquire().await.ok() } else { None };
+    let _permit = if is_file { FILES.acquire().await.ok() } else { None };
     next.run(request).await
 }
 
@@ -30,22 +30,22 @@ mod tests {
 
     use super::*;
 
-    /// Two workbooks of the audit log at once took 467 MiB, and both threads for ten seconds.
+    /// Two concurrent audit log exports can take 467 MiB and both threads for ten seconds.
     #[tokio::test]
-    async fn a_file_has_the_turn_and_a_page_needs_none() {
+    async fn export_takes_the_permit_and_a_page_does_not() {
         let handler = || async { FILES.available_permits().to_string() };
         let app: Router = Router::new().route("/", get(handler)).layer(middleware::from_fn(limit_exports));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, app).await });
         for (query, free) in [("t=0&as=xlsx", '0'), ("book=1", '0'), ("t=0&as=", '1'), ("find=as", '1')] {
-            let (mut browser, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
+            let (mut browser, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
             browser
                 .write_all(format!("GET /?{query} HTTP/1.1\r\nhost: hub\r\nconnection: close\r\n\r\n").as_bytes())
                 .await
                 .unwrap();
-            browser.read_to_string(&mut answer).await.unwrap();
-            assert!(answer.ends_with(free), "{query}: {answer}");
+            browser.read_to_string(&mut response).await.unwrap();
+            assert!(response.ends_with(free), "{query}: {response}");
         }
     }
 }

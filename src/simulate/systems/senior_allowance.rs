@@ -62,16 +62,22 @@ impl SeniorAllowance {
     pub fn open(start: SystemContext) -> Result<Self, Error> {
         let full = full_file(&start.folder, days_before(start.today, DELTA_DAYS))?;
         let mut deltas = Vec::new();
-        for back in (0..DELTA_DAYS).rev() {
-            deltas.push(delta_file(&start.folder, days_before(start.today, back))?);
+        for days_ago in (0..DELTA_DAYS).rev() {
+            deltas.push(delta_file(&start.folder, days_before(start.today, days_ago))?);
         }
         Ok(Self { start, full, deltas, again: Vec::new(), sample: Vec::new() })
     }
 
-    fn elder(&mut self, person: &Person, senior: &SeniorBenefit, place: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn elder(
+        &mut self,
+        person: &Person,
+        senior: &SeniorBenefit,
+        locality: Locality,
+        truth: &mut GroundTruth,
+    ) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
         let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
-        let mut row = self.row(person, senior, &recorded, place, &mut random);
+        let mut row = self.row(person, senior, &recorded, locality, &mut random);
         let changed = random.chance(CHANGED);
         // A new recipient appears only in a delta.
         if changed && random.chance(2_000) {
@@ -86,7 +92,7 @@ impl SeniorAllowance {
             return Ok(());
         }
         let operation = if row[ZT] == "死亡" { "D" } else { "C" };
-        self.update_for_delta(&mut row, person, senior, &recorded, place);
+        self.update_for_delta(&mut row, person, senior, &recorded, locality);
         self.delta_row(person, &row, operation, &recorded, &mut random, truth)
     }
 
@@ -96,7 +102,7 @@ impl SeniorAllowance {
         person: &Person,
         senior: &SeniorBenefit,
         recorded: &RecordedPerson,
-        place: Locality,
+        locality: Locality,
         random: &mut Random,
     ) -> [String; 8] {
         let full_day = days_before(self.start.today, DELTA_DAYS);
@@ -109,11 +115,11 @@ impl SeniorAllowance {
             "正常"
         };
         [
-            format!("{}{:09}", place.county(), person.who.no),
+            format!("{}{:09}", locality.county(), person.who.no),
             recorded.name.clone(),
             escape_for_excel(&recorded.number, random),
             compact(person.who.birth),
-            escape_for_excel(place.code, random),
+            escape_for_excel(locality.code, random),
             format!("{}.0", senior.fen / 100),
             escape_for_excel(&person.account, random),
             state.to_owned(),
@@ -127,11 +133,11 @@ impl SeniorAllowance {
         person: &Person,
         senior: &SeniorBenefit,
         recorded: &RecordedPerson,
-        place: Locality,
+        locality: Locality,
     ) {
         row[SFZH].clone_from(&recorded.number);
         row[CSRQ] = compact(person.who.birth);
-        place.code.clone_into(&mut row[HKDM]);
+        locality.code.clone_into(&mut row[HKDM]);
         row[JTJE] = format!("{}.0", senior.fen / 100 + 10);
         if row[ZT] == "待定" {
             "正常".clone_into(&mut row[ZT]);
@@ -148,16 +154,16 @@ impl SeniorAllowance {
     ) -> Result<(), Error> {
         let line = self.full.push(row)?;
         let file = self.full.name();
-        let spot = RowRef { system: SLUG, object: FULL, file: &file, row: line, key: &row[0], parent: "" };
-        truth.row(&spot);
-        truth.record_person(&person.who, &spot, &recorded.truth_labels())?;
+        let row_ref = RowRef { system: SLUG, object: FULL, file: &file, row: line, key: &row[0], parent: "" };
+        truth.row(&row_ref);
+        truth.record_person(&person.who, &row_ref, &recorded.truth_labels())?;
         if self.sample.len() < SAMPLE && kind.is_none() {
             self.sample.push(row.clone());
         }
         if kind.is_none_or(|kind| kind.outcome() == ExpectedOutcome::Fixed) && !recorded.number.is_empty() {
             truth.share_fact("senior", person.who.no, "");
         }
-        kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
+        kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
     fn delta_row(
@@ -174,34 +180,34 @@ impl SeniorAllowance {
         let fields: Vec<&str> = row.iter().map(String::as_str).chain([operation]).collect();
         let line = delta.push(&fields)?;
         let file = delta.name();
-        let spot = RowRef { system: SLUG, object: DELTA, file: &file, row: line, key: &row[0], parent: "" };
-        truth.row(&spot);
+        let row_ref = RowRef { system: SLUG, object: DELTA, file: &file, row: line, key: &row[0], parent: "" };
+        truth.row(&row_ref);
         if operation == "D" {
-            truth.deleted(&spot);
+            truth.deleted(&row_ref);
         }
-        truth.record_person(&person.who, &spot, &recorded.truth_labels())?;
+        truth.record_person(&person.who, &row_ref, &recorded.truth_labels())?;
         if operation != "D" && !recorded.is_rejected() && !recorded.number.is_empty() {
             truth.share_fact("senior", person.who.no, "");
         }
-        recorded.kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
+        recorded.kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
     /// Writes two deltas with wrong trailers, dated before the full file.
     fn write_bad_trailer_files(&self, truth: &mut GroundTruth) -> Result<(), Error> {
-        for (back, trailer) in [(2, Trailer::WrongDigest), (1, Trailer::WrongCount)] {
-            let day = days_before(self.start.today, DELTA_DAYS + back);
+        for (days_earlier, trailer) in [(2, Trailer::WrongDigest), (1, Trailer::WrongCount)] {
+            let day = days_before(self.start.today, DELTA_DAYS + days_earlier);
             let mut delta = delta_file(&self.start.folder, day)?;
             let file = delta.name();
-            let whole = RowRef { system: SLUG, object: DELTA, file: &file, ..RowRef::default() };
+            let file_ref = RowRef { system: SLUG, object: DELTA, file: &file, ..RowRef::default() };
             for row in &self.sample {
                 let fields: Vec<&str> = row.iter().map(String::as_str).chain(["C"]).collect();
                 let line = delta.push(&fields)?;
-                let spot = RowRef { row: line, key: &row[0], ..whole };
-                truth.row(&spot);
-                truth.in_rejected_file(&spot);
+                let row_ref = RowRef { row: line, key: &row[0], ..file_ref };
+                truth.row(&row_ref);
+                truth.in_rejected_file(&row_ref);
             }
             delta.finish(trailer)?;
-            truth.fault(&whole, DefectKind::WrongTrailer)?;
+            truth.fault(&file_ref, DefectKind::WrongTrailer)?;
         }
         Ok(())
     }
@@ -223,9 +229,9 @@ impl SimulatedSystem for SeniorAllowance {
         let file = self.full.name();
         for (row, key) in &self.again {
             let line = self.full.push(row)?;
-            let spot = RowRef { system: SLUG, object: FULL, file: &file, row: line, key, parent: "" };
-            truth.row(&spot);
-            truth.fault(&spot, DefectKind::Repeat)?;
+            let row_ref = RowRef { system: SLUG, object: FULL, file: &file, row: line, key, parent: "" };
+            truth.row(&row_ref);
+            truth.fault(&row_ref, DefectKind::Repeat)?;
         }
         self.full.finish(Trailer::Right)?;
         for delta in self.deltas {

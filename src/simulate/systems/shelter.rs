@@ -49,10 +49,10 @@ impl Shelter {
         let kind = faults::plant(recorded.kind, &[DefectKind::ImpossibleDate, DefectKind::UnknownCode], &mut random);
         let day = days_before(self.start.today, random.between(1, 80));
         let second = random.between(0, 86_399);
-        let inside = random.chance(600);
+        let still_staying = random.chance(600);
         let left = days_before(day, -random.between(0, 9));
-        let left = if inside || left >= self.start.today { String::new() } else { moment(left, second.max(86_000)) };
-        let came =
+        let left = if still_staying || left >= self.start.today { String::new() } else { moment(left, second.max(86_000)) };
+        let entered =
             if kind == Some(DefectKind::ImpossibleDate) { format!("{}-02-30 10:00:00", day.year()) } else { moment(day, second) };
         let key = format!("JZ{county}{}{:06}", compact(day), person.who.no % 1_000_000);
         let file = self.pages.file();
@@ -61,7 +61,7 @@ impl Shelter {
             ("stationCode", &format!("{county}000001")),
             ("name", &recorded.name),
             ("idCard", &recorded.number),
-            ("enterTime", &came),
+            ("enterTime", &entered),
             ("leaveTime", &left),
             (
                 "reason",
@@ -72,8 +72,8 @@ impl Shelter {
             ("isMinor", if age(person.who.birth, day) < 18 { "1" } else { "0" }),
             ("updateTime", &moment(day, second)),
         ])?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: &file, row, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: &file, row, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 
@@ -82,8 +82,8 @@ impl SimulatedSystem for Shelter {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, "picked-up", family.no);
         for person in &family.members {
-            let able = age(person.who.birth, self.start.today) >= 8 && person.died.is_none();
-            if able && random.chance(PICKED_UP) {
+            let eligible = age(person.who.birth, self.start.today) >= 8 && person.died.is_none();
+            if eligible && random.chance(PICKED_UP) {
                 self.rescue(person, family.place.county(), truth)?;
             }
         }

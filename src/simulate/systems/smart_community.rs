@@ -76,13 +76,13 @@ impl SmartCommunity {
         Ok(Self { start, files, rows: 0 })
     }
 
-    fn event(&mut self, dialect: usize, person: &Person, place: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn event(&mut self, dialect: usize, person: &Person, locality: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
         self.rows += 1;
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
         let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random).number_optional();
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], &mut random);
         let id = format!("{}{:09}", ["DZ", "JG", "FM", "CY"][dialect], self.rows);
-        let community = if kind == Some(DefectKind::UnknownDivision) { "229999001001" } else { place.code };
+        let community = if kind == Some(DefectKind::UnknownDivision) { "229999001001" } else { locality.code };
         let grid = format!("{community}{:03}", 1 + random.below(12));
         let event = Event {
             id: &id,
@@ -98,10 +98,11 @@ impl SmartCommunity {
         let twice = kind.is_none() && random.chance(faults::REPEAT);
         for pass in 0..=u8::from(twice) {
             let line = self.files[dialect].push(&body(dialect, &event))?;
-            let spot = RowRef { system: SLUG, object: DIALECTS[dialect], file: FILES[dialect], row: line, key: &id, parent: "" };
+            let row_ref =
+                RowRef { system: SLUG, object: DIALECTS[dialect], file: FILES[dialect], row: line, key: &id, parent: "" };
             let kind = if pass == 1 { Some(DefectKind::Repeat) } else { kind };
             let person = (!recorded.number.is_empty()).then(|| (&person.who, recorded.truth_labels()));
-            truth.record_row(&spot, person.as_ref().map(|(who, note)| (*who, note.as_str())), kind)?;
+            truth.record_row(&row_ref, person.as_ref().map(|(who, note)| (*who, note.as_str())), kind)?;
         }
         Ok(())
     }
@@ -113,8 +114,8 @@ impl SimulatedSystem for SmartCommunity {
         let Some(dialect) = dialect(family) else { return Ok(()) };
         let mut random = Random::new(self.start.seed, "grid-event", family.no);
         for person in &family.members {
-            let able = age(person.who.birth, self.start.today) >= 16 && person.died.is_none();
-            if able && random.chance(REPORTS) {
+            let eligible = age(person.who.birth, self.start.today) >= 16 && person.died.is_none();
+            if eligible && random.chance(REPORTS) {
                 self.event(dialect, person, family.place, truth)?;
             }
         }
@@ -132,7 +133,7 @@ fn lines(start: &SystemContext, file: &'static str) -> Result<LineWriter, Error>
 
 /// Returns the index of the vendor that serves a family's community, if any.
 fn dialect(family: &Family) -> Option<usize> {
-    PLACES.iter().position(|place| family.place.urban && family.place.code.starts_with(place))
+    PLACES.iter().position(|prefix| family.place.urban && family.place.code.starts_with(prefix))
 }
 
 fn body(dialect: usize, event: &Event<'_>) -> String {

@@ -81,21 +81,22 @@ impl SocialOrg {
         self.rows += 1;
         let key = numbers::uuid(random).to_uppercase();
         let county = family.place.county();
-        let letter = random.weighted(&[("1", 50), ("2", 48), ("3", 2)]);
+        let org_type = random.weighted(&[("1", 50), ("2", 48), ("3", 2)]);
         let kind = faults::plant(None, &[DefectKind::WrongCreditCode, DefectKind::UnknownCode], random);
-        let strange = kind.is_none() && Random::new(self.start.seed, "other-register", head.who.no).chance(OTHER_REGISTER);
-        let register = if strange { other_register(county) } else { county };
-        let mut code = numbers::uscc(letter.chars().next().unwrap_or('1'), register, head.who.no);
+        let registry_mismatch =
+            kind.is_none() && Random::new(self.start.seed, "other-register", head.who.no).chance(OTHER_REGISTER);
+        let register = if registry_mismatch { other_register(county) } else { county };
+        let mut code = numbers::uscc(org_type.chars().next().unwrap_or('1'), register, head.who.no);
         if kind == Some(DefectKind::WrongCreditCode) {
             let last = if code.ends_with('0') { '1' } else { '0' };
             code.truncate(17);
             code.push(last);
         }
         let registered = days_before(self.start.today, random.between(60, 4_000));
-        if kind.is_none() && registered.year() < 2016 && random.chance(500) && !strange {
+        if kind.is_none() && registered.year() < 2016 && random.chance(500) && !registry_mismatch {
             code.clear();
         }
-        let capital = if letter == "3" { 200 + random.below(800) } else { 3 + random.below(30) };
+        let capital = if org_type == "3" { 200 + random.below(800) } else { 3 + random.below(30) };
         let changed = moment(days_before(self.start.today, random.between(1, 59)), working_hour(random) + CLOCK_SKEW_SECS);
         self.tables.push(
             0,
@@ -103,8 +104,8 @@ impl SocialOrg {
                 cell(&key),
                 cell(&code),
                 cell(&format!("吉{}社证字第{:06}号", county, self.rows % 1_000_000)),
-                cell(&name(family.place.township_name, letter, random)),
-                cell(letter),
+                cell(&name(family.place.township_name, org_type, random)),
+                cell(org_type),
                 cell(&names::in_gbk(&head.who.name)),
                 cell(&format!("{capital}.{}", random.pick(&["0000", "0000", "5000"]))),
                 cell(random.pick(&["民政局", "文化广电局", "农业局", "体育局", "教育局", "科学技术协会"])),
@@ -117,11 +118,11 @@ impl SocialOrg {
                 cell(&format!("{changed}.{:07}", random.below(10_000_000))),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
-        if strange {
-            truth.alert("R9", &head.who, &spot)?;
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
+        if registry_mismatch {
+            truth.alert("R9", &head.who, &row_ref)?;
         }
-        truth.record_row(&spot, Some((&head.who, "no_number")), kind)
+        truth.record_row(&row_ref, Some((&head.who, "no_number")), kind)
     }
 }
 
@@ -130,8 +131,8 @@ impl SimulatedSystem for SocialOrg {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, family.no);
         let Some(head) = family.members.first() else { return Ok(()) };
-        let able = (25..75).contains(&age(head.who.birth, self.start.today)) && head.died.is_none();
-        if able && random.chance(LEADS) {
+        let eligible = (25..75).contains(&age(head.who.birth, self.start.today)) && head.died.is_none();
+        if eligible && random.chance(LEADS) {
             self.organisation(family, head, &mut random, truth)?;
         }
         self.tables.flush_if_full().await
@@ -147,12 +148,12 @@ fn other_register(county: &str) -> &'static str {
     if county == "220105" { "220104" } else { "220105" }
 }
 
-fn name(township: &str, letter: &str, random: &mut Random) -> String {
-    let place = township.trim_end_matches("办事处");
+fn name(township: &str, org_type: &str, random: &mut Random) -> String {
+    let area = township.trim_end_matches("办事处");
     let field = random.pick(&FIELDS);
-    match letter {
-        "2" => format!("{place}{field}社会工作服务中心"),
-        "3" => format!("{place}{field}公益基金会"),
-        _ => format!("{place}{field}协会"),
+    match org_type {
+        "2" => format!("{area}{field}社会工作服务中心"),
+        "3" => format!("{area}{field}公益基金会"),
+        _ => format!("{area}{field}协会"),
     }
 }

@@ -89,11 +89,11 @@ impl Tekun {
         let deleted = kind.is_none() && !planted && (person.died.is_some() || random.chance(200));
         let row = table.push(&values, deleted);
         let file = format!("{}/{OBJECT}{county}.DBF", archive(self.start.today));
-        let spot = RowRef { system: SLUG, object: OBJECT, file: &file, row, key: &recorded.number, parent: "" };
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: &file, row, key: &recorded.number, parent: "" };
         if deleted {
-            truth.deleted(&spot);
+            truth.deleted(&row_ref);
         }
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 
@@ -110,8 +110,8 @@ impl SimulatedSystem for Tekun {
         }
         let path = self.start.folder.join(archive(self.start.today));
         let mut zip = Archive::default();
-        for (place, (county, (table, memos))) in self.counties.into_iter().enumerate() {
-            let code_page = if place % 2 == 0 { CodePage::Gbk } else { CodePage::Unmarked };
+        for (index, (county, (table, memos))) in self.counties.into_iter().enumerate() {
+            let code_page = if index % 2 == 0 { CodePage::Gbk } else { CodePage::Unmarked };
             let table = table.bytes(self.start.today, code_page);
             zip.push(&format!("{OBJECT}{county}.DBF"), &table).map_err(Error::file(&path))?;
             zip.push(&format!("{OBJECT}{county}.FPT"), &memos.bytes()).map_err(Error::file(&path))?;

@@ -71,22 +71,22 @@ impl TempAid {
         Ok(Self { start, tables, rows: 0 })
     }
 
-    fn apply(&mut self, person: &Person, place: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn apply(&mut self, person: &Person, locality: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
         self.rows += 1;
         let key = self.rows.to_string();
         let recorded = RecordedPerson::draw(&person.who, HABITS, random);
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], random);
-        let asked = days_before(self.start.today, random.between(10, 360));
-        let decided = days_before(asked, -random.between(2, 9));
+        let applied = days_before(self.start.today, random.between(10, 360));
+        let decided = days_before(applied, -random.between(2, 9));
         let status = random.weighted(&STATES);
         let approved = if matches!(status, "3" | "5") { moment(decided, working_hour(random)) } else { NO_DATE.to_owned() };
         let deleted = kind.is_none() && random.chance(150);
         let mut row = vec![
             cell(&key),
-            cell(&format!("LS{}{}{:06}", place.county(), compact(asked), self.rows % 1_000_000)),
+            cell(&format!("LS{}{}{:06}", locality.county(), compact(applied), self.rows % 1_000_000)),
             cell(&recorded.number),
             cell(&recorded.name),
-            cell(if kind == Some(DefectKind::UnknownDivision) { "229999001000" } else { place.code }),
+            cell(if kind == Some(DefectKind::UnknownDivision) { "229999001000" } else { locality.code }),
             cell(if kind == Some(DefectKind::UnknownCode) {
                 "77"
             } else {
@@ -102,11 +102,11 @@ impl TempAid {
             row[NAME] = cell(&twice_encoded(&recorded.name));
         }
         self.tables.push(0, row)?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
         if deleted {
-            truth.deleted(&spot);
+            truth.deleted(&row_ref);
         }
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 
@@ -115,8 +115,8 @@ impl SimulatedSystem for TempAid {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, family.no);
         for person in &family.members {
-            let able = age(person.who.birth, self.start.today) >= 18 && person.died.is_none();
-            if able && random.chance(APPLIES) {
+            let eligible = age(person.who.birth, self.start.today) >= 18 && person.died.is_none();
+            if eligible && random.chance(APPLIES) {
                 self.apply(person, family.place, &mut random, truth)?;
             }
         }

@@ -82,7 +82,7 @@ impl UrbanDibao {
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let spot = RowRef { system: SLUG, object: "DB_FAMILY", file: DATABASE, key: &case.id, ..RowRef::default() };
+        let row_ref = RowRef { system: SLUG, object: "DB_FAMILY", file: DATABASE, key: &case.id, ..RowRef::default() };
         let code = case.family.place.code;
         let (mut division, mut state, mut kind) = (division(code, random), case.dibao.state.to_owned(), head.kind);
         if !head.is_rejected() && random.chance(faults::UNKNOWN_DIVISION) {
@@ -118,10 +118,10 @@ impl UrbanDibao {
             cell(&case.modified),
             cell(if deleted { "1" } else { "0" }),
         ]);
-        truth.row(&spot);
-        truth.record_person(&case.family.members[0].who, &spot, &head.truth_labels())?;
+        truth.row(&row_ref);
+        truth.record_person(&case.family.members[0].who, &row_ref, &head.truth_labels())?;
         if deleted {
-            truth.deleted(&spot);
+            truth.deleted(&row_ref);
         }
         let who = &case.family.members[0].who;
         if !head.number.is_empty() && !head.is_rejected() {
@@ -131,21 +131,22 @@ impl UrbanDibao {
             // A marriage before the application needs no review, even if the row's last change is older.
             truth.share_fact("urban-case", who.no, std::cmp::max(&case.modified[..8], &registered[..8]));
         }
-        kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
+        kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
     fn member_row(
         &mut self,
         case: &Case<'_>,
-        place: usize,
+        index: usize,
         recorded: &RecordedPerson,
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let person = &case.family.members[place];
-        let id = format!("{}{:02}", case.id, place + 1);
-        let spot = RowRef { system: SLUG, object: "DB_MEMBER", file: DATABASE, key: &id, parent: &case.id, ..RowRef::default() };
-        let short = place == 0 && random.chance(500);
+        let person = &case.family.members[index];
+        let id = format!("{}{:02}", case.id, index + 1);
+        let row_ref =
+            RowRef { system: SLUG, object: "DB_MEMBER", file: DATABASE, key: &id, parent: &case.id, ..RowRef::default() };
+        let short = index == 0 && random.chance(500);
         let relation = if short { "2" } else { person.relation };
         let years = age(person.who.birth, self.start.today);
         let (health, labour) = condition(years, random);
@@ -160,31 +161,31 @@ impl UrbanDibao {
             cell(labour),
             cell(&case.modified),
         ]);
-        truth.row(&spot);
-        truth.record_person(&person.who, &spot, &recorded.truth_labels())?;
+        truth.row(&row_ref);
+        truth.record_person(&person.who, &row_ref, &recorded.truth_labels())?;
         if !recorded.number.is_empty() && !recorded.is_rejected() {
             truth.share_fact("member", person.who.no, "");
         }
-        recorded.kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
+        recorded.kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
-    fn pay_row(&mut self, case: &Case<'_>, back: i32, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
-        let month = Month::of(self.start.today).before(back);
+    fn pay_row(&mut self, case: &Case<'_>, months_ago: i32, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
+        let month = Month::of(self.start.today).before(months_ago);
         if !case.dibao.paid(month) {
             return Ok(());
         }
         let head: &Person = &case.family.members[0];
         let id = format!("{}{}", case.id, month.text());
-        let spot = RowRef { system: SLUG, object: "DB_PAY", file: DATABASE, key: &id, parent: &case.id, ..RowRef::default() };
+        let row_ref = RowRef { system: SLUG, object: "DB_PAY", file: DATABASE, key: &id, parent: &case.id, ..RowRef::default() };
         let mut period = month.text();
-        let mut bank = if back >= OLD_MONTHS { head.bank.short_name } else { head.bank.code };
+        let mut bank = if months_ago >= OLD_MONTHS { head.bank.short_name } else { head.bank.code };
         let mut kind = None;
         if random.chance(faults::IMPOSSIBLE_DATE) {
             (period, kind) = (format!("{}13", &period[..4]), Some(DefectKind::ImpossibleDate));
         } else if random.chance(faults::UNKNOWN_CODE) {
             (bank, kind) = ("某行", Some(DefectKind::UnknownCode));
         }
-        let (flag, modified) = self.pay_state(case, head, back);
+        let (flag, modified) = self.pay_state(case, head, months_ago);
         self.buffers[PAYS].push(vec![
             cell(&id),
             cell(&case.id),
@@ -195,22 +196,22 @@ impl UrbanDibao {
             cell(flag),
             cell(&modified),
         ]);
-        truth.row(&spot);
-        truth.record_person(&head.who, &spot, "no_number")?;
+        truth.row(&row_ref);
+        truth.record_person(&head.who, &row_ref, "no_number")?;
         truth.share_fact("paid", head.who.no, "");
         let found = truth.shared_fact("death", head.who.no).is_some() && truth.shared_fact("owner", head.who.no).is_some();
         if found && kind.is_none() && flag != "3" && head.died.is_some_and(|day| Month::of(day) < month) {
-            truth.alert("R1", &head.who, &spot)?;
+            truth.alert("R1", &head.who, &row_ref)?;
         }
-        kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
+        kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
     /// Returns a payment's status flag and modification time. All of a county's payments for one month change in the same
     /// second.
-    fn pay_state(&self, case: &Case<'_>, head: &Person, back: i32) -> (&'static str, String) {
-        let month = Month::of(self.start.today).before(back);
+    fn pay_state(&self, case: &Case<'_>, head: &Person, months_ago: i32) -> (&'static str, String) {
+        let month = Month::of(self.start.today).before(months_ago);
         let second: i64 = case.family.place.county()[4..].parse().unwrap_or(0);
-        if back == 0 {
+        if months_ago == 0 {
             return ("0", stamp(month.day(1), 28_800 + second));
         }
         let returned = benefits::return_code(self.start.seed, head.who.no, "UD", month) != "0000";
@@ -228,12 +229,12 @@ impl SimulatedSystem for UrbanDibao {
         let head = RecordedPerson::draw(&family.members[0].who, HABITS, &mut random);
         self.family_row(&case, &head, &mut random, truth)?;
         self.member_row(&case, 0, &head, &mut random, truth)?;
-        for (place, member) in family.members.iter().enumerate().skip(1) {
+        for (index, member) in family.members.iter().enumerate().skip(1) {
             let recorded = RecordedPerson::draw(&member.who, HABITS, &mut random);
-            self.member_row(&case, place, &recorded, &mut random, truth)?;
+            self.member_row(&case, index, &recorded, &mut random, truth)?;
         }
-        for back in (0..MONTHS).rev() {
-            self.pay_row(&case, back, &mut random, truth)?;
+        for months_ago in (0..MONTHS).rev() {
+            self.pay_row(&case, months_ago, &mut random, truth)?;
         }
         if self.buffers.iter().any(Buffer::full) {
             self.database.write(&mut self.buffers).await?;

@@ -40,14 +40,14 @@ impl VeteransBenefit {
         Self { start, counties: BTreeMap::new() }
     }
 
-    fn veteran(&mut self, person: &Person, letters: &str, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn veteran(&mut self, person: &Person, category: &str, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
         let county = family.place.county();
         let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
         let cut = cuts_character(&recorded.name, NAME_WIDTH).then_some(DefectKind::NameCut);
-        let offers = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];
-        let kind = faults::plant(recorded.kind.or(cut), &offers, &mut random);
-        let grade = if letters == "11" { 1 + random.below(10) } else { 0 };
+        let candidates = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];
+        let kind = faults::plant(recorded.kind.or(cut), &candidates, &mut random);
+        let grade = if category == "11" { 1 + random.below(10) } else { 0 };
         let since = Month::of(days_before(self.start.today, random.between(40, 3_000))).text();
         let township = if kind == Some(DefectKind::UnknownDivision) { "229999001" } else { family.place.township() };
         let since = if kind == Some(DefectKind::ImpossibleDate) { format!("{}13", &since[..4]) } else { since };
@@ -57,10 +57,10 @@ impl VeteransBenefit {
             .text(&key, 20)
             .text(&recorded.name, NAME_WIDTH)
             .text(&recorded.number, 18)
-            .text(if kind == Some(DefectKind::UnknownCode) { "99" } else { letters }, 2)
+            .text(if kind == Some(DefectKind::UnknownCode) { "99" } else { category }, 2)
             .number(grade, 2)
             .text(township, 9)
-            .number(amount(letters, grade), 10)
+            .number(amount(category, grade), 10)
             .text(&since, 6)
             .text(&person.account, 19)
             .text(state, 1);
@@ -69,8 +69,8 @@ impl VeteransBenefit {
             self.counties.entry(county).or_insert_with(|| PlainFile::new(folder.join(format!("{OBJECT}{county}.TXT")), WIDTH));
         let line = file.push(record)?;
         let name = file.name();
-        let spot = RowRef { system: SLUG, object: OBJECT, file: &name, row: line, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: &name, row: line, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 
@@ -78,8 +78,8 @@ impl VeteransBenefit {
 impl SimulatedSystem for VeteransBenefit {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         for person in &family.members {
-            if let Some(letters) = status::veteran(self.start.seed, person, family.place.urban, self.start.today) {
-                self.veteran(person, letters, family, truth)?;
+            if let Some(category) = status::veteran(self.start.seed, person, family.place.urban, self.start.today) {
+                self.veteran(person, category, family, truth)?;
             }
         }
         Ok(())
@@ -91,8 +91,8 @@ impl SimulatedSystem for VeteransBenefit {
 }
 
 /// Returns the monthly benefit in fen, roughly following the 2017 tables.
-fn amount(letters: &str, grade: u64) -> u64 {
-    match letters {
+fn amount(category: &str, grade: u64) -> u64 {
+    match category {
         "11" => 55_000 + (10 - grade) * 42_000,
         "21" => 160_000,
         "41" => 125_000,

@@ -42,8 +42,8 @@ impl VeteransPlacement {
     /// A file cannot be created.
     pub fn open(start: SystemContext) -> Result<Self, Error> {
         let mut files = Vec::new();
-        for back in (1..=WEEKS).rev() {
-            let day = days_before(start.today, 7 * back);
+        for weeks_ago in (1..=WEEKS).rev() {
+            let day = days_before(start.today, 7 * weeks_ago);
             let (year, week, _) = day.to_iso_week_date();
             let path = start.folder.join(format!("TY_{year}{week:02}.csv"));
             files.push((day, TrailerFile::create(&path, ',', &HEADER)?));
@@ -51,11 +51,11 @@ impl VeteransPlacement {
         Ok(Self { start, files })
     }
 
-    fn veteran(&mut self, person: &Person, years: i64, place: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn veteran(&mut self, person: &Person, years: i64, locality: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
         let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
-        let offers = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];
-        let kind = faults::plant(recorded.kind, &offers, &mut random);
+        let candidates = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];
+        let kind = faults::plant(recorded.kind, &candidates, &mut random);
         let placed = if years >= 12 {
             "安排工作"
         } else {
@@ -72,7 +72,7 @@ impl VeteransPlacement {
             years.to_string(),
             if kind == Some(DefectKind::UnknownCode) { "另行通知" } else { placed }.to_owned(),
             if placed == "自主就业" { format!("{}.00", years * 4_500) } else { "0.00".to_owned() },
-            escape_for_excel(if kind == Some(DefectKind::UnknownDivision) { "229999001001" } else { place.code }, &mut random),
+            escape_for_excel(if kind == Some(DefectKind::UnknownDivision) { "229999001001" } else { locality.code }, &mut random),
             if kind == Some(DefectKind::ImpossibleDate) {
                 format!("{}0230", reported.year())
             } else {
@@ -80,8 +80,8 @@ impl VeteransPlacement {
             },
         ])?;
         let name = file.name();
-        let spot = RowRef { system: SLUG, object: OBJECT, file: &name, row: line, key: &recorded.number, parent: "" };
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: &name, row: line, key: &recorded.number, parent: "" };
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 

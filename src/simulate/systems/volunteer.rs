@@ -46,7 +46,7 @@ impl Volunteer {
         Ok(Self { start, out, id: 1_000_000 })
     }
 
-    fn record(&mut self, person: &Person, place: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn record(&mut self, person: &Person, locality: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
         self.id += 1 + random.below(3);
         let key = self.id.to_string();
         let kind =
@@ -56,20 +56,20 @@ impl Volunteer {
         let hours = [1.0, 1.5, 2.0, 3.0, 4.0, 8.0][random.index(6)];
         // The division comes from the organisation, or else from the province code that starts the volunteer number. 19 is
         // not a province.
-        let nowhere = kind == Some(DefectKind::UnknownDivision);
-        let organisation = numbers::uscc('2', place.county(), 1 + random.below(40));
+        let unknown_division = kind == Some(DefectKind::UnknownDivision);
+        let organisation = numbers::uscc('2', locality.county(), 1 + random.below(40));
         let record = json!({
             "id": self.id,
-            "volunteerNo": format!("{}{:010}", if nowhere { "19" } else { "22" }, person.who.no),
+            "volunteerNo": format!("{}{:010}", if unknown_division { "19" } else { "22" }, person.who.no),
             "projectId": format!("P{:04}", project + 1),
             "projectName": PROJECTS[project],
             "hours": if kind == Some(DefectKind::NegativeCount) { -hours } else { hours },
             "serviceDate": if kind == Some(DefectKind::ImpossibleDate) { format!("{}-02-30", day.year()) } else { iso_date(day) },
-            "orgId": if !nowhere && random.chance(8_000) { organisation } else { String::new() },
+            "orgId": if !unknown_division && random.chance(8_000) { organisation } else { String::new() },
         });
         let line = self.out.push(&record)?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: FILE, row: line, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&person.who, "no_number")), kind)
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: FILE, row: line, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&person.who, "no_number")), kind)
     }
 }
 
@@ -78,8 +78,8 @@ impl SimulatedSystem for Volunteer {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, family.no);
         for person in &family.members {
-            let able = (16..75).contains(&age(person.who.birth, self.start.today)) && person.died.is_none();
-            if able && random.chance(SERVES) {
+            let eligible = (16..75).contains(&age(person.who.birth, self.start.today)) && person.died.is_none();
+            if eligible && random.chance(SERVES) {
                 for _ in 0..=random.below(3) {
                     self.record(person, family.place, &mut random, truth)?;
                 }

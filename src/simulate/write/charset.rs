@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_published_vector_comes_out() {
+    fn mojibake_matches_the_test_vectors() {
         assert_eq!(hex::encode(gbk_in_latin1("吉林省")), "c2bcc2aac381c396c38ac2a1");
         assert_eq!(twice_encoded("吉"), "\u{e5}\u{90}\u{89}");
     }

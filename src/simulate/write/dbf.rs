@@ -49,13 +49,13 @@ impl Table {
         for (field, value) in self.fields.iter().zip(values) {
             let (bytes, _, _) = GBK.encode(value);
             let width = usize::from(field.length);
-            let kept = &bytes[..bytes.len().min(width)];
-            let padding = vec![b' '; width - kept.len()];
+            let truncated = &bytes[..bytes.len().min(width)];
+            let padding = vec![b' '; width - truncated.len()];
             if matches!(field.kind, b'N' | b'M') {
                 self.body.extend_from_slice(&padding);
-                self.body.extend_from_slice(kept);
+                self.body.extend_from_slice(truncated);
             } else {
-                self.body.extend_from_slice(kept);
+                self.body.extend_from_slice(truncated);
                 self.body.extend_from_slice(&padding);
             }
         }

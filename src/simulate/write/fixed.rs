@@ -182,13 +182,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_padded_as_the_published_vector() {
+    fn text_padding_matches_the_test_vector() {
         let bytes = Record::default().text("金哲洙", 20).bytes;
         assert_eq!(hex::encode(bytes), "bdf0d5dce4a82020202020202020202020202020");
     }
 
     #[test]
-    fn a_cut_inside_a_character_is_seen() {
+    fn detects_truncation_inside_a_character() {
         assert!(cuts_character("李(明", 4));
         assert!(!cuts_character("李明", 4));
         assert!(!cuts_character("李明德", 4));

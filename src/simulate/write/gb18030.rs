@@ -73,8 +73,8 @@ impl TrailerFile {
 
     fn write<T: AsRef<str>>(&mut self, fields: &[T]) -> Result<(), Error> {
         let mut line = String::new();
-        for (place, field) in fields.iter().enumerate() {
-            if place > 0 {
+        for (index, field) in fields.iter().enumerate() {
+            if index > 0 {
                 line.push(self.delimiter);
             }
             line.push_str(field.as_ref());

@@ -71,14 +71,14 @@ impl Tables {
 
 fn sqlite_statements(table: &Table) -> Vec<String> {
     let mut columns = String::new();
-    for (place, (name, kind)) in table.columns.iter().enumerate() {
-        let key = if place == 0 { " PRIMARY KEY" } else { "" };
-        let comma = if place == 0 { "" } else { ", " };
+    for (position, (name, kind)) in table.columns.iter().enumerate() {
+        let key = if position == 0 { " PRIMARY KEY" } else { "" };
+        let comma = if position == 0 { "" } else { ", " };
         let _ = write!(columns, "{comma}{name} {}{key}", sqlite_type(kind));
     }
     let mut statements = vec![format!("CREATE TABLE {} ({columns})", table.name)];
-    for (place, index) in table.indexes.iter().enumerate() {
-        statements.push(format!("CREATE INDEX {0}_{place} ON {0} ({index})", table.name));
+    for (position, index) in table.indexes.iter().enumerate() {
+        statements.push(format!("CREATE INDEX {0}_{position} ON {0} ({index})", table.name));
     }
     statements
 }

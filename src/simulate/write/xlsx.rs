@@ -74,44 +74,46 @@ pub fn bytes(sheets: &[Sheet]) -> Result<Vec<u8>, XlsxError> {
     book.save_to_buffer()
 }
 
-fn fill(to: &mut Worksheet, sheet: &Sheet) -> Result<(), XlsxError> {
+fn fill(worksheet: &mut Worksheet, sheet: &Sheet) -> Result<(), XlsxError> {
     let bold = Format::new().set_bold();
-    to.set_name(&sheet.name)?;
+    worksheet.set_name(&sheet.name)?;
     let width = u16::try_from(sheet.columns.len()).unwrap_or(1).max(1);
     let mut row = 0;
     for title in &sheet.titles {
         if width > 1 {
-            to.merge_range(row, 0, row, width - 1, title, &bold)?;
+            worksheet.merge_range(row, 0, row, width - 1, title, &bold)?;
         } else {
-            to.write_string(row, 0, title)?;
+            worksheet.write_string(row, 0, title)?;
         }
         row += 1;
     }
     for (column, name) in (0..).zip(&sheet.columns) {
-        to.write_string_with_format(row, column, name, &bold)?;
+        worksheet.write_string_with_format(row, column, name, &bold)?;
     }
     let first = row + 1;
     // Merge before writing cells, because merging blanks the region.
     for (from, last, column) in &sheet.merged {
-        to.merge_range(first + from, *column, first + last, *column, "", &Format::new())?;
+        worksheet.merge_range(first + from, *column, first + last, *column, "", &Format::new())?;
     }
     for (row, cells) in (first..).zip(&sheet.rows) {
         for (column, cell) in (0..).zip(cells) {
-            put(to, row, column, cell)?;
+            put(worksheet, row, column, cell)?;
         }
     }
     Ok(())
 }
 
-fn put(to: &mut Worksheet, row: u32, column: u16, cell: &Cell) -> Result<(), XlsxError> {
+fn put(worksheet: &mut Worksheet, row: u32, column: u16, cell: &Cell) -> Result<(), XlsxError> {
     match cell {
-        Cell::Blank => Ok(to),
-        Cell::Text(text) => to.write_string(row, column, text),
-        Cell::Number(number) => to.write_number(row, column, *number),
-        Cell::Date(date) => to.write_number_with_format(row, column, serial(*date), &Format::new().set_num_format("yyyy-mm-dd")),
-        Cell::Serial(date) => to.write_number(row, column, serial(*date)),
+        Cell::Blank => Ok(worksheet),
+        Cell::Text(text) => worksheet.write_string(row, column, text),
+        Cell::Number(number) => worksheet.write_number(row, column, *number),
+        Cell::Date(date) => {
+            worksheet.write_number_with_format(row, column, serial(*date), &Format::new().set_num_format("yyyy-mm-dd"))
+        }
+        Cell::Serial(date) => worksheet.write_number(row, column, serial(*date)),
         Cell::Formula(formula, result) => {
-            to.write_formula(row, column, rust_xlsxwriter::Formula::new(formula).set_result(result))
+            worksheet.write_formula(row, column, rust_xlsxwriter::Formula::new(formula).set_result(result))
         }
     }
     .map(drop)

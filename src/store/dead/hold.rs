@@ -79,51 +79,51 @@ impl BatchDeadLetters {
     /// Loads the dead letters for a batch of `(partition key, event id)` in one query, for one stage and receiver (empty for
     /// the router).
     pub async fn look_up(store: &Store, stage: &str, subscription: &str, batch: &[(&str, &str)]) -> Result<Self, Error> {
-        let mut letters = Self::default();
+        let mut dead_letters = Self::default();
         for row in store.read(OF_BATCH, &[Arg::rows(batch.iter().copied()), stage.into(), subscription.into()]).await? {
-            let held = KeyedDeadLetter {
+            let dead_letter = KeyedDeadLetter {
                 id: row.text(1),
                 event_id: row.text(2),
                 occurrence: row.text(3),
                 state: row.text(4),
                 place: row.int(5),
             };
-            letters.add(row.text(0), held);
+            dead_letters.add(row.text(0), dead_letter);
         }
-        Ok(letters)
+        Ok(dead_letters)
     }
 
-    fn add(&mut self, key: String, held: KeyedDeadLetter) {
-        let letters = self.0.entry(key).or_default();
-        letters.holding.extend(held.blocks_key().then(|| (held.place, held.id.clone())));
-        letters.by_event.entry(held.event_id.clone()).or_default().push(held);
+    fn add(&mut self, key: String, dead_letter: KeyedDeadLetter) {
+        let dead_letters = self.0.entry(key).or_default();
+        dead_letters.holding.extend(dead_letter.blocks_key().then(|| (dead_letter.place, dead_letter.id.clone())));
+        dead_letters.by_event.entry(dead_letter.event_id.clone()).or_default().push(dead_letter);
     }
 
     /// Returns the dead letters of an event under this key, oldest first.
     pub fn of_event(&self, key: &str, event: &str) -> &[KeyedDeadLetter] {
-        self.0.get(key).and_then(|letters| letters.by_event.get(event)).map_or(&[], Vec::as_slice)
+        self.0.get(key).and_then(|dead_letters| dead_letters.by_event.get(event)).map_or(&[], Vec::as_slice)
     }
 
     /// Returns whether a message of this key must wait behind a dead letter. `own` is the message's own dead letter, if it is
     /// a replay.
     pub fn is_held(&self, key: &str, own: Option<&KeyedDeadLetter>) -> bool {
-        let turn = own.map_or(i64::MAX, |own| own.place);
-        self.0.get(key).and_then(|letters| letters.holding.first()).is_some_and(|(oldest, _)| *oldest < turn)
+        let ordinal = own.map_or(i64::MAX, |own| own.place);
+        self.0.get(key).and_then(|dead_letters| dead_letters.holding.first()).is_some_and(|(oldest, _)| *oldest < ordinal)
     }
 
     /// Removes a successfully replayed dead letter, so that it no longer blocks its key.
-    pub fn mark_replayed(&mut self, key: &str, letter: &KeyedDeadLetter) {
-        let Some(letters) = self.0.get_mut(key) else { return };
-        letters.holding.remove(&(letter.place, letter.id.clone()));
-        if let Some(others) = letters.by_event.get_mut(&letter.event_id) {
-            others.retain(|held| held.id != letter.id);
+    pub fn mark_replayed(&mut self, key: &str, dead_letter: &KeyedDeadLetter) {
+        let Some(dead_letters) = self.0.get_mut(key) else { return };
+        dead_letters.holding.remove(&(dead_letter.place, dead_letter.id.clone()));
+        if let Some(others) = dead_letters.by_event.get_mut(&dead_letter.event_id) {
+            others.retain(|other| other.id != dead_letter.id);
         }
     }
 }
 
 /// Given `(key, dead letter id)` rows, returns the keys that are blocked by a dead letter not among them.
-pub async fn held_by_others(tx: &mut Tx, stage: &str, subscription: &str, letters: Arg) -> Result<BTreeSet<String>, Error> {
-    let rows = tx.read(HELD, &[letters, stage.into(), subscription.into()]).await?;
+pub async fn held_by_others(tx: &mut Tx, stage: &str, subscription: &str, dead_letters: Arg) -> Result<BTreeSet<String>, Error> {
+    let rows = tx.read(HELD, &[dead_letters, stage.into(), subscription.into()]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
@@ -155,20 +155,20 @@ mod tests {
     use super::*;
 
     fn letters(states: &[(&str, i64)]) -> BatchDeadLetters {
-        let held = |(state, place): &(&str, i64)| KeyedDeadLetter {
-            id: format!("l{place}"),
-            event_id: format!("e{place}"),
+        let dead_letter = |(state, ordinal): &(&str, i64)| KeyedDeadLetter {
+            id: format!("l{ordinal}"),
+            event_id: format!("e{ordinal}"),
             occurrence: "o".into(),
             state: (*state).to_owned(),
-            place: *place,
+            place: *ordinal,
         };
-        let mut letters = BatchDeadLetters::default();
-        states.iter().for_each(|state| letters.add("k".to_owned(), held(state)));
-        letters
+        let mut batch = BatchDeadLetters::default();
+        states.iter().for_each(|state| batch.add("k".to_owned(), dead_letter(state)));
+        batch
     }
 
     #[test]
-    fn a_new_message_waits_behind_any_letter_that_holds() {
+    fn new_message_waits_behind_any_blocking_dead_letter() {
         for (states, expected) in [
             (vec![("parked", 1)], true),
             (vec![("replaying", 1)], true),
@@ -182,16 +182,16 @@ mod tests {
     }
 
     #[test]
-    fn a_letter_on_its_way_waits_behind_older_ones_only() {
-        let mut letters = letters(&[("replaying", 1), ("replayed", 2), ("parked", 3)]);
-        let turn = |letters: &BatchDeadLetters, event: &str| letters.is_held("k", letters.of_event("k", event).first());
-        assert!(!turn(&letters, "e1"));
-        assert!(turn(&letters, "e2"));
-        let first = letters.of_event("k", "e1")[0].clone();
-        letters.mark_replayed("k", &first);
-        assert_eq!(letters.of_event("k", "e1"), []);
-        assert!(!turn(&letters, "e2"), "the younger one does not hold the older");
-        assert!(!turn(&letters, "e3"), "a letter does not hold itself");
-        assert!(letters.is_held("k", None));
+    fn replay_waits_only_behind_older_dead_letters() {
+        let mut batch = letters(&[("replaying", 1), ("replayed", 2), ("parked", 3)]);
+        let is_held = |batch: &BatchDeadLetters, event: &str| batch.is_held("k", batch.of_event("k", event).first());
+        assert!(!is_held(&batch, "e1"));
+        assert!(is_held(&batch, "e2"));
+        let first = batch.of_event("k", "e1")[0].clone();
+        batch.mark_replayed("k", &first);
+        assert_eq!(batch.of_event("k", "e1"), []);
+        assert!(!is_held(&batch, "e2"), "a newer dead letter does not block an older one");
+        assert!(!is_held(&batch, "e3"), "a dead letter does not block itself");
+        assert!(batch.is_held("k", None));
     }
 }

@@ -33,11 +33,11 @@ const ATTRIBUTES: [&str; 23] = [
 ];
 
 /// Loads a dead letter's body with all record values masked. Member names that may be data are masked too, except those in
-/// `stated`, which the adapter declares for a rejected row.
-pub async fn masked_body(store: &Store, keys: &Keys, id: &str, stated: &[String]) -> Result<Value, Error> {
+/// `declared`, which the adapter declares for a rejected row.
+pub async fn masked_body(store: &Store, keys: &Keys, id: &str, declared: &[String]) -> Result<Value, Error> {
     let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
     let Some(bytes) = rows.first().and_then(|row| keys.open(&row.text(0))) else { return Ok(Value::Null) };
-    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2))), stated))
+    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2))), declared))
 }
 
 /// Returns whether a dead letter with this code and stage is an event with trustworthy attributes. A row that an adapter
@@ -47,7 +47,7 @@ pub fn is_event(code: &str, stage: &str) -> bool {
 }
 
 /// Masks a message for display, as described in [`masked_body`].
-pub fn masked(bytes: &[u8], is_event: bool, stated: &[String]) -> Value {
+pub fn masked(bytes: &[u8], is_event: bool, declared: &[String]) -> Value {
     let Ok(mut body) = serde_json::from_slice::<Value>(bytes) else {
         return json!(format!("{} bytes that are not JSON", bytes.len()));
     };
@@ -55,7 +55,7 @@ pub fn masked(bytes: &[u8], is_event: bool, stated: &[String]) -> Value {
         mask_but(&mut body, &ATTRIBUTES);
         mask_but(&mut body["data"], &["quality"]);
     } else {
-        mask(&mut body, stated);
+        mask(&mut body, declared);
     }
     // The hash is unkeyed, so it would confirm a guess of the masked values.
     if let Some(hash) = body.get_mut("contenthash") {
@@ -72,10 +72,10 @@ pub fn masked(bytes: &[u8], is_event: bool, stated: &[String]) -> Value {
 
 /// Masks all members of an object except `shown`.
 fn mask_but(value: &mut Value, shown: &[&str]) {
-    let kept: Vec<(String, Value)> = shown.iter().filter_map(|name| value.as_object_mut()?.remove_entry(*name)).collect();
+    let unmasked: Vec<(String, Value)> = shown.iter().filter_map(|name| value.as_object_mut()?.remove_entry(*name)).collect();
     mask(value, &[]);
     if let Value::Object(fields) = value {
-        fields.extend(kept);
+        fields.extend(unmasked);
     }
 }
 
@@ -85,22 +85,22 @@ pub fn is_choice(text: &str) -> bool {
 }
 
 /// Masks all values, keeping only the structure and the lengths of strings.
-fn mask(value: &mut Value, stated: &[String]) {
+fn mask(value: &mut Value, declared: &[String]) {
     match value {
         Value::String(text) if is_choice(text) => *text = "***".to_owned(),
         Value::String(text) => *text = format!("*** ({} characters)", text.chars().count()),
         Value::Number(_) => *value = json!("*** (number)"),
         Value::Bool(_) => *value = json!("***"),
-        Value::Array(items) => items.iter_mut().for_each(|item| mask(item, stated)),
+        Value::Array(items) => items.iter_mut().for_each(|item| mask(item, declared)),
         Value::Object(fields) => {
-            for (at, (name, mut field)) in std::mem::take(fields).into_iter().enumerate() {
-                mask(&mut field, stated);
+            for (index, (name, mut field)) in std::mem::take(fields).into_iter().enumerate() {
+                mask(&mut field, declared);
                 let plain =
                     name.len() <= 64 && name.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'-' | b'.'));
                 let digits = name.bytes().filter(u8::is_ascii_digit).count();
                 // A name that does not look like an identifier may be data.
-                let is_shown = plain && digits < 8 || stated.contains(&name);
-                fields.insert(if is_shown { name } else { format!("*** (name {})", at + 1) }, field);
+                let is_shown = plain && digits < 8 || declared.contains(&name);
+                fields.insert(if is_shown { name } else { format!("*** (name {})", index + 1) }, field);
             }
         }
         Value::Null => {}
@@ -111,9 +111,9 @@ fn mask(value: &mut Value, stated: &[String]) {
 mod tests {
     use super::*;
 
-    /// Only `data.record` was masked: what a publisher had put beside it stood in plain.
+    /// Members that a publisher added outside `data.record` are masked too.
     #[test]
-    fn of_an_event_only_the_attributes_of_the_hub_are_shown() {
+    fn shows_only_the_hubs_own_event_attributes() {
         let number = "220171197001010053";
         let event = json!({
             "type": "donation.upsert", "partitionkey": number, "operator": "王建国",
@@ -128,24 +128,24 @@ mod tests {
         assert_eq!(masked(event.to_string().as_bytes(), true, &[]), expected);
     }
 
-    /// Every Chinese name was hidden, so the body told nothing of a row of a workbook.
+    /// Declared Chinese column names stay visible, so that a workbook row remains recognisable.
     #[test]
-    fn of_a_row_the_names_that_its_adapter_states_are_shown() {
+    fn shows_column_names_that_the_adapter_declares() {
         let row = json!({ "姓名": "姓名", "成员": [{ "王建国": 1 }] });
         let expected = json!({ "姓名": "*** (2 characters)", "成员": [{ "*** (name 1)": "*** (number)" }] });
         assert_eq!(masked(row.to_string().as_bytes(), false, &["姓名", "成员"].map(str::to_owned)), expected);
     }
 
-    /// The body on the page of a record told what the table below it hid.
+    /// The length of an enum value or a boolean would reveal it.
     #[test]
-    fn a_choice_is_not_given_away() {
+    fn hides_the_length_of_enum_values() {
         let row = json!({ "source": "abandoned", "cancelled": true, "note": "" });
         let expected = json!({ "source": "***", "cancelled": "***", "note": "*** (0 characters)" });
         assert_eq!(masked(row.to_string().as_bytes(), false, &[]), expected);
     }
 
     #[test]
-    fn a_refused_row_is_no_event() {
+    fn rejected_row_is_not_an_event() {
         assert!(is_event("CH-4101", "route") && !is_event("CH-3003", "map") && !is_event("CH-5301", "route"));
     }
 }

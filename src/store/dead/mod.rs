@@ -114,43 +114,46 @@ const MENDED: &str = "(dead.state = 'replayed' AND dead.stage IN ('decode', 'map
 
 /// Stores dead letters in a transaction, idempotently. A replayed or discarded dead letter is reopened and keeps its ordinal
 /// within its key. A body that retention removed is restored.
-pub async fn file(tx: &mut Tx, keys: &Keys, letters: &[DeadLetter]) -> Result<FilingResult, Error> {
+pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Result<FilingResult, Error> {
     // Deduplicate the batch, because an upsert must not touch a row twice.
     let mut ids = FxHashSet::default();
-    let letters: Vec<&DeadLetter> = letters.iter().filter(|letter| ids.insert(letter.id.as_str())).collect();
-    if letters.is_empty() {
+    let dead_letters: Vec<&DeadLetter> = dead_letters.iter().filter(|dead_letter| ids.insert(dead_letter.id.as_str())).collect();
+    if dead_letters.is_empty() {
         return Ok(FilingResult::default());
     }
-    let old = json_ids(ids.iter().copied());
-    let known = format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {MENDED}, FALSE)");
-    let known = tx.read(&known, &[old.into()]).await?.len();
+    let ids_json = json_ids(ids.iter().copied());
+    let existing =
+        format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {MENDED}, FALSE)");
+    let existing = tx.read(&existing, &[ids_json.into()]).await?.len();
     // The clock may go backwards, so make sure that new ordinals follow the key's existing ones.
-    let held = letters.iter().filter(|letter| !letter.partition_key.is_empty());
-    let held: Vec<_> = held.map(|one| (one.partition_key.as_str(), one.stage.as_str(), one.subscription.as_str())).collect();
-    let first = next_ordinal().max(hold::newest(tx, &held).await? + 1);
-    let row = |(index, letter): (usize, &&DeadLetter)| {
-        let code = letter.faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
+    let keyed = dead_letters.iter().filter(|dead_letter| !dead_letter.partition_key.is_empty());
+    let keyed: Vec<_> = keyed
+        .map(|dead_letter| (dead_letter.partition_key.as_str(), dead_letter.stage.as_str(), dead_letter.subscription.as_str()))
+        .collect();
+    let first = next_ordinal().max(hold::newest(tx, &keyed).await? + 1);
+    let row = |(index, dead_letter): (usize, &&DeadLetter)| {
+        let code = dead_letter.faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
         // Redact again for lists, because a sender may have named its file after a citizen.
-        let faults = redact_numbers(&serde_json::to_string(&letter.faults).unwrap_or_default());
+        let faults = redact_numbers(&serde_json::to_string(&dead_letter.faults).unwrap_or_default());
         json!([
-            letter.id,
-            letter.state.as_str(),
-            letter.stage,
-            letter.subscription,
-            letter.partition_key,
-            letter.event_id,
-            letter.occurrence,
-            letter.system,
-            letter.bookdate,
-            letter.dataset,
+            dead_letter.id,
+            dead_letter.state.as_str(),
+            dead_letter.stage,
+            dead_letter.subscription,
+            dead_letter.partition_key,
+            dead_letter.event_id,
+            dead_letter.occurrence,
+            dead_letter.system,
+            dead_letter.bookdate,
+            dead_letter.dataset,
             code,
             faults,
-            keys.seal(&letter.body),
-            letter.place.unwrap_or(first + index as i64),
-            letter.division
+            keys.seal(&dead_letter.body),
+            dead_letter.place.unwrap_or(first + index as i64),
+            dead_letter.division
         ])
     };
-    let rows: Vec<Value> = letters.iter().enumerate().map(row).collect();
+    let rows: Vec<Value> = dead_letters.iter().enumerate().map(row).collect();
     let sql = format!(
         "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place, division) \
          SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7, value ->> 8, value ->> 9, \
@@ -162,11 +165,11 @@ pub async fn file(tx: &mut Tx, keys: &Keys, letters: &[DeadLetter]) -> Result<Fi
     );
     let filed = tx.read(&sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
     let filed: FxHashSet<String> = filed.iter().map(|row| row.text(0)).collect();
-    let counted = letters.iter().filter(|letter| filed.contains(&letter.id));
+    let counted = dead_letters.iter().filter(|dead_letter| filed.contains(&dead_letter.id));
     counted
-        .filter_map(|letter| Some((Stage::parse(&letter.stage)?, letter.faults.first()?.code)))
+        .filter_map(|dead_letter| Some((Stage::parse(&dead_letter.stage)?, dead_letter.faults.first()?.code)))
         .for_each(|(stage, code)| record::dead_letter(stage, code));
-    Ok(FilingResult { ids: filed, new: letters.len() - known })
+    Ok(FilingResult { ids: filed, new: dead_letters.len() - existing })
 }
 
 /// Returns the ordinal for a new dead letter: the current Unix time in nanoseconds. Writing takes more than a nanosecond per

@@ -45,13 +45,13 @@ impl ClosedDeadLetter {
 ///
 /// # Errors
 /// The database failed.
-pub async fn close(tx: &mut Tx, ids: &[&str], why: CloseReason<'_>) -> Result<Vec<ClosedDeadLetter>, Error> {
-    let (which, note) = match why {
+pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result<Vec<ClosedDeadLetter>, Error> {
+    let (mode, note) = match reason {
         CloseReason::Through => ("through", ""),
         CloseReason::Mended(note) => ("mended", note),
         CloseReason::Replaced(note) => ("replaced", note),
     };
     let ids = json_ids(ids.iter().copied());
-    let rows = tx.read(CLOSE, &[ids.into(), note.into(), clock::millis().into(), which.into()]).await?;
+    let rows = tx.read(CLOSE, &[ids.into(), note.into(), clock::millis().into(), mode.into()]).await?;
     Ok(rows.iter().map(ClosedDeadLetter::of).collect())
 }

@@ -29,15 +29,15 @@ pub async fn reject(store: &Store, keys: &Keys, records: Vec<(&[u8], Fault)>) ->
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                SELECT value ->> 0, value ->> 1, value ->> 2, 'rejected', 0, 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
     let mut tx = store.begin().await?;
-    let mut fresh: FxHashSet<String> = tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect();
-    let (mut letters, mut entries) = (Vec::new(), Vec::new());
+    let mut inserted: FxHashSet<String> = tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect();
+    let (mut dead_letters, mut entries) = (Vec::new(), Vec::new());
     for (event, (body, fault)) in events.iter().zip(records) {
-        if fresh.remove(event.occurrence.as_str()) {
+        if inserted.remove(event.occurrence.as_str()) {
             entries.extend(rejection_entries(event, &fault));
-            letters.push(DeadLetter::of_event(event, "route", "", State::Rejected, vec![fault], body));
+            dead_letters.push(DeadLetter::of_event(event, "route", "", State::Rejected, vec![fault], body));
         }
     }
-    super::file(&mut tx, keys, &letters).await?;
+    super::file(&mut tx, keys, &dead_letters).await?;
     chain::append_shared(&keys.ledger, &mut tx, "unsent", &entries).await?;
     tx.commit().await
 }

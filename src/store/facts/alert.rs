@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_rule_that_had_alerts_is_counted_with_none() {
+    async fn rule_without_open_alerts_is_counted_as_zero() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         assert!(open_by_rule(&store).await.unwrap().is_empty());

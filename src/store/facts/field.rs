@@ -53,8 +53,8 @@ const REVIEWED: [&str; 2] = ["WAGE", "VEHICLE"];
 
 /// Returns whether this record is relevant to the rules.
 pub(super) fn is_kept(dataset: &str, record: &Value) -> bool {
-    let asked = |kind: &Value| kind.as_str().is_some_and(|kind| REVIEWED.contains(&kind));
-    dataset != "asset-query" || record["kinds"].as_array().is_none_or(|kinds| kinds.iter().any(asked))
+    let is_reviewed = |kind: &Value| kind.as_str().is_some_and(|kind| REVIEWED.contains(&kind));
+    dataset != "asset-query" || record["kinds"].as_array().is_none_or(|kinds| kinds.iter().any(is_reviewed))
 }
 
 /// Derives an extra fact field from the event around a record:
@@ -97,8 +97,8 @@ pub(super) fn reduce_field<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> 
             value.as_array().into_iter().flatten().map(|step| json!({ "step": step["step"], "at": step["at"] })).collect()
         }
         "members" => {
-            let away = value.as_array().into_iter().flatten().filter(|member| member["covered"] == false);
-            away.map(|member| member["person_key"].clone()).collect()
+            let uncovered = value.as_array().into_iter().flatten().filter(|member| member["covered"] == false);
+            uncovered.map(|member| member["person_key"].clone()).collect()
         }
         "target" if is_official(value) => json!({ "division_code": value["division_code"], "official": true }),
         "target" => json!({ "division_code": value["division_code"] }),

@@ -42,7 +42,7 @@ pub struct Fact {
     /// For an account number with hyphens: its hashes with and without them.
     pub spelling: Option<(String, String)>,
     /// Whether the object had no earlier version when it was looked up, and so no row or links. If it has one by now, the
-    /// transaction fails with [`Error::Taken`].
+    /// transaction fails with [`Error::Conflict`].
     pub is_first: bool,
 }
 
@@ -56,8 +56,8 @@ impl Fact {
     ) -> Option<Self> {
         let fields = fields_of(event.dataset_name())?;
         let record = &event.data.record;
-        let stated = fields.iter().filter_map(|field| Some((*field, field::reduce_field(field, record.get(*field)?))));
-        let body: BTreeMap<&str, _> = stated.chain(field::derived_field(event)).collect();
+        let present = fields.iter().filter_map(|field| Some((*field, field::reduce_field(field, record.get(*field)?))));
+        let body: BTreeMap<&str, _> = present.chain(field::derived_field(event)).collect();
         // A payment requires an account, so sources write zeros or dashes when there is none.
         let account = record["account_no"].as_str().filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
         let hyphenated = account.filter(|account| account.contains('-'));
@@ -176,39 +176,39 @@ pub async fn lock_for_persons(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
 pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync]) -> Result<(), Error> {
     let facts: Vec<&Fact> = facts.iter().map(Borrow::<Fact>::borrow).collect();
     let carried = past::carried(tx, keys, &facts).await?;
-    let (mut last, mut kept, mut gone) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-    let (mut said, mut passed) = (BTreeMap::new(), Vec::new());
+    let (mut last, mut upserts, mut deletes) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let (mut latest_upserts, mut superseded) = (BTreeMap::new(), Vec::new());
     for fact in facts {
         if !fact.deleted
-            && let Some(before) = said.insert(fact.object_id.as_str(), fact)
+            && let Some(previous) = latest_upserts.insert(fact.object_id.as_str(), fact)
         {
-            passed.push(before);
+            superseded.push(previous);
         }
         let fact = carried.get(&fact.object_id).filter(|_| !fact.deleted).unwrap_or(fact);
         last.insert(fact.object_id.as_str(), fact);
         if fact.deleted {
-            gone.entry(fact.object_id.as_str()).or_insert(fact.day.as_str());
+            deletes.entry(fact.object_id.as_str()).or_insert(fact.day.as_str());
         } else {
-            gone.remove(fact.object_id.as_str());
-            kept.insert(fact.object_id.as_str(), fact);
+            deletes.remove(fact.object_id.as_str());
+            upserts.insert(fact.object_id.as_str(), fact);
         }
     }
     if last.is_empty() {
         return Ok(());
     }
     // Insert in sorted order before locking any fact, because another router may insert the same values.
-    let spellings: BTreeSet<&(String, String)> = kept.values().copied().filter_map(|fact| fact.spelling.as_ref()).collect();
+    let spellings: BTreeSet<&(String, String)> = upserts.values().copied().filter_map(|fact| fact.spelling.as_ref()).collect();
     if !spellings.is_empty() {
         tx.put(ADD_SPELLINGS, [Arg::rows(spellings)]).await?;
     }
     let at = clock::millis();
-    let gone: Rows = gone.into_iter().collect();
-    if !gone.is_empty() {
+    let deletes: Rows = deletes.into_iter().collect();
+    if !deletes.is_empty() {
         // Lock first, because two separately ordered statements have no common lock order.
         lock_objects(tx, last.values().filter(|fact| fact.deleted || !fact.is_first).map(|fact| &fact.object_id).collect())
             .await?;
     }
-    let (first, later): (Vec<&Fact>, Vec<&Fact>) = kept.into_values().partition(|fact| fact.is_first);
+    let (first, later): (Vec<&Fact>, Vec<&Fact>) = upserts.into_values().partition(|fact| fact.is_first);
     if !first.is_empty() {
         tx.put(ADD, [fact_rows(keys, &first), at.into()]).await?;
         tx.put(ADD_LINKS, [link_rows(&first)]).await?;
@@ -218,14 +218,14 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
         tx.put(LOSE_LINKS, [link_rows(&later)]).await?;
         tx.put(format!("{ADD_LINKS} {OR_RENEW_LINKS}"), [link_rows(&later)]).await?;
     }
-    if !passed.is_empty() {
-        tx.put(ADD_PASSED_LINKS, [link_rows(&passed)]).await?;
+    if !superseded.is_empty() {
+        tx.put(ADD_PASSED_LINKS, [link_rows(&superseded)]).await?;
     }
-    if !gone.is_empty() {
+    if !deletes.is_empty() {
         // A deleted fact keeps its links: an account that received payments still belongs to the deceased.
         let sql = "UPDATE fact SET deleted = 1, due = $2, deleted_on = CASE WHEN deleted = 0 THEN value ->> 1 ELSE deleted_on END \
                    FROM {rows} WHERE fact.object_id = value ->> 0";
-        tx.put(sql, [gone.into(), at.into()]).await?;
+        tx.put(sql, [deletes.into(), at.into()]).await?;
     }
     Ok(())
 }
@@ -262,26 +262,26 @@ mod tests {
     use crate::Store;
 
     #[tokio::test]
-    async fn a_first_word_that_comes_second_is_refused_and_as_a_later_one_ends_the_old_links() {
+    async fn second_first_version_conflicts_and_an_update_ends_old_links() {
         let dir = tempfile::tempdir().unwrap();
         let db = Store::scratch(dir.path()).await.unwrap();
         let (keys, event) = (Keys::dry_run(), Event::new("toy", "e".into(), "funeral-record", serde_json::json!({})));
-        let keep = async |person: &str, is_first| {
+        let save = async |person: &str, is_first| {
             let fact = Fact::of(&event, "o", &[person.to_owned()], &KeyedHash::new(b"key")).unwrap();
             let mut tx = db.draft();
             store(&mut tx, &keys, &[Fact { is_first, ..fact }]).await?;
             tx.commit().await
         };
-        keep("a", true).await.unwrap();
-        std::assert_matches!(keep("b", true).await, Err(Error::Taken(_)));
-        keep("b", false).await.unwrap();
+        save("a", true).await.unwrap();
+        std::assert_matches!(save("b", true).await, Err(Error::Taken(_)));
+        save("b", false).await.unwrap();
         let links = db.read("SELECT value, gone FROM fact_link ORDER BY value", &[]).await.unwrap();
         assert_eq!(links.iter().map(|row| (row.str(0), row.int(1))).collect::<Vec<_>>(), [("a", 1), ("b", 0)]);
     }
 
-    /// What was deleted early on the first of a month, and published in UTC, had ended with the month before.
+    /// A delete early on the first of a month belongs to that month, even if it is published in UTC.
     #[test]
-    fn days_are_those_of_china_in_whatever_zone_they_are_told() {
+    fn days_are_in_china_time_whatever_the_event_zone() {
         let mut event = Event::new("tekun", "e".into(), "assistance-case", serde_json::json!({}));
         let remarks = serde_json::json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
         (event.kind, event.data.quality) = ("assistance-case.delete".to_owned(), serde_json::from_value(remarks).unwrap());
@@ -299,18 +299,18 @@ mod tests {
         }
     }
 
-    /// A row that stays deleted in every list, and changes there, must not move the end of its benefit.
+    /// A row that stays deleted in every export, and changes there, must not move the end of its benefit.
     #[tokio::test]
-    async fn the_first_of_deletions_in_a_row_gives_the_day_in_one_batch_or_several() {
+    async fn first_of_consecutive_deletes_sets_the_day() {
         let dir = tempfile::tempdir().unwrap();
         let db = Store::scratch(dir.path()).await.unwrap();
         let (keys, event) = (Keys::dry_run(), Event::new("toy", "e".into(), "funeral-record", serde_json::json!({})));
-        let kept = Fact::of(&event, "o", &["a".to_owned()], &KeyedHash::new(b"key")).unwrap();
-        let gone = |month: u8| Fact { deleted: true, day: format!("2017-{month:02}-01"), ..kept.clone() };
+        let upsert = Fact::of(&event, "o", &["a".to_owned()], &KeyedHash::new(b"key")).unwrap();
+        let delete = |month: u8| Fact { deleted: true, day: format!("2017-{month:02}-01"), ..upsert.clone() };
         for (batch, day) in [
-            (vec![kept.clone(), gone(1), gone(2)], "2017-01-01"),
-            (vec![gone(3)], "2017-01-01"),
-            (vec![gone(4), kept.clone(), gone(5)], "2017-05-01"),
+            (vec![upsert.clone(), delete(1), delete(2)], "2017-01-01"),
+            (vec![delete(3)], "2017-01-01"),
+            (vec![delete(4), upsert.clone(), delete(5)], "2017-05-01"),
         ] {
             let mut tx = db.draft();
             store(&mut tx, &keys, &batch).await.unwrap();
@@ -320,9 +320,9 @@ mod tests {
         }
     }
 
-    /// What the rules knew of a deleted record went by where a batch had ended.
+    /// The stored links of a deleted record must not depend on batch boundaries.
     #[tokio::test]
-    async fn what_is_deleted_in_its_first_batch_keeps_its_links() {
+    async fn fact_deleted_in_its_first_batch_keeps_its_links() {
         let dir = tempfile::tempdir().unwrap();
         let db = Store::scratch(dir.path()).await.unwrap();
         let (keys, event) = (Keys::dry_run(), Event::new("toy", "e".into(), "funeral-record", serde_json::json!({})));
@@ -336,12 +336,12 @@ mod tests {
         assert_eq!(links.iter().map(|row| (row.str(0), row.int(1), row.int(2))).collect::<Vec<_>>(), [("a", 0, 1)]);
     }
 
-    /// A payment to the account of the months between was missed after a death.
+    /// The rules must still find a payment to an intermediate account after a death.
     #[tokio::test]
-    async fn a_word_that_its_batch_replaces_leaves_its_links_as_gone() {
+    async fn version_superseded_in_its_batch_leaves_its_links_as_gone() {
         let dir = tempfile::tempdir().unwrap();
         let (db, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let word = |account: &str| {
+        let version = |account: &str| {
             let record = serde_json::json!({ "account_ref": format!("account:{account}") });
             Fact::of(
                 &Event::new("toy", "e".into(), "welfare-entitlement", record),
@@ -352,7 +352,7 @@ mod tests {
             .unwrap()
         };
         let mut tx = db.draft();
-        store(&mut tx, &keys, &["a", "b", "c"].map(word)).await.unwrap();
+        store(&mut tx, &keys, &["a", "b", "c"].map(version)).await.unwrap();
         tx.commit().await.unwrap();
         let links = db.read("SELECT value || gone FROM fact_link ORDER BY 1", &[]).await.unwrap();
         assert_eq!(links.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["a1", "b1", "c0", "p0"]);

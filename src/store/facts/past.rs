@@ -50,19 +50,19 @@ pub(super) fn is_kept(dataset: &str) -> bool {
 pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Fact>, Error> {
     let (mut last, mut carried) = (stored(tx, keys, facts).await?, BTreeMap::new());
     for &fact in facts {
-        let Some(take) = carry_over::of(&fact.dataset) else { continue };
+        let Some(carry) = carry_over::of(&fact.dataset) else { continue };
         if fact.deleted {
-            last.entry(fact.object_id.clone()).and_modify(|word| word.is_deleted = true);
+            last.entry(fact.object_id.clone()).and_modify(|version| version.is_deleted = true);
             continue;
         }
-        let mut word = FactVersion::of(fact);
-        if let Some(before) = last.remove(&fact.object_id) {
-            let mut fields = word.fields();
-            take(&before, fact, &mut fields);
-            word.body = fields.to_string().into_bytes().into();
-            carried.insert(fact.object_id.clone(), Fact { body: word.body.to_vec(), ..fact.clone() });
+        let mut version = FactVersion::of(fact);
+        if let Some(previous) = last.remove(&fact.object_id) {
+            let mut fields = version.fields();
+            carry(&previous, fact, &mut fields);
+            version.body = fields.to_string().into_bytes().into();
+            carried.insert(fact.object_id.clone(), Fact { body: version.body.to_vec(), ..fact.clone() });
         }
-        last.insert(fact.object_id.clone(), word);
+        last.insert(fact.object_id.clone(), version);
     }
     Ok(carried)
 }
@@ -72,24 +72,24 @@ pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result
 async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, FactVersion<'a>>, Error> {
     let objects: BTreeSet<&String> =
         facts.iter().filter(|fact| !fact.is_first && is_kept(&fact.dataset)).map(|fact| &fact.object_id).collect();
-    let mut words = BTreeMap::new();
+    let mut versions = BTreeMap::new();
     if objects.is_empty() {
-        return Ok(words);
+        return Ok(versions);
     }
     let objects = [Arg::rows(objects)];
     for row in tx.read(SELECT_VERSIONS, &objects).await? {
         let body = sealed::open(keys, row.str(1)).unwrap_or_default().into();
         let (stored_on, is_deleted) = (Some(clock::day_of(row.int(3))), row.int(4) != 0);
-        let word = FactVersion { body, division: row.text(2).into(), stored_on, is_deleted, ..FactVersion::default() };
-        words.insert(row.text(0), word);
+        let version = FactVersion { body, division: row.text(2).into(), stored_on, is_deleted, ..FactVersion::default() };
+        versions.insert(row.text(0), version);
     }
     for row in tx.read(LINKS, &objects).await? {
         let kind = [PERSON, ACCOUNT].into_iter().find(|kind| *kind == row.str(1));
-        if let Some((word, kind)) = words.get_mut(row.str(0)).zip(kind) {
-            word.links.to_mut().push((kind, row.text(2)));
+        if let Some((version, kind)) = versions.get_mut(row.str(0)).zip(kind) {
+            version.links.to_mut().push((kind, row.text(2)));
         }
     }
-    Ok(words)
+    Ok(versions)
 }
 
 impl<'a> FactVersion<'a> {

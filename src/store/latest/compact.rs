@@ -51,13 +51,13 @@ impl CompactionRound {
         let small = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
         let small = tx.read(small, &[SMALL.into(), number(RECORDS_PER_PACK).into()]).await?;
         let small = small.iter().map(|row| row.int(0)).filter(|_| number(small.len()) >= SMALL);
-        let left = self.worn.len().saturating_sub(STEP);
-        let chosen: BTreeSet<i64> = self.worn[left..].iter().copied().chain(small).collect();
+        let remaining = self.worn.len().saturating_sub(STEP);
+        let chosen: BTreeSet<i64> = self.worn[remaining..].iter().copied().chain(small).collect();
         if !chosen.is_empty() {
             rewrite(&mut tx, keys, &chosen).await?;
         }
         tx.commit().await?;
-        self.worn.truncate(left);
+        self.worn.truncate(remaining);
         Ok(chosen.len())
     }
 }
@@ -96,35 +96,38 @@ async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(),
     // Sort by object, because all writers lock `fence` rows in this order.
     let mut records: BTreeMap<(String, PackLocation), Vec<u8>> = BTreeMap::new();
     for row in tx.read(sql, &[(&rows).into()]).await? {
-        let inside = match open_pack(keys, &row.text(1)) {
-            Ok(inside) => inside,
+        let pack_records = match open_pack(keys, &row.text(1)) {
+            Ok(pack_records) => pack_records,
             Err(error) => {
                 skip_damaged(&process::list_in(tx).await?, keys, row.int(0), error)?;
                 // `fence` may still refer to the pack. A record count of 0 marks it as damaged.
-                let back = [row.int(0).into(), row.text(1).into()];
-                tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, 0, $2)", back).await?;
+                let args = [row.int(0).into(), row.text(1).into()];
+                tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, 0, $2)", args).await?;
                 continue;
             }
         };
-        for (record, slot) in inside.into_iter().zip(0..) {
+        for (record, slot) in pack_records.into_iter().zip(0..) {
             if let Some(event) = attributes_of(&record) {
                 records.insert((event.object_id(), PackLocation { pack: row.int(0), slot }), record);
             }
         }
     }
-    let asked: Value = records.keys().map(|(object, place)| json!([object, place.pack, place.slot])).collect();
+    let candidates: Value = records.keys().map(|(object, location)| json!([object, location.pack, location.slot])).collect();
     let same = "object_id = value ->> 0 AND pack = CAST(value ->> 1 AS BIGINT) AND slot = CAST(value ->> 2 AS BIGINT)";
-    let still = tx.read(&format!("SELECT pack, slot FROM {{rows}} JOIN fence ON {same}"), &[(&asked).into()]).await?;
-    let still: BTreeSet<PackLocation> = still.iter().map(|row| PackLocation { pack: row.int(0), slot: row.int(1) }).collect();
-    records.retain(|(_, place), _| still.contains(place));
+    let current = tx.read(&format!("SELECT pack, slot FROM {{rows}} JOIN fence ON {same}"), &[(&candidates).into()]).await?;
+    let current: BTreeSet<PackLocation> = current.iter().map(|row| PackLocation { pack: row.int(0), slot: row.int(1) }).collect();
+    records.retain(|(_, location), _| current.contains(location));
     let bodies: Vec<&[u8]> = records.values().map(Vec::as_slice).collect();
-    let places = Packer::new(COMPACTION_LANE).keep(tx, keys, &bodies).await?;
-    let moved: Value =
-        records.keys().zip(&places).map(|((object, old), new)| json!([object, old.pack, old.slot, new.pack, new.slot])).collect();
+    let locations = Packer::new(COMPACTION_LANE).keep(tx, keys, &bodies).await?;
+    let moved: Value = records
+        .keys()
+        .zip(&locations)
+        .map(|((object, old), new)| json!([object, old.pack, old.slot, new.pack, new.slot]))
+        .collect();
     let sql = format!(
         "UPDATE fence SET pack = CAST(value ->> 3 AS BIGINT), slot = CAST(value ->> 4 AS BIGINT) FROM {{rows}} WHERE {same}"
     );
-    if tx.execute(&sql, &[(&moved).into()]).await? == places.len() as u64 {
+    if tx.execute(&sql, &[(&moved).into()]).await? == locations.len() as u64 {
         return Ok(());
     }
     // A router stored a newer version meanwhile and counted it against the old pack. Count it against the new pack, which

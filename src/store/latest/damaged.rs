@@ -71,9 +71,9 @@ impl DamagedPackSweep {
     }
 
     /// Scans the next page of objects. Returns false at the end.
-    async fn scan_page(&mut self, store: &Store, most: i64) -> Result<bool, Error> {
+    async fn scan_page(&mut self, store: &Store, limit: i64) -> Result<bool, Error> {
         let sql = "SELECT object_id, pack FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2";
-        let page = store.read(sql, &[self.after.as_str().into(), most.into()]).await?;
+        let page = store.read(sql, &[self.after.as_str().into(), limit.into()]).await?;
         let Some(last) = page.last() else { return Ok(false) };
         self.after = last.text(0);
         for row in &page {
@@ -87,19 +87,19 @@ impl DamagedPackSweep {
 mod tests {
     use super::*;
 
-    /// One statement for all of a large fence never ended in time, and so no back-fill was complete again.
+    /// The sweep must be resumable, because one statement over a large `fence` table would time out.
     #[tokio::test]
-    async fn a_search_goes_on_where_it_has_paused() {
+    async fn sweep_resumes_where_it_paused() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         store.write("INSERT INTO latest (pack, records, body) VALUES (5, 0, ''), (6, 0, ''), (7, 0, '')", &[]).await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack) VALUES ('b', 1, '', '', 7), ('a', 1, '', '', 5)";
         store.write(sql, &[]).await.unwrap();
-        let mut search = DamagedPackSweep { packs: [5, 6, 7].into(), after: String::new() };
-        assert!(search.scan_page(&store, 1).await.unwrap());
-        assert_eq!(search.packs, BTreeSet::from([6, 7]));
-        assert!(search.remove(&store).await.unwrap());
-        let left = store.read("SELECT pack FROM latest ORDER BY pack", &[]).await.unwrap();
-        assert_eq!((left.len(), left[0].int(0), left[1].int(0)), (2, 5, 7));
+        let mut sweep = DamagedPackSweep { packs: [5, 6, 7].into(), after: String::new() };
+        assert!(sweep.scan_page(&store, 1).await.unwrap());
+        assert_eq!(sweep.packs, BTreeSet::from([6, 7]));
+        assert!(sweep.remove(&store).await.unwrap());
+        let remaining = store.read("SELECT pack FROM latest ORDER BY pack", &[]).await.unwrap();
+        assert_eq!((remaining.len(), remaining[0].int(0), remaining[1].int(0)), (2, 5, 7));
     }
 }

@@ -81,14 +81,14 @@ impl Packer {
     /// # Errors
     /// The database failed.
     pub async fn keep(&mut self, tx: &mut Tx, keys: &Keys, records: &[&[u8]]) -> Result<Vec<PackLocation>, Error> {
-        let mut places = Vec::with_capacity(records.len());
-        for now in pack_chunks(records, RECORDS_PER_PACK, |record| record.len()) {
+        let mut locations = Vec::with_capacity(records.len());
+        for chunk in pack_chunks(records, RECORDS_PER_PACK, |record| record.len()) {
             let pack = self.number();
-            let args = [pack.into(), number(now.len()).into(), sealed(keys, now)?.into()];
+            let args = [pack.into(), number(chunk.len()).into(), sealed(keys, chunk)?.into()];
             tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", args).await?;
-            places.extend((0..now.len()).map(|slot| PackLocation { pack, slot: number(slot) }));
+            locations.extend((0..chunk.len()).map(|slot| PackLocation { pack, slot: number(slot) }));
         }
-        Ok(places)
+        Ok(locations)
     }
 }
 
@@ -116,7 +116,7 @@ fn skip_damaged(processes: &[Process], keys: &Keys, pack: i64, error: Error) -> 
     if !process::is_damaged(processes, &process::digest_of(keys), (pack >> 8) / 1_000) {
         return Err(error);
     }
-    tracing::error!(code = %crate::sealed::UNDECRYPTABLE, "a damaged pack of records is left out");
+    tracing::error!(code = %crate::sealed::UNDECRYPTABLE, "skipping a damaged pack of records");
     Ok(())
 }
 
@@ -147,13 +147,16 @@ mod tests {
         Event { subject: format!("k{object}"), ..event }
     }
 
-    /// As the router does it: what was the latest version is past, then the fence names the new place.
+    /// Stores versions as the router does: marks the previous ones as superseded, then points `fence` at the new locations.
     async fn say(store: &Store, keys: &Keys, packer: &mut Packer, events: &[Event]) {
         let mut tx = store.begin().await.unwrap();
         let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
-        let places = packer.keep(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
-        let rows: Value =
-            events.iter().zip(places).map(|(event, place)| json!([event.object_id(), place.pack, place.slot])).collect();
+        let locations = packer.keep(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
+        let rows: Value = events
+            .iter()
+            .zip(locations)
+            .map(|(event, location)| json!([event.object_id(), location.pack, location.slot]))
+            .collect();
         mark_superseded(&mut tx, (&rows).into()).await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) SELECT value ->> 0, 1, 'upsert:x', 'e', \
                    CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT) FROM {rows} WHERE true \
@@ -178,12 +181,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_object_is_there_once_in_its_latest_version_before_and_after_tidying() {
+    async fn keeps_one_latest_version_per_object_across_compaction() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
         let first: Vec<Event> = (0..600).map(|object| event(object, 1)).collect();
         say(&store, &keys, &mut packer, &first).await;
-        // Single changes, as they come in the course of a day.
+        // Single changes, as they arrive during a day.
         for object in 0..200 {
             say(&store, &keys, &mut packer, &[event(object, 2)]).await;
         }
@@ -195,22 +198,22 @@ mod tests {
             async || store.read("SELECT COUNT(*), CAST(SUM(records) AS BIGINT) FROM latest", &[]).await.unwrap()[0].int(1);
         assert_eq!(packs().await, 800);
         store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 0, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
-        assert_eq!(tidy(&store, &keys).await.unwrap(), 0, "somebody reads them in their order");
+        assert_eq!(tidy(&store, &keys).await.unwrap(), 0, "compaction waits while a backfill is open");
         store.write("DELETE FROM backfill WHERE id = 'b'", &[]).await.unwrap();
         while tidy(&store, &keys).await.unwrap() > 0 {}
-        assert_eq!((packs().await, all(&store, &keys).await), (600, expected), "what is past is gone");
-        let asked = [event(3, 1).object_id(), event(300, 1).object_id(), "unknown".to_owned()];
-        let mut found: Vec<Event> = of(&store, &keys, &asked).await.unwrap();
+        assert_eq!((packs().await, all(&store, &keys).await), (600, expected), "superseded versions are removed");
+        let objects = [event(3, 1).object_id(), event(300, 1).object_id(), "unknown".to_owned()];
+        let mut found: Vec<Event> = of(&store, &keys, &objects).await.unwrap();
         found.sort_by_key(|event| event.subject.clone());
         assert_eq!(found, [event(3, 2), event(300, 1)].map(|event| Event { time: found_time(&found, &event), ..event }));
         let other = Keys { aes: [8; 32], ..keys };
-        // As a failed statement it counted against the record in hand, which was parked while keys were changed.
-        assert_eq!(of(&store, &other, &asked).await.unwrap_err().fault().code, crate::sealed::UNDECRYPTABLE);
+        // Wrong keys have their own code, so that the current record is not parked during a key rotation.
+        assert_eq!(of(&store, &other, &objects).await.unwrap_err().fault().code, crate::sealed::UNDECRYPTABLE);
     }
 
-    /// Each step took out and put back the notes of all packs, so that a large change cost its square.
+    /// A step must not rewrite the `latest_past` rows of all packs, or a large change would take quadratic time.
     #[tokio::test]
-    async fn a_round_touches_only_the_notes_of_what_it_writes_anew() {
+    async fn compaction_touches_only_the_counts_of_rewritten_packs() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
         let (packs, each) = (3 * STEP, 40);
@@ -218,7 +221,7 @@ mod tests {
         for pack in 0..packs {
             say(&store, &keys, &mut packer, &objects(pack, each).map(|object| event(object, 1)).collect::<Vec<_>>()).await;
         }
-        // Two thirds of the packs lose half of their records, in two batches; the others lose one.
+        // Two thirds of the packs lose half of their records, in two batches. The others lose one record.
         let changed = |pack: usize| objects(pack, if pack < 2 * STEP { each / 2 } else { 1 });
         for half in 0..2 {
             let batch = (0..packs).flat_map(changed).filter(|object| object % 2 == half).map(|object| event(object, 2));
@@ -228,10 +231,10 @@ mod tests {
         store.write("INSERT INTO latest_past (pack, records) VALUES (9000000000000000000, 1)", &[]).await.unwrap();
         let mut round = CompactionRound::begin(&store).await.unwrap();
         let count = async |table: &str| store.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await.unwrap()[0].int(0);
-        assert_eq!(count("latest_past").await, number(packs + 1), "one note a pack, and one of a pack that is gone");
+        assert_eq!(count("latest_past").await, number(packs + 1), "one row per pack, and one for a deleted pack");
         store.write("CREATE TABLE touched (pack BIGINT)", &[]).await.unwrap();
-        let watch = "CREATE TRIGGER touch AFTER DELETE ON latest_past BEGIN INSERT INTO touched VALUES (old.pack); END";
-        store.write(watch, &[]).await.unwrap();
+        let trigger = "CREATE TRIGGER touch AFTER DELETE ON latest_past BEGIN INSERT INTO touched VALUES (old.pack); END";
+        store.write(trigger, &[]).await.unwrap();
         for taken in [STEP, STEP, 1, 0] {
             assert_eq!(round.step(&store, &keys).await.unwrap(), taken);
         }
@@ -240,17 +243,20 @@ mod tests {
         assert_eq!(all(&store, &keys).await, before);
     }
 
-    /// No lost delivery was sent again, and no past version removed, once it was met.
+    /// A damaged pack must not stop redelivery or compaction of other records.
     #[tokio::test]
-    async fn a_damaged_pack_keeps_only_its_own_records() {
+    async fn damaged_pack_affects_only_its_own_records() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (store(dir.path()).await, Keys::dry_run());
         say(&store, &keys, &mut Packer::new(0), &[event(0, 1), event(1, 1)]).await;
         store.write("UPDATE latest SET pack = 5, body = 'damaged'", &[]).await.unwrap();
         store.write("UPDATE fence SET pack = 5", &[]).await.unwrap();
         say(&store, &keys, &mut Packer::new(1), &[event(1, 2)]).await;
-        let asked = [event(0, 1).object_id(), event(1, 1).object_id()];
-        assert!(readable(&store, &keys, &asked).await.is_err() && tidy(&store, &keys).await.is_err(), "other keys may open it");
+        let objects = [event(0, 1).object_id(), event(1, 1).object_id()];
+        assert!(
+            readable(&store, &keys, &objects).await.is_err() && tidy(&store, &keys).await.is_err(),
+            "other keys may decrypt it"
+        );
 
         let plans = [(process::KEYS.to_owned(), process::digest_of(&keys))].into();
         let mut tx = store.begin().await.unwrap();
@@ -258,24 +264,27 @@ mod tests {
         tx.commit().await.unwrap();
         assert_eq!([tidy(&store, &keys).await.unwrap(), tidy(&store, &keys).await.unwrap()], [1, 0]);
         assert_eq!(all(&store, &keys).await, ["1 in version 2"]);
-        assert_eq!(readable(&store, &keys, &asked).await.unwrap().len(), 1);
-        assert!(of(&store, &keys, &asked).await.is_err(), "it is no record that was never kept");
+        assert_eq!(readable(&store, &keys, &objects).await.unwrap().len(), 1);
+        assert!(
+            of(&store, &keys, &objects).await.is_err(),
+            "a damaged record is an error, unlike a record that was never stored"
+        );
 
-        // It stayed for ever, and no back-fill was complete again.
-        let is_left = async || {
+        // The pack is removed once its records are stored again, so that backfills can complete.
+        let is_kept = async || {
             assert!(DamagedPackSweep::default().remove(&store).await.unwrap());
             !store.read("SELECT pack FROM latest WHERE records = 0", &[]).await.unwrap().is_empty()
         };
-        assert!(is_left().await, "one of its records has not come again");
+        assert!(is_kept().await, "one of its records has not been stored again");
         say(&store, &keys, &mut Packer::new(2), &[event(0, 1)]).await;
         store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 5, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
-        assert!(is_left().await, "this one ends before the new pack");
+        assert!(is_kept().await, "the open backfill ends before the new pack");
         store.write("UPDATE backfill SET last = 0", &[]).await.unwrap();
-        assert!(!is_left().await);
+        assert!(!is_kept().await);
         assert_eq!(all(&store, &keys).await, ["0 in version 1", "1 in version 2"]);
     }
 
-    /// Events are made anew for the comparison, a moment later.
+    /// Returns the stored event's time, because the expected events are created a moment later.
     fn found_time(found: &[Event], event: &Event) -> String {
         found.iter().find(|one| one.subject == event.subject).map(|one| one.time.clone()).unwrap_or_default()
     }

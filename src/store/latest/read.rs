@@ -49,31 +49,31 @@ async fn find(store: &Store, keys: &Keys, objects: &[String], needs_all: bool) -
         let sql =
             "SELECT pack, slot FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY pack, slot";
         let found = store.read(sql, &[(&rows).into()]).await?;
-        let mut places: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
+        let mut locations: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
         for row in &found {
-            places.entry(row.int(0)).or_default().push(usize::try_from(row.int(1)).unwrap_or_default());
+            locations.entry(row.int(0)).or_default().push(usize::try_from(row.int(1)).unwrap_or_default());
         }
-        let (events, is_whole) = read(store, keys, &places, needs_all).await?;
-        if is_whole || is_last && !needs_all {
+        let (events, is_complete) = read(store, keys, &locations, needs_all).await?;
+        if is_complete || is_last && !needs_all {
             return Ok(events);
         }
     }
-    Err(Error::Failed("the latest version of a record is not where the fence says".to_owned()))
+    Err(Error::Failed("the latest version of a record is not at the location that the `fence` table gives".to_owned()))
 }
 
 /// Reads the records at these locations. Also returns whether every pack existed.
 async fn read(
     store: &Store,
     keys: &Keys,
-    places: &BTreeMap<i64, Vec<usize>>,
+    locations: &BTreeMap<i64, Vec<usize>>,
     needs_all: bool,
 ) -> Result<(Vec<Event>, bool), Error> {
-    let (mut events, mut is_whole, packs) = (Vec::new(), true, places.keys().copied().collect::<Vec<_>>());
+    let (mut events, mut is_complete, packs) = (Vec::new(), true, locations.keys().copied().collect::<Vec<_>>());
     for part in packs.chunks(STEP) {
         let rows: Value = part.iter().map(|pack| json!([pack])).collect();
         let sql = "SELECT pack, body FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY pack";
         let found = store.read(sql, &[(&rows).into()]).await?;
-        is_whole &= found.len() == part.len();
+        is_complete &= found.len() == part.len();
         for row in &found {
             let records = match open_pack(keys, &row.text(1)) {
                 Err(error) if !needs_all => {
@@ -82,11 +82,11 @@ async fn read(
                 }
                 records => records?,
             };
-            let slots = places.get(&row.int(0)).into_iter().flatten();
+            let slots = locations.get(&row.int(0)).into_iter().flatten();
             events.extend(slots.filter_map(|slot| serde_json::from_slice::<Event>(records.get(*slot)?).ok()));
         }
     }
-    Ok((events, is_whole))
+    Ok((events, is_complete))
 }
 
 /// Returns the number and the still-current records of the first pack in `(after, last]`, or `None` if there is no such pack.
@@ -108,11 +108,12 @@ pub async fn next(store: &Store, keys: &Keys, after: i64, last: i64) -> Result<O
     };
     let events: Slots =
         records.iter().zip(0..).filter_map(|(record, slot)| Some((slot, serde_json::from_slice(record).ok()?))).collect();
-    let asked: Value = events.iter().map(|(slot, event)| json!([event.object_id(), slot])).collect();
+    let candidates: Value = events.iter().map(|(slot, event)| json!([event.object_id(), slot])).collect();
     let sql =
         "SELECT slot FROM {rows} JOIN fence ON object_id = value ->> 0 AND slot = CAST(value ->> 1 AS BIGINT) WHERE pack = $2";
-    let still: BTreeSet<i64> = store.read(sql, &[(&asked).into(), pack.into()]).await?.iter().map(|row| row.int(0)).collect();
-    Ok(Some((pack, Some(events.into_iter().filter(|(slot, _)| still.contains(slot)).collect()))))
+    let current: BTreeSet<i64> =
+        store.read(sql, &[(&candidates).into(), pack.into()]).await?.iter().map(|row| row.int(0)).collect();
+    Ok(Some((pack, Some(events.into_iter().filter(|(slot, _)| current.contains(slot)).collect()))))
 }
 
 /// Returns the newest pack number, or 0 if there is none.
@@ -128,8 +129,8 @@ pub async fn last(store: &Store) -> Result<i64, Error> {
 /// # Errors
 /// The database failed.
 pub async fn quiet_for(store: &Store) -> Result<Duration, Error> {
-    let passed = micros() - (last(store).await? >> 8);
-    Ok(Duration::from_micros(u64::try_from(passed).unwrap_or_default()))
+    let elapsed = micros() - (last(store).await? >> 8);
+    Ok(Duration::from_micros(u64::try_from(elapsed).unwrap_or_default()))
 }
 
 /// Counts the objects known only by their hash, because they predate the storage of versions.

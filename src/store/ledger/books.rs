@@ -112,20 +112,20 @@ pub async fn confirmed_books(store: &Store, date: Option<&str>) -> Result<Vec<Ba
             break;
         }
         tokio::time::sleep(PAUSE).await;
-        let again = books(store, date, waiting(store).await?).await?;
-        lines = again.into_iter().map(|line| confirmed(line, &lines)).collect();
+        let next_sample = books(store, date, waiting(store).await?).await?;
+        lines = next_sample.into_iter().map(|line| confirmed(line, &lines)).collect();
     }
     Ok(lines)
 }
 
-/// Keeps only the part of a gap that the previous sample also showed, and counts the rest as in flight. `before` must be
-/// sorted by day and system.
-fn confirmed(mut line: BalanceRow, before: &[BalanceRow]) -> BalanceRow {
-    let earlier = before.binary_search_by_key(&(&line.date, &line.system), |other| (&other.date, &other.system));
-    let seen = earlier.map_or(line.gap, |at| before[at].gap);
-    let sure = if line.gap > 0 { line.gap.min(seen.max(0)) } else { line.gap.max(seen.min(0)) };
-    line.in_flight += line.gap - sure;
-    line.gap = sure;
+/// Keeps only the part of a gap that the previous sample also showed, and counts the rest as in flight. `previous` must be sorted
+/// by day and system.
+fn confirmed(mut line: BalanceRow, previous: &[BalanceRow]) -> BalanceRow {
+    let earlier = previous.binary_search_by_key(&(&line.date, &line.system), |other| (&other.date, &other.system));
+    let previous_gap = earlier.map_or(line.gap, |index| previous[index].gap);
+    let confirmed_gap = if line.gap > 0 { line.gap.min(previous_gap.max(0)) } else { line.gap.max(previous_gap.min(0)) };
+    line.in_flight += line.gap - confirmed_gap;
+    line.gap = confirmed_gap;
     line
 }
 
@@ -135,10 +135,10 @@ pub async fn waiting(store: &Store) -> Result<u64, Error> {
     let rows = store
         .read("SELECT COALESCE(CAST(SUM(messages) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'records.%'", &[])
         .await?;
-    let seen = rows.first().map_or(0, |row| u64::try_from(row.int(0)).unwrap_or(0));
+    let queued = rows.first().map_or(0, |row| u64::try_from(row.int(0)).unwrap_or(0));
     // A database that has not been migrated yet lacks this table.
-    let unheard: u64 = process::list(store).await.unwrap_or_default().iter().map(Process::unreported_records).sum();
-    Ok(seen + unheard)
+    let unreported: u64 = process::list(store).await.unwrap_or_default().iter().map(Process::unreported_records).sum();
+    Ok(queued + unreported)
 }
 
 #[cfg(test)]
@@ -146,12 +146,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_is_what_every_look_has_seen() {
+    fn gap_is_the_part_that_every_sample_shows() {
         let gap = |gap| BalanceRow { received: 10, delivered: 10 - gap, gap, ..BalanceRow::default() };
         for (before, now, expected) in [(0, 5, 0), (5, 3, 3), (2, 5, 2), (5, 0, 0), (-1, 2, 0), (-2, -1, -1)] {
             let line = confirmed(gap(now), &[gap(before)]);
             assert_eq!((line.gap, line.in_flight), (expected, now - expected), "{before} then {now}");
         }
-        assert_eq!(confirmed(gap(4), &[]).gap, 4, "a line that was not there before waits for the next look");
+        assert_eq!(confirmed(gap(4), &[]).gap, 4, "a new row keeps its gap until the next sample");
     }
 }

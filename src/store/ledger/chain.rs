@@ -108,7 +108,7 @@ impl Chain {
                 appended.each(entries);
             }
         }
-        let PendingRows { seq, hash, rows, near, .. } = appended;
+        let PendingRows { seq, hash, rows, near: pack_index, .. } = appended;
         tx.put(
             "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
              SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
@@ -116,7 +116,7 @@ impl Chain {
             [rows.into(), self.name.as_str().into(), at.into()],
         )
         .await?;
-        near.write(tx, &self.name).await?;
+        pack_index.write(tx, &self.name).await?;
         if is_foreign {
             Box::pin(unverified_head::save_checkpoint(tx, &self.name, old, at)).await?;
         }
@@ -188,11 +188,11 @@ impl PendingRows<'_> {
     }
 
     fn together<B: Serialize>(&mut self, entries: &[Entry<B>]) -> Result<(), crate::Error> {
-        let (before, mut lines, mut text) = (self.hash.clone(), Pack::default(), Vec::new());
+        let (previous_hash, mut lines, mut text) = (self.hash.clone(), Pack::default(), Vec::new());
         for entry in entries {
             self.next(entry, &mut text).iter().try_for_each(|column| lines.push(column.as_bytes()))?;
         }
-        self.row([packed::KIND, "", "", "", "", &packed::body(&before, &lines)?]);
+        self.row([packed::KIND, "", "", "", "", &packed::body(&previous_hash, &lines)?]);
         self.near.add(self.seq, entries.iter().map(|entry| entry.event_id.as_str()));
         Ok(())
     }
@@ -228,7 +228,7 @@ pub fn head_text(chain: &str, seq: i64, hash: &str) -> String {
 
 /// Hashes a row: SHA-256 over the previous hash, the sequence number, the time and each length-prefixed column. The result is
 /// encoded so that it never looks like an ID number.
-pub fn row_hash(before: &str, chain: &str, (seq, at): (i64, i64), columns: [&str; 6]) -> String {
-    let beginning = [before.as_bytes(), &seq.to_be_bytes(), &at.to_be_bytes()].concat();
-    unlike_numbers(&sha256(&framed(&beginning, std::iter::once(chain).chain(columns))))
+pub fn row_hash(previous_hash: &str, chain: &str, (seq, at): (i64, i64), columns: [&str; 6]) -> String {
+    let prefix = [previous_hash.as_bytes(), &seq.to_be_bytes(), &at.to_be_bytes()].concat();
+    unlike_numbers(&sha256(&framed(&prefix, std::iter::once(chain).chain(columns))))
 }

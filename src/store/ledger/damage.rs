@@ -22,21 +22,21 @@ pub(super) struct CheckedRow {
 impl CheckedRow {
     /// Checks a row of the original query.
     fn plain(row: Row, kinds: &'static str) -> Self {
-        let is_whole = kinds.char_indices().all(|(column, kind)| match kind {
+        let is_intact = kinds.char_indices().all(|(column, kind)| match kind {
             't' => row.checked::<Option<&str>>(column).is_some(),
             _ => is_number(&row, column),
         });
-        Self { row, kinds, is_whole }
+        Self { row, kinds, is_whole: is_intact }
     }
 
     /// Checks a row of the [`as_bytes`] query.
     fn of_bytes(row: Row, kinds: &'static str) -> Self {
-        let is_whole = row.int(kinds.len()) == 1
+        let is_intact = row.int(kinds.len()) == 1
             && kinds.char_indices().all(|(column, kind)| match kind {
                 't' => str::from_utf8(row.checked::<&[u8]>(column).unwrap_or_default()).is_ok(),
                 _ => is_number(&row, column),
             });
-        Self { row, kinds, is_whole }
+        Self { row, kinds, is_whole: is_intact }
     }
 
     /// Empty when NULL.
@@ -53,7 +53,7 @@ impl CheckedRow {
     /// Builds the error for a damaged row. Its location is the first column, and the second if that is a number.
     pub fn fault(&self, table: &str) -> Fault {
         let fault = Fault::new(BROKEN, format!("a row of `{table}` has a damaged value"));
-        let fault = fault.in_file(self.text(0)).hint("compare with a backup of the store");
+        let fault = fault.in_file(self.text(0)).hint("compare with a backup of the database");
         if self.kinds.starts_with("tn") { fault.at_row(self.int(1).unsigned_abs()) } else { fault }
     }
 }
@@ -64,8 +64,8 @@ fn is_number(row: &Row, column: usize) -> bool {
 
 /// Like [`Store::read`], but flags damaged rows instead of failing.
 pub(super) async fn read(store: &Store, kinds: &'static str, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
-    let answer = Box::pin(store.read(sql, args)).await;
-    Box::pin(check_rows(answer, store, kinds, sql, args)).await
+    let result = Box::pin(store.read(sql, args)).await;
+    Box::pin(check_rows(result, store, kinds, sql, args)).await
 }
 
 /// Like [`Store::read_if_there`], but flags damaged rows instead of failing.
@@ -76,8 +76,8 @@ pub(super) async fn read_if_there(
     sql: &str,
     args: &[Arg],
 ) -> Result<Vec<CheckedRow>, Error> {
-    let answer = Box::pin(store.read_if_there(table, sql, args)).await;
-    Box::pin(check_rows(answer, store, kinds, sql, args)).await
+    let result = Box::pin(store.read_if_there(table, sql, args)).await;
+    Box::pin(check_rows(result, store, kinds, sql, args)).await
 }
 
 /// Returns all rows, or the error of the first damaged one. For results that would be wrong without one of them.
@@ -96,14 +96,14 @@ pub(super) fn distinct_values_sql(table: &str, column: &str, columns: &str) -> S
 }
 
 async fn check_rows(
-    answer: Result<Vec<Row>, Error>,
+    result: Result<Vec<Row>, Error>,
     store: &Store,
     kinds: &'static str,
     sql: &str,
     args: &[Arg],
 ) -> Result<Vec<CheckedRow>, Error> {
     let is_sqlite = store.backend() == Backend::Sqlite;
-    match answer {
+    match result {
         Ok(rows) => {
             let rows: Vec<CheckedRow> = rows.into_iter().map(|row| CheckedRow::plain(row, kinds)).collect();
             if !is_sqlite || rows.iter().all(|row| row.is_whole) {
@@ -122,14 +122,19 @@ async fn check_rows(
 /// Wraps a SQLite query to return text as bytes, plus a last column that says whether all values have the right type. Correct
 /// bytes with a wrong type are damage too, because no search finds them.
 fn as_bytes(kinds: &str, sql: &str) -> String {
-    let (mut names, mut values, mut fit) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut names, mut values, mut type_checks) = (Vec::new(), Vec::new(), Vec::new());
     for (column, kind) in kinds.char_indices() {
-        let (cast, own) = if kind == 't' { ("BLOB", "text") } else { ("INTEGER", "integer") };
+        let (cast, type_name) = if kind == 't' { ("BLOB", "text") } else { ("INTEGER", "integer") };
         names.push(format!("c{column}"));
         values.push(format!("CAST(c{column} AS {cast})"));
-        fit.push(format!("typeof(c{column}) IN ('{own}', 'null')"));
+        type_checks.push(format!("typeof(c{column}) IN ('{type_name}', 'null')"));
     }
-    format!("WITH answer({}) AS ({sql}) SELECT {}, {} FROM answer", names.join(", "), values.join(", "), fit.join(" AND "))
+    format!(
+        "WITH answer({}) AS ({sql}) SELECT {}, {} FROM answer",
+        names.join(", "),
+        values.join(", "),
+        type_checks.join(" AND ")
+    )
 }
 
 #[cfg(test)]
@@ -142,7 +147,7 @@ mod tests {
         ledger::{full_chain, root, trace, verify::verify_by},
     };
 
-    /// A chain `operator` of three rows with a root, and rows of other tables that speak of an event `e` and a delivery.
+    /// Creates a chain `operator` with three rows and a root, and rows in other tables for an event `e` and a delivery.
     async fn filled(dir: &std::path::Path, keys: &Keys) -> Store {
         let store = Store::scratch(dir).await.unwrap();
         let mut tx = store.begin().await.unwrap();
@@ -164,31 +169,31 @@ mod tests {
         store
     }
 
-    /// Most of these ended a command with a panic, or with "run `civilhub migrate`" and no place.
+    /// A damaged value must give an error with its location, not a panic or a hint to migrate.
     #[tokio::test]
-    async fn a_damaged_value_is_a_fault_with_its_place_and_the_other_chains_are_verified() {
+    async fn damaged_value_is_located_and_other_chains_are_verified() {
         let values = ["x'61fd'", "CAST(x'61fd' AS TEXT)", "2.5", "9223372036854775807"];
-        for (table, column, values, told) in [
+        for (table, column, values, expected) in [
             ("ledger_root", "root", &values[..2], "ledger_root:1:"),
             ("ledger_root", "seq", &values[..], "ledger_root:"),
             ("receipt", "subscription", &values[..2], "a\u{fffd}: a row of `receipt`"),
-            ("ledger_head", "hash", &values[..2], "operator:3: a signed end or checkpoint cannot be read"),
-            ("ledger_checkpoint", "chain", &values[..2], "a\u{fffd}:2: a signed end or checkpoint cannot be read"),
-            ("ledger_checkpoint", "seq", &values[..], "a signed end or checkpoint cannot be read"),
+            ("ledger_head", "hash", &values[..2], "operator:3: a signed head or checkpoint cannot be read"),
+            ("ledger_checkpoint", "chain", &values[..2], "a\u{fffd}:2: a signed head or checkpoint cannot be read"),
+            ("ledger_checkpoint", "seq", &values[..], "a signed head or checkpoint cannot be read"),
             ("ledger_part", "last", &values[..], "deliver.bank:1: a row of `ledger_part`"),
             ("ledger_part", "file", &values[..2], "deliver.bank:1: a row of `ledger_part`"),
-            ("ledger", "chain", &values[..2], "a\u{fffd}:2: this is the first row whose `chain` is no text"),
-            ("ledger", "seq", &values[..], "deliver.bank: the store has a row whose `seq` is no whole number"),
+            ("ledger", "chain", &values[..2], "a\u{fffd}:2: this is the first row whose `chain` is not text"),
+            ("ledger", "seq", &values[..], "deliver.bank: the database has a row whose `seq` is not an integer"),
         ] {
             for value in values {
                 let (dir, keys) = (tempfile::tempdir().unwrap(), Keys::dry_run());
                 let store = Box::pin(filled(dir.path(), &keys)).await;
-                let which = if table == "ledger" { "event_id = 'e'" } else { "true" };
-                let change = format!("UPDATE {table} SET {column} = {value} WHERE {which}");
+                let condition = if table == "ledger" { "event_id = 'e'" } else { "true" };
+                let change = format!("UPDATE {table} SET {column} = {value} WHERE {condition}");
                 store.write(&change, &[]).await.unwrap();
                 let report = Box::pin(verify_by(&store, &keys.signers())).await.unwrap();
-                assert!(report.faults.iter().any(|fault| fault.to_string().contains(told)), "{change}: {report:?}");
-                // The last row does not fit a head with another hash.
+                assert!(report.faults.iter().any(|fault| fault.to_string().contains(expected)), "{change}: {report:?}");
+                // The last row does not match a head with a different hash.
                 assert_eq!(report.rows, if table == "ledger_head" { 2 } else { 3 }, "{change}");
                 root::store_if_due(&store, &keys).await.unwrap();
                 assert!(full_chain::chains(&store).await.unwrap().contains("operator"), "{change}");
@@ -196,10 +201,9 @@ mod tests {
         }
     }
 
-    /// It panicked.
     #[tokio::test]
-    async fn a_trace_names_the_damaged_row_that_it_needs() {
-        for (change, id, told) in [
+    async fn trace_reports_the_damaged_row_it_needs() {
+        for (change, id, expected) in [
             ("ledger SET at = 'x' WHERE event_id = 'e'", "e", "deliver.bank:2: a row of `ledger`"),
             ("receipt SET at = 'x'", "457fda45d9f3f8809f761ca367b10e32", "10e32: a row of `receipt`"),
         ] {
@@ -207,7 +211,7 @@ mod tests {
             let store = Box::pin(filled(dir.path(), &Keys::dry_run())).await;
             store.write(&format!("UPDATE {change}"), &[]).await.unwrap();
             let fault = Box::pin(trace::trace(&store, id)).await.unwrap_err().fault();
-            assert!(fault.code == BROKEN && fault.to_string().contains(told), "{change}: {fault}");
+            assert!(fault.code == BROKEN && fault.to_string().contains(expected), "{change}: {fault}");
         }
     }
 }

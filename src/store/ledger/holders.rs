@@ -58,18 +58,18 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
     let versions = versions(store, objects).await?;
     let events: BTreeSet<String> = versions.keys().cloned().collect();
     let lines = in_order(line::stored(store, &events, line::may_contain_received).await?);
-    let mut gone = BTreeMap::new();
+    let mut withdrawn = BTreeMap::new();
     for line in lines.iter().filter(|line| line.is(Kind::Received)) {
         let Some(object) = versions.get(&line.event_id) else { continue };
-        let said = line.body_json();
-        for to in said["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str()) {
-            gone.insert((object.clone(), to.to_owned()), false);
+        let body = line.body_json();
+        for to in body["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str()) {
+            withdrawn.insert((object.clone(), to.to_owned()), false);
         }
-        for (to, _) in said["withdrawn"].as_object().into_iter().flatten() {
-            gone.insert((object.clone(), to.clone()), true);
+        for (to, _) in body["withdrawn"].as_object().into_iter().flatten() {
+            withdrawn.insert((object.clone(), to.clone()), true);
         }
     }
-    Ok(gone)
+    Ok(withdrawn)
 }
 
 /// Returns the receipts of the withdrawals of the versions in `lines`. They are found by object, because a withdrawal names
@@ -80,23 +80,23 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
 pub async fn withdrawals(store: &Store, lines: &[LedgerRow]) -> Result<Vec<LedgerRow>, Error> {
     let objects: BTreeSet<String> = objects::of(store, lines).await?.into_values().collect();
     let versions = versions(store, &Vec::from_iter(objects)).await?;
-    let meant: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
+    let wanted: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
     let all: Vec<String> = versions.keys().cloned().collect();
     let mut found: BTreeMap<&str, Holders> = BTreeMap::new();
     let (mut events, mut deliveries) = (Vec::new(), BTreeSet::new());
     for line in in_order(line::received(store, all).await?) {
         let Some(object) = versions.get(&line.event_id) else { continue };
-        let (holders, said) = (found.entry(object.as_str()).or_default(), line.body_json());
-        for (to, delivery) in said["withdrawn"].as_object().into_iter().flatten() {
-            if holders.get(to).is_some_and(|holder| meant.contains(holder.event.as_str())) {
+        let (holders, body) = (found.entry(object.as_str()).or_default(), line.body_json());
+        for (to, delivery) in body["withdrawn"].as_object().into_iter().flatten() {
+            if holders.get(to).is_some_and(|holder| wanted.contains(holder.event.as_str())) {
                 // The source's own delete may have served as the withdrawal.
                 let cause = EventId::new(line.event_id.as_str());
-                events.push(cause.withdrawal(said["occurrence"].as_str().unwrap_or_default(), to).to_string());
+                events.push(cause.withdrawal(body["occurrence"].as_str().unwrap_or_default(), to).to_string());
                 events.push(line.event_id.clone());
                 deliveries.extend(delivery.as_str().map(str::to_owned));
             }
         }
-        apply_received(holders, &line.event_id, &said);
+        apply_received(holders, &line.event_id, &body);
     }
     let mut receipts = line::of(store, events).await?;
     receipts.retain(|line| {
@@ -124,15 +124,15 @@ pub fn is_opaque(body: &Value, receiver: &str) -> bool {
     body["opaque"].as_array().is_some_and(|receivers| receivers.iter().any(|slug| slug == receiver))
 }
 
-fn apply_received(holders: &mut Holders, event: &str, said: &Value) {
+fn apply_received(holders: &mut Holders, event: &str, body: &Value) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    for to in said["to"].as_array().into_iter().flatten() {
+    for to in body["to"].as_array().into_iter().flatten() {
         let (agreement, purpose) = (text(&to[1]), text(&to[2]));
-        let (receiver, division) = (text(&to[0]), text(&said["division"]));
-        let is_opaque = is_opaque(said, &receiver);
+        let (receiver, division) = (text(&to[0]), text(&body["division"]));
+        let is_opaque = is_opaque(body, &receiver);
         holders.insert(receiver, Holder { event: event.to_owned(), division, agreement, purpose, is_opaque });
     }
-    holders.retain(|receiver, _| said["withdrawn"].get(receiver).is_none());
+    holders.retain(|receiver, _| body["withdrawn"].get(receiver).is_none());
 }
 
 #[cfg(test)]
@@ -140,13 +140,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_was_set_back_does_not_change_what_came_last() {
+    fn clock_set_back_does_not_change_the_order() {
         let line = |(chain, seq, at): (&str, i64, i64)| {
             let [kind, event_id, system, bookdate, dataset, body, hash]: [String; 7] = Default::default();
             LedgerRow { chain: chain.to_owned(), seq, at, kind, event_id, system, bookdate, dataset, body, hash }
         };
         let by_time = [("b", 1, 5), ("a", 3, 10), ("a", 1, 20), ("a", 2, 30), ("b", 2, 40)];
-        let places: Vec<String> = in_order(by_time.map(line).into()).iter().map(LedgerRow::proof).collect();
-        assert_eq!(places, ["b#1", "a#1", "a#2", "a#3", "b#2"]);
+        let references: Vec<String> = in_order(by_time.map(line).into()).iter().map(LedgerRow::proof).collect();
+        assert_eq!(references, ["b#1", "a#1", "a#2", "a#3", "b#2"]);
     }
 }

@@ -19,31 +19,35 @@ pub struct InternalEvent<'a> {
 
 /// Counts internal events for reconciliation, once per occurrence, and links them to their persons. Call it in the
 /// transaction that marks them as published.
-pub async fn count(tx: &mut Tx, told: &[InternalEvent<'_>]) -> Result<(), Error> {
-    let once: BTreeMap<&str, &InternalEvent<'_>> = told.iter().map(|one| (one.event.occurrence.as_str(), one)).collect();
-    if once.is_empty() {
+pub async fn count(tx: &mut Tx, events: &[InternalEvent<'_>]) -> Result<(), Error> {
+    let unique: BTreeMap<&str, &InternalEvent<'_>> =
+        events.iter().map(|internal| (internal.event.occurrence.as_str(), internal)).collect();
+    if unique.is_empty() {
         return Ok(());
     }
-    let row = |one: &&InternalEvent<'_>| {
-        let event = one.event;
-        json!([event.occurrence, event.system().as_str(), event.bookdate, one.receivers.len()])
+    let row = |internal: &&InternalEvent<'_>| {
+        let event = internal.event;
+        json!([event.occurrence, event.system().as_str(), event.bookdate, internal.receivers.len()])
     };
     // Sorted in the order that [`super::arrival`] requires.
-    let rows: Vec<Value> = once.values().map(row).collect();
+    let rows: Vec<Value> = unique.values().map(row).collect();
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                SELECT value ->> 0, value ->> 1, value ->> 2, 'dispatched', CAST(value ->> 3 AS BIGINT), 0 FROM {rows} WHERE true \
                ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open";
     tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
-    let owes = once.values().flat_map(|one| one.receivers.iter().map(|receiver| (*receiver, 1)));
-    outstanding::add(tx, &owes.collect::<Vec<_>>()).await?;
+    let increments = unique.values().flat_map(|internal| internal.receivers.iter().map(|receiver| (*receiver, 1)));
+    outstanding::add(tx, &increments.collect::<Vec<_>>()).await?;
     let mut days: BTreeMap<(String, &str), i64> = BTreeMap::new();
-    for one in once.values() {
-        *days.entry((one.event.system().as_str().to_owned(), one.event.bookdate.as_str())).or_default() += 1;
+    for internal in unique.values() {
+        *days.entry((internal.event.system().as_str().to_owned(), internal.event.bookdate.as_str())).or_default() += 1;
     }
     for ((system, day), records) in &days {
         source_counts::add(tx, system, day, (*records, 0)).await?;
     }
-    let named = once.values().flat_map(|one| one.persons.iter().map(|person| (*person, one.event.id.as_str()))).collect();
+    let named = unique
+        .values()
+        .flat_map(|internal| internal.persons.iter().map(|person| (*person, internal.event.id.as_str())))
+        .collect();
     name_persons(tx, named).await
 }
 

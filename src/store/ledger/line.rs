@@ -87,9 +87,9 @@ impl LedgerRow {
     }
 
     /// Computes this row's hash, given the previous hash and its sequence number.
-    pub(super) fn hash_after(&self, before: &str, seq: i64) -> String {
+    pub(super) fn hash_after(&self, previous_hash: &str, seq: i64) -> String {
         let columns = [&self.kind, &self.event_id, &self.system, &self.bookdate, &self.dataset, &self.body].map(String::as_str);
-        row_hash(before, &self.chain, (seq, self.at), columns)
+        row_hash(previous_hash, &self.chain, (seq, self.at), columns)
     }
 }
 
@@ -109,8 +109,8 @@ pub async fn stored(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -
     let columns = LedgerRow::COLUMNS;
     let sql = format!("SELECT {columns} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");
     // Packs and rows without an event have an empty event id.
-    let asked = Arg::rows(events.iter().filter(|event| !event.is_empty()));
-    let rows = damage::read(store, LedgerRow::KINDS, &sql, &[asked]).await?;
+    let ids = Arg::rows(events.iter().filter(|event| !event.is_empty()));
+    let rows = damage::read(store, LedgerRow::KINDS, &sql, &[ids]).await?;
     let mut lines: Vec<LedgerRow> = damage::require_intact("ledger", rows)?.iter().map(LedgerRow::of).collect();
     lines.extend(pack_index::lines(store, events, chains).await?);
     Ok(lines)
@@ -167,8 +167,8 @@ pub async fn of_persons<S: AsRef<str>>(
 ) -> Result<Vec<(String, LedgerRow)>, Error> {
     let sql =
         "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0 WHERE e.records <> ''";
-    let asked: Vec<String> = keys.into_iter().map(|key| key.as_ref().to_owned()).collect();
-    let rows = damage::read(store, "tt", sql, &[Arg::rows(asked)]).await?;
+    let person_keys: Vec<String> = keys.into_iter().map(|key| key.as_ref().to_owned()).collect();
+    let rows = damage::read(store, "tt", sql, &[Arg::rows(person_keys)]).await?;
     let keys = damage::require_intact("person_event", rows)?.iter().map(|row| (row.text(0), row.text(1))).collect();
     with_person_keys(store, keys).await
 }
@@ -183,8 +183,8 @@ pub async fn with_person_keys(store: &Store, mut keys: Vec<(String, String)>) ->
     let lines = of(store, keys.iter().map(|(event, _)| event)).await?;
     let named = |line: LedgerRow| {
         let first = keys.partition_point(|(event, _)| *event < line.event_id);
-        let own: Vec<_> = keys[first..].iter().take_while(|(event, _)| *event == line.event_id).collect();
-        own.into_iter().map(|(_, key)| (key.clone(), line.clone())).collect::<Vec<_>>()
+        let matching: Vec<_> = keys[first..].iter().take_while(|(event, _)| *event == line.event_id).collect();
+        matching.into_iter().map(|(_, key)| (key.clone(), line.clone())).collect::<Vec<_>>()
     };
     Ok(lines.into_iter().flat_map(named).collect())
 }

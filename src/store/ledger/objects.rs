@@ -43,19 +43,19 @@ pub async fn schemas(store: &Store, events: &[EventIdentity<'_>], later: &[u32])
         return Ok(named);
     }
     let first: BTreeSet<String> = events.iter().zip(&named).map(|(event, schema)| object(*event, schema)).collect();
-    let known = versions(store, &Vec::from_iter(first)).await?;
-    let mut maybe = Vec::new();
-    for (place, event) in events.iter().enumerate().filter(|(_, event)| !known.contains_key(event[0])) {
+    let stored = versions(store, &Vec::from_iter(first)).await?;
+    let mut candidates = Vec::new();
+    for (index, event) in events.iter().enumerate().filter(|(_, event)| !stored.contains_key(event[0])) {
         for major in later {
             let schema = format!("{}/v{major}", event[2]);
-            maybe.push((place, object(*event, &schema), schema));
+            candidates.push((index, object(*event, &schema), schema));
         }
     }
-    let asked: BTreeSet<String> = maybe.iter().map(|(_, name, _)| name.clone()).collect();
-    let known = versions(store, &Vec::from_iter(asked)).await?;
-    for (place, name, schema) in maybe {
-        if known.get(events[place][0]) == Some(&name) {
-            named[place] = schema;
+    let candidate_ids: BTreeSet<String> = candidates.iter().map(|(_, name, _)| name.clone()).collect();
+    let stored = versions(store, &Vec::from_iter(candidate_ids)).await?;
+    for (index, name, schema) in candidates {
+        if stored.get(events[index][0]) == Some(&name) {
+            named[index] = schema;
         }
     }
     Ok(named)
@@ -82,9 +82,9 @@ fn object([event, system, _, subject]: EventIdentity<'_>, schema: &str) -> Strin
 mod tests {
     use super::*;
 
-    /// A citizen's view looked for withdrawals among the objects of version 1 alone.
+    /// Objects of later schema versions must be found too, or a citizen's view misses their withdrawals.
     #[tokio::test]
-    async fn a_row_speaks_of_the_object_under_which_its_event_is_known() {
+    async fn row_resolves_to_the_object_that_has_its_event() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let name = |schema: &str| object_of("", "/systems/hall", schema, "k1");

@@ -9,7 +9,7 @@ use super::{damage, line::LedgerRow, packed, verify::BROKEN};
 use crate::{Arg, Error, Rows, Store, Tx};
 use base::error::Fault;
 
-/// The length of the id prefix that 256 neighbours share. `PLACE` is the length of the full locality prefix.
+/// The length of the id prefix that 256 neighbours share. `LOCALITY_PREFIX_LEN` is the length of the full locality prefix.
 const NEAR: usize = 11;
 const PLACE: usize = 13;
 /// The length of the id suffix that distinguishes an event from its neighbours. A false positive costs one pack read.
@@ -25,29 +25,29 @@ impl PackIndex {
     /// Indexes the pack at `seq` under the event ids of its rows.
     pub fn add<'e>(&mut self, seq: i64, events: impl Iterator<Item = &'e str>) {
         let events = Vec::from_iter(events.collect::<BTreeSet<_>>());
-        for near in events.chunk_by(|one, other| head(one, NEAR) == head(other, NEAR)) {
+        for neighbours in events.chunk_by(|one, other| head(one, NEAR) == head(other, NEAR)) {
             // Keys without digits all have the same prefix. Index those by full id, or a lookup for one would match all.
-            let places = near.chunk_by(|one, other| head(one, PLACE) == head(other, PLACE)).count();
-            if places > 1 && places * 2 >= near.len() {
-                self.0.insert((head(near[0], NEAR).to_owned(), seq), near.iter().map(|event| tail(event)).collect());
+            let prefixes = neighbours.chunk_by(|one, other| head(one, PLACE) == head(other, PLACE)).count();
+            if prefixes > 1 && prefixes * 2 >= neighbours.len() {
+                self.0.insert((head(neighbours[0], NEAR).to_owned(), seq), neighbours.iter().map(|event| tail(event)).collect());
             } else {
-                self.0.extend(near.iter().map(|event| (((*event).to_owned(), seq), tail(event).to_owned())));
+                self.0.extend(neighbours.iter().map(|event| (((*event).to_owned(), seq), tail(event).to_owned())));
             }
         }
     }
 
     /// Expands the packs among `rows`. Returns all ledger rows and the index of those packs.
     pub fn unpack(rows: Vec<LedgerRow>) -> (Vec<LedgerRow>, Self) {
-        let (mut all, mut near) = (Vec::new(), Self::default());
+        let (mut all, mut index) = (Vec::new(), Self::default());
         for row in rows {
             if let Some(lines) = packed::lines(&row) {
-                near.add(row.seq, lines.iter().map(|line| line.event_id.as_str()));
+                index.add(row.seq, lines.iter().map(|line| line.event_id.as_str()));
                 all.extend(lines);
             } else {
                 all.push(row);
             }
         }
-        (all, near)
+        (all, index)
     }
 
     fn args(&self, chain: &str) -> Option<[Arg; 2]> {
@@ -87,11 +87,11 @@ fn tail(id: &str) -> &str {
 
 /// Returns the packed rows of these events, from the chains that `chains` accepts.
 pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<LedgerRow>, Error> {
-    let asked: Rows = events.iter().flat_map(|event| [event, head(event, NEAR)].map(|near| (near, tail(event)))).collect();
+    let keys: Rows = events.iter().flat_map(|event| [event, head(event, NEAR)].map(|prefix| (prefix, tail(event)))).collect();
     // `replace` is the only literal substring search that both databases have.
     let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
                WHERE n.near = value ->> 0 AND replace(n.tails, value ->> 1, '') <> n.tails";
-    let packs = damage::read_if_there(store, "ledger_near", "tn", sql, &[asked.into()]).await?;
+    let packs = damage::read_if_there(store, "ledger_near", "tn", sql, &[keys.into()]).await?;
     let mut packs = damage::require_intact("ledger_near", packs)?;
     packs.retain(|pack| chains(&pack.text(0)));
     let (columns, mut found) = (LedgerRow::COLUMNS, Vec::new());
@@ -99,8 +99,8 @@ pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&
         "SELECT {columns} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
     );
     for packs in packs.chunks(STEP) {
-        let asked = Arg::rows(packs.iter().map(|pack| (pack.text(0), pack.int(1))));
-        let rows = damage::read(store, LedgerRow::KINDS, &sql, &[asked]).await?;
+        let keys = Arg::rows(packs.iter().map(|pack| (pack.text(0), pack.int(1))));
+        let rows = damage::read(store, LedgerRow::KINDS, &sql, &[keys]).await?;
         for row in damage::require_intact("ledger", rows)?.iter().map(LedgerRow::of) {
             let lines = packed::lines(&row).ok_or_else(|| modified_pack_error(&row))?;
             found.extend(lines.into_iter().filter(|line| events.contains(&line.event_id)));
@@ -111,7 +111,8 @@ pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&
 
 /// Builds the error for a modified pack. Skipping the pack would give a wrong answer.
 fn modified_pack_error(row: &LedgerRow) -> Error {
-    let fault = Fault::new(BROKEN, "the rows that end here were changed").in_file(&row.chain).at_row(row.seq.unsigned_abs());
+    let fault =
+        Fault::new(BROKEN, "the pack that ends at this row was modified").in_file(&row.chain).at_row(row.seq.unsigned_abs());
     Error::Unfit(Box::new(fault.hint("see `civilhub ledger verify`")))
 }
 
@@ -126,13 +127,13 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_share_a_row() {
+    fn neighbouring_ids_share_an_index_row() {
         let events = ["e5cc2582-a48b-bbbb", "e5cc2582-a48a-aaaa", "e5cc2582-a48a-aaaa", "e5cc2582-a500-cccc", "x"];
         assert_eq!(rows(&events), ["e5cc2582-a4 aaaabbbb", "e5cc2582-a500-cccc cccc", "x x"]);
     }
 
     #[test]
-    fn those_of_one_place_do_not() {
+    fn ids_with_the_same_locality_prefix_get_separate_rows() {
         assert_eq!(rows(&["e5cc2582-a000-aaaa", "e5cc2582-a000-bbbb"]), ["e5cc2582-a000-aaaa aaaa", "e5cc2582-a000-bbbb bbbb"]);
     }
 }

@@ -25,9 +25,9 @@ struct Body<'a> {
 }
 
 /// Builds the `body` column of a pack row.
-pub(super) fn body(before: &str, lines: &Pack) -> Result<String, Error> {
+pub(super) fn body(previous_hash: &str, lines: &Pack) -> Result<String, Error> {
     let lines = STANDARD.encode(lines.compressed()?);
-    serde_json::to_string(&Body { before, lines: &lines }).map_err(|error| Error::Failed(error.to_string()))
+    serde_json::to_string(&Body { before: previous_hash, lines: &lines }).map_err(|error| Error::Failed(error.to_string()))
 }
 
 /// Unpacks a pack row. Returns `None` if it is not a pack, if the entries do not produce its hash, or if its other columns,
@@ -42,8 +42,8 @@ pub(super) fn lines(row: &LedgerRow) -> Option<Vec<LedgerRow>> {
     let (first, mut lines) =
         (row.seq.checked_sub(i64::try_from(all.len()).ok()? - 1)?, Vec::<LedgerRow>::with_capacity(all.len()));
     for (columns, seq) in all.iter().zip(first..=row.seq) {
-        let before = lines.last().map_or(body.before, |line| &line.hash);
-        let hash = super::chain::row_hash(before, &row.chain, (seq, row.at), *columns);
+        let previous_hash = lines.last().map_or(body.before, |line| &line.hash);
+        let hash = super::chain::row_hash(previous_hash, &row.chain, (seq, row.at), *columns);
         let [kind, event_id, system, bookdate, dataset, body] = columns.map(str::to_owned);
         lines.push(LedgerRow {
             chain: row.chain.clone(),

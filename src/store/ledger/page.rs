@@ -30,7 +30,7 @@ pub(super) async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
     if store.backend() != Backend::Sqlite {
         return Ok(Vec::new());
     }
-    let fault = |text: &str, chain: &str| Fault::new(BROKEN, text).in_file(chain).hint("it was inserted or changed");
+    let fault = |text: &str, chain: &str| Fault::new(BROKEN, text).in_file(chain).hint("the row was inserted or modified");
     let mut faults = Vec::new();
     let sql = damage::distinct_values_sql(
         "ledger",
@@ -39,12 +39,12 @@ pub(super) async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
     );
     for row in damage::read(store, "tn", &sql, &[damage::MAX_NUMBER.into()]).await? {
         if !row.is_whole {
-            faults.push(fault("this is the first row whose `chain` is no text", &row.text(0)).at_row(row.int(1).unsigned_abs()));
+            faults.push(fault("this is the first row whose `chain` is not text", &row.text(0)).at_row(row.int(1).unsigned_abs()));
         }
     }
     for chain in chains(store).await? {
         if last(store, &chain).await?.is_some_and(|row| !row.is_whole) {
-            faults.push(fault("the store has a row whose `seq` is no whole number", &chain));
+            faults.push(fault("the database has a row whose `seq` is not an integer", &chain));
         }
     }
     Ok(faults)
@@ -139,9 +139,9 @@ pub async fn first_since(store: &Store, chain: &str, moment: i64) -> Result<i64,
 mod tests {
     use super::*;
 
-    /// One flipped bit ended a verification with "run `civilhub migrate`", and it named no place at all.
+    /// One flipped bit must not abort a verification without a location.
     #[tokio::test]
-    async fn a_row_that_cannot_be_decoded_is_read_as_such() {
+    async fn undecodable_row_is_returned_as_unreadable() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
@@ -149,16 +149,16 @@ mod tests {
         for seq in 1..=4_i64 {
             store.write(sql, &[seq.into()]).await.unwrap();
         }
-        let whole: Vec<LedgerRow> = before(&store, "router.0", 5, LINES).await.unwrap().into_iter().rev().collect();
-        assert_eq!(entries_after(&store, "router.0", 0, LINES).await.unwrap(), whole);
-        // Values of other types come first: they do not fail the statement.
+        let intact: Vec<LedgerRow> = before(&store, "router.0", 5, LINES).await.unwrap().into_iter().rev().collect();
+        assert_eq!(entries_after(&store, "router.0", 0, LINES).await.unwrap(), intact);
+        // Wrong types come first, because they do not fail the statement.
         for (change, unreadable) in [
             ("at = '7h' WHERE seq = 1", 1_usize),
             ("event_id = CAST(event_id AS BLOB) WHERE seq = 2", 2),
             ("body = CAST(x'7bfd' AS TEXT) WHERE seq = 3", 3),
         ] {
             store.write(&format!("UPDATE ledger SET {change}"), &[]).await.unwrap();
-            let mut expected = whole.clone();
+            let mut expected = intact.clone();
             for line in &mut expected[..unreadable] {
                 *line = LedgerRow::unreadable("router.0", line.seq, "h");
             }
@@ -168,7 +168,7 @@ mod tests {
         std::assert_matches!(
             entries_after(&store, "router.0", 0, LINES).await,
             Err(Error::Failed(_)),
-            "a failure is no broken row"
+            "a failed statement is not a damaged row"
         );
     }
 }

@@ -86,7 +86,7 @@ impl Receipts {
     async fn find_parts(&mut self) -> Result<(), Error> {
         let chain = format!("deliver.{}", self.subscription);
         for part in archive::during(&self.store, &chain, self.time.start, self.time.end).await? {
-            if self.parts.iter().all(|(known, _)| known.first != part.first) {
+            if self.parts.iter().all(|(loaded, _)| loaded.first != part.first) {
                 let lines = part.lines(&self.store).await?;
                 let times: BTreeSet<i64> = lines.iter().map(|line| line.at).filter(|at| self.time.contains(at)).collect();
                 self.parts.push((part, times.first().zip(times.last()).map_or(0..0, |(first, last)| *first..*last + 1)));
@@ -97,29 +97,29 @@ impl Receipts {
 
     /// Adds the slice's receipts that exist only in the archive.
     async fn add_forgotten(&self, receipts: &mut Vec<Receipt>, slice: &Range<i64>) -> Result<(), Error> {
-        let mut proven = Vec::new();
+        let mut archived = Vec::new();
         for (part, time) in &self.parts {
             if overlaps(time, slice) {
                 let lines = part.lines(&self.store).await?;
-                proven.extend(
+                archived.extend(
                     lines.iter().filter(|line| line.is(Kind::Delivered) && slice.contains(&line.at)).filter_map(from_ledger_row),
                 );
             }
         }
-        if proven.is_empty() {
+        if archived.is_empty() {
             return Ok(());
         }
-        let mut known: BTreeSet<String> = receipts.iter().map(|receipt| receipt.delivery.clone()).collect();
-        proven.retain(|receipt| known.insert(receipt.delivery.clone()));
+        let mut seen: BTreeSet<String> = receipts.iter().map(|receipt| receipt.delivery.clone()).collect();
+        archived.retain(|receipt| seen.insert(receipt.delivery.clone()));
         // The released version gave a receipt its own timestamp, so it may belong to another slice.
         let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
         let mut elsewhere = BTreeSet::new();
-        for some in proven.chunks(LOOKUP_BATCH) {
-            let asked = Arg::rows(some.iter().map(|receipt| &receipt.delivery));
-            let rows = self.store.read(sql, &[asked]).await?;
+        for chunk in archived.chunks(LOOKUP_BATCH) {
+            let ids = Arg::rows(chunk.iter().map(|receipt| &receipt.delivery));
+            let rows = self.store.read(sql, &[ids]).await?;
             elsewhere.extend(rows.iter().filter(|row| self.time.contains(&row.int(1))).map(|row| row.text(0)));
         }
-        receipts.extend(proven.into_iter().filter(|receipt| !elsewhere.contains(&receipt.delivery)));
+        receipts.extend(archived.into_iter().filter(|receipt| !elsewhere.contains(&receipt.delivery)));
         Ok(())
     }
 }
@@ -130,8 +130,8 @@ fn overlaps(one: &Range<i64>, other: &Range<i64>) -> bool {
 
 /// Extracts the receipt from a `delivered` ledger row.
 pub fn from_ledger_row(line: &line::LedgerRow) -> Option<Receipt> {
-    let said = line.body_json();
-    Some(Receipt { at: line.at, delivery: said["delivery"].as_str()?.to_owned(), word: said["receipt"].as_str()?.to_owned() })
+    let body = line.body_json();
+    Some(Receipt { at: line.at, delivery: body["delivery"].as_str()?.to_owned(), word: body["receipt"].as_str()?.to_owned() })
 }
 
 /// Returns whether a receiver may have had a delivery in `[from, to)`. Archive files are not opened, so a part counts for its
@@ -169,9 +169,9 @@ pub async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<Str
     let rows = damage::require_intact("receipt", damage::read(store, "ttn", sql, &[Arg::rows(deliveries)]).await?)?;
     let Some(receipt) = rows.first() else { return Ok(None) };
     let (delivery, chain) = (receipt.text(0), format!("deliver.{}", receipt.text(1)));
-    let behind = page::first_since(store, &chain, receipt.int(2) + 1).await?;
+    let next_seq = page::first_since(store, &chain, receipt.int(2) + 1).await?;
     // If the clock was set back, the row can be anywhere in the chain.
-    for below in [behind, i64::MAX] {
+    for below in [next_seq, i64::MAX] {
         if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(&delivery)).await? {
             return Ok(Some(line.event_id));
         }
@@ -183,9 +183,9 @@ pub async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<Str
 mod tests {
     use super::*;
 
-    /// One statement read the whole day.
+    /// A whole day must not be read in one statement.
     #[tokio::test]
-    async fn a_long_day_comes_in_slices_that_part_no_moment() {
+    async fn long_day_is_read_in_slices_that_end_on_a_millisecond() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let fill = "WITH RECURSIVE n(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM n WHERE n < 6999) \

@@ -75,7 +75,7 @@ impl Root {
 
     /// Returns whether this root should be stored after `last`: it has a new chain, or more rows on a different day.
     fn is_due(&self, last: &Self) -> bool {
-        let is_new = |end: &ChainHead| last.chains.iter().all(|known| known.chain != end.chain);
+        let is_new = |head: &ChainHead| last.chains.iter().all(|previous| previous.chain != head.chain);
         self.chains.iter().any(is_new) || (self.chains != last.chains && self.at.get(..10) != last.at.get(..10))
     }
 
@@ -85,7 +85,7 @@ impl Root {
 
     /// Returns the signed text, with one line per chain.
     pub fn text(&self) -> String {
-        let line = |end: &ChainHead| format!("{} {} {}\n", end.chain, end.seq, end.hash);
+        let line = |head: &ChainHead| format!("{} {} {}\n", head.chain, head.seq, head.hash);
         format!("civilhub ledger root\n{}\n{}", self.at, self.chains.iter().map(line).collect::<String>())
     }
 }
@@ -98,21 +98,21 @@ pub async fn compare(roots: &[Root], store: &Store, keys: &[VerifyingKey]) -> Re
     let (signed, forged): (Vec<&Root>, Vec<&Root>) = roots.iter().partition(|root| root.is_signed(keys));
     let forgery = |root: &Root| {
         let fault = Fault::new(FORGED, format!("the signature of the root of {} does not match", root.at));
-        fault.hint("the root was changed, or `keys.toml` is not the one of this store")
+        fault.hint("the root was modified, or `keys.toml` does not belong to this database")
     };
     let mut faults: Vec<Fault> = forged.into_iter().map(forgery).collect();
-    let ends = || signed.iter().flat_map(|root| root.chains.iter().map(move |end| (&root.at, end)));
-    let hashes = hashes(store, ends().map(|(_, end)| (end.chain.as_str(), end.seq)).collect()).await?;
-    for (at, end) in ends() {
-        let fault = match hashes.get(&(end.chain.as_str(), end.seq)) {
-            Some(Some(hash)) if *hash != end.hash => {
-                Fault::new(BROKEN, format!("the row is not the one that stood here at {at}"))
+    let heads = || signed.iter().flat_map(|root| root.chains.iter().map(move |head| (&root.at, head)));
+    let hashes = hashes(store, heads().map(|(_, head)| (head.chain.as_str(), head.seq)).collect()).await?;
+    for (at, head) in heads() {
+        let fault = match hashes.get(&(head.chain.as_str(), head.seq)) {
+            Some(Some(hash)) if *hash != head.hash => {
+                Fault::new(BROKEN, format!("the row differs from the one recorded at {at}"))
             }
-            Some(None) => Fault::new(TRUNCATED, format!("the chain had this row at {at} and has it no more")),
+            Some(None) => Fault::new(TRUNCATED, format!("the chain had this row at {at}, but it is now missing")),
             _ => continue,
         };
-        let hint = "compare with a backup of that time; keep the store as evidence";
-        faults.push(fault.in_file(&end.chain).at_row(end.seq.unsigned_abs()).hint(hint));
+        let hint = "compare with a backup from that time, and keep the database as evidence";
+        faults.push(fault.in_file(&head.chain).at_row(head.seq.unsigned_abs()).hint(hint));
     }
     Ok(faults)
 }
@@ -149,13 +149,13 @@ fn of_row(row: &CheckedRow) -> Option<Root> {
 /// # Errors
 /// The database failed.
 pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, Error> {
-    let kept = newest(store).await?.1.map(|root| root.chains).unwrap_or_default();
+    let stored = newest(store).await?.1.map(|root| root.chains).unwrap_or_default();
     let mut times = Vec::new();
-    for end in &now.chains {
-        let covered = kept.iter().find(|known| known.chain == end.chain).map_or(0, |known| known.seq);
-        if covered < end.seq {
+    for head in &now.chains {
+        let covered = stored.iter().find(|previous| previous.chain == head.chain).map_or(0, |previous| previous.seq);
+        if covered < head.seq {
             let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
-            let rows = damage::read(store, "n", sql, &[end.chain.as_str().into(), covered.into()]).await?;
+            let rows = damage::read(store, "n", sql, &[head.chain.as_str().into(), covered.into()]).await?;
             times.extend(rows.first().map(|row| row.int(0)));
         }
     }
@@ -169,9 +169,9 @@ pub(super) async fn stored_roots(store: &Store, keys: &[VerifyingKey]) -> Result
 }
 
 /// Re-signs the stored roots that the previous key signed, and returns their number.
-pub(crate) async fn resign_roots(store: &Store, before: &VerifyingKey, key: &SigningKey) -> Result<u64, Error> {
+pub(crate) async fn resign_roots(store: &Store, old_key: &VerifyingKey, key: &SigningKey) -> Result<u64, Error> {
     let mut count = 0;
-    for (seq, root) in stored_roots(store, std::slice::from_ref(before)).await? {
+    for (seq, root) in stored_roots(store, std::slice::from_ref(old_key)).await? {
         let Some(root) = root else { continue };
         let sql = "UPDATE ledger_root SET root = $2 WHERE seq = $1";
         count += store.write(sql, &[seq.into(), root.signed(key).line().into()]).await?;
@@ -191,15 +191,17 @@ async fn hashes<'a>(store: &Store, rows: BTreeSet<RowRef<'a>>) -> Result<BTreeMa
     for part in archive::parts_with_errors(store).await?.0 {
         let is_in_part = |(chain, seq): &RowRef<'_>| *chain == part.chain && (part.first..=part.last).contains(seq);
         let wanted: Vec<RowRef<'a>> =
-            hashes.iter().filter(|(place, hash)| hash.is_none() && is_in_part(place)).map(|(place, _)| *place).collect();
+            hashes.iter().filter(|(row_ref, hash)| hash.is_none() && is_in_part(row_ref)).map(|(row_ref, _)| *row_ref).collect();
         if wanted.is_empty() {
             continue;
         }
         let lines = readable(part.lines(store).await)?;
-        for place in wanted {
+        for row_ref in wanted {
             match &lines {
-                Some(lines) => hashes.insert(place, lines.iter().find(|line| line.seq == place.1).map(|line| line.hash.clone())),
-                None => hashes.remove(&place),
+                Some(lines) => {
+                    hashes.insert(row_ref, lines.iter().find(|line| line.seq == row_ref.1).map(|line| line.hash.clone()))
+                }
+                None => hashes.remove(&row_ref),
             };
         }
     }

@@ -12,13 +12,13 @@ const KEEP: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
                     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
 
 /// Adds published records and rejected rows to a system's reconciliation day.
-pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, refused): (i64, i64)) -> Result<(), Error> {
-    if (records, refused) == (0, 0) {
+pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, rejected): (i64, i64)) -> Result<(), Error> {
+    if (records, rejected) == (0, 0) {
         return Ok(());
     }
     let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + excluded.records, refused = handed_over.refused + excluded.refused";
-    tx.put(sql, [system.into(), day.into(), records.into(), refused.into()]).await
+    tx.put(sql, [system.into(), day.into(), records.into(), rejected.into()]).await
 }
 
 /// Counts confirmed records that no source could send again, and saves their messages in an outbox. The `router` role deletes
@@ -56,14 +56,14 @@ pub async fn save_in_pages(store: &Store, keys: &Keys, events: &[Event], taken: 
     Ok(())
 }
 
-/// Yields the rows for [`KEEP`] page by page, encrypting lazily. Their ordinals are based on the time `at`.
+/// Yields the rows for [`SAVE_TO_OUTBOX`] page by page, encrypting lazily. Their ordinals are based on the time `at`.
 fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = Rows> {
-    let mut place = at.saturating_mul(1_000_000);
+    let mut ordinal = at.saturating_mul(1_000_000);
     events.chunks(PAGE).map(move |page| {
         let mut rows = Rows::default();
         for event in page {
-            place = place.saturating_add(1);
-            rows.push((&event.occurrence, place, keys.seal(&event.to_bytes())));
+            ordinal = ordinal.saturating_add(1);
+            rows.push((&event.occurrence, ordinal, keys.seal(&event.to_bytes())));
         }
         rows
     })
@@ -76,9 +76,9 @@ mod tests {
 
     use super::*;
 
-    /// All rows of a file were kept in one transaction, for which settlements waited for seconds.
+    /// Saving a whole file in one transaction would block settlements for seconds.
     #[tokio::test]
-    async fn a_batch_is_kept_page_by_page_and_a_second_try_adds_the_rest_in_order() {
+    async fn saves_page_by_page_and_a_retry_adds_the_rest_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let event = |number: i64| {
@@ -87,17 +87,17 @@ mod tests {
             Event::new("hall", id, "person", record)
         };
         let events: Vec<Event> = (0..600).map(event).collect();
-        let kept = async || -> Vec<Vec<u8>> {
+        let saved = async || -> Vec<Vec<u8>> {
             let rows = store.read("SELECT sealed FROM unrouted ORDER BY place", &[]).await.unwrap();
             rows.iter().map(|row| keys.open(row.str(0)).unwrap()).collect()
         };
-        let refusal =
+        let trigger =
             "CREATE TRIGGER refusal BEFORE INSERT ON unrouted WHEN new.place = 1000600 BEGIN SELECT RAISE(ABORT, 'no'); END";
-        store.write(refusal, &[]).await.unwrap();
+        store.write(trigger, &[]).await.unwrap();
         assert!(save_in_pages(&store, &keys, &events, 1).await.is_err());
-        assert_eq!(kept().await.len(), PAGE);
+        assert_eq!(saved().await.len(), PAGE);
         store.write("DROP TRIGGER refusal", &[]).await.unwrap();
         save_in_pages(&store, &keys, &events, 1).await.unwrap();
-        assert_eq!(kept().await, events.iter().map(Event::to_bytes).collect::<Vec<_>>());
+        assert_eq!(saved().await, events.iter().map(Event::to_bytes).collect::<Vec<_>>());
     }
 }

@@ -106,14 +106,15 @@ async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
     if let Some(event) = receipt::event_of(store, &deliveries).await? {
         return Ok(Some(event));
     }
-    let letters =
+    let dead_letters =
         damage::read(store, "ttt", "SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
-    if let Some(letter) = letters.iter().find(|row| derived(&row.text(1), &row.text(2)) == id) {
-        return Ok(Some(letter.text(0)));
+    if let Some(dead_letter) = dead_letters.iter().find(|row| derived(&row.text(1), &row.text(2)) == id) {
+        return Ok(Some(dead_letter.text(0)));
     }
     let sql =
         "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
-    for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|road| chain.starts_with(road))) {
+    for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|prefix| chain.starts_with(prefix)))
+    {
         if let Some(row) = damage::read(store, "t", sql, &[chain.as_str().into(), id.into()]).await?.first() {
             return Ok(Some(row.text(0)));
         }
@@ -145,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_life_begins_with_the_arrival_however_quick_a_receiver_is() {
+    fn trace_starts_with_received_even_if_delivery_was_faster() {
         let step = |at, what: &str, occurrence: &str| TraceStep {
             at,
             what: what.to_owned(),
@@ -155,7 +156,7 @@ mod tests {
             detail: json!({ "occurrence": occurrence }),
         };
         let steps = [step(2, "delivered", "a"), step(5, "received", "a"), step(7, "delivered", "a"), step(9, "received", "b")];
-        let told: Vec<(i64, String)> = in_order(steps.to_vec()).into_iter().map(|step| (step.at, step.what)).collect();
-        assert_eq!(told.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [5, 2, 7, 9], "{told:?}");
+        let ordered: Vec<(i64, String)> = in_order(steps.to_vec()).into_iter().map(|step| (step.at, step.what)).collect();
+        assert_eq!(ordered.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [5, 2, 7, 9], "{ordered:?}");
     }
 }

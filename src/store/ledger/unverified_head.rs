@@ -24,13 +24,13 @@ static LAST: Mutex<BTreeMap<String, (SignedHead, String)>> = Mutex::new(BTreeMap
 
 /// Signs a chain head, reusing the cached signature if the head is unchanged.
 pub(super) fn signature(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
-    let end = (key.verifying_key().to_bytes(), seq, hash.to_owned());
+    let head = (key.verifying_key().to_bytes(), seq, hash.to_owned());
     let last = LAST.lock().unwrap_or_else(PoisonError::into_inner).get(chain).cloned();
-    if let Some((_, signature)) = last.filter(|(known, _)| *known == end) {
+    if let Some((_, signature)) = last.filter(|(cached, _)| *cached == head) {
         return signature;
     }
     let signature = sign(key, chain, seq, hash);
-    LAST.lock().unwrap_or_else(PoisonError::into_inner).insert(chain.to_owned(), (end, signature.clone()));
+    LAST.lock().unwrap_or_else(PoisonError::into_inner).insert(chain.to_owned(), (head, signature.clone()));
     signature
 }
 
@@ -50,7 +50,8 @@ pub(super) fn entry() -> Entry {
 pub(super) async fn save_checkpoint(tx: &mut Tx, chain: &str, seq: i64, at: i64) -> Result<(), Error> {
     tracing::warn!(
         place = chain,
-        "a chain of the ledger goes on from an end that these keys have not signed: unless keys are changed, see `civilhub ledger verify`"
+        "a ledger chain continues from a head that these keys did not sign: unless a key rotation is in progress, run \
+         `civilhub ledger verify`"
     );
     // Lock the head, so that a key rotation has either re-signed it already or waits and then finds the checkpoint.
     tx.put("UPDATE ledger_head SET seq = seq WHERE chain = $1", [chain.into()]).await?;

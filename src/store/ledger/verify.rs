@@ -46,7 +46,7 @@ pub async fn verify(store: &Store, key: &VerifyingKey) -> Result<Report, Error> 
 /// Like [`verify`], but accepts signatures from any of `keys`, as during a key rotation.
 pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, Error> {
     let mut report = Report::default();
-    let mut ends: BTreeMap<String, SignedPositions> = BTreeMap::new();
+    let mut positions: BTreeMap<String, SignedPositions> = BTreeMap::new();
     // Read receipts before the heads, because a receipt is committed with its chain's head.
     let (receivers, damaged): (Vec<_>, Vec<_>) = receivers(store).await?.into_iter().partition(|row| row.is_whole);
     report.faults.extend(damaged.iter().map(|row| row.fault("receipt")));
@@ -56,27 +56,27 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
         "SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint";
     for row in damage::read(store, "tntt", sql, &[]).await? {
         report.faults.extend(check_signature(&row, keys));
-        let end = read_head(&row);
-        ends.entry(end.chain).or_default().mark(end.seq, end.hash);
+        let head = read_head(&row);
+        positions.entry(head.chain).or_default().mark(head.seq, head.hash);
     }
     for (seq, root) in roots {
         let Some(root) = root else {
             let fault = Fault::new(FORGED, "the signature of a root does not match").in_file("ledger_root");
-            report.faults.push(fault.at_row(seq.unsigned_abs()).hint("compare with a backup of the store"));
+            report.faults.push(fault.at_row(seq.unsigned_abs()).hint("compare with a backup of the database"));
             continue;
         };
-        for end in root.chains {
-            ends.entry(end.chain).or_default().mark(end.seq, end.hash);
+        for head in root.chains {
+            positions.entry(head.chain).or_default().mark(head.seq, head.hash);
         }
     }
     for chain in full_chain::chains(store).await? {
-        ends.entry(chain).or_default();
+        positions.entry(chain).or_default();
     }
-    for chain in receivers.iter().map(|row| format!("deliver.{}", row.text(0))).filter(|chain| !ends.contains_key(chain)) {
-        let fault = Fault::new(TRUNCATED, "the receiver has receipts, and there is nothing of its chain").in_file(chain);
-        report.faults.push(fault.hint("the chain was removed with its signed end"));
+    for chain in receivers.iter().map(|row| format!("deliver.{}", row.text(0))).filter(|chain| !positions.contains_key(chain)) {
+        let fault = Fault::new(TRUNCATED, "the receiver has receipts, but its chain is missing").in_file(chain);
+        report.faults.push(fault.hint("the chain was removed together with its signed head"));
     }
-    for (chain, marks) in &ends {
+    for (chain, marks) in &positions {
         report.chains += 1;
         verify_chain(store, chain, marks, &mut report).await?;
     }
@@ -121,9 +121,9 @@ pub(super) fn check_signature(row: &CheckedRow, keys: &[VerifyingKey]) -> Option
     if row.is_whole && Signature::from_slice(&bytes).is_ok_and(is_ours) {
         return None;
     }
-    let why = if row.is_whole { "the signature does not match" } else { "a signed end or checkpoint cannot be read" };
-    let fault = Fault::new(FORGED, why).in_file(chain).at_row(seq.unsigned_abs());
-    Some(fault.hint("compare with a backup of the store"))
+    let message = if row.is_whole { "the signature does not match" } else { "a signed head or checkpoint cannot be read" };
+    let fault = Fault::new(FORGED, message).in_file(chain).at_row(seq.unsigned_abs());
+    Some(fault.hint("compare with a backup of the database"))
 }
 
 impl ChainChecker<'_> {
@@ -131,11 +131,11 @@ impl ChainChecker<'_> {
     async fn archived(&mut self, store: &Store, part: &Part, report: &mut Report) -> Result<(), Error> {
         match part.lines_after(store, self.seq).await {
             Ok((lines, is_changed)) => {
-                let (from, before) = (self.seq, report.rows);
+                let (from, rows_before) = (self.seq, report.rows);
                 lines.iter().for_each(|line| self.step(line, report));
-                if report.rows - before == part.last - from && !is_changed {
+                if report.rows - rows_before == part.last - from && !is_changed {
                     report.faults.extend(check_part_metadata(store, part, &lines).await?);
-                } else if usize::try_from(report.rows - before) == Ok(lines.len()) {
+                } else if usize::try_from(report.rows - rows_before) == Ok(lines.len()) {
                     // All of its rows are valid, so report the file itself.
                     report.faults.push(part.changed().fault());
                 }
@@ -161,10 +161,10 @@ async fn check_part_metadata(store: &Store, part: &Part, lines: &[LedgerRow]) ->
         faults.push(unindexed_error(&part.chain, part.last, "`ledger_shelf` or `ledger_mark`"));
     }
     // Receipt reports and searches select parts by time, and the next part continues from the hash.
-    let noted = Some((part.since, part.until));
-    let times = lines.iter().fold(noted.filter(|_| first.is_none()), |times, line| Some(widened(times, line.at)));
+    let recorded = Some((part.since, part.until));
+    let times = lines.iter().fold(recorded.filter(|_| first.is_none()), |times, line| Some(widened(times, line.at)));
     let begins_before = lines.first().is_some_and(|line| line.seq < part.first);
-    if times != noted || begins_before || lines.last().is_some_and(|line| line.hash != part.hash) {
+    if times != recorded || begins_before || lines.last().is_some_and(|line| line.hash != part.hash) {
         faults.push(unindexed_error(&part.chain, part.last, "`ledger_part`"));
     }
     let mut seq = lines.first().map_or(part.last, |line| line.seq - 1);
@@ -172,18 +172,18 @@ async fn check_part_metadata(store: &Store, part: &Part, lines: &[LedgerRow]) ->
         let mut copies = page::entries_after(store, &part.chain, seq, page::LINES).await?;
         copies.retain(|copy| copy.seq <= part.last);
         seq = copies.last().map_or(part.last, |copy| copy.seq);
-        let is_whole =
+        let matches_archive =
             |copy: &&LedgerRow| lines.binary_search_by_key(&copy.seq, |line| line.seq).is_ok_and(|at| lines[at] == **copy);
-        faults.extend(copies.iter().find(|copy| !is_whole(copy)).map(|copy| stray_row_error(&part.chain, copy.seq)));
+        faults.extend(copies.iter().find(|copy| !matches_archive(copy)).map(|copy| stray_row_error(&part.chain, copy.seq)));
     }
     Ok(faults)
 }
 
 /// Builds the error for a row that is not part of its chain but that readers would show.
 fn stray_row_error(chain: &str, seq: i64) -> Fault {
-    Fault::new(BROKEN, format!("the store has a row {seq} that is none of the chain"))
+    Fault::new(BROKEN, format!("the database has a row {seq} that is not part of the chain"))
         .in_file(chain)
-        .hint("it was inserted or changed")
+        .hint("the row was inserted or modified")
 }
 
 async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, report: &mut Report) -> Result<(), Error> {
@@ -191,7 +191,7 @@ async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, repor
     let first = page::rows(store, chain, i64::MIN, 1).await?;
     report.faults.extend(first.first().filter(|row| row.seq < 1).map(|row| stray_row_error(chain, row.seq)));
     loop {
-        let (mut lines, near) = match full_chain::piece(store, chain, walk.seq).await? {
+        let (mut lines, pack_index) = match full_chain::piece(store, chain, walk.seq).await? {
             ChainSegment::Stored(rows) => PackIndex::unpack(rows),
             ChainSegment::Archived(part) => {
                 walk.archived(store, &part, report).await?;
@@ -204,12 +204,12 @@ async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, repor
         }
         lines.iter().for_each(|line| walk.step(line, report));
         report.faults.extend(
-            near.unindexed_packs(store, chain).await?.into_iter().map(|seq| unindexed_error(chain, seq, "`ledger_near`")),
+            pack_index.unindexed_packs(store, chain).await?.into_iter().map(|seq| unindexed_error(chain, seq, "`ledger_near`")),
         );
     }
     report.faults.extend(walk.end_of_break());
     if walk.seq != end {
-        let fault = Fault::new(TRUNCATED, format!("the chain ends at row {}, its signed end is row {end}", walk.seq))
+        let fault = Fault::new(TRUNCATED, format!("the chain ends at row {}, but its signed head is row {end}", walk.seq))
             .in_file(chain)
             .at_row(walk.seq.unsigned_abs());
         report.faults.push(fault.hint("rows were removed from the end"));
@@ -220,11 +220,11 @@ async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, repor
 
 /// Builds the error for a pack or part that searches by event or day would miss.
 fn unindexed_error(chain: &str, seq: i64, table: &str) -> Fault {
-    let fault = Fault::new(BROKEN, "the rows that end here are whole, but not all of them are found by their events and days");
+    let fault = Fault::new(BROKEN, "the rows that end here are intact, but searches by event or day miss some of them");
     fault
         .in_file(chain)
         .at_row(seq.unsigned_abs())
-        .hint(format!("rows of {table} were changed or removed: take them from a backup"))
+        .hint(format!("rows of {table} were changed or removed: restore them from a backup"))
 }
 
 /// Reports rows beyond the signed head. Rows up to `end` exist, possibly only in the archive. Rows and head are committed
@@ -237,12 +237,12 @@ async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> 
     let [last, head] = [0, 1].map(|column| row.int(column));
     let last = last.max(end);
     if last > head {
-        let fault = Fault::new(TRUNCATED, format!("the signed end of the chain is row {head}, but it has row {last}"));
+        let fault = Fault::new(TRUNCATED, format!("the signed head of the chain is row {head}, but the chain has row {last}"));
         report.faults.push(
             fault
                 .in_file(chain)
                 .at_row(head.unsigned_abs() + 1)
-                .hint("its head was removed or put back, or rows were appended without a signature"),
+                .hint("its head was removed or rolled back, or rows were appended without a signature"),
         );
     }
     Ok(())
@@ -255,10 +255,10 @@ mod tests {
     use super::*;
     use crate::control::Actor;
 
-    /// Each of these ended the verification with a panic, and those of a head `ledger root` too.
+    /// None of these may cause a panic, in verification or in `ledger root`.
     #[tokio::test]
-    async fn a_value_of_another_type_in_a_key_or_a_head_is_a_fault_with_its_place() {
-        for (change, code, place, is_of_head) in [
+    async fn wrong_type_in_a_key_or_head_is_reported_with_its_location() {
+        for (change, code, location, is_head) in [
             ("ledger SET seq = 'x' WHERE seq = 2", BROKEN, "operator:2:", false),
             ("ledger SET seq = 2.5 WHERE seq = 2", BROKEN, "operator:2:", false),
             ("ledger SET seq = 3.5 WHERE seq = 3", BROKEN, "operator:3:", false),
@@ -278,8 +278,11 @@ mod tests {
             tx.commit().await.unwrap();
             store.write(&format!("UPDATE {change}"), &[]).await.unwrap();
             let faults = Box::pin(verify_by(&store, &keys.signers())).await.unwrap().faults;
-            assert!(faults.iter().any(|fault| fault.code == code && fault.to_string().contains(place)), "{change}: {faults:?}");
-            assert_eq!(root::Root::take(&store, &keys).await.unwrap().1.len(), usize::from(is_of_head), "{change}");
+            assert!(
+                faults.iter().any(|fault| fault.code == code && fault.to_string().contains(location)),
+                "{change}: {faults:?}"
+            );
+            assert_eq!(root::Root::take(&store, &keys).await.unwrap().1.len(), usize::from(is_head), "{change}");
         }
     }
 }

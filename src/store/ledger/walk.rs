@@ -69,7 +69,7 @@ impl SignedPositions {
 
     /// Adds a signed position. With conflicting hashes no row matches, so that a root cannot override a validly signed head.
     pub fn mark(&mut self, seq: i64, hash: String) {
-        let agrees = self.0.get(&seq).is_none_or(|known| *known == hash);
+        let agrees = self.0.get(&seq).is_none_or(|existing| *existing == hash);
         self.0.insert(seq, if agrees { hash } else { String::new() });
     }
 }
@@ -83,8 +83,8 @@ struct BrokenRange {
 impl BrokenRange {
     fn fault(&self, chain: &str) -> Fault {
         let text = match self.to - self.from {
-            0 => "the row does not follow from the row before it".to_owned(),
-            _ => format!("no row from here to row {} follows from the row before it", self.to),
+            0 => "the row's hash does not follow from the previous row".to_owned(),
+            _ => format!("no row from here to row {} has a hash that follows from the previous row", self.to),
         };
         let hint = "the first of them, or the row before it, was changed, removed or inserted";
         Fault::new(BROKEN, text).in_file(chain).at_row(self.from.unsigned_abs()).hint(hint)
@@ -126,10 +126,10 @@ impl<'a> ChainChecker<'a> {
 
     pub fn step(&mut self, line: &LedgerRow, report: &mut Report) {
         if line.is(Kind::Continued) && !self.marks.0.contains_key(&self.seq) {
-            let fault = Fault::new(FORGED, "the chain went on from here, and the signature of that end was removed");
+            let fault = Fault::new(FORGED, "the chain was continued from this row, but the signature of that head was removed");
             report
                 .faults
-                .push(fault.in_file(self.chain).at_row(self.seq.unsigned_abs()).hint("compare with a backup of the store"));
+                .push(fault.in_file(self.chain).at_row(self.seq.unsigned_abs()).hint("compare with a backup of the database"));
         }
         let expected = self.seq + 1;
         let mut hashes: Vec<String> = self.before.iter().map(|hash| line.hash_after(hash, expected)).collect();

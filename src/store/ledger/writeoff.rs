@@ -33,7 +33,7 @@ pub async fn write_off(
     store: &Store,
     key: &Arc<SigningKey>,
     (system, date): (&str, &str),
-    (who, why): (&str, &str),
+    (who, reason): (&str, &str),
 ) -> Result<i64, Error> {
     ensure_gap_is_certain(store, system).await?;
     let lines = books::confirmed_books(store, Some(date)).await?;
@@ -52,7 +52,7 @@ pub async fn write_off(
         system: system.to_owned(),
         bookdate: date.to_owned(),
         dataset: String::new(),
-        body: json!({ "records": records, "who": who, "reason": redact_numbers(why) }),
+        body: json!({ "records": records, "who": who, "reason": redact_numbers(reason) }),
     };
     append_shared(key, &mut tx, "operator", &[entry]).await?;
     tx.commit().await.map(|()| records)
@@ -71,8 +71,8 @@ impl LateArrivals {
     /// The database failed.
     pub async fn reverse_write_offs(&mut self, store: &Store, mut lines: Vec<BalanceRow>) -> Result<(), Error> {
         lines.retain(|line| line.unrouted() < line.written_off);
-        let before = std::mem::replace(&mut self.0, lines);
-        for line in self.0.iter().filter(|line| before.contains(line)) {
+        let previous = std::mem::replace(&mut self.0, lines);
+        for line in self.0.iter().filter(|line| previous.contains(line)) {
             let sql = "UPDATE written_off SET records = $1 WHERE system = $2 AND bookdate = $3 AND records = $4";
             let args = [line.unrouted().into(), line.system.as_str().into(), line.date.as_str().into(), line.written_off.into()];
             store.write(sql, &args).await?;
@@ -85,18 +85,18 @@ impl LateArrivals {
 /// Queues do not show whose records they hold.
 async fn ensure_gap_is_certain(store: &Store, system: &str) -> Result<(), Error> {
     if !process::list(store).await?.iter().any(Process::is_alive) {
-        return Err(refused("no hub runs that would count the queues".to_owned(), "start it first"));
+        return Err(refused("no hub is running to count the queued records".to_owned(), "start the hub first"));
     }
     if !store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty() {
-        let hint = format!("try again when that is done, or end it with `civilhub adapter reread {system} --stop`");
-        return Err(refused(format!("`{system}` is still being read again"), &hint));
+        let hint = format!("try again when the reread is done, or stop it with `civilhub adapter reread {system} --stop`");
+        return Err(refused(format!("a reread of `{system}` is still running"), &hint));
     }
     if books::waiting(store).await? > 0 {
-        return Err(refused("records may still wait for a router".to_owned(), "try again in a minute"));
+        return Err(refused("records may still be waiting for a router".to_owned(), "try again in a minute"));
     }
     Ok(())
 }
 
-fn refused(why: String, hint: &str) -> Error {
-    Error::Unfit(Box::new(Fault::new(NOT_WRITTEN_OFF, why).hint(hint)))
+fn refused(reason: String, hint: &str) -> Error {
+    Error::Unfit(Box::new(Fault::new(NOT_WRITTEN_OFF, reason).hint(hint)))
 }

@@ -64,7 +64,7 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn is_by_place(&self) -> bool {
-        self.key.iter().any(|(_, sort)| *sort == KeyColumnType::Place)
+        self.key.iter().any(|(_, column_type)| *column_type == KeyColumnType::Place)
     }
 }
 
@@ -76,9 +76,9 @@ pub(super) async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
     let mut found: BTreeMap<String, Columns> = BTreeMap::new();
     for row in store.read(sql, &[]).await? {
         let (key, texts) = found.entry(row.text(0)).or_default();
-        let (column, place, is_number) = (row.text(1), row.int(2), row.int(3) == 1);
-        if place > 0 {
-            key.insert(place, (column.clone(), if is_number { KeyColumnType::Number } else { KeyColumnType::Text }));
+        let (column, key_position, is_number) = (row.text(1), row.int(2), row.int(3) == 1);
+        if key_position > 0 {
+            key.insert(key_position, (column.clone(), if is_number { KeyColumnType::Number } else { KeyColumnType::Text }));
         }
         if !is_number {
             texts.push(column);
@@ -94,8 +94,8 @@ pub(super) async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
     });
     // The schema may contain other applications' tables.
     let ours = migrations::tables();
-    let is_sealed = |name: &str| ours.contains(&name) && !PLAIN.contains(&name);
-    let mut tables: Vec<Table> = tables.filter(|table| !table.texts.is_empty() && is_sealed(&table.name)).collect();
+    let may_be_encrypted = |name: &str| ours.contains(&name) && !PLAIN.contains(&name);
+    let mut tables: Vec<Table> = tables.filter(|table| !table.texts.is_empty() && may_be_encrypted(&table.name)).collect();
     tables.sort_by_key(|table| (table.name == CHECKS, COPIES.contains(&table.name.as_str())));
     Ok(tables)
 }
@@ -104,9 +104,9 @@ pub(super) async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
 mod tests {
     use super::*;
 
-    /// One that a step makes in other words would keep its texts under a key that is thrown away.
+    /// A table that a migration creates with other syntax would be skipped, and its values would stay under the discarded key.
     #[tokio::test]
-    async fn every_table_of_a_store_is_known_as_ours() {
+    async fn every_table_is_found_in_the_migrations() {
         let dir = tempfile::tempdir().unwrap();
         let (store, ours) = (Store::scratch(dir.path()).await.unwrap(), migrations::tables());
         for row in store.read(SQLITE, &[]).await.unwrap() {

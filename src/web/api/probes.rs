@@ -21,8 +21,8 @@ const LIMIT: Duration = Duration::from_secs(2);
 
 /// Generic reasons for a failed readiness check. The underlying error is not shown, because `/readyz` needs no
 /// authentication.
-const STORAGE_FULL_REASON: &str = "it answers and keeps nothing: its memory or disk is full";
-const UNREACHABLE_REASON: &str = "it refuses or cannot be reached";
+const STORAGE_FULL_REASON: &str = "it is reachable but rejects writes: its memory or disk is full";
+const UNREACHABLE_REASON: &str = "it rejects requests or is unreachable";
 
 /// The text format of Prometheus.
 const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -37,19 +37,19 @@ pub fn routes(hub: Arc<Hub>) -> Router {
 }
 
 /// Handles `/readyz`. The process is ready if both the database and the bus accept writes, checked concurrently within
-/// [`LIMIT`]. Neither check makes a test write if a real write succeeded recently.
+/// [`CHECK_TIMEOUT`]. Neither check makes a test write if a real write succeeded recently.
 async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     let store = async {
         hub.store.check_writable().await.map_err(|error| match error {
             store::Error::NoRoom(_) => STORAGE_FULL_REASON.to_owned(),
-            store::Error::Unreachable(why) if why == store::GONE => format!("{}: {why}", store::UNREACHABLE),
+            store::Error::Unreachable(reason) if reason == store::GONE => format!("{}: {reason}", store::UNREACHABLE),
             _ => UNREACHABLE_REASON.to_owned(),
         })
     };
     let bus = async {
         hub.bus.takes_messages().await.map_err(|error| match error {
             bus::Error::Blocked(_) => STORAGE_FULL_REASON.to_owned(),
-            bus::Error::Gone(_) => format!("{}: its folder was removed, moved or replaced; start the hub again", bus::GONE),
+            bus::Error::Gone(_) => format!("{}: its directory was removed, moved or replaced, restart the hub", bus::GONE),
             // Safe to show: the error contains only queue names, which `/metrics` exposes too.
             bus::Error::Queue(_) => error.to_string(),
             _ => UNREACHABLE_REASON.to_owned(),
@@ -62,12 +62,12 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
 /// Builds the status code and body of `/readyz` from the check results, and records the dependency metrics.
 fn readiness(store: Result<(), String>, bus: Result<(), String>, is_preparing: bool) -> (StatusCode, String) {
     let (mut status, mut text) = (StatusCode::OK, String::new());
-    for (name, answer) in [("store", store), ("bus", bus)] {
-        record::dependency(name, answer.is_ok());
-        if answer.is_err() {
+    for (name, result) in [("store", store), ("bus", bus)] {
+        record::dependency(name, result.is_ok());
+        if result.is_err() {
             status = StatusCode::SERVICE_UNAVAILABLE;
         }
-        text.push_str(&format!("{name}: {}\n", answer.err().as_deref().unwrap_or("ready")));
+        text.push_str(&format!("{name}: {}\n", result.err().as_deref().unwrap_or("ready")));
     }
     // Otherwise a rolling upgrade would stop the working routers before this process can route.
     if is_preparing {
@@ -83,8 +83,8 @@ fn readiness(store: Result<(), String>, bus: Result<(), String>, is_preparing: b
     (status, text)
 }
 
-async fn with_timeout(question: impl Future<Output = Result<(), String>>) -> Result<(), String> {
-    tokio::time::timeout(LIMIT, question).await.unwrap_or_else(|_| Err("no answer within 2 s".to_owned()))
+async fn with_timeout(check: impl Future<Output = Result<(), String>>) -> Result<(), String> {
+    tokio::time::timeout(LIMIT, check).await.unwrap_or_else(|_| Err("no answer within 2 s".to_owned()))
 }
 
 async fn metrics() -> Response {
@@ -100,12 +100,12 @@ mod tests {
 
     use super::*;
 
-    /// Lets a loop panic once, and waits until the metric counts so many.
+    /// Makes a loop panic once, and waits until the metric reaches `number`.
     async fn panic_number(number: u32) {
         let has_panicked = AtomicBool::new(false);
         restart::spawn(move || {
-            let is_well = has_panicked.swap(true, Ordering::Relaxed);
-            async move { assert!(is_well) }
+            let panicked_before = has_panicked.swap(true, Ordering::Relaxed);
+            async move { assert!(panicked_before) }
         });
         let sample = format!("civilhub_batches_repeated_total{{stage=\"loop\"}} {number}");
         let began = Instant::now();
@@ -115,9 +115,9 @@ mod tests {
         }
     }
 
-    /// Panics count for the whole process, so this stands apart from the tests that run hubs.
+    /// Panics are counted per process, so this test is kept apart from those that run hubs.
     #[tokio::test]
-    async fn the_third_panic_of_a_loop_is_told_and_the_process_stays_ready() {
+    async fn third_loop_panic_is_reported_and_the_process_stays_ready() {
         for (number, loops) in [(1, ""), (2, ""), (3, "loops: three or more panics within ten minutes\n")] {
             panic_number(number).await;
             assert_eq!(readiness(Ok(()), Ok(()), false), (StatusCode::OK, format!("store: ready\nbus: ready\n{loops}")));

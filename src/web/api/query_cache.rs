@@ -29,19 +29,19 @@ impl<T> Default for QueryCache<T> {
 }
 
 impl<T> QueryCache<T> {
-    /// Returns the cached result if it has not expired, and otherwise runs `look` and caches its result. A failure (`None`)
-    /// is shared only with the requests that were already waiting.
-    pub async fn get(&self, look: impl Future<Output = Option<T>>) -> Option<Arc<T>> {
-        let asked = Instant::now();
+    /// Returns the cached result if it has not expired, and otherwise runs `query` and caches its result. A failure (`None`) is
+    /// shared only with the requests that were already waiting.
+    pub async fn get(&self, query: impl Future<Output = Option<T>>) -> Option<Arc<T>> {
+        let requested_at = Instant::now();
         let mut last = self.0.lock().await;
-        if let Some(last) = last.as_ref().filter(|last| asked < last.until) {
+        if let Some(last) = last.as_ref().filter(|last| requested_at < last.until) {
             return last.seen.clone();
         }
         let began = Instant::now();
-        let seen = look.await.map(Arc::new);
-        let holds = if seen.is_some() { (began.elapsed() * TTL_FACTOR).min(MAX_TTL) } else { Duration::ZERO };
-        *last = Some(CacheEntry { seen: seen.clone(), until: Instant::now() + holds });
-        seen
+        let value = query.await.map(Arc::new);
+        let ttl = if value.is_some() { (began.elapsed() * TTL_FACTOR).min(MAX_TTL) } else { Duration::ZERO };
+        *last = Some(CacheEntry { seen: value.clone(), until: Instant::now() + ttl });
+        value
     }
 }
 
@@ -49,19 +49,18 @@ impl<T> QueryCache<T> {
 mod tests {
     use super::*;
 
-    async fn look(seen: Option<u8>) -> Option<u8> {
+    async fn look(value: Option<u8>) -> Option<u8> {
         tokio::task::yield_now().await;
         tokio::time::sleep(Duration::from_millis(1)).await;
-        seen
+        value
     }
 
-    /// Every open page had the store count all dead letters for it alone.
     #[tokio::test]
-    async fn all_who_wait_get_one_look_and_a_failure_is_not_kept() {
+    async fn waiters_share_one_query_and_failures_are_not_cached() {
         let shared = QueryCache::<u8>::default();
-        for seen in [None, Some(1)] {
-            let (first, second) = tokio::join!(shared.get(look(seen)), shared.get(look(Some(2))));
-            assert_eq!((first, second), (seen.map(Arc::new), seen.map(Arc::new)));
+        for value in [None, Some(1)] {
+            let (first, second) = tokio::join!(shared.get(look(value)), shared.get(look(Some(2))));
+            assert_eq!((first, second), (value.map(Arc::new), value.map(Arc::new)));
         }
     }
 }

@@ -57,10 +57,10 @@ impl StatusSource {
 
 /// Returns the routes of the HTML status page (`/`) and its JSON form (`/v1/status`).
 pub fn routes(hub: Arc<Hub>) -> Router {
-    let board = |days| Arc::new(StatusSource { hub: Arc::clone(&hub), days, last: QueryCache::default() });
+    let source = |days| Arc::new(StatusSource { hub: Arc::clone(&hub), days, last: QueryCache::default() });
     Router::new()
-        .route("/", get(page).with_state(board(DayRange::Last)))
-        .route("/v1/status", get(json).with_state(board(DayRange::All)))
+        .route("/", get(page).with_state(source(DayRange::Last)))
+        .route("/v1/status", get(json).with_state(source(DayRange::All)))
 }
 
 async fn load_status(hub: &Hub, days: DayRange) -> Result<Status, Error> {
@@ -76,16 +76,16 @@ async fn load_status(hub: &Hub, days: DayRange) -> Result<Status, Error> {
 }
 
 /// Handles `GET /v1/status`: returns the status as JSON.
-async fn json(State(board): State<Arc<StatusSource>>) -> Response {
-    match board.status().await {
+async fn json(State(source): State<Arc<StatusSource>>) -> Response {
+    match source.status().await {
         Some(status) => Json(&*status).into_response(),
         None => Problem::from(UNAVAILABLE).into_response(),
     }
 }
 
 /// Handles `GET /`: returns the status as HTML.
-async fn page(State(board): State<Arc<StatusSource>>) -> Response {
-    match board.status().await {
+async fn page(State(source): State<Arc<StatusSource>>) -> Response {
+    match source.status().await {
         Some(status) => {
             let headers = [
                 (header::CONTENT_TYPE, "text/html; charset=utf-8"),
@@ -94,7 +94,7 @@ async fn page(State(board): State<Arc<StatusSource>>) -> Response {
             ];
             (headers, html(&status)).into_response()
         }
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the store does not answer").into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the database is unavailable").into_response(),
     }
 }
 
@@ -105,8 +105,8 @@ table{border-collapse:collapse;width:100%;margin:.5rem 0 2rem}th,td{padding:.25r
 th:first-child,td:first-child,th:nth-child(2),td:nth-child(2){text-align:left}.bad{color:#b3261e;font-weight:600}h2{font-size:1.1rem}</style></head><body>\
 <h1>civilhub <small>吉林省民政数据交换枢纽</small></h1><p><a href=\"/console\">控制台 Console</a></p>";
 
-const EARLIER: &str = "<p>更早的日期只列出有搁置、在途或差额的行。Of earlier days only lines with records parked, in flight or in a gap. \
-全部 All: <code>civilhub books</code></p>";
+const EARLIER: &str = "<p>更早的日期只列出有搁置、在途或差额的行。Earlier days are listed only if they have parked records, records in flight or a gap. 全部 All: \
+     <code>civilhub books</code></p>";
 
 /// Selects the reconciliation rows to show: the most recent days that have data, plus earlier rows with parked, in-flight or
 /// missing records.
@@ -174,9 +174,8 @@ fn table(page: &mut String, title: &str, heads: &[&str], rows: impl Iterator<Ite
 mod tests {
     use super::*;
 
-    /// It listed every day since the hub began.
     #[test]
-    fn the_page_has_the_last_days_and_what_is_not_settled() {
+    fn page_shows_recent_days_and_unsettled_rows() {
         let mut books = vec![BalanceRow::default(); 12];
         for (line, day) in books.iter_mut().zip(10..) {
             line.date = format!("2017-07-{day}");

@@ -28,7 +28,7 @@ use store::{
 
 /// Name of the console's hash chain in the ledger.
 pub(super) const CHAIN: &str = "console";
-/// Pause between name indexing runs when idle. `BRIEFLY` is the pause while more work is pending.
+/// Pause between name indexing runs when idle. `BUSY_PAUSE` is the pause while more work is pending.
 const NAMES_EVERY: Duration = Duration::from_secs(10);
 const BRIEFLY: Duration = Duration::from_millis(20);
 /// Time, in milliseconds, within which repeated views of a person's masked file count as one access.
@@ -48,7 +48,7 @@ pub(super) struct DataAccess<'a> {
 
 /// Returns the not-found error. It does not reveal whether the item exists outside the viewer's divisions.
 pub(super) fn not_found() -> Fault {
-    Fault::new(NOT_THERE, "there is nothing of that name in your divisions")
+    Fault::new(NOT_THERE, "no such item exists in your divisions")
 }
 
 /// Formats a source key for display, hiding any ID number in it. Events already hide such keys, so this is a second
@@ -58,42 +58,42 @@ pub(super) fn shown_key(key: &str) -> String {
 }
 
 /// Returns whether a search term is personal data: an ID number or a mobile number.
-pub(super) fn is_personal(word: &str) -> bool {
-    let word = text::compact_upper(&normalize_input(word), word.len()).replace(X_LOOKALIKES, "X");
-    let bytes = word.as_bytes();
+pub(super) fn is_personal(term: &str) -> bool {
+    let term = text::compact_upper(&normalize_input(term), term.len()).replace(X_LOOKALIKES, "X");
+    let bytes = term.as_bytes();
     let valid =
         |length: usize| bytes.windows(length).any(|run| std::str::from_utf8(run).is_ok_and(|run| ResidentId::parse(run).is_ok()));
-    let mobile = matches!(bytes, [b'1', b'3'..=b'9', ..]) && word.len() == 11 && bytes.iter().all(u8::is_ascii_digit);
-    mobile || valid(18) || word.len() == 15 && valid(15)
+    let mobile = matches!(bytes, [b'1', b'3'..=b'9', ..]) && term.len() == 11 && bytes.iter().all(u8::is_ascii_digit);
+    mobile || valid(18) || term.len() == 15 && valid(15)
 }
 
 /// Rejects a search by personal data, because the result would reveal who is in the hub.
-pub(super) fn refuse_personal(word: &str) -> Result<(), Fault> {
-    if is_personal(word) {
+pub(super) fn refuse_personal(term: &str) -> Result<(), Fault> {
+    if is_personal(term) {
         return Err(personal_search_error());
     }
     Ok(())
 }
 
 pub(super) fn personal_search_error() -> Fault {
-    Fault::new(PERSONAL_WORD, "nothing is searched by personal values").hint("use the number of the case")
+    Fault::new(PERSONAL_WORD, "searching by personal data is not allowed").hint("use the case number")
 }
 
 impl Console {
     /// Writes to the audit log who is about to view which data and why. Each item gets its own entry, because a person may
     /// ask who saw their data. Callers must show nothing unless this succeeds.
-    pub(super) async fn audit_access(&self, viewer: &Viewer, sights: &[DataAccess<'_>], reason: &str) -> Result<(), Fault> {
+    pub(super) async fn audit_access(&self, viewer: &Viewer, accesses: &[DataAccess<'_>], reason: &str) -> Result<(), Fault> {
         let reason = redact_numbers(reason);
-        let entry = |sight: &DataAccess<'_>| Entry {
+        let entry = |access: &DataAccess<'_>| Entry {
             kind: Kind::Seen,
-            event_id: sight.about.to_owned(),
-            system: sight.system.to_owned(),
+            event_id: access.about.to_owned(),
+            system: access.system.to_owned(),
             bookdate: clock::iso_date(clock::today()),
-            dataset: sight.dataset.to_owned(),
-            body: json!({ "what": sight.what, "by": viewer.name, "role": viewer.role.as_str(), "reason": reason }),
+            dataset: access.dataset.to_owned(),
+            body: json!({ "what": access.what, "by": viewer.name, "role": viewer.role.as_str(), "reason": reason }),
         };
-        let entries: Vec<Entry> = sights.iter().map(entry).collect();
-        let _turn = self.writing.lock().await;
+        let entries: Vec<Entry> = accesses.iter().map(entry).collect();
+        let _guard = self.writing.lock().await;
         self.append(&entries).await.map_err(|error| error.fault())
     }
 
@@ -110,14 +110,14 @@ pub(super) async fn run_name_indexing(console: Weak<Console>) {
     loop {
         let Some(console) = console.upgrade() else { return };
         let more = match console.stewardship() {
-            Ok(desk) => desk.index.index_names().await.unwrap_or_else(|error| {
-                tracing::debug!(%error, "persons could not be filed by name");
+            Ok(service) => service.index.index_names().await.unwrap_or_else(|error| {
+                tracing::debug!(%error, "cannot index persons by name");
                 false
             }),
             Err(_) => return,
         };
         let undated = actions::backfill_due_dates(&console.hub.store).await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "alerts could not be dated");
+            tracing::debug!(%error, "cannot set the due dates of alerts");
             false
         });
         drop(console);
@@ -145,30 +145,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn personal_values_are_no_search_words() {
-        for word in ["220171197001010053", "x220171197001010053x", "２２０１７１１９７００１０１００５３", "13800001111"]
+    fn detects_personal_data_in_search_terms() {
+        for term in ["220171197001010053", "x220171197001010053x", "２２０１７１１９７００１０１００５３", "13800001111"]
         {
-            assert!(is_personal(word), "{word}");
+            assert!(is_personal(term), "{term}");
         }
         assert!(is_personal("220171 19700101\u{200b}0053"), "as it was pasted");
-        assert!(is_personal("\u{202d}13904310007\u{202c}"), "as a telephone gives it");
-        assert!(is_personal("22017119350412058×"), "the sign of multiplication for the X");
-        for word in ["HD2017062000000001", "5500027", "SQ22017100000001", "11000012345", "123456789012345678", "张伟", ""] {
-            assert!(!is_personal(word), "{word}");
+        assert!(is_personal("\u{202d}13904310007\u{202c}"), "as copied from a phone");
+        assert!(is_personal("22017119350412058×"), "a multiplication sign instead of X");
+        for term in ["HD2017062000000001", "5500027", "SQ22017100000001", "11000012345", "123456789012345678", "张伟", ""] {
+            assert!(!is_personal(term), "{term}");
         }
     }
 
-    /// Shifted columns made a name the key, and every viewer read it.
+    /// Shifted columns can put a name into the key.
     #[test]
-    fn a_key_that_is_personal_is_shown_by_no_page() {
+    fn personal_key_is_masked_on_every_page() {
         assert_eq!(["王芳", "13800001111", "R1"].map(shown_key), ["***", "***", "R1"]);
         let body = store::dead::masked(json!({ "subject": "王芳", "data": { "record": {} } }).to_string().as_bytes(), true, &[]);
         assert_eq!(body["subject"], "***");
     }
 
-    /// Guesses of name and identity number could be tried against it.
+    /// The hash would confirm guesses of a name and ID number.
     #[test]
-    fn a_masked_event_has_no_hash_of_its_record() {
+    fn masked_event_hides_its_content_hash() {
         let event = json!({ "contenthash": "ab".repeat(32), "data": { "record": { "name": "王芳" } } });
         assert_eq!(store::dead::masked(event.to_string().as_bytes(), true, &[])["contenthash"], "***");
     }

@@ -74,8 +74,8 @@ pub async fn add(store: &Store, keys: &Keys, new: &NewAccount<'_>, by: &str) -> 
         clock::millis().into(),
     ];
     match change_with_audit(store, keys, ("add", by), sql, &args).await.map_err(|error| error.fault())? {
-        0 => Err(Fault::new(WRONG_ACCOUNT, "there is an account of this name")
-            .hint("`civilhub console user reset` gives it another password, `assign` another role or division")),
+        0 => Err(Fault::new(WRONG_ACCOUNT, "an account with this name already exists")
+            .hint("`civilhub console user reset` sets a new password, and `assign` a new role or division")),
         _ => Ok(totp::base32(&secret)),
     }
 }
@@ -143,33 +143,34 @@ pub async fn bind(store: &Store, keys: &Keys, name: &str, (issuer, subject): (&s
                AND NOT EXISTS (SELECT 1 FROM console_user o WHERE o.origin = $2 AND o.name <> $1)";
     let args = [name.into(), oidc::origin(issuer, subject).into()];
     match change_with_audit(store, keys, ("bind", by), sql, &args).await.map_err(|error| error.fault())? {
-        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such account of the provider, or the subject has another account")
-            .hint("`civilhub console user list` shows them; an account lets go of its subject when it is bound to another")),
+        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such OIDC account, or the subject already has another account").hint(
+            "`civilhub console user list` shows the accounts. An account releases its subject when it is bound to another",
+        )),
         _ => Ok(()),
     }
 }
 
-/// Runs an account change in one transaction with its audit log entry, and ends the account's sessions if the action `deed`
-/// requires it. Returns the number of changed accounts (0 or 1).
+/// Runs an account change in one transaction with its audit log entry, and ends the account's sessions if `action` requires it.
+/// Returns the number of changed accounts (0 or 1).
 async fn change_with_audit(
     store: &Store,
     keys: &Keys,
-    (deed, by): (&str, &str),
+    (action, by): (&str, &str),
     sql: &str,
     args: &[Arg],
 ) -> Result<u64, store::Error> {
     let mut tx = store.begin().await?;
     let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
     let Some(row) = rows.first() else { return Ok(0) };
-    if matches!(deed, "reset" | "disable" | "assign" | "bind") {
+    if matches!(action, "reset" | "disable" | "assign" | "bind") {
         tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
     }
-    audit_change(keys, &mut tx, (deed, by), row).await?;
+    audit_change(keys, &mut tx, (action, by), row).await?;
     tx.commit().await.map(|()| 1)
 }
 
 /// Writes an account change to the audit log. The first columns of `row` are name, role and division.
-pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, (deed, by): (&str, &str), row: &Row) -> Result<(), store::Error> {
+pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, (action, by): (&str, &str), row: &Row) -> Result<(), store::Error> {
     let name = redact_numbers(row.str(0));
     let entry = Entry {
         kind: Kind::Decided,
@@ -177,7 +178,7 @@ pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, (deed, by): (&str, &s
         system: login_log::SYSTEM.to_owned(),
         bookdate: clock::iso_date(clock::today()),
         dataset: "account".to_owned(),
-        body: json!({ "decision": format!("account-{deed}"), "account": name, "role": row.str(1), "division": row.str(2), "by": by }),
+        body: json!({ "decision": format!("account-{action}"), "account": name, "role": row.str(1), "division": row.str(2), "by": by }),
     };
     chain::append_shared(&keys.ledger, tx, CHAIN, &[entry]).await
 }
@@ -198,7 +199,7 @@ pub(super) async fn any_active(store: &Store) -> Result<bool, store::Error> {
 
 fn changed(rows: Result<u64, store::Error>) -> Result<(), Fault> {
     match rows.map_err(|error| error.fault())? {
-        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such account, or its password is elsewhere")
+        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such account, or its password is managed by the identity provider")
             .hint("`civilhub console user list` shows them")),
         _ => Ok(()),
     }
@@ -235,13 +236,15 @@ mod tests {
 
     #[test]
     fn names_and_divisions_are_checked() {
-        for (name, good) in
+        for (name, is_valid) in
             [("li.wei", true), ("a1", true), ("A1", false), ("1a", false), ("a", false), ("张伟", false), ("a b", false)]
         {
-            assert_eq!(check_name(name).is_ok(), good, "{name}");
+            assert_eq!(check_name(name).is_ok(), is_valid, "{name}");
         }
-        for (digits, good) in [("", false), ("2201", true), ("220104", true), ("999999", false), ("220", false), ("abc", false)] {
-            assert_eq!(division_prefix(digits).is_ok(), good, "{digits}");
+        for (digits, is_valid) in
+            [("", false), ("2201", true), ("220104", true), ("999999", false), ("220", false), ("abc", false)]
+        {
+            assert_eq!(division_prefix(digits).is_ok(), is_valid, "{digits}");
         }
         assert_eq!(
             ["220100", "220104000000", "220000"].map(|code| division_prefix(code).ok()),
@@ -250,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_officer_who_moves_keeps_her_name_and_loses_her_sessions() {
+    async fn assign_changes_role_and_division_and_ends_sessions() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let new = NewAccount { name: "wang.fang", role: Role::Reviewer, division: "220104", password: "a password of twelve" };
@@ -269,17 +272,18 @@ mod tests {
         assert_eq!((account.role.as_str(), account.division.as_str()), ("auditor", "220105"));
         assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
         assign(&store, &keys, "wang.fang", (Role::Auditor, "220000"), "root").await.unwrap();
-        assert_eq!(list(&store).await.unwrap()[0].division, "", "as an account that was made for the province");
+        assert_eq!(list(&store).await.unwrap()[0].division, "", "the same as for an account created for the province");
     }
 
     #[test]
-    fn a_chinese_page_says_what_is_wrong_with_an_account() {
+    fn account_errors_have_chinese_messages() {
         use super::super::{i18n::Lang, view::chinese_message};
         let faults =
             [hash_password("short").unwrap_err(), division_prefix("2201x").unwrap_err(), check_name("王芳").unwrap_err()];
-        for (fault, word) in faults.iter().chain([&changed(Ok(0)).unwrap_err()]).zip(["密码", "行政区划", "用户名", "选择账号"])
+        for (fault, expected) in
+            faults.iter().chain([&changed(Ok(0)).unwrap_err()]).zip(["密码", "行政区划", "用户名", "选择账号"])
         {
-            assert!(chinese_message(Lang::Zh, fault).is_some_and(|text| text.contains(word)), "{word}");
+            assert!(chinese_message(Lang::Zh, fault).is_some_and(|text| text.contains(expected)), "{expected}");
         }
     }
 }

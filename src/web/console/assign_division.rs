@@ -27,17 +27,17 @@ pub(super) async fn run(console: Weak<Console>) {
     while let Some(store) = console.upgrade().map(|console| console.hub.store.clone()) {
         for table in TABLES {
             if let Err(error) = assign_in_table(&store, table).await {
-                tracing::debug!(%error, "what waits for an office could not be given its division");
+                tracing::debug!(%error, "cannot assign divisions to review tasks or disputes");
             }
         }
         tokio::time::sleep(EVERY).await;
     }
 }
 
-async fn assign_in_table(store: &Store, (unplaced, set): (&str, &str)) -> Result<(), Error> {
+async fn assign_in_table(store: &Store, (select_unassigned, set): (&str, &str)) -> Result<(), Error> {
     let mut after = String::new();
     loop {
-        let page = store.read(unplaced, &[after.into(), PAGE.into()]).await?;
+        let page = store.read(select_unassigned, &[after.into(), PAGE.into()]).await?;
         let Some(last) = page.last() else { return Ok(()) };
         let found = readable_divisions(store, &page.iter().map(|row| row.str(1)).collect::<Vec<_>>()).await?;
         if !found.is_empty() {

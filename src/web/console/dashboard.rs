@@ -82,12 +82,12 @@ pub(super) struct OpenWorkCounts {
 impl OpenWorkCounts {
     /// Returns the counts of open work items within the viewer's division.
     pub fn waits(&self, viewer: &Viewer) -> PendingCounts {
-        let seen = |all: &BTreeMap<String, i64>| sum_in_division(all, &viewer.division);
+        let visible = |all: &BTreeMap<String, i64>| sum_in_division(all, &viewer.division);
         PendingCounts {
             alerts: self.alerts_of(&viewer.division),
-            reviews: seen(&self.reviews),
-            checks: seen(&self.checks),
-            disputes: seen(&self.disputes),
+            reviews: visible(&self.reviews),
+            checks: visible(&self.checks),
+            disputes: visible(&self.disputes),
         }
     }
 
@@ -95,8 +95,9 @@ impl OpenWorkCounts {
     /// delegated to it.
     pub fn alerts_of(&self, digits: &str) -> i64 {
         let is_township = digits.len() > "220101".len();
-        let handed = self.handed.iter().filter(|(own, to, _)| is_township && to.starts_with(digits) && !own.starts_with(digits));
-        sum_in_division(&self.alerts, digits) + handed.map(|(.., count)| count).sum::<i64>()
+        let delegated =
+            self.handed.iter().filter(|(division, to, _)| is_township && to.starts_with(digits) && !division.starts_with(digits));
+        sum_in_division(&self.alerts, digits) + delegated.map(|(.., count)| count).sum::<i64>()
     }
 
     async fn failures(&self, store: &Store, division: &str) -> Result<Vec<dead::Group>, store::Error> {
@@ -123,33 +124,33 @@ impl Console {
     /// Returns the latest dashboard snapshot, and computes one if there is none yet. Also wakes the background refresh.
     pub(super) async fn dashboard_snapshot(&self) -> Result<Arc<DashboardSnapshot>, store::Error> {
         self.watched.notify_one();
-        let glance = self.looks.lock().unwrap_or_else(PoisonError::into_inner).glance.clone();
-        match glance {
-            Some(glance) => Ok(glance),
+        let snapshot = self.looks.lock().unwrap_or_else(PoisonError::into_inner).glance.clone();
+        match snapshot {
+            Some(snapshot) => Ok(snapshot),
             None => self.refresh_dashboard().await,
         }
     }
 
     async fn refresh_dashboard(&self) -> Result<Arc<DashboardSnapshot>, store::Error> {
         let store = &self.hub.store;
-        let (before, open) = {
-            let mut looks = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
-            (looks.last.take(), looks.glance.as_ref().map(|glance| glance.open.clone()).unwrap_or_default())
+        let (previous, open) = {
+            let mut cache = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
+            (cache.last.take(), cache.glance.as_ref().map(|snapshot| snapshot.open.clone()).unwrap_or_default())
         };
-        let now = throughput::look(store, before.as_ref()).await?;
-        let screen = throughput::compare(before.as_ref().unwrap_or(&now), &now);
-        let glance = Arc::new(DashboardSnapshot {
+        let now = throughput::look(store, previous.as_ref()).await?;
+        let report = throughput::compare(previous.as_ref().unwrap_or(&now), &now);
+        let snapshot = Arc::new(DashboardSnapshot {
             at: clock::millis(),
-            screen,
+            screen: report,
             turns: load_poll_statuses(store, &self.hub.config.hub.systems).await?,
             read: by_name(store, "SELECT system, CAST(MAX(updated_at) AS BIGINT) FROM position GROUP BY system").await?,
             open: if throughput::is_fresh(clock::millis(), open.at, open.took) { open } else { count_open_work(store).await? },
             fetch: pickup_status::all(store).await?,
             requests: count(store, "SELECT COUNT(*) FROM console_request WHERE state = 'open'").await?,
         });
-        let mut looks = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
-        (looks.last, looks.glance) = (Some(now), Some(Arc::clone(&glance)));
-        Ok(glance)
+        let mut cache = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
+        (cache.last, cache.glance) = (Some(now), Some(Arc::clone(&snapshot)));
+        Ok(snapshot)
     }
 }
 
@@ -160,24 +161,24 @@ const KINDS: i64 = 500;
 
 impl Console {
     /// Returns the alert totals by rule and severity for a list filter. Large province-wide totals come from the cache.
-    pub(super) async fn sums(&self, choice: &AlertFilter) -> Result<Vec<AlertTotals>, store::Error> {
-        let glance = self.dashboard_snapshot().await?;
-        let known = &glance.open.sums;
-        if !choice.division.is_empty() || known.iter().map(|sum| sum.alerts).sum::<i64>() < CACHED_COUNT_THRESHOLD {
-            return choice.sums(&self.hub.store).await;
+    pub(super) async fn sums(&self, filter: &AlertFilter) -> Result<Vec<AlertTotals>, store::Error> {
+        let snapshot = self.dashboard_snapshot().await?;
+        let cached = &snapshot.open.sums;
+        if !filter.division.is_empty() || cached.iter().map(|sum| sum.alerts).sum::<i64>() < CACHED_COUNT_THRESHOLD {
+            return filter.sums(&self.hub.store).await;
         }
         let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
-        Ok(known.iter().filter(|sum| is(&choice.state, &sum.state) && is(&choice.rule, &sum.rule)).cloned().collect())
+        Ok(cached.iter().filter(|sum| is(&filter.state, &sum.state) && is(&filter.rule, &sum.rule)).cloned().collect())
     }
 
     /// Returns the cached number of open alerts per division. Returns `None` if the list is filtered, or small enough to
     /// count directly.
-    pub(super) async fn places(&self, choice: &AlertFilter) -> Result<Option<Vec<(String, i64)>>, store::Error> {
-        let glance = self.dashboard_snapshot().await?;
-        let fits = (choice.state.as_str(), choice.rule.as_str(), choice.division.as_str()) == ("open", "", "");
-        let known = &glance.open.alerts;
-        let many = fits && known.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
-        Ok(many.then(|| known.iter().map(|(place, count)| (place.clone(), *count)).collect()))
+    pub(super) async fn places(&self, filter: &AlertFilter) -> Result<Option<Vec<(String, i64)>>, store::Error> {
+        let snapshot = self.dashboard_snapshot().await?;
+        let is_unfiltered = (filter.state.as_str(), filter.rule.as_str(), filter.division.as_str()) == ("open", "", "");
+        let cached = &snapshot.open.alerts;
+        let is_large = is_unfiltered && cached.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
+        Ok(is_large.then(|| cached.iter().map(|(division, count)| (division.clone(), *count)).collect()))
     }
 
     /// Returns the dead letters of a division, grouped by kind, for its work list.
@@ -192,21 +193,32 @@ async fn count_open_work(store: &Store) -> Result<OpenWorkCounts, store::Error> 
     let reviews = by_name(store, "SELECT division, COUNT(*) FROM review_item WHERE state = 'open' GROUP BY division").await?;
     let disputes =
         by_name(store, "SELECT division, COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') GROUP BY division").await?;
-    let checks = by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
+    let verifications =
+        by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
     let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
-    let handed = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
+    let delegated = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
     let failures = dead::groups(store, "", KINDS).await?;
-    Ok(OpenWorkCounts { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes, handed, failures })
+    Ok(OpenWorkCounts {
+        at,
+        took: clock::millis() - at,
+        sums,
+        alerts,
+        reviews,
+        checks: verifications,
+        disputes,
+        handed: delegated,
+        failures,
+    })
 }
 
 async fn load_poll_statuses(store: &Store, named: &[String]) -> Result<BTreeMap<String, PollStatus>, store::Error> {
     let rows = store.read("SELECT system, at, since, reason FROM source_turn", &[]).await?;
-    let turn = |row: &store::Row| {
+    let status = |row: &store::Row| {
         let system = row.text(0);
         let is_named = named.contains(&system);
         (system, PollStatus { at: row.int(1), since: row.int(2), reason: row.text(3), is_named })
     };
-    Ok(rows.iter().map(turn).collect())
+    Ok(rows.iter().map(status).collect())
 }
 
 async fn by_name(store: &Store, sql: &str) -> Result<BTreeMap<String, i64>, store::Error> {
@@ -219,15 +231,15 @@ async fn count(store: &Store, sql: &str) -> Result<i64, store::Error> {
 
 /// Refreshes the dashboard snapshot in a loop until the console is dropped.
 pub(super) async fn watch(console: Weak<Console>) {
-    let Some(watched) = console.upgrade().map(|console| Arc::clone(&console.watched)) else { return };
+    let Some(accessed) = console.upgrade().map(|console| Arc::clone(&console.watched)) else { return };
     loop {
         let Some(console) = console.upgrade() else { return };
         if let Err(error) = console.refresh_dashboard().await {
-            tracing::debug!(%error, "the counters could not be read");
+            tracing::debug!(%error, "cannot read the dashboard counters");
         }
         drop(console);
         tokio::time::sleep(REFRESH_EVERY).await;
-        let _ = tokio::time::timeout(IDLE_EVERY, watched.notified()).await;
+        let _ = tokio::time::timeout(IDLE_EVERY, accessed.notified()).await;
     }
 }
 
@@ -235,9 +247,9 @@ pub(super) async fn watch(console: Weak<Console>) {
 mod tests {
     use super::*;
 
-    /// A township was told of no alerts while its list had one that the county had handed to it.
+    /// A township's count includes the alerts that the county has delegated to it.
     #[tokio::test]
-    async fn alerts_are_counted_as_they_are_listed() {
+    async fn alert_counts_match_the_alert_list() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, \
@@ -253,28 +265,28 @@ mod tests {
         }
     }
 
-    /// The desk counted them anew for each visit, and a mapping that is wrong for a whole load sets millions aside.
+    /// A wrong mapping can dead-letter millions of rows, too many to count on each page view.
     #[tokio::test]
-    async fn many_failures_are_counted_behind_the_desk_and_few_in_it() {
+    async fn large_dead_letter_counts_are_cached_and_small_ones_queried() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "WITH RECURSIVE n(i) AS (SELECT $1 UNION ALL SELECT i + 1 FROM n WHERE i < $2) \
                    INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place, division) \
                    SELECT i, 'rejected', 'route', '', i, i, i, 's', '', 'd', 'CH-4103', '[]', '', i, '', i, '220104' FROM n";
-        let letters = async |open: &OpenWorkCounts, division: &str| {
+        let count = async |open: &OpenWorkCounts, division: &str| {
             open.failures(&store, division).await.unwrap().first().map(|one| one.letters)
         };
-        let set_aside = async |from: i64, to: i64| store.write(sql, &[from.into(), to.into()]).await.unwrap();
+        let add_dead_letters = async |from: i64, to: i64| store.write(sql, &[from.into(), to.into()]).await.unwrap();
 
-        set_aside(1, 5).await;
+        add_dead_letters(1, 5).await;
         let few = count_open_work(&store).await.unwrap();
-        set_aside(6, CACHED_COUNT_THRESHOLD).await;
-        assert_eq!(letters(&few, "").await, Some(CACHED_COUNT_THRESHOLD));
+        add_dead_letters(6, CACHED_COUNT_THRESHOLD).await;
+        assert_eq!(count(&few, "").await, Some(CACHED_COUNT_THRESHOLD));
 
         let many = count_open_work(&store).await.unwrap();
-        set_aside(CACHED_COUNT_THRESHOLD + 1, CACHED_COUNT_THRESHOLD + 1).await;
-        assert_eq!(letters(&many, "").await, Some(CACHED_COUNT_THRESHOLD));
-        assert_eq!((letters(&many, "220104").await, letters(&many, "220105").await), (Some(CACHED_COUNT_THRESHOLD + 1), None));
+        add_dead_letters(CACHED_COUNT_THRESHOLD + 1, CACHED_COUNT_THRESHOLD + 1).await;
+        assert_eq!(count(&many, "").await, Some(CACHED_COUNT_THRESHOLD));
+        assert_eq!((count(&many, "220104").await, count(&many, "220105").await), (Some(CACHED_COUNT_THRESHOLD + 1), None));
     }
 }

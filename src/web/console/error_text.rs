@@ -13,7 +13,7 @@ use hub::doctor;
 pub(super) fn title(lang: Lang, code: &str) -> String {
     let digits = code.strip_prefix("CH-").unwrap_or(code);
     if lang == Lang::En {
-        return serde_json::from_value::<Code>(code.into()).map(|known| doctor::title(known).to_owned()).unwrap_or_default();
+        return serde_json::from_value::<Code>(code.into()).map(|parsed| doctor::title(parsed).to_owned()).unwrap_or_default();
     }
     let general = match digits.get(..2).unwrap_or_default() {
         "20" | "21" | "22" | "34" | "35" => "来源数据无法读取",
@@ -88,9 +88,9 @@ pub(super) fn describe_error(lang: Lang, schema: Option<&DatasetSchema>, fault: 
 /// remain.
 fn mask_file_name(file: &str) -> String {
     let mut shown = String::with_capacity(file.len());
-    for letter in file.chars() {
-        if letter.is_ascii() {
-            shown.push(letter);
+    for character in file.chars() {
+        if character.is_ascii() {
+            shown.push(character);
         } else if !shown.ends_with("***") {
             shown.push_str("***");
         }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_told_in_chinese_with_its_place() {
+    fn describes_an_error_in_chinese_with_its_location() {
         let fault = Fault::new(Code::new(4102), "missing").at_pointer("/amount").at_row(7);
         assert_eq!(describe_error(Lang::Zh, None, &fault), "缺少字段：amount（第 7 行）（CH-4102）");
         assert!(describe_error(Lang::En, None, &fault).contains("missing"));
@@ -112,27 +112,27 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_named_after_a_citizen_is_told_without_the_name() {
+    fn masks_a_citizens_name_in_a_file_name() {
         let fault = Fault::new(Code::new(4102), "missing").in_file("王芳.zip/GL_20170703_王芳补发.csv").at_row(7);
         assert_eq!(describe_error(Lang::En, None, &fault), "CH-4102 ***.zip/GL_20170703_***.csv:7: missing");
     }
 
-    /// Officers were told to wait for what waits for them, and to replay what cannot be replayed.
+    /// The advice must not suggest a replay for a row that cannot be replayed.
     #[test]
-    fn a_replay_is_advised_where_it_helps() {
+    fn advises_a_replay_only_where_it_helps() {
         let replays = |code: &str| advice(Lang::Zh, code).contains("重新推送");
         assert_eq!(["CH-5304", "CH-6010", "CH-6502"].map(replays), [true; 3]);
         assert_eq!(["CH-3002", "CH-3003", "CH-6311"].map(replays), [false; 3]);
     }
 
     #[test]
-    fn a_code_without_a_title_has_that_of_its_kind() {
+    fn code_without_a_title_gets_its_category_title() {
         assert_eq!(title(Lang::Zh, "CH-2099"), "来源数据无法读取");
     }
 
-    /// Who followed the advice was left with an open dead letter.
+    /// Without that advice the dead letter would stay open.
     #[test]
-    fn what_never_closes_by_itself_is_to_be_discarded() {
+    fn advises_discarding_dead_letters_that_never_close() {
         for code in ["CH-2072", "CH-2073", "CH-3420", "CH-3510"] {
             assert!(advice(Lang::Zh, code).contains("放弃本条"), "{code}");
         }

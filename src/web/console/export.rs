@@ -42,10 +42,10 @@ pub(super) fn page(page: &Page) -> Response {
     download_response(&page.title, "xlsx", XLSX, page_workbook(page))
 }
 
-fn download_response(name: &str, end: &str, mime: &'static str, bytes: Result<Vec<u8>, XlsxError>) -> Response {
+fn download_response(name: &str, extension: &str, mime: &'static str, bytes: Result<Vec<u8>, XlsxError>) -> Response {
     let Ok(bytes) = bytes else { return crate::cancel_safe::internal_error_response() };
     let name: String = url::form_urlencoded::byte_serialize(name.as_bytes()).collect();
-    let name = format!("attachment; filename=\"table.{end}\"; filename*=UTF-8''{}.{end}", name.replace('+', "%20"));
+    let name = format!("attachment; filename=\"table.{extension}\"; filename*=UTF-8''{}.{extension}", name.replace('+', "%20"));
     let name = HeaderValue::from_str(&name).unwrap_or_else(|_| HeaderValue::from_static("attachment"));
     ([(header::CONTENT_TYPE, HeaderValue::from_static(mime)), (header::CONTENT_DISPOSITION, name)], bytes).into_response()
 }
@@ -187,9 +187,8 @@ mod tests {
         }
     }
 
-    /// The browser showed an empty page.
     #[tokio::test]
-    async fn a_file_that_cannot_be_made_is_told_in_words() {
+    async fn failed_export_returns_an_error_message() {
         let failed = download_response("资金", "xlsx", XLSX, Err(XlsxError::RowColumnLimitError));
         assert_eq!(failed.status().as_u16(), 500);
         let body = axum::body::to_bytes(failed.into_body(), 4096).await.unwrap();
@@ -204,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_cases_and_codes_stay_whole() {
+    fn detects_case_numbers_and_codes_that_excel_would_misread() {
         for text in
             ["0102002017071322022101", "220171197001010053", "222404001000", "007", "3 / 4", "1E5", "@x", "-", "2017-07-14 24:00"]
         {
@@ -216,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_without_tables_is_a_workbook_too() {
+    fn exports_a_page_without_tables_as_a_workbook() {
         assert!(page_workbook(&Page::new("=标题")).unwrap().starts_with(b"PK"));
         assert!(page_workbook(&Page::new("标题").with(Part::Table(sample()))).unwrap().starts_with(b"PK"));
     }

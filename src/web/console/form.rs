@@ -55,7 +55,9 @@ impl Fields {
     pub fn reason(&self) -> Result<&str, Fault> {
         let reason = self.get("reason");
         if normalize_input(reason).chars().count() < 4 {
-            return Err(Fault::new(NO_REASON, "this needs a reason").expected("at least four characters, for the ledger"));
+            return Err(
+                Fault::new(NO_REASON, "this action needs a reason").expected("at least four characters, for the audit log")
+            );
         }
         Ok(reason)
     }
@@ -92,7 +94,7 @@ pub(super) fn is_same_origin(headers: &HeaderMap) -> bool {
 }
 
 pub(super) fn foreign_form_error() -> Fault {
-    Fault::new(FOREIGN_FORM, "the form is not from a page of this session").hint("open the page again and repeat it there")
+    Fault::new(FOREIGN_FORM, "the form is not from a page of this session").hint("reload the page and try again")
 }
 
 #[cfg(test)]
@@ -106,21 +108,21 @@ mod tests {
         assert_eq!((fields.non_empty("empty"), fields.non_empty("x")), (None, Some("1".to_owned())));
         assert!(fields.reason().is_ok());
         assert_eq!(Fields::parse(b"password=+a+b+").get("password"), " a b ");
-        assert_eq!(Fields::parse(b"new=+a+b+").get("new"), " a b ", "as the next login will send it");
+        assert_eq!(Fields::parse(b"new=+a+b+").get("new"), " a b ", "not trimmed, because the next login sends it untrimmed");
         for form in ["reason=abc", "reason=a++b", "reason=\u{200b}\u{200b}\u{200b}\u{200b}"] {
             assert_eq!(Fields::parse(form.as_bytes()).reason().map(|_| ()).unwrap_err().code, NO_REASON);
         }
     }
 
     #[test]
-    fn a_form_from_elsewhere_is_known_by_its_header() {
+    fn detects_a_cross_origin_form_by_its_header() {
         let with = |value: &'static str| HeaderMap::from_iter([("sec-fetch-site".parse().unwrap(), value.parse().unwrap())]);
         assert!(is_same_origin(&HeaderMap::new()) && is_same_origin(&with("same-origin")) && is_same_origin(&with("none")));
         assert!(!is_same_origin(&with("cross-site")) && !is_same_origin(&with("same-site")));
     }
 
     #[test]
-    fn what_is_typed_or_pasted_takes_one_form() {
+    fn normalizes_typed_and_pasted_input() {
         for text in ["UD20260901", "ＵＤ２０２６\u{3000}０９０１", "UD2026\u{a0}0901\u{200b}", "\u{202d}UD2026\u{ad}0901\u{202c}"]
         {
             assert_eq!(normalize_input(text), "UD20260901");

@@ -33,10 +33,10 @@ static HEADERS: [(HeaderName, &str); 6] = [
     (HeaderName::from_static("permissions-policy"), "camera=(), geolocation=(), microphone=()"),
 ];
 
-/// Creates a rate limiter for `per_second` requests per second with a burst of `at_once`.
-pub(super) fn limiter(per_second: u32, at_once: u32) -> DefaultDirectRateLimiter {
+/// Creates a rate limiter for `per_second` requests per second with the given `burst`.
+pub(super) fn limiter(per_second: u32, burst: u32) -> DefaultDirectRateLimiter {
     let number = |number| NonZeroU32::new(number).unwrap_or(NonZeroU32::MIN);
-    RateLimiter::direct(Quota::per_second(number(per_second)).allow_burst(number(at_once)))
+    RateLimiter::direct(Quota::per_second(number(per_second)).allow_burst(number(burst)))
 }
 
 impl Console {
@@ -80,10 +80,10 @@ pub(super) fn secure(headers: &HeaderMap, by_tls: bool) -> &'static str {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let host = text("host");
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
-    let here = matches!(name, "127.0.0.1" | "localhost" | "[::1]");
+    let is_loopback = matches!(name, "127.0.0.1" | "localhost" | "[::1]");
     // By default a local reverse proxy rewrites `Host` to loopback, so check `X-Forwarded-Proto` and the form's `Origin` too.
     let is_tls = by_tls || ["x-forwarded-proto", "origin"].into_iter().any(|name| text(name).starts_with("https"));
-    if here && !is_tls { "" } else { "; Secure" }
+    if is_loopback && !is_tls { "" } else { "; Secure" }
 }
 
 /// Returns whether the browser logged in over plain HTTP and will therefore silently drop the `Secure` session cookie. A
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_browser_on_this_machine_gets_a_cookie_without_tls() {
+    fn only_a_local_browser_gets_a_cookie_without_secure() {
         for (host, expected) in
             [("127.0.0.1:8080", ""), ("localhost", ""), ("hub.example", "; Secure"), ("127.0.0.1.example:80", "; Secure")]
         {
@@ -129,9 +129,9 @@ mod tests {
         }
     }
 
-    /// On an intranet address without TLS the right password led back to an empty login page.
+    /// On an intranet address without TLS, a correct password would lead back to the login page without explanation.
     #[test]
-    fn a_browser_that_cannot_keep_its_session_is_known() {
+    fn detects_a_browser_that_will_drop_the_session_cookie() {
         for (host, from, trusts, expected) in [
             ("10.1.2.3:8080", "http://10.1.2.3:8080/console/login?page=/console/alerts", false, true),
             ("hub.example", "https://hub.example/console/login", false, false),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limiter_lets_so_many_at_once() {
+    fn limiter_allows_its_burst() {
         let limiter = limiter(1, 3);
         assert_eq!((0..10).filter(|_| limiter.check().is_ok()).count(), 3);
     }

@@ -32,10 +32,10 @@ mod tests {
     #[test]
     fn the_manual_has_every_page_in_both_languages() {
         let names = ENTRIES.iter().flat_map(|(.., entries)| entries.iter().map(|(_, name, ..)| *name));
-        // A link would be shown as it is written.
-        let is_unfit = |text: &str| text.is_empty() || text.contains("](");
+        // A Markdown link would be shown as raw text.
+        let is_unusable = |text: &str| text.is_empty() || text.contains("](");
         let missing: Vec<&str> =
-            names.filter(|name| is_unfit(page_help(Lang::Zh, name)) || is_unfit(page_help(Lang::En, name))).collect();
+            names.filter(|name| is_unusable(page_help(Lang::Zh, name)) || is_unusable(page_help(Lang::En, name))).collect();
         assert!(missing.is_empty(), "{missing:?}");
     }
 }

@@ -110,10 +110,10 @@ const WORDS: &[(&str, &str)] = &[
 ];
 
 /// Returns the display label for a state, kind or stage stored in the database.
-pub(super) fn localized_term(lang: Lang, word: &str) -> String {
-    match WORDS.iter().find(|(known, _)| *known == word) {
-        Some(("lying", zh)) => lang.t(zh, "waits to be fetched").to_owned(),
-        Some((known, zh)) => lang.t(zh, known).to_owned(),
-        None => lang.t("其他", word).to_owned(),
+pub(super) fn localized_term(lang: Lang, term: &str) -> String {
+    match WORDS.iter().find(|(key, _)| *key == term) {
+        Some(("lying", zh)) => lang.t(zh, "waiting to be fetched").to_owned(),
+        Some((key, zh)) => lang.t(zh, key).to_owned(),
+        None => lang.t("其他", term).to_owned(),
     }
 }

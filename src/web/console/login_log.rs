@@ -47,12 +47,12 @@ pub(super) async fn record_rejection(store: &Store, keys: &Keys, name: &str, out
 async fn record_rejection_on(store: &Store, keys: &Keys, day: String, (name, outcome): (&str, &str)) -> Result<(), store::Error> {
     let id = format!("refused {day} {name}");
     let rows = store.read("SELECT COUNT(*) FROM ledger WHERE event_id = $1", &[id.as_str().into()]).await?;
-    let before = rows.first().map_or(0, |row| row.int(0));
-    if before >= MAX_REJECTIONS_PER_DAY {
+    let count = rows.first().map_or(0, |row| row.int(0));
+    if count >= MAX_REJECTIONS_PER_DAY {
         return Ok(());
     }
     let mut row = entry(id, day, name, outcome);
-    if before + 1 == MAX_REJECTIONS_PER_DAY {
+    if count + 1 == MAX_REJECTIONS_PER_DAY {
         row.body["last"] = true.into();
     }
     write(store, keys, row).await
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn strangers_fill_so_many_rows_a_day_and_hide_no_other_account() {
+    async fn rejected_logins_are_capped_per_account_and_day() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for _ in 0..=MAX_REJECTIONS_PER_DAY {

@@ -89,16 +89,16 @@ pub(super) fn code_name(lang: Lang, kind: &Kind, text: String) -> String {
     entry.filter(|_| lang == Lang::Zh).map_or_else(|| text.clone(), |entry| entry.zh.clone())
 }
 
-/// Returns whether a field path may be shown. A name that is not in the schema, not `stated` by the adapter and not a plain
+/// Returns whether a field path may be shown. A name that is not in the schema, not `declared` by the adapter and not a plain
 /// identifier may itself be data.
-pub(super) fn is_safe_pointer(schema: Option<&DatasetSchema>, stated: &[String], pointer: &str) -> bool {
+pub(super) fn is_safe_pointer(schema: Option<&DatasetSchema>, declared: &[String], pointer: &str) -> bool {
     let plain = |part: &str| {
         part.len() <= 64
             && part.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'-' | b'.' | b'*'))
             && part.bytes().filter(u8::is_ascii_digit).count() < 8
     };
     schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer))
-        || pointer.split('/').all(|part| plain(part) || stated.iter().any(|name| name == part))
+        || pointer.split('/').all(|part| plain(part) || declared.iter().any(|name| name == part))
 }
 
 fn has_restricted_form(kind: &Kind, text: &str) -> bool {
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_cannot_be_personal_is_shown() {
+    fn shows_only_values_that_cannot_be_personal() {
         for (kind, text, shown) in [
             (Kind::Money, "1000.00", true),
             (Kind::Money, "220171197001010053", false),
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_may_be_content_are_not_shown() {
+    fn hides_field_names_that_may_be_data() {
         for (pointer, shown) in [
             ("/ID_CARD", true),
             ("/members/*/name", true),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_and_case_numbers_are_no_secrets_and_names_and_balances_are() {
+    fn shows_amounts_and_case_numbers_but_not_names_or_balances() {
         let field = |pointer: &str, kind, sensitivity| Field {
             pointer: pointer.to_owned(),
             name_zh: String::new(),
@@ -179,25 +179,25 @@ mod tests {
         assert_eq!(value(Lang::En, None, "/amount", &Value::from("1.00")), "*** (4 characters)");
     }
 
-    /// Nine characters were a stay in hospital, or an abandoned child; four were a yes.
+    /// A length of nine would reveal `abandoned`, and a length of four `true`.
     #[test]
-    fn the_length_of_one_of_a_few_values_is_not_told() {
-        for said in [Value::from("abandoned"), Value::from("welfare-home"), Value::from(true), Value::from(false)] {
-            assert_eq!(value(Lang::Zh, None, "/source", &said), "***");
+    fn hides_the_length_of_enum_values() {
+        for choice in [Value::from("abandoned"), Value::from("welfare-home"), Value::from(true), Value::from(false)] {
+            assert_eq!(value(Lang::Zh, None, "/source", &choice), "***");
         }
         assert_eq!(mask_text(Lang::En, Some(&Kind::Code("sex".into())), "1"), "***");
         assert_eq!(mask_text(Lang::En, Some(&Kind::String), "22017119700101005"), "*** (17 characters)");
     }
 
-    /// The file in plain hid whether a divorce was cancelled.
+    /// An unmasked file must also show booleans, such as whether a divorce was cancelled.
     #[test]
-    fn a_reason_opens_what_is_no_text_too() {
+    fn unmasking_also_shows_booleans_and_numbers() {
         assert_eq!(open(Lang::Zh, &Kind::Boolean, &Value::from(true)), "是");
         assert_eq!(open(Lang::En, &Kind::Integer, &Value::from(3)), "3");
     }
 
     #[test]
-    fn a_code_in_plain_comes_with_its_name() {
+    fn unmasked_code_is_shown_with_its_name() {
         let sex = Kind::Code("sex".into());
         assert!(explained(Lang::Zh, &sex, "1").starts_with('男'));
         assert_eq!([explained(Lang::En, &sex, "1"), explained(Lang::Zh, &Kind::String, "1")], ["1", "1"]);

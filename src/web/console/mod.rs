@@ -111,20 +111,20 @@ impl Console {
             rules: OnceLock::new(),
             verified: Mutex::default(),
         });
-        let [watched, filed, placed] = [(); 3].map(|()| Arc::downgrade(&console));
-        restart::spawn(move || dashboard::watch(Weak::clone(&watched)));
-        restart::spawn(move || access::run_name_indexing(Weak::clone(&filed)));
-        restart::spawn(move || assign_division::run(Weak::clone(&placed)));
+        let [for_dashboard, for_names, for_divisions] = [(); 3].map(|()| Arc::downgrade(&console));
+        restart::spawn(move || dashboard::watch(Weak::clone(&for_dashboard)));
+        restart::spawn(move || access::run_name_indexing(Weak::clone(&for_names)));
+        restart::spawn(move || assign_division::run(Weak::clone(&for_divisions)));
         console
     }
 
     /// Returns the identity stewardship service, creating it on first use.
     fn stewardship(&self) -> Result<&StewardshipService, Fault> {
-        if let Some(desk) = self.desk.get() {
-            return Ok(desk);
+        if let Some(service) = self.desk.get() {
+            return Ok(service);
         }
         let (store, keys) = (self.hub.store.clone(), &self.hub.keys);
-        let desk = StewardshipService { index: self.hub.policies.index(&store, keys)?, store, keys: keys.clone() };
-        Ok(self.desk.get_or_init(|| desk))
+        let service = StewardshipService { index: self.hub.policies.index(&store, keys)?, store, keys: keys.clone() };
+        Ok(self.desk.get_or_init(|| service))
     }
 }

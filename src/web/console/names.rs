@@ -100,7 +100,7 @@ const REFERENCES: [(&str, &str); 21] = [
 ];
 
 fn find(list: &[(&str, &'static str)], slug: &str) -> Option<&'static str> {
-    list.iter().find(|(known, _)| *known == slug).map(|(_, zh)| *zh)
+    list.iter().find(|(key, _)| *key == slug).map(|(_, zh)| *zh)
 }
 
 /// Returns the display name of a data use purpose.
@@ -129,12 +129,12 @@ pub(super) fn form(lang: Lang, form: &str) -> &str {
 
 /// Returns the display form of a source system's person reference. For example, `family:162` becomes 家庭 162.
 pub(super) fn reference(lang: Lang, text: &str) -> String {
-    let known = text.split_once(':').and_then(|(kind, number)| match number.split_once("#/") {
+    let translated = text.split_once(':').and_then(|(kind, number)| match number.split_once("#/") {
         // A person without a number of their own is referenced by a position in a record.
         Some((record, _)) => Some(format!("记录 {record}")),
         None => Some(format!("{} {number}", find(&REFERENCES, kind)?)),
     });
-    known.filter(|_| lang == Lang::Zh).unwrap_or_else(|| text.to_owned())
+    translated.filter(|_| lang == Lang::Zh).unwrap_or_else(|| text.to_owned())
 }
 
 impl Console {
@@ -156,8 +156,8 @@ impl Console {
     }
 
     pub(super) fn system(&self, lang: Lang, slug: &str) -> String {
-        let known = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == slug).map(|spec| spec.name.as_str());
-        lang.t(known.or_else(|| find(&INTERNAL_SYSTEMS, slug)).unwrap_or("其他系统"), slug).to_owned()
+        let name = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == slug).map(|spec| spec.name.as_str());
+        lang.t(name.or_else(|| find(&INTERNAL_SYSTEMS, slug)).unwrap_or("其他系统"), slug).to_owned()
     }
 
     /// Returns a table cell with the name of a record's source, linked to its page. Internal and disabled systems have no
@@ -173,13 +173,13 @@ impl Console {
     }
 
     pub(super) fn receiver(&self, lang: Lang, slug: &str) -> String {
-        let known = self.hub.agreements.partner(slug).map_or("其他单位", |partner| partner.name.as_str());
-        lang.t(if slug.is_empty() { "" } else { known }, slug).to_owned()
+        let name = self.hub.agreements.partner(slug).map_or("其他单位", |partner| partner.name.as_str());
+        lang.t(if slug.is_empty() { "" } else { name }, slug).to_owned()
     }
 
     pub(super) fn dataset(&self, lang: Lang, slug: &str) -> String {
-        let known = self.hub.registry.latest(&slug.into()).map_or("其他数据", |schema| schema.title.as_str());
-        lang.t(if slug.is_empty() { "" } else { known }, slug).to_owned()
+        let title = self.hub.registry.latest(&slug.into()).map_or("其他数据", |schema| schema.title.as_str());
+        lang.t(if slug.is_empty() { "" } else { title }, slug).to_owned()
     }
 
     /// Returns the display name of a dead letter's content. `name` is a dataset, or a source table or file, which is shown as
@@ -215,8 +215,8 @@ impl Console {
     /// Returns the IDs of the rules whose display name satisfies `has`.
     pub(super) fn rules_matching(&self, lang: Lang, has: &dyn Fn(&str) -> bool) -> Vec<String> {
         let _ = self.rule(lang, "");
-        let known = self.rules.get().into_iter().flat_map(BTreeMap::keys).map(String::as_str);
-        known.chain(BUILT_IN_ALERTS.map(|(id, _)| id)).filter(|id| has(&self.rule(lang, id))).map(str::to_owned).collect()
+        let ids = self.rules.get().into_iter().flat_map(BTreeMap::keys).map(String::as_str);
+        ids.chain(BUILT_IN_ALERTS.map(|(id, _)| id)).filter(|id| has(&self.rule(lang, id))).map(str::to_owned).collect()
     }
 
     /// Returns the display name of a queue.
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reference_has_its_kind_in_chinese() {
+    fn reference_kind_is_translated_to_chinese() {
         assert_eq!(["family:162", "A:1", "***"].map(|text| reference(Lang::Zh, text)), ["家庭 162", "A:1", "***"]);
         assert_eq!(reference(Lang::Zh, "funeral-record:7#/person_key"), "记录 7");
         assert_eq!(reference(Lang::En, "family:162"), "family:162");

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_right_password_fits() {
+    fn only_the_right_password_verifies() {
         let stored = hash_for_storage("correct horse battery").unwrap();
         assert!(verify_password("correct horse battery", Some(&stored)));
         assert!(!verify_password("correct horse batterx", Some(&stored)));

@@ -36,9 +36,9 @@ impl PickupStatus {
             (Lang::Zh, 0, _) => "已全部领取".to_owned(),
             (Lang::En, 0, _) => "all fetched".to_owned(),
             (Lang::Zh, _, true) => format!("待领取 {waiting} 条，最早 {age}前"),
-            (Lang::En, _, true) => format!("{waiting} wait to be fetched, the oldest for {age}"),
+            (Lang::En, _, true) => format!("{waiting} waiting to be fetched, the oldest for {age}"),
             (Lang::Zh, _, false) => format!("从未领取，待领取 {waiting} 条，最早 {age}前"),
-            (Lang::En, _, false) => format!("never fetched anything, {waiting} wait, the oldest for {age}"),
+            (Lang::En, _, false) => format!("never fetched anything, {waiting} waiting, the oldest for {age}"),
         }
     }
 }
@@ -50,13 +50,13 @@ pub(super) async fn all(store: &Store) -> Result<BTreeMap<String, PickupStatus>,
         all.insert(row.text(0), PickupStatus { waiting: row.int(1), since: row.int(2), ever: row.int(3) > 0 });
     }
     for row in store.read(FOLDERS, &[]).await? {
-        let fetch = all.entry(row.text(0)).or_default();
+        let status = all.entry(row.text(0)).or_default();
         if row.text(3) == "ACKED" {
-            fetch.ever = true;
+            status.ever = true;
             continue;
         }
-        fetch.since = if fetch.waiting == 0 { row.int(2) } else { fetch.since.min(row.int(2)) };
-        fetch.waiting += row.int(1);
+        status.since = if status.waiting == 0 { row.int(2) } else { status.since.min(row.int(2)) };
+        status.waiting += row.int(1);
     }
     Ok(all)
 }
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waiting_never_connected_and_received_are_three_things() {
+    fn describes_fetched_waiting_and_never_fetched() {
         let since = clock::millis() - 3 * clock::DAY_MS;
         let text = |waiting, ever| PickupStatus { waiting, since, ever }.text(Lang::Zh);
         assert_eq!(text(0, true), "已全部领取");
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_mailbox_and_a_folder_tell_what_lies_there() {
+    async fn reports_waiting_deliveries_of_mailboxes_and_folders() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for sql in [
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(all["new"], PickupStatus { waiting: 2, since: 40, ever: false });
         assert_eq!(all["done"], PickupStatus { waiting: 0, since: 0, ever: true });
         assert_eq!(all["files"], PickupStatus { waiting: 3, since: 60, ever: true });
-        let lying = unfetched(&store, ["b1", "b2", "d1", "d2", "webhook"].into_iter()).await.unwrap();
-        assert_eq!(lying.into_iter().collect::<Vec<_>>(), [("b2".to_owned(), 20), ("d2".to_owned(), 60)]);
+        let waiting = unfetched(&store, ["b1", "b2", "d1", "d2", "webhook"].into_iter()).await.unwrap();
+        assert_eq!(waiting.into_iter().collect::<Vec<_>>(), [("b2".to_owned(), 20), ("d2".to_owned(), 60)]);
     }
 }

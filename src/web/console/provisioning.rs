@@ -7,20 +7,20 @@ use store::{Arg, Row, Store};
 
 /// Returns the account name of an OIDC user. Creates the account at the first login, and updates its role and division at
 /// later ones.
-pub(super) async fn welcome(store: &Store, keys: &Keys, guest: &OidcUser) -> Result<String, Fault> {
-    let Some(found) = upsert_account(store, keys, guest).await.map_err(|error| error.fault())? else {
+pub(super) async fn welcome(store: &Store, keys: &Keys, user: &OidcUser) -> Result<String, Fault> {
+    let Some(found) = upsert_account(store, keys, user).await.map_err(|error| error.fault())? else {
         login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;
-        if guest.division.is_none() {
+        if user.division.is_none() {
             return Err(Fault::new(NO_ACCOUNT, "the new account has no division")
-                .hint("set `oidc.division_claim`, or `oidc.division` for all users; 220000 is the whole province"));
+                .hint("set `oidc.division_claim`, or `oidc.division` for all users (220000 is the whole province)"));
         }
-        return Err(name_conflict_error(store, &guest.name).await.unwrap_or_else(|error| error.fault()));
+        return Err(name_conflict_error(store, &user.name).await.unwrap_or_else(|error| error.fault()));
     };
     if found.str(3) == "active" {
         return Ok(found.text(0));
     }
     login_log::record_rejection(store, keys, found.str(0), login_log::BARRED).await?;
-    Err(Fault::new(LOGIN, "the account is closed").hint("`civilhub console user enable` opens it"))
+    Err(Fault::new(LOGIN, "the account is disabled").hint("`civilhub console user enable` enables it"))
 }
 
 /// Builds the error for an account name that is already in use. After a change of issuer, every user's own account looks like
@@ -28,11 +28,11 @@ pub(super) async fn welcome(store: &Store, keys: &Keys, guest: &OidcUser) -> Res
 async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, store::Error> {
     let sql = "SELECT name FROM console_user WHERE name = $1 AND origin <> ''";
     if store.read(sql, &[name.into()]).await?.is_empty() {
-        return Ok(Fault::new(WRONG_ACCOUNT, "another account has the name that the provider gives")
-            .hint("`civilhub console user list` shows it; a name belongs to one person"));
+        return Ok(Fault::new(WRONG_ACCOUNT, "another account already has the name that the provider gives")
+            .hint("`civilhub console user list` shows it. Each name belongs to one person"));
     }
     Ok(Fault::new(WRONG_ACCOUNT, "the account of this name is bound to another issuer or subject")
-        .hint("if it is the same person, as after a change of `oidc.issuer`, `civilhub console user bind` gives it back"))
+        .hint("if it is the same person, as after a change of `oidc.issuer`, rebind it with `civilhub console user bind`"))
 }
 
 /// Ends all sessions of an identity that the provider no longer grants an account, and logs the rejection. Otherwise earlier
@@ -47,34 +47,33 @@ pub(super) async fn revoke_identity(store: &Store, keys: &Keys, origin: &str) ->
 
 /// Creates or updates the account from the provider's claims, and writes any change to the audit log. Returns its name, role,
 /// division and state.
-async fn upsert_account(store: &Store, keys: &Keys, guest: &OidcUser) -> Result<Option<Row>, store::Error> {
+async fn upsert_account(store: &Store, keys: &Keys, user: &OidcUser) -> Result<Option<Row>, store::Error> {
     let mut tx = store.begin().await?;
-    let division = match &guest.division {
+    let division = match &user.division {
         Some(division) => division.clone(),
         None => {
-            let existing =
-                tx.read("SELECT division FROM console_user WHERE origin = $1", &[guest.origin.as_str().into()]).await?;
+            let existing = tx.read("SELECT division FROM console_user WHERE origin = $1", &[user.origin.as_str().into()]).await?;
             let Some(existing) = existing.first() else { return Ok(None) };
             existing.text(0)
         }
     };
     let args: [Arg; 5] = [
-        guest.role.as_str().into(),
+        user.role.as_str().into(),
         division.into(),
-        guest.origin.as_str().into(),
-        guest.name.as_str().into(),
+        user.origin.as_str().into(),
+        user.name.as_str().into(),
         clock::millis().into(),
     ];
     // The account has no password or TOTP secret, so local login is impossible. A known identity keeps its existing name.
-    let make = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, origin) \
+    let insert = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, origin) \
                 SELECT $4, $1, $2, '', '', 0, 'active', 0, 0, $5, $3 \
                 WHERE NOT EXISTS (SELECT 1 FROM console_user WHERE origin = $3) ON CONFLICT (name) DO NOTHING";
     let change = "UPDATE console_user SET role = $1, division = $2 WHERE origin = $3 AND (role <> $1 OR division <> $2)";
-    let made = tx.execute(make, &args).await?;
+    let created = tx.execute(insert, &args).await?;
     let changed = tx.execute(change, &args[..3]).await?;
     let found = tx.read("SELECT name, role, division, state FROM console_user WHERE origin = $1", &args[2..3]).await?.pop();
-    if let Some(row) = found.as_ref().filter(|_| made + changed > 0) {
-        audit_change(keys, &mut tx, (if made > 0 { "provided" } else { "role" }, row.str(0)), row).await?;
+    if let Some(row) = found.as_ref().filter(|_| created + changed > 0) {
+        audit_change(keys, &mut tx, (if created > 0 { "provided" } else { "role" }, row.str(0)), row).await?;
     }
     tx.commit().await?;
     Ok(found)
@@ -86,14 +85,13 @@ mod tests {
 
     use super::*;
 
-    /// The provider made an account an administrator, and the audit log did not know.
     #[tokio::test]
-    async fn what_the_provider_changes_is_in_the_audit_log() {
+    async fn changes_by_the_provider_are_in_the_audit_log() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for role in [Role::Viewer, Role::Viewer, Role::Administrator] {
-            let guest = OidcUser { name: "li.wei".to_owned(), role, division: Some(String::new()), origin: "1".to_owned() };
-            assert_eq!(welcome(&store, &keys, &guest).await.unwrap(), "li.wei");
+            let user = OidcUser { name: "li.wei".to_owned(), role, division: Some(String::new()), origin: "1".to_owned() };
+            assert_eq!(welcome(&store, &keys, &user).await.unwrap(), "li.wei");
         }
         let sql = "SELECT (body ->> 'decision') || ' ' || (body ->> 'role') FROM ledger ORDER BY seq";
         let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
@@ -119,16 +117,16 @@ mod tests {
         assert_eq!(divisions, [("county", "220104"), ("province", "")]);
     }
 
-    /// After a change of the issuer nobody came in, and nothing led back to the accounts.
+    /// After a change of issuer, an operator must be able to restore access to the accounts.
     #[tokio::test]
-    async fn only_the_operator_takes_an_account_to_another_issuer() {
+    async fn only_an_operator_can_bind_an_account_to_another_issuer() {
         use super::super::{account, i18n::Lang, view::chinese_message};
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let enter = async |name: &str, issuer: &str, subject: &str| {
             let origin = hub::oidc::origin(issuer, subject);
-            let guest = OidcUser { name: name.to_owned(), role: Role::Viewer, division: Some(String::new()), origin };
-            welcome(&store, &keys, &guest).await
+            let user = OidcUser { name: name.to_owned(), role: Role::Viewer, division: Some(String::new()), origin };
+            welcome(&store, &keys, &user).await
         };
         let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, ("new", subject), "root").await;
         enter("li.wei", "old", "1").await.unwrap();
@@ -142,38 +140,39 @@ mod tests {
         assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
         assert_eq!(enter("li.wei", "new", "1").await.unwrap(), "li.wei");
         assert!(enter("li.wei", "new", "2").await.is_err() && enter("li.wei", "old", "1").await.is_err());
-        let noted = store.read("SELECT body ->> 'by' FROM ledger WHERE body ->> 'decision' = 'account-bind'", &[]).await.unwrap();
-        assert_eq!(noted[0].text(0), "root");
+        let audited =
+            store.read("SELECT body ->> 'by' FROM ledger WHERE body ->> 'decision' = 'account-bind'", &[]).await.unwrap();
+        assert_eq!(audited[0].text(0), "root");
 
-        let own = account::NewAccount {
+        let local = account::NewAccount {
             name: "admin",
             role: Role::Administrator,
             division: "220000",
             password: "twelve characters or more",
         };
-        account::add(&store, &keys, &own, "root").await.unwrap();
+        account::add(&store, &keys, &local, "root").await.unwrap();
         for (name, subject) in [("wang.fang", "1"), ("wang.fang", ""), ("admin", "3"), ("nobody", "3")] {
             assert!(bind(name, subject).await.is_err(), "{name} {subject}");
         }
         account::disable(&store, &keys, "wang.fang", "root").await.unwrap();
         bind("wang.fang", "2").await.unwrap();
-        assert_eq!(enter("wang.fang", "new", "2").await.unwrap_err().code, LOGIN, "it stays closed");
+        assert_eq!(enter("wang.fang", "new", "2").await.unwrap_err().code, LOGIN, "it stays disabled");
     }
 
-    /// Taken out of every group and refused, an officer worked on in the browser of the morning.
+    /// An officer who was removed from all groups must not keep working in an earlier session.
     #[tokio::test]
-    async fn who_has_no_role_any_more_has_no_session() {
+    async fn revoked_identity_loses_its_sessions() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for name in ["li.wei", "wang.fang"] {
-            let guest =
+            let user =
                 OidcUser { name: name.to_owned(), role: Role::Reviewer, division: Some(String::new()), origin: name.to_owned() };
-            welcome(&store, &keys, &guest).await.unwrap();
+            welcome(&store, &keys, &user).await.unwrap();
             session::begin(&store, name, (name, String::new())).await.unwrap();
         }
         revoke_identity(&store, &keys, "li.wei").await.unwrap();
-        let left = store.read("SELECT name FROM console_session", &[]).await.unwrap();
-        assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["wang.fang"]);
+        let remaining = store.read("SELECT name FROM console_session", &[]).await.unwrap();
+        assert_eq!(remaining.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["wang.fang"]);
         let refused = store.read("SELECT body ->> 'by' FROM ledger WHERE chain = 'login'", &[]).await.unwrap();
         assert_eq!(refused[0].text(0), "li.wei");
     }

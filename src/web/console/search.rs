@@ -86,19 +86,19 @@ fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
 
 /// Returns alternative keys for a search term with grouped digits: first with the console's own grouping removed, then with
 /// all spaces between digits removed.
-fn ungrouped(word: &str) -> Vec<String> {
+fn ungrouped(term: &str) -> Vec<String> {
     let is_digit = |c: char| c.is_ascii_digit();
-    let mut joined = String::with_capacity(word.len());
-    for (at, part) in word.split(' ').enumerate() {
-        let goes_on = joined.ends_with(is_digit) && part.starts_with(is_digit);
-        if at > 0 && !goes_on {
+    let mut joined = String::with_capacity(term.len());
+    for (index, part) in term.split(' ').enumerate() {
+        let continues = joined.ends_with(is_digit) && part.starts_with(is_digit);
+        if index > 0 && !continues {
             joined.push(' ');
         }
         joined.push_str(part);
     }
-    let mut keys = vec![without_groups(word), joined];
+    let mut keys = vec![without_groups(term), joined];
     keys.dedup();
-    keys.retain(|key| key != word);
+    keys.retain(|key| key != term);
     keys
 }
 
@@ -113,10 +113,10 @@ fn newest_first(mut hits: Vec<Hit>) -> Vec<Hit> {
 /// Derives each event's processing state from its ledger entries. An event does not count as delivered while any receiver has
 /// yet to fetch it.
 async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTreeMap<String, Hit>, store::Error> {
-    let mut known: BTreeMap<String, Hit> = BTreeMap::new();
+    let mut states: BTreeMap<String, Hit> = BTreeMap::new();
     for line in lines.into_iter().filter(|line| STEPS.iter().any(|kind| line.is(*kind))) {
         let body = line.body_json();
-        let hit = known.entry(line.event_id).or_default();
+        let hit = states.entry(line.event_id).or_default();
         (hit.last, hit.at, hit.dataset) = (line.kind, line.at, line.dataset);
         let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
         if hit.last == Kind::Received.as_str() {
@@ -127,14 +127,14 @@ async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTree
         }
     }
     let deliveries: Vec<String> =
-        known.values().filter(|hit| hit.last == Kind::Delivered.as_str()).flat_map(|hit| hit.deliveries.clone()).collect();
-    let lying = pickup_status::unfetched(store, deliveries.iter().map(String::as_str)).await?;
-    for hit in known.values_mut() {
-        if hit.deliveries.iter().any(|id| lying.contains_key(id)) {
+        states.values().filter(|hit| hit.last == Kind::Delivered.as_str()).flat_map(|hit| hit.deliveries.clone()).collect();
+    let unfetched = pickup_status::unfetched(store, deliveries.iter().map(String::as_str)).await?;
+    for hit in states.values_mut() {
+        if hit.deliveries.iter().any(|id| unfetched.contains_key(id)) {
             AWAITING_PICKUP.clone_into(&mut hit.last);
         }
     }
-    Ok(known)
+    Ok(states)
 }
 
 /// Finds the request records that make up the service request `id`, which has no page of its own.
@@ -155,8 +155,12 @@ impl Console {
     /// The search term is personal data. A match would reveal who is in the hub.
     pub(super) async fn find(&self, viewer: &Viewer, key: &str) -> Result<(Vec<Hit>, bool), Fault> {
         // Try the term unchanged first, because a source key may contain full-width characters.
-        let (found, meant) = (self.find_exactly(viewer, key).await?, normalize_input(key));
-        if found.0.is_empty() && meant != key && !meant.is_empty() { self.find_exactly(viewer, &meant).await } else { Ok(found) }
+        let (found, normalized) = (self.find_exactly(viewer, key).await?, normalize_input(key));
+        if found.0.is_empty() && normalized != key && !normalized.is_empty() {
+            self.find_exactly(viewer, &normalized).await
+        } else {
+            Ok(found)
+        }
     }
 
     async fn find_exactly(&self, viewer: &Viewer, key: &str) -> Result<(Vec<Hit>, bool), Fault> {
@@ -171,7 +175,7 @@ impl Console {
         let sql = "SELECT f.event_id, f.object_id, f.system, f.dataset, f.subject FROM fact_link l JOIN fact f ON f.object_id = l.object_id \
                    WHERE l.kind = 'case' AND l.value = $1 ORDER BY f.at, f.object_id LIMIT $2";
         let rows = self.hub.store.read(sql, &[case.into(), MOST_OF_CASE.into()]).await.map_err(|error| error.fault())?;
-        let is_cut = i64::try_from(rows.len()) == Ok(MOST_OF_CASE);
+        let is_truncated = i64::try_from(rows.len()) == Ok(MOST_OF_CASE);
         for row in rows {
             if hits.iter().all(|hit| hit.object_id != row.str(1)) {
                 let [event_id, object_id, system, dataset, subject] = [0, 1, 2, 3, 4].map(|column| row.text(column));
@@ -179,7 +183,7 @@ impl Console {
             }
         }
         hits.extend(of_matter(&self.hub.store, key).await.map_err(|error| error.fault())?);
-        Ok((self.complete(viewer, hits).await.map_err(|error| error.fault())?, is_cut))
+        Ok((self.complete(viewer, hits).await.map_err(|error| error.fault())?, is_truncated))
     }
 
     /// Returns the records most recently received by the routers, newest first.
@@ -198,12 +202,12 @@ impl Console {
     /// Fills in each result's state from the ledger, and removes results outside the viewer's division.
     async fn complete(&self, viewer: &Viewer, mut hits: Vec<Hit>) -> Result<Vec<Hit>, store::Error> {
         let lines = line::of(&self.hub.store, hits.iter().map(|hit| &hit.event_id)).await?;
-        let known = processing_states(&self.hub.store, lines).await?;
+        let states = processing_states(&self.hub.store, lines).await?;
         for hit in &mut hits {
-            let Some(known) = known.get(&hit.event_id) else { continue };
-            (hit.last, hit.at, hit.division) = (known.last.clone(), known.at, known.division.clone());
+            let Some(states) = states.get(&hit.event_id) else { continue };
+            (hit.last, hit.at, hit.division) = (states.last.clone(), states.at, states.division.clone());
             if hit.subject.is_empty() {
-                (hit.dataset, hit.subject) = (known.dataset.clone(), known.subject.clone());
+                (hit.dataset, hit.subject) = (states.dataset.clone(), states.subject.clone());
             }
             hit.subject = shown_key(&hit.subject);
         }
@@ -223,9 +227,9 @@ impl Console {
             }
         }
         // The settlement service is a source without an adapter, and does not hash its keys.
-        let (desk, dataset) = ("settlement", "medical-settlement");
-        for id in self.hub.objects(desk, dataset, key) {
-            objects.insert(id, (desk.to_owned(), dataset.to_owned(), key.to_owned()));
+        let (settlement, dataset) = ("settlement", "medical-settlement");
+        for id in self.hub.objects(settlement, dataset, key) {
+            objects.insert(id, (settlement.to_owned(), dataset.to_owned(), key.to_owned()));
         }
         let rows: Value = objects.keys().map(|id| json!([id])).collect();
         let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
@@ -259,9 +263,9 @@ mod tests {
     use super::*;
     use base::agreements::{Agreements, keys::AgreementKeys};
 
-    /// A request that a platform had handed in was not found by its number.
+    /// A request that a platform submitted must be found by its number.
     #[test]
-    fn what_partners_hand_in_is_looked_for_too() {
+    fn sources_include_data_that_partners_submit() {
         let keys = AgreementKeys::new([1; 32]).with_lookup(|_| None);
         let mut partners = Agreements::load("../../config/partners".as_ref(), &keys).unwrap().partners().to_vec();
         partners[0].sends.insert("donation".to_owned(), "donation_no".to_owned());
@@ -271,11 +275,11 @@ mod tests {
         {
             assert!(found.contains(&source), "{source:?}: {found:?}");
         }
-        assert!(!found.contains(&("01", "service-request")), "the code of a department is no system");
+        assert!(!found.contains(&("01", "service-request")), "a department code is not a system");
     }
 
     #[test]
-    fn a_key_may_be_typed_in_any_groups() {
+    fn key_matches_with_any_digit_grouping() {
         assert_eq!(ungrouped("JZ220605 20261030 0003"), ["JZ220605202610300003"]);
         assert_eq!(ungrouped("JZ2206 0520 2610 3000 03"), ["JZ220605202610300003"]);
         assert_eq!(ungrouped("07 2224 0100 0000 0096"), ["07 2224010000000096", "072224010000000096"]);
@@ -283,9 +287,9 @@ mod tests {
         assert!(ungrouped("R 1").is_empty());
     }
 
-    /// One hidden key in 130 was hidden once more, and its record was not found.
+    /// About one hashed key in 130 looks like it contains an ID number, and must not only be hashed again.
     #[test]
-    fn a_hidden_key_is_looked_for_as_it_stands() {
+    fn hashed_key_is_also_searched_unchanged() {
         let (hash, key) = (KeyedHash::new(b"test"), "tk-220171197001010053");
         let hidden = format!("a123456789012345{}", "b".repeat(48));
         assert_eq!(subjects(&hidden, &hash), [hash.hex(&hidden), hidden.clone()]);
@@ -293,9 +297,9 @@ mod tests {
         assert_eq!(subjects("R1", &hash), ["R1"]);
     }
 
-    /// The number that departments and overdue alerts give a matter found nothing.
+    /// Departments and overdue alerts refer to a service request by its `matter` number.
     #[tokio::test]
-    async fn a_matter_is_found_as_its_requests() {
+    async fn matter_number_finds_its_request_records() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, first_at, \
@@ -308,15 +312,15 @@ mod tests {
         assert_eq!(events, ["a", "c"]);
     }
 
-    /// It stood twice in the list if another had come in between.
+    /// This holds even if another event came in between.
     #[test]
-    fn an_event_that_came_again_is_listed_once() {
+    fn resent_event_is_listed_once() {
         let hits = [("a", 1), ("b", 2), ("a", 3)].map(|(id, at)| Hit { event_id: id.to_owned(), at, ..Hit::default() });
         let listed: Vec<i64> = newest_first(hits.into()).iter().map(|hit| hit.at).collect();
         assert_eq!(listed, [3, 2]);
     }
 
-    /// The receipt of the lake came later, and the record was called delivered.
+    /// A later receipt from the lake must not mark the record as delivered.
     #[tokio::test]
     async fn a_record_waits_while_any_receiver_has_not_fetched_it() {
         let folder = tempfile::tempdir().unwrap();
@@ -335,7 +339,7 @@ mod tests {
             body: json!({ "delivery": delivery }).to_string(),
             hash: String::new(),
         };
-        let known = processing_states(&store, [("a", "b1"), ("a", "l1"), ("b", "l2")].map(delivered).into()).await.unwrap();
-        assert_eq!([known["a"].last.as_str(), known["b"].last.as_str()], [AWAITING_PICKUP, "delivered"]);
+        let states = processing_states(&store, [("a", "b1"), ("a", "l1"), ("b", "l2")].map(delivered).into()).await.unwrap();
+        assert_eq!([states["a"].last.as_str(), states["b"].last.as_str()], [AWAITING_PICKUP, "delivered"]);
     }
 }

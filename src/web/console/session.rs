@@ -103,23 +103,24 @@ impl Viewer {
         self.division.is_empty() || division.starts_with(&self.division)
     }
 
-    pub fn may(&self, right: Permission) -> bool {
-        self.reaches(right) && if self.apart { self.role.may_with_separate_duties(right) } else { self.role.may(right) }
+    pub fn may(&self, permission: Permission) -> bool {
+        self.reaches(permission)
+            && if self.apart { self.role.may_with_separate_duties(permission) } else { self.role.may(permission) }
     }
 
-    /// Returns whether the user's division permits `right`. Auditing and account management are province-only, because the
+    /// Returns whether the user's division allows `permission`. Auditing and account management are province-only, because the
     /// audit log covers all counties and a county account could otherwise escalate its own permissions.
-    fn reaches(&self, right: Permission) -> bool {
-        self.division.is_empty() || !matches!(right, Permission::Audit | Permission::Manage)
+    fn reaches(&self, permission: Permission) -> bool {
+        self.division.is_empty() || !matches!(permission, Permission::Audit | Permission::Manage)
     }
 
-    /// Fails with a forbidden error unless the user has the permission `right`.
-    pub fn need(&self, right: Permission) -> Result<(), Fault> {
-        if self.may(right) {
+    /// Fails with a forbidden error unless the user has `permission`.
+    pub fn need(&self, permission: Permission) -> Result<(), Fault> {
+        if self.may(permission) {
             return Ok(());
         }
-        if !self.reaches(right) {
-            return Err(Fault::new(FORBIDDEN, "this is the work of an account of the province"));
+        if !self.reaches(permission) {
+            return Err(Fault::new(FORBIDDEN, "this needs a province-wide account"));
         }
         Err(Fault::new(FORBIDDEN, format!("the role `{}` does not allow this", self.role.as_str()))
             .hint("ask an administrator of the console"))
@@ -130,25 +131,35 @@ impl FromRequestParts<Arc<Console>> for Viewer {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, console: &Arc<Console>) -> Result<Self, Response> {
-        let nobody = Self::anonymous(parts);
-        let Some(word) = cookie(&parts.headers, COOKIE).filter(|word| word.len() == 64) else { return Err(to_login(parts)) };
-        let id = hash(word);
+        let anonymous = Self::anonymous(parts);
+        let Some(token) = cookie(&parts.headers, COOKIE).filter(|token| token.len() == 64) else { return Err(to_login(parts)) };
+        let id = hash(token);
         match find(&console.hub.store, &id).await {
-            Ok(Some((name, role, division, csrf, is_given))) => {
-                let wish = TableParams::parse(parts.uri.query().unwrap_or_default(), &console.hub.keys);
-                let apart = console.hub.config.console.separate_duties;
-                let mut viewer = Self { name, role, apart, is_given, division, csrf, session: id, wish, ..nobody };
+            Ok(Some((name, role, division, csrf, has_initial_password))) => {
+                let table_params = TableParams::parse(parts.uri.query().unwrap_or_default(), &console.hub.keys);
+                let separate_duties = console.hub.config.console.separate_duties;
+                let mut viewer = Self {
+                    name,
+                    role,
+                    apart: separate_duties,
+                    is_given: has_initial_password,
+                    division,
+                    csrf,
+                    session: id,
+                    wish: table_params,
+                    ..anonymous
+                };
                 if viewer.is_kept_from(parts.uri.path()) {
                     return Err((StatusCode::SEE_OTHER, [(header::LOCATION, PASSWORD)]).into_response());
                 }
-                if let Ok(glance) = console.dashboard_snapshot().await {
-                    viewer.waits = glance.open.waits(&viewer);
+                if let Ok(snapshot) = console.dashboard_snapshot().await {
+                    viewer.waits = snapshot.open.waits(&viewer);
                 }
                 console.admit(&viewer.session).map_err(|fault| view::fault(&viewer, &fault))?;
                 Ok(viewer)
             }
             Ok(None) => Err(to_login(parts)),
-            Err(error) => Err(view::fault(&nobody, &error.fault())),
+            Err(error) => Err(view::fault(&anonymous, &error.fault())),
         }
     }
 }
@@ -180,8 +191,8 @@ fn login_for(page: &str, sent: bool) -> String {
     format!("/console/login?page={page}{}", if sent { "&lost=1" } else { "" })
 }
 
-fn hash(word: &str) -> String {
-    hex::encode(Sha256::digest(word.as_bytes()))
+fn hash(token: &str) -> String {
+    hex::encode(Sha256::digest(token.as_bytes()))
 }
 
 /// A session's account name, role, division, CSRF token, and whether the password is still the initial one.
@@ -213,16 +224,17 @@ async fn find(store: &Store, id: &str) -> Result<Option<SessionRow>, Error> {
 /// Creates a session and returns its cookie token. `sid` and the encrypted `token` come from the OIDC provider, and are empty
 /// for a local account.
 pub(super) async fn begin(store: &Store, name: &str, (sid, token): (&str, String)) -> Result<String, Error> {
-    let (word, now) = (random_token(), clock::millis());
+    let (cookie_token, now) = (random_token(), clock::millis());
     let mut tx = store.begin().await?;
     let sql = "INSERT INTO console_session (id, name, csrf, created_at, seen_at, sid, token) VALUES ($1, $2, $3, $4, $4, $5, $6)";
-    tx.execute(sql, &[hash(&word).into(), name.into(), random_token().into(), now.into(), sid.into(), token.into()]).await?;
+    tx.execute(sql, &[hash(&cookie_token).into(), name.into(), random_token().into(), now.into(), sid.into(), token.into()])
+        .await?;
     let sql = "DELETE FROM console_session WHERE created_at < $2 OR seen_at < $3 OR name = $1 AND id NOT IN \
                (SELECT id FROM console_session WHERE name = $1 ORDER BY created_at DESC, id LIMIT $4)";
     let args = [name.into(), (now - LIFE_SECONDS * 1000).into(), (now - IDLE_MILLIS).into(), MAX_SESSIONS.into()];
     tx.execute(sql, &args).await?;
     tx.commit().await?;
-    Ok(word)
+    Ok(cookie_token)
 }
 
 /// Ends a session. Returns the encrypted OIDC token that it was started with, if any.
@@ -251,31 +263,31 @@ mod tests {
     use base::config::keys::Keys;
 
     #[tokio::test]
-    async fn a_password_that_another_has_chosen_opens_no_page_but_its_own() {
+    async fn initial_password_allows_only_the_password_page() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let (given, own) = ("a password of some length", "another password of length");
+        let (initial, chosen) = ("a password of some length", "another password of length");
         let parts = axum::http::Request::new(()).into_parts().0;
-        let closed = async |apart: bool| {
-            let word = begin(&store, "li.wei", ("", String::new())).await.unwrap();
-            let is_given = find(&store, &hash(&word)).await.unwrap().unwrap().4;
-            let viewer = Viewer { apart, is_given, ..Viewer::anonymous(&parts) };
+        let blocked = async |separate_duties: bool| {
+            let token = begin(&store, "li.wei", ("", String::new())).await.unwrap();
+            let has_initial_password = find(&store, &hash(&token)).await.unwrap().unwrap().4;
+            let viewer = Viewer { apart: separate_duties, is_given: has_initial_password, ..Viewer::anonymous(&parts) };
             ["/console/citizens", PASSWORD, "/console/logout"].map(|path| viewer.is_kept_from(path))
         };
-        let new = account::NewAccount { name: "li.wei", role: Role::Auditor, division: "220000", password: given };
+        let new = account::NewAccount { name: "li.wei", role: Role::Auditor, division: "220000", password: initial };
         account::add(&store, &keys, &new, "zhao").await.unwrap();
-        assert_eq!((closed(true).await, closed(false).await), ([true, false, false], [false; 3]));
+        assert_eq!((blocked(true).await, blocked(false).await), ([true, false, false], [false; 3]));
         let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
         let code = totp::code(&keys.open(&sealed).unwrap(), totp::step(clock::millis()));
-        assert!(account::change_password(&store, &keys, ("li.wei", ""), [given, &code, given]).await.is_err());
-        account::change_password(&store, &keys, ("li.wei", ""), [given, &code, own]).await.unwrap();
-        assert_eq!(closed(true).await, [false; 3]);
-        account::reset(&store, &keys, "li.wei", given, "zhao").await.unwrap();
-        assert_eq!(closed(true).await, [true, false, false]);
+        assert!(account::change_password(&store, &keys, ("li.wei", ""), [initial, &code, initial]).await.is_err());
+        account::change_password(&store, &keys, ("li.wei", ""), [initial, &code, chosen]).await.unwrap();
+        assert_eq!(blocked(true).await, [false; 3]);
+        account::reset(&store, &keys, "li.wei", initial, "zhao").await.unwrap();
+        assert_eq!(blocked(true).await, [true, false, false]);
     }
 
     #[test]
-    fn the_page_of_a_form_can_be_opened_by_a_link() {
+    fn every_form_path_maps_to_a_linkable_page() {
         for (form, page) in [
             ("/console/sights/1", "/console/failures"),
             ("/console/failures/replay", "/console/failures"),
@@ -289,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_that_came_too_late_leads_back_to_its_page() {
+    fn form_after_session_expiry_returns_to_its_page() {
         assert_eq!(login_for("/console/alerts/1", true), "/console/login?page=%2Fconsole%2Falerts%2F1&lost=1");
         assert_eq!(login_for("/console/alerts/1", false), "/console/login?page=%2Fconsole%2Falerts%2F1");
         for form in ["/console/logout", "/console/find", "/console/filter"] {

@@ -27,11 +27,11 @@ const NAMES: [&str; 6] = ["t", "by", "down", "at", "find", "as"];
 const SEARCH_TERM_CONTEXT: &[u8] = b"word of a table";
 
 /// Encrypts a search term for use in a URL. An empty term stays empty.
-pub(super) fn encrypt_search_term(keys: &Keys, word: &str) -> String {
-    if word.is_empty() {
+pub(super) fn encrypt_search_term(keys: &Keys, term: &str) -> String {
+    if term.is_empty() {
         String::new()
     } else {
-        Cipher::new(&keys.aes).seal(SEARCH_TERM_CONTEXT, word.as_bytes()).unwrap_or_default()
+        Cipher::new(&keys.aes).seal(SEARCH_TERM_CONTEXT, term.as_bytes()).unwrap_or_default()
     }
 }
 
@@ -50,34 +50,34 @@ pub(super) struct TableParams {
 
 impl TableParams {
     pub fn parse(query: &str, keys: &Keys) -> Self {
-        let mut wish = Self::default();
+        let mut params = Self::default();
         for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {
             match name.as_ref() {
-                "t" => wish.table = value.parse().unwrap_or_default(),
-                "by" => wish.column = value.parse().ok(),
-                "down" => wish.down = value == "1",
-                "at" => wish.page = value.parse().unwrap_or_default(),
+                "t" => params.table = value.parse().unwrap_or_default(),
+                "by" => params.column = value.parse().ok(),
+                "down" => params.down = value == "1",
+                "at" => params.page = value.parse().unwrap_or_default(),
                 "find" => {
-                    let word = Cipher::new(&keys.aes).open(SEARCH_TERM_CONTEXT, &value);
-                    wish.find = word.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
+                    let term = Cipher::new(&keys.aes).open(SEARCH_TERM_CONTEXT, &value);
+                    params.find = term.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
                 }
-                "as" => wish.file = value.into_owned(),
+                "as" => params.file = value.into_owned(),
                 _ => {}
             }
         }
-        wish
+        params
     }
 
     /// Returns the options for the table with this index, for tables that the database paginates. Other tables of the page
     /// get the defaults.
     pub fn of(&self, table: usize) -> TableQuery<'_> {
-        let mine = self.table == table;
+        let is_selected = self.table == table;
         TableQuery {
-            column: self.column.filter(|_| mine),
-            down: mine && self.down,
-            find: if mine { &self.find } else { "" },
-            page: if mine { self.page } else { 0 },
-            file: mine && !self.file.is_empty(),
+            column: self.column.filter(|_| is_selected),
+            down: is_selected && self.down,
+            find: if is_selected { &self.find } else { "" },
+            page: if is_selected { self.page } else { 0 },
+            file: is_selected && !self.file.is_empty(),
         }
     }
 }
@@ -85,7 +85,7 @@ impl TableParams {
 /// The sorting, search and paging that a database query for one table must apply.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct TableQuery<'a> {
-    /// The sort column. `down` is true for descending order.
+    /// The sort column. `descending` gives the direction.
     pub column: Option<usize>,
     pub down: bool,
     pub find: &'a str,
@@ -111,14 +111,14 @@ impl TableQuery<'_> {
     }
 }
 
-/// Returns `path` with its table parameters replaced by `wishes`.
-pub(super) fn with_table_params(path: &str, wishes: &[(&str, String)]) -> String {
+/// Returns `path` with its table parameters replaced by `params`.
+pub(super) fn with_table_params(path: &str, params: &[(&str, String)]) -> String {
     let (page, query) = path.split_once('?').unwrap_or((path, ""));
     let mut out = url::form_urlencoded::Serializer::new(String::new());
     for (name, value) in url::form_urlencoded::parse(query.as_bytes()).filter(|(name, _)| !NAMES.contains(&name.as_ref())) {
         out.append_pair(&name, &value);
     }
-    for (name, value) in wishes.iter().filter(|(_, value)| !value.is_empty()) {
+    for (name, value) in params.iter().filter(|(_, value)| !value.is_empty()) {
         out.append_pair(name, value);
     }
     let query = out.finish();
@@ -133,77 +133,77 @@ pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
         return None;
     }
     let tables = parts.iter_mut().filter_map(|part| if let Part::Table(table) = part { Some(table) } else { None });
-    for (place, table) in tables.enumerate() {
-        let none = TableParams { table: place, ..TableParams::default() };
-        let wish = if viewer.wish.table == place { &viewer.wish } else { &none };
+    for (index, table) in tables.enumerate() {
+        let none = TableParams { table: index, ..TableParams::default() };
+        let params = if viewer.wish.table == index { &viewer.wish } else { &none };
         // Some tables were already searched, sorted and paginated by the database.
-        let whole = table.of.is_none();
-        if let Some(column) = wish.column.filter(|column| *column < table.heads.len() && whole) {
+        let has_all_rows = table.of.is_none();
+        if let Some(column) = params.column.filter(|column| *column < table.heads.len() && has_all_rows) {
             table.rows.sort_by(|one, other| {
                 let order = compare(one.get(column), other.get(column));
-                if wish.down { order.reverse() } else { order }
+                if params.down { order.reverse() } else { order }
             });
         }
-        let many = table.of.unwrap_or(table.rows.len()) > FEW || !wish.find.is_empty();
-        if !wish.find.is_empty() && whole && !table.found {
-            let find = normalize_input(&wish.find).to_lowercase();
+        let has_search = table.of.unwrap_or(table.rows.len()) > FEW || !params.find.is_empty();
+        if !params.find.is_empty() && has_all_rows && !table.found {
+            let find = normalize_input(&params.find).to_lowercase();
             table.rows.retain(|row| row.iter().any(|cell| normalize_input(&cell.text).to_lowercase().contains(&find)));
         }
-        if !wish.file.is_empty() {
-            return Some(export::table(table, &wish.file));
+        if !params.file.is_empty() {
+            return Some(export::table(table, &params.file));
         }
-        tools(viewer, table, wish, many);
+        tools(viewer, table, params, has_search);
     }
     None
 }
 
 /// Attaches the control links to a table, and keeps only the rows of the requested page.
-fn tools(viewer: &Viewer, table: &mut Table, wish: &TableParams, many: bool) {
+fn tools(viewer: &Viewer, table: &mut Table, params: &TableParams, has_search: bool) {
     let (lang, rows) = (viewer.lang, table.of.unwrap_or(table.rows.len()));
-    if rows == 0 && wish.find.is_empty() {
+    if rows == 0 && params.find.is_empty() {
         return;
     }
     let raw = url::form_urlencoded::parse(viewer.path.split_once('?').map_or("", |(_, query)| query).as_bytes())
         .find(|(name, _)| name == "find")
         .map(|(_, value)| value.into_owned())
-        .filter(|_| !wish.find.is_empty())
+        .filter(|_| !params.find.is_empty())
         .unwrap_or_default();
-    let place = ("t", wish.table.to_string());
+    let table_param = ("t", params.table.to_string());
     let number = |number: usize| if number == 0 { String::new() } else { number.to_string() };
-    let sorted = wish.column.map_or_else(String::new, |column| column.to_string());
-    let down = if wish.down { "1".to_owned() } else { String::new() };
+    let sorted = params.column.map_or_else(String::new, |column| column.to_string());
+    let down = if params.down { "1".to_owned() } else { String::new() };
     let link = |by: &str, down: &str, at: usize, file: &str| {
-        let wishes = [
-            place.clone(),
+        let pairs = [
+            table_param.clone(),
             ("by", by.to_owned()),
             ("down", down.to_owned()),
             ("at", number(at)),
             ("find", raw.clone()),
             ("as", file.to_owned()),
         ];
-        with_table_params(&viewer.path, &wishes)
+        with_table_params(&viewer.path, &pairs)
     };
     let head = |column: usize| {
         if table.still.contains(&column) {
             return String::new();
         }
-        let again = wish.column == Some(column) && !wish.down;
-        link(&column.to_string(), if again { "1" } else { "" }, 0, "")
+        let reverses = params.column == Some(column) && !params.down;
+        link(&column.to_string(), if reverses { "1" } else { "" }, 0, "")
     };
     let pages = rows.div_ceil(ROWS).max(1);
-    let page = wish.page.min(pages - 1);
-    let turn = |to: Option<usize>| to.map(|to| link(&sorted, &down, to, "")).unwrap_or_default();
+    let page = params.page.min(pages - 1);
+    let page_link = |to: Option<usize>| to.map(|to| link(&sorted, &down, to, "")).unwrap_or_default();
     table.tools = Some(Box::new(TableControls {
         sorts: (0..table.heads.len()).map(head).collect(),
-        sorted: wish.column.map(|column| (column, wish.down)),
-        before: turn(page.checked_sub(1)),
-        after: turn(Some(page + 1).filter(|next| *next < pages)),
+        sorted: params.column.map(|column| (column, params.down)),
+        before: page_link(page.checked_sub(1)),
+        after: page_link(Some(page + 1).filter(|next| *next < pages)),
         count: if table.has_more { uncounted(lang, page) } else { count(lang, rows, page, pages) },
         csv: link(&sorted, &down, 0, "csv"),
         xlsx: link(&sorted, &down, 0, "xlsx"),
-        search: many,
-        table: wish.table,
-        find: wish.find.clone(),
+        search: has_search,
+        table: params.table,
+        find: params.find.clone(),
     }));
     if pages > 1 && table.of.is_none() {
         table.rows = table.rows.drain(..).skip(page * ROWS).take(ROWS).collect();
@@ -212,23 +212,23 @@ fn tools(viewer: &Viewer, table: &mut Table, wish: &TableParams, many: bool) {
 
 /// Formats the row count and page number, and mentions the export limit if it applies.
 fn count(lang: Lang, rows: usize, page: usize, pages: usize) -> String {
-    let (all, most, page) = (thousands_of(rows), thousands_of(MAX_EXPORT_ROWS), page + 1);
+    let (all, limit, page) = (thousands_of(rows), thousands_of(MAX_EXPORT_ROWS), page + 1);
     match lang {
-        Lang::Zh if rows > MAX_EXPORT_ROWS => format!("共 {all} 条，第 {page} / {pages} 页，导出限前 {most} 条"),
+        Lang::Zh if rows > MAX_EXPORT_ROWS => format!("共 {all} 条，第 {page} / {pages} 页，导出限前 {limit} 条"),
         Lang::Zh if pages > 1 => format!("共 {all} 条，第 {page} / {pages} 页"),
         Lang::Zh => format!("共 {all} 条"),
-        Lang::En if rows > MAX_EXPORT_ROWS => format!("{all} rows, page {page} of {pages}; a file has the first {most}"),
+        Lang::En if rows > MAX_EXPORT_ROWS => format!("{all} rows, page {page} of {pages} (an export has the first {limit})"),
         Lang::En if pages > 1 => format!("{all} rows, page {page} of {pages}"),
         Lang::En => format!("{all} rows"),
     }
 }
 
-/// Formats the page number for a table with more rows than its [horizon](Asked::horizon).
+/// Formats the page number for a table with more rows than its [count limit](TableQuery::count_limit).
 fn uncounted(lang: Lang, page: usize) -> String {
-    let (most, page) = (thousands_of(MAX_EXPORT_ROWS), page + 1);
+    let (limit, page) = (thousands_of(MAX_EXPORT_ROWS), page + 1);
     match lang {
-        Lang::Zh => format!("超过 {most} 条，第 {page} 页，导出限前 {most} 条"),
-        Lang::En => format!("More than {most} rows, page {page}; a file has the first {most}"),
+        Lang::Zh => format!("超过 {limit} 条，第 {page} 页，导出限前 {limit} 条"),
+        Lang::En => format!("More than {limit} rows, page {page} (an export has the first {limit})"),
     }
 }
 
@@ -256,35 +256,39 @@ mod tests {
     use crate::console::view::duration_cell;
 
     #[test]
-    fn numbers_and_ages_are_sorted_by_what_they_mean() {
+    fn numbers_and_durations_sort_by_value() {
         let order = |one: Cell, other: Cell| compare(Some(&one), Some(&other));
         assert_eq!(order(Cell::number("1,200"), Cell::number("900")), Ordering::Greater);
         assert_eq!(order(duration_cell(Lang::Zh, 172_800), duration_cell(Lang::Zh, 1_800)), Ordering::Greater);
         assert_eq!(order(Cell::from("乙"), Cell::from("甲")), "乙".cmp("甲"));
-        assert_eq!(parse_number("220171197001010053"), None, "an identity number is a text");
+        assert_eq!(parse_number("220171197001010053"), None, "an identity number is not a number");
     }
 
     #[test]
-    fn only_the_rows_of_the_page_are_made() {
-        let wish =
+    fn row_range_covers_only_the_requested_page() {
+        let params =
             |page| TableParams { table: 1, column: Some(4), down: true, page, find: "王".to_owned(), ..TableParams::default() };
-        assert_eq!(wish(2).of(1).row_range(120), 100..120);
-        assert_eq!(wish(9).of(1).row_range(120), 100..120, "the last page stands for those behind it");
-        assert_eq!(wish(0).of(1).row_range(0), 0..0);
-        assert_eq!((wish(9).of(1).column, wish(9).of(1).find), (Some(4), "王"));
-        assert_eq!((wish(9).of(0), wish(9).of(0).row_range(120)), (TableQuery::default(), 0..50), "another table of the page");
-        let far = wish(7_000);
-        assert_eq!(far.of(1).row_range(far.of(1).horizon()), 350_000..350_050, "every page is within its horizon");
-        let file = TableParams { file: "csv".to_owned(), ..wish(2) };
+        assert_eq!(params(2).of(1).row_range(120), 100..120);
+        assert_eq!(params(9).of(1).row_range(120), 100..120, "a page beyond the end gives the last page");
+        assert_eq!(params(0).of(1).row_range(0), 0..0);
+        assert_eq!((params(9).of(1).column, params(9).of(1).find), (Some(4), "王"));
+        assert_eq!(
+            (params(9).of(0), params(9).of(0).row_range(120)),
+            (TableQuery::default(), 0..50),
+            "another table of the page"
+        );
+        let far = params(7_000);
+        assert_eq!(far.of(1).row_range(far.of(1).horizon()), 350_000..350_050, "every page is within the count limit");
+        let file = TableParams { file: "csv".to_owned(), ..params(2) };
         assert_eq!(
             (file.of(1).row_range(120), file.of(1).row_range(60_000), file.of(0).row_range(120)),
             (0..120, 0..50_000, 0..50)
         );
     }
 
-    /// A sealed record from the store or a backup, put into the address, stood in plain in the field of the filter.
+    /// An encrypted record from the database or a backup, put into the URL, must not be shown decrypted in the search box.
     #[test]
-    fn an_address_opens_nothing_but_a_word_that_was_looked_for() {
+    fn url_decrypts_only_search_terms() {
         let keys = Keys::dry_run();
         let found =
             |text: String| TableParams::parse(with_table_params("", &[("find", text)]).trim_start_matches('?'), &keys).find;
@@ -294,15 +298,15 @@ mod tests {
     }
 
     #[test]
-    fn an_address_keeps_what_the_page_was_asked() {
-        let wish = |name, value: &str| (name, value.to_owned());
-        let address = with_table_params("/console/alerts?rule=R1&t=0&by=3", &[wish("t", "1"), wish("by", ""), wish("at", "2")]);
-        assert_eq!(address, "/console/alerts?rule=R1&t=1&at=2");
+    fn table_url_keeps_the_pages_other_parameters() {
+        let param = |name, value: &str| (name, value.to_owned());
+        let url = with_table_params("/console/alerts?rule=R1&t=0&by=3", &[param("t", "1"), param("by", ""), param("at", "2")]);
+        assert_eq!(url, "/console/alerts?rule=R1&t=1&at=2");
         assert_eq!(with_table_params("/console/alerts?t=0", &[]), "/console/alerts");
     }
 
     #[test]
-    fn a_table_that_is_longer_than_its_file_says_so() {
+    fn row_count_mentions_the_export_limit() {
         assert_eq!(count(Lang::Zh, 50_000, 0, 1_000), "共 50,000 条，第 1 / 1000 页");
         assert!(count(Lang::Zh, 50_001, 0, 1_001).ends_with("导出限前 50,000 条"));
     }

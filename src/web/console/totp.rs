@@ -37,24 +37,24 @@ pub(super) fn code(secret: &[u8], step: i64) -> String {
 /// rejected, to prevent replay.
 pub(super) fn verify_code(secret: &[u8], given: &str, now: i64, used: i64) -> Option<i64> {
     use subtle::ConstantTimeEq;
-    let fits = |step: &i64| bool::from(code(secret, *step).as_bytes().ct_eq(given.as_bytes()));
-    [now - 1, now, now + 1].into_iter().filter(|step| *step > used).find(fits)
+    let is_match = |step: &i64| bool::from(code(secret, *step).as_bytes().ct_eq(given.as_bytes()));
+    [now - 1, now, now + 1].into_iter().filter(|step| *step > used).find(is_match)
 }
 
 /// Encodes bytes as base32 without padding, as authenticator apps expect.
 pub fn base32(bytes: &[u8]) -> String {
-    let (mut text, mut held, mut bits) = (String::new(), 0_u32, 0);
+    let (mut text, mut buffer, mut bits) = (String::new(), 0_u32, 0);
     for byte in bytes {
-        held = (held << 8) | u32::from(*byte);
+        buffer = (buffer << 8) | u32::from(*byte);
         bits += 8;
         while bits >= 5 {
             bits -= 5;
-            text.push(char::from(ALPHABET[((held >> bits) & 31) as usize]));
+            text.push(char::from(ALPHABET[((buffer >> bits) & 31) as usize]));
         }
-        held &= (1 << bits) - 1;
+        buffer &= (1 << bits) - 1;
     }
     if bits > 0 {
-        text.push(char::from(ALPHABET[((held << (5 - bits)) & 31) as usize]));
+        text.push(char::from(ALPHABET[((buffer << (5 - bits)) & 31) as usize]));
     }
     text
 }
@@ -66,7 +66,7 @@ mod tests {
     const SECRET: &[u8] = b"12345678901234567890";
 
     #[test]
-    fn vectors_of_rfc_6238() {
+    fn matches_the_rfc_6238_test_vectors() {
         for (seconds, expected) in [
             (59, "287082"),
             (1_111_111_109, "081804"),
@@ -79,14 +79,14 @@ mod tests {
     }
 
     #[test]
-    fn vectors_of_rfc_4648() {
+    fn base32_matches_the_rfc_4648_test_vectors() {
         for (plain, text) in [("f", "MY"), ("fo", "MZXQ"), ("foo", "MZXW6"), ("foob", "MZXW6YQ"), ("foobar", "MZXW6YTBOI")] {
             assert_eq!(base32(plain.as_bytes()), text);
         }
     }
 
     #[test]
-    fn a_code_is_good_once_and_for_a_minute_around() {
+    fn code_is_valid_once_and_within_one_step() {
         let code_of = |step| code(SECRET, step);
         assert_eq!(verify_code(SECRET, &code_of(100), 100, 0), Some(100));
         assert_eq!(verify_code(SECRET, &code_of(100), 101, 0), Some(100));

@@ -24,46 +24,46 @@ pub(super) struct HealthSummary {
     pub exceptions: Vec<HealthProblem>,
     /// Number of source systems that are connected and healthy.
     pub systems: usize,
-    /// Number of healthy receivers. `away` counts the receivers that have never fetched anything.
+    /// Number of healthy receivers. `not_connected` counts the receivers that have never fetched anything.
     pub receivers: usize,
     pub away: usize,
 }
 
 impl HealthSummary {
-    pub fn of(console: &Console, lang: Lang, glance: &DashboardSnapshot) -> Self {
+    pub fn of(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Self {
         let name = |zh: &str, slug: &str| lang.t(zh, slug).to_owned();
-        let exception = |judged: HealthReport, name: String, href: String| HealthProblem {
-            health: judged.health,
+        let problem = |status: HealthReport, name: String, href: String| HealthProblem {
+            health: status.health,
             name,
             href,
-            why: judged.why,
+            why: status.why,
         };
-        let mut exceptions = Vec::new();
-        let hub = health::hub(lang, glance);
-        exceptions.push(exception(hub, lang.t("数据交换平台", "the hub").to_owned(), "/console/topology".to_owned()));
+        let mut problems = Vec::new();
+        let hub = health::hub(lang, snapshot);
+        problems.push(problem(hub, lang.t("数据交换平台", "the hub").to_owned(), "/console/topology".to_owned()));
         let (none, mut systems) = (SystemStats::default(), 0);
         for spec in &console.hub.adapters {
             let slug = spec.slug.as_str();
-            let line = glance.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
-            let judged = health::system(lang, spec, line, glance.turns.get(slug));
-            systems += usize::from(judged.health > Health::Away);
-            exceptions.push(exception(judged, name(&spec.name, slug), format!("/console/adapters/{slug}")));
+            let line = snapshot.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
+            let status = health::system(lang, spec, line, snapshot.turns.get(slug));
+            systems += usize::from(status.health > Health::Away);
+            problems.push(problem(status, name(&spec.name, slug), format!("/console/adapters/{slug}")));
         }
         // An adapter whose configuration could not be read has no display name and no page.
         for slug in &console.hub.left_out {
-            exceptions.push(exception(health::left_out(lang), slug.clone(), "/console/doctor".to_owned()));
+            problems.push(problem(health::left_out(lang), slug.clone(), "/console/doctor".to_owned()));
         }
-        let (mut away, mut receivers) = (0, 0);
+        let (mut not_connected, mut receivers) = (0, 0);
         for partner in console.hub.agreements.partners() {
-            let judged = health::receiver(lang, partner, glance);
-            away += usize::from(judged.health == Health::Away);
-            receivers += usize::from(judged.health > Health::Away);
-            exceptions.push(exception(judged, name(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)));
+            let status = health::receiver(lang, partner, snapshot);
+            not_connected += usize::from(status.health == Health::Away);
+            receivers += usize::from(status.health > Health::Away);
+            problems.push(problem(status, name(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)));
         }
-        exceptions.extend(doctor_problems(console, lang));
-        exceptions.retain(|one| one.health < Health::Away);
-        exceptions.sort_by_key(|one| one.health);
-        Self { exceptions, systems, receivers, away }
+        problems.extend(doctor_problems(console, lang));
+        problems.retain(|one| one.health < Health::Away);
+        problems.sort_by_key(|one| one.health);
+        Self { exceptions: problems, systems, receivers, away: not_connected }
     }
 
     /// Adds a one-line summary if all is healthy, or else a table of the problems.
@@ -75,16 +75,18 @@ impl HealthSummary {
             vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str()), one.why.as_str().into()]
         };
         let heads = [lang.t("状态", "state"), lang.t("名称", "name"), lang.t("原因", "why")];
-        page.table(lang.t("需要关注", "Look at these"), &heads, self.exceptions.iter().map(row).collect())
+        page.table(lang.t("需要关注", "Needs attention"), &heads, self.exceptions.iter().map(row).collect())
     }
 
     pub fn sentence(&self, lang: Lang) -> String {
-        let Self { systems, receivers, away, .. } = self;
-        match (lang, away) {
+        let Self { systems, receivers, away: not_connected, .. } = self;
+        match (lang, not_connected) {
             (Lang::Zh, 0) => format!("{systems} 个业务系统、{receivers} 个对接单位均正常"),
-            (Lang::En, 0) => format!("{systems} systems and {receivers} receivers are well"),
-            (Lang::Zh, _) => format!("{systems} 个业务系统、{receivers} 个对接单位正常，{away} 个对接单位尚未接入"),
-            (Lang::En, _) => format!("{systems} systems and {receivers} receivers are well, {away} receivers are not connected"),
+            (Lang::En, 0) => format!("{systems} systems and {receivers} receivers are healthy"),
+            (Lang::Zh, _) => format!("{systems} 个业务系统、{receivers} 个对接单位正常，{not_connected} 个对接单位尚未接入"),
+            (Lang::En, _) => {
+                format!("{systems} systems and {receivers} receivers are healthy, {not_connected} receivers are not connected")
+            }
         }
     }
 }
@@ -110,6 +112,6 @@ fn doctor_problems(console: &Console, lang: Lang) -> Vec<HealthProblem> {
             Lang::En => format!("{count} {en}"),
         },
     };
-    let all = [one(Health::Bad, failed, "故障", "faults"), one(Health::Warn, warned, "需注意", "to look at")];
+    let all = [one(Health::Bad, failed, "故障", "faults"), one(Health::Warn, warned, "需注意", "warnings")];
     all.into_iter().zip([failed, warned]).filter(|(_, count)| *count > 0).map(|(one, _)| one).collect()
 }

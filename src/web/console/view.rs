@@ -56,14 +56,14 @@ pub(super) fn show(viewer: &Viewer, page: Result<Page, Fault>) -> Response {
             Some(file) => file,
             None => render(viewer, &page, StatusCode::OK),
         },
-        Err(found) => fault(viewer, &found),
+        Err(error) => fault(viewer, &error),
     }
 }
 
 /// Renders an error as a page, with its code and a matching HTTP status.
 pub(super) fn fault(viewer: &Viewer, fault: &Fault) -> Response {
     let lang = viewer.lang;
-    let page = Page::new(lang.t("操作未完成", "That did not work")).note(
+    let page = Page::new(lang.t("操作未完成", "The action failed")).note(
         "bad",
         chinese_message(lang, fault)
             .map_or_else(|| error_text::describe_error(lang, None, fault), |text| format!("{text}（{}）", fault.code)),

@@ -1,4 +1,4 @@
-//! A settlement whose message is lost between the desk and the router, or is sent by two.
+//! Settlement messages that are lost between the settlement service and the router, or are published by two processes.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -14,61 +14,63 @@ use crate::{
     support::{eventually, meddled::meddled},
 };
 
-async fn has_routed(side: &Side, records: i64) -> bool {
-    count(side, "SELECT COUNT(*) FROM handed_over WHERE system = 'settlement'").await == 1
-        && count(side, "SELECT COUNT(*) FROM arrival WHERE system = 'settlement' AND state = 'dispatched'").await == records
+async fn has_routed(harness: &Side, records: i64) -> bool {
+    count(harness, "SELECT COUNT(*) FROM handed_over WHERE system = 'settlement'").await == 1
+        && count(harness, "SELECT COUNT(*) FROM arrival WHERE system = 'settlement' AND state = 'dispatched'").await == records
 }
 
-async fn count(side: &Side, sql: &str) -> i64 {
-    side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0)
+async fn count(harness: &Side, sql: &str) -> i64 {
+    harness.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0)
 }
 
-/// A settlement whose first state is routed. Its next one is for who has the keys that are returned: the hub's own desk cannot open the row.
-async fn with_a_second_state(side: &Side) -> Keys {
-    let (hub, store) = (&side.running.hub, &side.running.hub.store);
+/// Creates a settlement whose first state is routed. Its second state is encrypted with the returned keys, so the hub's own
+/// service cannot publish it.
+async fn with_a_second_state(harness: &Side) -> Keys {
+    let (hub, store) = (&harness.running.hub, &harness.running.hub.store);
     let bill = json!({ "visit_no": "M1", "id_number": number(0), "service": "outpatient_chronic", "admit_date": "2017-07-03",
         "total": "333.33", "in_scope": "333.33" });
-    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "m1").await.0, 201);
-    eventually(Duration::from_secs(60), "the first state is routed", async || has_routed(side, 1).await).await;
+    assert_eq!(harness.post(FIRST, "/v1/aid/settlements", bill, "m1").await.0, 201);
+    eventually(Duration::from_secs(60), "the first state is routed", async || has_routed(harness, 1).await).await;
     let other = Keys { aes: [9; 32], ..hub.keys.clone() };
     let body = hub.keys.open(store.read("SELECT body FROM settlement", &[]).await.unwrap()[0].str(0)).unwrap();
     store.write("UPDATE settlement SET status = 'RECONCILED', body = $1", &[other.seal(&body).into()]).await.unwrap();
     Keys { before: other.next().unwrap().before, ..hub.keys.clone() }
 }
 
-/// A bus that nobody reads.
-async fn unread(side: &Side, dir: &Path) -> Arc<EmbeddedBus> {
+/// Opens a bus without consumers.
+async fn unread(harness: &Side, dir: &Path) -> Arc<EmbeddedBus> {
     let bus = EmbeddedBus::open(dir).unwrap();
-    bus.declare(&side.running.hub.topology()).await.unwrap();
+    bus.declare(&harness.running.hub.topology()).await.unwrap();
     bus
 }
 
-/// It stayed a gap in the books, and no receiver heard of it. The unit tests have SQLite.
+/// A lost message must not remain a reconciliation gap. Unit tests cover SQLite.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_that_no_router_got_is_sent_again() {
+async fn state_that_no_router_received_is_republished() {
     let (db, dir) = (Db::new(Backend::Postgres).await, tempfile::tempdir().unwrap());
-    let side = Side::start(&db, 1).await;
-    let (store, keys) = (&side.running.hub.store, with_a_second_state(&side).await);
-    assert_eq!(publish_batch(unread(&side, dir.path()).await.as_ref(), store, &keys).await.unwrap(), 1);
+    let harness = Side::start(&db, 1).await;
+    let (store, keys) = (&harness.running.hub.store, with_a_second_state(&harness).await);
+    assert_eq!(publish_batch(unread(&harness, dir.path()).await.as_ref(), store, &keys).await.unwrap(), 1);
 
-    // A whole window of looks, forty seconds, has to lie behind it: so the one that began with the hub will do.
+    // The message must be older than a whole sampling window of forty seconds. Backdate it, so that the window that began with
+    // the hub counts.
     store.write("UPDATE unrouted SET at = 1", &[]).await.unwrap();
-    eventually(Duration::from_secs(180), "the second state is routed", async || has_routed(&side, 2).await).await;
-    assert!(count(&side, "SELECT COUNT(*) FROM unrouted").await < 2, "the first is forgotten");
+    eventually(Duration::from_secs(180), "the second state is routed", async || has_routed(&harness, 2).await).await;
+    assert!(count(&harness, "SELECT COUNT(*) FROM unrouted").await < 2, "the first is removed from the outbox");
     let lines = books::confirmed_books(store, None).await.unwrap();
     let line = lines.iter().find(|line| line.system == "settlement").unwrap();
     assert_eq!((line.received, line.gap), (2, 0), "{line:?}");
-    side.running.stop().await;
+    harness.running.stop().await;
 }
 
-/// The slower of two processes set the row back to its own state, and both states were counted once more.
+/// The slower of two processes must not reset the row to its own state, which would count both states again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_that_another_process_has_told_counts_once() {
+async fn state_published_by_another_process_is_counted_once() {
     let (db, dir) = (Db::new(Backend::Sqlite).await, tempfile::tempdir().unwrap());
-    let side = Side::start(&db, 1).await;
-    let (store, keys) = (&side.running.hub.store, with_a_second_state(&side).await);
+    let harness = Side::start(&db, 1).await;
+    let (store, keys) = (&harness.running.hub.store, with_a_second_state(&harness).await);
     let other = (store.clone(), keys.clone());
-    let slow = meddled(unread(&side, dir.path()).await, move |bus, batch| {
+    let slow = meddled(unread(&harness, dir.path()).await, move |bus, batch| {
         let (store, keys) = other.clone();
         async move {
             publish_batch(bus.as_ref(), &store, &keys).await.unwrap();
@@ -78,6 +80,6 @@ async fn a_state_that_another_process_has_told_counts_once() {
         }
     });
     assert_eq!(publish_batch(slow.as_ref(), store, &keys).await.unwrap(), 1);
-    assert_eq!(count(&side, "SELECT records FROM handed_over WHERE system = 'settlement'").await, 3);
-    side.running.stop().await;
+    assert_eq!(count(&harness, "SELECT records FROM handed_over WHERE system = 'settlement'").await, 3);
+    harness.running.stop().await;
 }

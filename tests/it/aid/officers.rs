@@ -1,4 +1,4 @@
-//! What officers do at the console, from pages that are old or about two counties.
+//! Officer actions in the console, from stale pages or across two counties.
 
 use base::envelope::{Event, PersonKey};
 use people::stewardship::StewardshipService;
@@ -21,27 +21,27 @@ on_both! {
 const REVIEWER: (&str, &str) = ("reviewer", "220171");
 
 async fn routed(db: &Db, all: &[Event]) -> Side {
-    let side = Side::start(db, 0).await;
+    let harness = Side::start(db, 0).await;
     for event in all {
-        events::publish(&side.running.hub, event).await;
-        side.running.wait_until_drained().await;
+        events::publish(&harness.running.hub, event).await;
+        harness.running.wait_until_drained().await;
     }
-    side
+    harness
 }
 
-/// The split was made, and its page said that there is no such thing, where the survivor was of the other county.
+/// The split's page must open even if the surviving person is in the other county.
 async fn a_county_that_parts_two_of_two_counties_sees_what_it_did(db: Db) {
     let two = [death("H001", ("孙玉兰", 1), "2017-01-03", "220102001001"), death("H002", ("孙玉兰", 2), "2017-01-03", HERE)];
-    let side = routed(&db, &two).await;
-    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let harness = routed(&db, &two).await;
+    let (hub, listen) = (&harness.running.hub, harness.running.listen.unwrap());
     let rows = hub.store.read("SELECT person_key FROM person", &[]).await.unwrap();
-    let [one, other] = [0, 1].map(|at| PersonKey::from(rows[at].str(0)));
-    let desk = StewardshipService {
+    let [one, other] = [0, 1].map(|index| PersonKey::from(rows[index].str(0)));
+    let service = StewardshipService {
         index: hub.policies.index(&hub.store, &hub.keys).unwrap(),
         store: hub.store.clone(),
         keys: hub.keys.clone(),
     };
-    let merge = format!("/console/changes/{}", Box::pin(desk.merge(&one, &other, "by mistake", true)).await.unwrap().change);
+    let merge = format!("/console/changes/{}", Box::pin(service.merge(&one, &other, "by mistake", true)).await.unwrap().change);
     let (status, split) = console::post(&hub.store, listen, REVIEWER, &merge, &[("reason", "two cards")]).await;
     assert_eq!(status, 303);
     for county in ["220171", "220102"] {
@@ -50,35 +50,36 @@ async fn a_county_that_parts_two_of_two_counties_sees_what_it_did(db: Db) {
         assert!(console::page(&hub.store, listen, ("reviewer", county), "/console/changes").await.contains(&split));
     }
     assert!(!console::page(&hub.store, listen, ("reviewer", "220104"), "/console/changes").await.contains(&split));
-    side.running.stop().await;
+    harness.running.stop().await;
 }
 
-/// The file of her person did not say who had seen her in plain.
+/// The access must appear in the person's file.
 async fn a_look_at_a_repeat_is_one_at_the_record(db: Db) {
     let first = death("H001", ("孙玉兰", 1), "2017-01-03", HERE);
-    let again = events::said("funeral", "funeral-record", ("H001", first.sequence + 1), &first.time, first.data.record.clone());
-    let both = [first, Event { division: HERE.to_owned(), ..again }];
-    let side = routed(&db, &both).await;
-    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let duplicate =
+        events::said("funeral", "funeral-record", ("H001", first.sequence + 1), &first.time, first.data.record.clone());
+    let both = [first, Event { division: HERE.to_owned(), ..duplicate }];
+    let harness = routed(&db, &both).await;
+    let (hub, listen) = (&harness.running.hub, harness.running.listen.unwrap());
     let path = format!("/console/records/{}", both[1].id);
     assert_eq!(console::post(&hub.store, listen, REVIEWER, &path, &[("reason", "a complaint")]).await.0, 200);
     let sql = "SELECT l.event_id FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.kind = 'seen'";
     assert_eq!(hub.store.read(sql, &[]).await.unwrap().len(), 1);
-    side.running.stop().await;
+    harness.running.stop().await;
 }
 
 async fn an_old_page_does_not_close_what_was_opened_again(db: Db) {
     let two = [death("H001", ("孙玉兰", 1), "2017-01-03", HERE), death("H001", ("赵铁柱", 6), "2018-01-03", HERE)];
-    let side = routed(&db, &two).await;
-    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let harness = routed(&db, &two).await;
+    let (hub, listen) = (&harness.running.hub, harness.running.listen.unwrap());
     let alert = hub.store.read("SELECT id FROM alert WHERE rule = 'key-reused'", &[]).await.unwrap()[0].text(0);
     let path = format!("/console/alerts/{alert}");
-    for (deed, acts, is_done) in [("closed", "0", true), ("opened", "1", true), ("closed", "0", false), ("closed", "2", true)] {
+    for (action, acts, is_done) in [("closed", "0", true), ("opened", "1", true), ("closed", "0", false), ("closed", "2", true)] {
         let page = console::page(&hub.store, listen, REVIEWER, &path).await;
         assert_eq!(page.contains(&format!("name=\"acts\" value=\"{acts}\"")), is_done, "{page}");
         let (status, _) =
-            console::post(&hub.store, listen, REVIEWER, &path, &[("deed", deed), ("acts", acts), ("reason", "looked")]).await;
-        assert_eq!(status == 303, is_done, "{deed} {acts}");
+            console::post(&hub.store, listen, REVIEWER, &path, &[("deed", action), ("acts", acts), ("reason", "looked")]).await;
+        assert_eq!(status == 303, is_done, "{action} {acts}");
     }
-    side.running.stop().await;
+    harness.running.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Sources that give a number again.
+//! Sources that reuse a record key.
 
 use base::envelope::Event;
 use serde_json::{Value, json};
@@ -25,10 +25,10 @@ pub(super) fn death(key: &str, (name, person): (&str, usize), day: &str, divisio
     Event { division: division.to_owned(), ..events::said("funeral", "funeral-record", (key, sequence), &at, record) }
 }
 
-/// The earlier one was paid again, and nobody knew why.
+/// Without an alert, the person of the overwritten death would be paid again unnoticed.
 async fn a_death_that_takes_the_place_of_another_is_told(db: Db) {
-    let side = Side::start(&db, 0).await;
-    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let harness = Side::start(&db, 0).await;
+    let (hub, listen) = (&harness.running.hub, harness.running.listen.unwrap());
     let first = [
         death("H001", ("孙玉兰", 1), "2017-01-03", HERE),
         death("H002", ("周建华", 2), "2017-01-03", HERE),
@@ -37,7 +37,7 @@ async fn a_death_that_takes_the_place_of_another_is_told(db: Db) {
     for event in &first {
         events::publish(hub, event).await;
     }
-    side.running.wait_until_drained().await;
+    harness.running.wait_until_drained().await;
     let one_batch = [death("H004", ("郑文斌", 4), "2017-01-04", HERE), death("H004", ("冯淑珍", 5), "2018-01-04", HERE)];
     let later = [
         death("H001", ("赵铁柱", 6), "2018-01-03", HERE),
@@ -46,28 +46,28 @@ async fn a_death_that_takes_the_place_of_another_is_told(db: Db) {
     ];
     let all = later.iter().chain(&one_batch).chain(&later);
     assert!(hub.bus.publish(all.map(bus::Message::record).collect()).await.iter().all(|one| *one == bus::Confirm::Stored));
-    side.running.wait_until_drained().await;
+    harness.running.wait_until_drained().await;
 
     let sql = "SELECT subject, evidence, id FROM alert WHERE rule = 'key-reused' AND state = 'open' ORDER BY subject";
     let alerts = hub.store.read(sql, &[]).await.unwrap();
-    let told: Vec<_> = alerts.iter().map(|row| (row.str(0), serde_json::from_str::<Value>(row.str(1)).unwrap())).collect();
+    let found: Vec<_> = alerts.iter().map(|row| (row.str(0), serde_json::from_str::<Value>(row.str(1)).unwrap())).collect();
     let replaced = [&first[0], &first[2], &one_batch[0]].map(|event| (event.subject.as_str(), json!({ "replaced": event.id })));
-    assert_eq!(told, replaced, "once each, and not for a corrected number and day");
+    assert_eq!(found, replaced, "once each, and not for a corrected number and day");
 
-    for (alert, before, is_own) in [(&alerts[0], &first[0], true), (&alerts[1], &first[2], false)] {
+    for (alert, overwritten, is_own) in [(&alerts[0], &first[0], true), (&alerts[1], &first[2], false)] {
         let page = console::page(&hub.store, listen, ("viewer", "220171"), &format!("/console/alerts/{}", alert.str(2))).await;
         assert!(page.contains("已被同一编号的新记录覆盖"), "{page}");
-        assert_eq!(page.contains(before.id.as_str()), is_own, "the record of another county stays with that");
+        assert_eq!(page.contains(overwritten.id.as_str()), is_own, "another county's record is not linked");
     }
-    side.running.stop().await;
+    harness.running.stop().await;
 }
 
-/// It was counted as old news, and the dead stayed entitled.
+/// The older death counts as a stale version, so without an alert the deceased would stay eligible.
 async fn a_death_of_a_year_that_is_loaded_late_is_told(db: Db) {
-    let side = Side::start(&db, 0).await;
-    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let harness = Side::start(&db, 0).await;
+    let (hub, listen) = (&harness.running.hub, harness.running.listen.unwrap());
     let replaced = death("H003", ("吴桂英", 3), "2017-01-03", "220102001001");
-    let running = [
+    let current = [
         death("H001", ("赵铁柱", 6), "2018-01-03", HERE),
         death("H002", ("周建华", 7), "2017-01-05", HERE),
         replaced.clone(),
@@ -78,27 +78,27 @@ async fn a_death_of_a_year_that_is_loaded_late_is_told(db: Db) {
         death("H002", ("周建华", 2), "2017-01-03", HERE),
         Event { occurrence: "0a".into(), ..replaced },
     ];
-    for year in [&running[..], &past] {
+    for year in [&current[..], &past] {
         for event in year {
             events::publish(hub, event).await;
-            side.running.wait_until_drained().await;
+            harness.running.wait_until_drained().await;
         }
     }
 
     let sql = "SELECT subject, event_id, division, id FROM alert WHERE rule = 'key-reused' ORDER BY subject";
     let alerts = hub.store.read(sql, &[]).await.unwrap();
-    let told: Vec<_> = alerts.iter().map(|row| [row.str(0), row.str(1), row.str(2)]).collect();
-    let expected = [["H001", past[0].id.as_str(), HERE], ["H003", running[3].id.as_str(), HERE]];
-    assert_eq!(told, expected, "not of a version that was corrected, and what has held is not told of anew");
+    let found: Vec<_> = alerts.iter().map(|row| [row.str(0), row.str(1), row.str(2)]).collect();
+    let expected = [["H001", past[0].id.as_str(), HERE], ["H003", current[3].id.as_str(), HERE]];
+    assert_eq!(found, expected, "no alert for a corrected version, and no second alert for a known one");
     let page = console::page(&hub.store, listen, ("viewer", "220171"), &format!("/console/alerts/{}", alerts[0].str(3))).await;
-    assert!([&past[0], &running[0]].iter().all(|event| page.contains(event.id.as_str())), "{page}");
-    side.running.stop().await;
+    assert!([&past[0], &current[0]].iter().all(|event| page.contains(event.id.as_str())), "{page}");
+    harness.running.stop().await;
 }
 
-/// The clerk had taken a used number, and deleted the row again. The first death was gone, and so was its alert of R1.
+/// A clerk reuses a number and deletes the row again. That also removes the first death and its R1 alert.
 async fn a_deleted_row_that_takes_the_death_of_another_along_is_told(db: Db) {
-    let side = Side::start(&db, 0).await;
-    let hub = &side.running.hub;
+    let harness = Side::start(&db, 0).await;
+    let hub = &harness.running.hub;
     let deleted = |event: Event| Event { kind: "funeral-record.delete".to_owned(), ..event };
     let key_alone = events::said("funeral", "funeral-record", ("H003", 20_170_104), "2017-01-04T10:00:00+08:00", json!({}));
     let all = [
@@ -111,17 +111,17 @@ async fn a_deleted_row_that_takes_the_death_of_another_along_is_told(db: Db) {
     ];
     for event in &all {
         events::publish(hub, event).await;
-        side.running.wait_until_drained().await;
+        harness.running.wait_until_drained().await;
     }
     let right = death("H004", ("冯淑珍", 5), "2017-01-03", HERE);
     events::publish(hub, &right).await;
-    side.running.wait_until_drained().await;
+    harness.running.wait_until_drained().await;
     let again = [deleted(death("H004", ("郑文斌", 6), "2017-01-04", HERE)), death("H004", ("冯淑珍", 5), "2017-01-05", HERE)];
     assert!(
         hub.bus.publish(again.iter().map(bus::Message::record).collect()).await.iter().all(|one| *one == bus::Confirm::Stored)
     );
-    side.running.wait_until_drained().await;
+    harness.running.wait_until_drained().await;
     let alerts = hub.store.read("SELECT evidence FROM alert WHERE rule = 'key-reused' AND state = 'open'", &[]).await.unwrap();
     assert_eq!(alerts.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [json!({ "replaced": all[0].id }).to_string()]);
-    side.running.stop().await;
+    harness.running.stop().await;
 }

@@ -1,4 +1,4 @@
-//! A settlement in the search of the console.
+//! Finding a settlement with the console's search.
 
 use std::time::Duration;
 
@@ -14,14 +14,13 @@ on_both! {
     the_console_finds_a_settlement_and_its_patient
 }
 
-/// The search knew neither the number of a settlement nor the key of a person.
 async fn the_console_finds_a_settlement_and_its_patient(db: Db) {
-    let side = Side::start(&db, 1).await;
-    let (store, listen) = (&side.running.hub.store, side.running.listen.unwrap());
-    let search = async |role: &str, division: &str, word: &str| console::search(store, listen, (role, division), word).await;
+    let harness = Side::start(&db, 1).await;
+    let (store, listen) = (&harness.running.hub.store, harness.running.listen.unwrap());
+    let search = async |role: &str, division: &str, term: &str| console::search(store, listen, (role, division), term).await;
     let bill = json!({ "visit_no": "M1", "id_number": number(0), "service": "outpatient_chronic", "admit_date": "2017-07-03",
         "total": "333.33", "in_scope": "333.33" });
-    let (_, settled) = side.post(FIRST, "/v1/aid/settlements", bill, "m1").await;
+    let (_, settled) = harness.post(FIRST, "/v1/aid/settlements", bill, "m1").await;
     let settle_no = settled["settle_no"].as_str().unwrap();
     let is_found = async || search("viewer", "220171", settle_no).await.iter().any(|link| link.starts_with("/console/records/"));
     eventually(Duration::from_secs(60), "the settlement is found", is_found).await;
@@ -35,8 +34,8 @@ async fn the_console_finds_a_settlement_and_its_patient(db: Db) {
     for (role, division) in [("reviewer", "220102"), ("operator", "220171")] {
         assert!(search(role, division, &key).await.is_empty(), "{role}");
     }
-    for word in [number(0).as_str(), "王建国", "王建国0011", "no-such-key"] {
-        assert!(search("auditor", "", word).await.is_empty(), "{word} leads somewhere");
+    for term in [number(0).as_str(), "王建国", "王建国0011", "no-such-key"] {
+        assert!(search("auditor", "", term).await.is_empty(), "{term} must find nothing");
     }
-    side.running.stop().await;
+    harness.running.stop().await;
 }

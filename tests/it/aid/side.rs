@@ -1,4 +1,4 @@
-//! A running hub with two hospitals and a pharmacy, called as their systems call it.
+//! A running hub with two hospitals and a pharmacy, and clients that call it as their systems do.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
@@ -29,10 +29,10 @@ use crate::{
 pub(crate) const FIRST: &str = "220171H00001";
 pub(crate) const SECOND: &str = "220171H00002";
 pub(crate) const PHARMACY: &str = "220171P00007";
-/// What comes in, and what the desk tells.
+/// The datasets that the hub receives, and the one that the settlement service publishes.
 const DATASETS: [&str; 6] = ["institution", "assistance-case", "household", "person", "funeral-record", "medical-settlement"];
 
-/// An institution's way in.
+/// An institution's credentials.
 struct Site {
     secret: String,
     key: Box<dyn Sign>,
@@ -46,24 +46,24 @@ pub(crate) struct Side {
     sites: BTreeMap<&'static str, Site>,
 }
 
-/// An identity number of the demonstration zone.
+/// Returns an ID number in the demonstration zone.
 pub(crate) fn number(serial: usize) -> String {
     let body = format!("220171{:04}0101{:03}", 1940 + serial / 900, serial % 900 + 1);
     format!("{body}{}", simulate::numbers::resident_check(&body))
 }
 
 impl Side {
-    /// A hub on this store that knows `people` households with dibao.
+    /// Starts a hub on this database, with `people` households on dibao.
     pub async fn start(db: &Db, people: usize) -> Self {
         Self::with(db, people, |text| text).await
     }
 
-    /// `change` may give the file of the hospitals another form.
+    /// Like `start`, but `change` may edit the hospitals' partner file.
     pub async fn with(db: &Db, people: usize, change: fn(String) -> String) -> Self {
         Self::configured(db, people, change, |_| {}).await
     }
 
-    /// `set` may change the settings too.
+    /// Like `with`, but `set` may also change the settings.
     pub async fn configured(db: &Db, people: usize, change: fn(String) -> String, set: fn(&mut Config)) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -74,7 +74,7 @@ impl Side {
         few::schemas(&DATASETS, &root.join("schemas"), &config.paths.schemas);
         config.http.listen = "127.0.0.1:0".to_owned();
         config.store.url.clone_from(&db.url);
-        // These tests settle visits of 2017 by the example policy, as the sandbox does.
+        // These tests settle visits of 2017 with the example policy, as the sandbox does.
         (config.settlement.bill_days, config.settlement.is_trial) = (0, true);
         set(&mut config);
         for folder in [&config.paths.adapters, &config.paths.partners] {
@@ -88,10 +88,10 @@ impl Side {
         let hub = Hub::open(config, None).await.unwrap();
         let running = RunningHub::start(&hub, Role::All).await.unwrap();
         let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();
-        let mut side = Self { _dir: dir, running, base, sites: BTreeMap::new() };
-        side.connect(&hub).await;
-        know(&side.running, people).await;
-        side
+        let mut harness = Self { _dir: dir, running, base, sites: BTreeMap::new() };
+        harness.connect(&hub).await;
+        know(&harness.running, people).await;
+        harness
     }
 
     async fn connect(&mut self, hub: &Arc<Hub>) {
@@ -113,23 +113,23 @@ impl Side {
         }
     }
 
-    /// A signed request; waits for its answer no longer than `patience`.
+    /// Sends a signed request and checks it against the API description. Returns `None` after `timeout`.
     pub async fn call_within(
         &self,
-        patience: Duration,
+        timeout: Duration,
         call: (&str, &str, &str),
         body: &Value,
         key: &str,
     ) -> Option<(u16, Value)> {
-        let (status, value) = self.undescribed(patience, call, body, key).await?;
+        let (status, value) = self.undescribed(timeout, call, body, key).await?;
         described::check(call.1, call.2, body.to_string().as_bytes(), status, &value);
         Some((status, value))
     }
 
-    /// The same for what the hub takes without promising it in its description.
+    /// Like `call_within`, but without the check, for input that the hub accepts and does not document.
     pub async fn undescribed(
         &self,
-        patience: Duration,
+        timeout: Duration,
         (institution, method, path): (&str, &str, &str),
         body: &Value,
         key: &str,
@@ -140,11 +140,11 @@ impl Side {
         headers.insert("idempotency-key", HeaderValue::from_str(key).unwrap());
         let signer = Signer { key: site.key.as_ref(), keyid: &site.keyid };
         signer.sign(&url, method, &body, clock::system_now().unix_timestamp(), &mut headers).unwrap();
-        let client = crate::support::http::builder().timeout(patience).build().unwrap();
+        let client = crate::support::http::builder().timeout(timeout).build().unwrap();
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
-        let answer = client.request(method, url).headers(headers).body(body).send().await.ok()?;
-        let status = answer.status().as_u16();
-        let text = answer.text().await.ok()?;
+        let response = client.request(method, url).headers(headers).body(body).send().await.ok()?;
+        let status = response.status().as_u16();
+        let text = response.text().await.ok()?;
         Some((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
     }
 
@@ -156,7 +156,7 @@ impl Side {
         self.call_within(Duration::from_secs(60), (institution, "GET", path), &Value::Null, "none").await.unwrap()
     }
 
-    /// An envelope of SOAP 1.1 with the right signature.
+    /// Builds a correctly signed SOAP 1.1 envelope.
     pub fn envelope(&self, institution: &str, operation: &str, payload: &str) -> String {
         let time = clock::now().unix_timestamp().to_string();
         let mut mac = Hmac::<Sha256>::new_from_slice(self.sites[institution].secret.as_bytes()).unwrap();
@@ -169,16 +169,16 @@ impl Side {
         )
     }
 
-    /// Status, kind and bytes of whatever answer.
+    /// Posts a raw SOAP body, and returns the response's status, content type and bytes.
     pub async fn raw(&self, kind: &str, body: Vec<u8>) -> (u16, String, Vec<u8>) {
         let request =
             crate::support::http::client().post(self.base.join("/soap/medaid").unwrap()).header("content-type", kind).body(body);
-        let answer = request.send().await.unwrap();
-        let kind = answer.headers()["content-type"].to_str().unwrap().to_owned();
-        (answer.status().as_u16(), kind, answer.bytes().await.unwrap().to_vec())
+        let response = request.send().await.unwrap();
+        let kind = response.headers()["content-type"].to_str().unwrap().to_owned();
+        (response.status().as_u16(), kind, response.bytes().await.unwrap().to_vec())
     }
 
-    /// The document in the answer of an operation.
+    /// Calls a SOAP operation and returns the inner response document.
     pub async fn soap(&self, institution: &str, operation: &str, payload: &str) -> String {
         let body = self.envelope(institution, operation, payload).into_bytes();
         let (status, _, bytes) = self.raw("text/xml; charset=utf-8", body).await;
@@ -188,13 +188,13 @@ impl Side {
     }
 }
 
-/// The text of the first element of a name.
+/// Returns the text of the first element with this name.
 pub(crate) fn tag(document: &str, name: &str) -> String {
     let rest = document.split(&format!("<{name}>")).nth(1).unwrap_or_default();
     rest.split(&format!("</{name}>")).next().unwrap_or_default().to_owned()
 }
 
-/// Institutions and cases come in as all records do.
+/// Publishes the institutions and cases as ordinary records.
 pub(crate) async fn know(running: &RunningHub, people: usize) {
     let hub = &running.hub;
     for (code, kind) in [(FIRST, "HOSPITAL"), (SECOND, "HOSPITAL"), (PHARMACY, "PHARMACY")] {
@@ -216,6 +216,6 @@ pub(crate) async fn know(running: &RunningHub, people: usize) {
 
 pub(crate) async fn publish(hub: &Arc<Hub>, dataset: &str, key: &str, record: Value) {
     let division = record["division_code"].as_str().unwrap_or("220171001001").to_owned();
-    let said = events::said("med-aid", dataset, (key, 1), "2017-07-03T09:00:00+08:00", record);
-    events::publish(hub, &Event { division, sequence: clock::millis(), ..said }).await;
+    let event = events::said("med-aid", dataset, (key, 1), "2017-07-03T09:00:00+08:00", record);
+    events::publish(hub, &Event { division, sequence: clock::millis(), ..event }).await;
 }

@@ -1,4 +1,4 @@
-//! Pharmacies that sell without a line.
+//! Pharmacies that sell while offline.
 
 use super::*;
 
@@ -8,18 +8,18 @@ on_both! {
     a_sale_of_which_a_fund_pays_a_part_uses_the_cap
 }
 
-/// A sale as a till reports it.
+/// Builds a sale as a till reports it.
 pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value {
     let (now, ago) = (clock::now(), time::Duration::hours(hours_ago));
-    // A cap is that of a year: on its first day the sales of today stay in it, all alike, so that they keep their order.
+    // Caps are per year. On January 1, keep all of today's sales within the year, scaled alike so that they keep their order.
     let is_new_year = hours_ago < 24 && now.ordinal() == 1;
     let sold_at = clock::rfc3339(now - if is_new_year { time::Duration::seconds(hours_ago) } else { ago });
     json!({ "seq": seq, "sold_at": sold_at, "id_number": number(person), "total": aid, "in_scope": aid, "aid_pay": aid })
 }
 
-/// It was called eligible with nothing left, and the refusal of its bill told that the buyer has aid of another kind.
+/// Neither the eligibility check nor the rejection may reveal that the buyer gets another kind of assistance.
 #[tokio::test(flavor = "multi_thread")]
-async fn whose_category_gets_nothing_at_a_pharmacy_is_like_anybody() {
+async fn category_without_pharmacy_aid_looks_like_an_unknown_person() {
     let without_rule = |config: &mut base::config::Config| {
         let mut policy: Value = serde_json::from_str(include_str!("../../../config/policies/medical-aid.json")).unwrap();
         for list in ["rules", "division_overrides"] {
@@ -30,101 +30,109 @@ async fn whose_category_gets_nothing_at_a_pharmacy_is_like_anybody() {
         std::fs::write(config.paths.policies.join("medical-aid.json"), policy.to_string()).unwrap();
     };
     let db = Db::new(store::Backend::Sqlite).await;
-    let side = Side::configured(&db, 1, |text| text, without_rule).await;
+    let harness = Side::configured(&db, 1, |text| text, without_rule).await;
     let mut answers = Vec::new();
     for (seq, person) in [(1, 0), (2, 9)] {
-        let (_, told) =
-            side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(person) }), &format!("e{seq}")).await;
+        let (_, response) =
+            harness.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(person) }), &format!("e{seq}")).await;
         let bill =
             json!({ "visit_no": "G1", "id_number": number(person), "service": "pharmacy", "total": "9.00", "in_scope": "9.00" });
-        let (_, refused) = side.post(PHARMACY, "/v1/aid/presettlements", bill, &format!("p{seq}")).await;
+        let (_, refused) = harness.post(PHARMACY, "/v1/aid/presettlements", bill, &format!("p{seq}")).await;
         let (_, sold) =
-            side.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sale(seq, person, "9.00", 1)] }), &format!("t{seq}")).await;
-        answers.push(json!([told["eligible"], told["snapshot"], refused["code"], sold["results"][0]["reason"]]));
+            harness.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sale(seq, person, "9.00", 1)] }), &format!("t{seq}")).await;
+        answers.push(json!([response["eligible"], response["snapshot"], refused["code"], sold["results"][0]["reason"]]));
     }
     let expected = json!([false, "none", "CH-7221", "the person was not entitled on this day"]);
     assert_eq!(answers, [expected.clone(), expected]);
-    let (_, told) = side.post(FIRST, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "h").await;
-    assert_eq!(told["eligible"], true, "{told}");
+    let (_, response) = harness.post(FIRST, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "h").await;
+    assert_eq!(response["eligible"], true, "{response}");
 }
 
-/// The first till has sent 1 to 3 and 6 to 8.
-async fn gaps_close_from_either_side(side: &Side) {
+/// Checks that sequence gaps close from either side. The first till has sent 1 to 3 and 6 to 8.
+async fn gaps_close_from_either_side(harness: &Side) {
     for (seq, missing) in [(5, json!([[4, 4]])), (4, json!([]))] {
         let sales = json!({ "sales": [sale(seq, 1, "100.01", 2)] });
-        let (_, told) = side.post(PHARMACY, "/v1/aid/till", sales, &format!("g{seq}")).await;
-        assert_eq!(told["missing"], missing, "{told}");
+        let (_, response) = harness.post(PHARMACY, "/v1/aid/till", sales, &format!("g{seq}")).await;
+        assert_eq!(response["missing"], missing, "{response}");
     }
     let sql = "SELECT seq FROM aid_sale WHERE till = '1' AND after_gap = 1 ORDER BY seq";
-    let marked = side.running.hub.store.read(sql, &[]).await.unwrap();
-    assert_eq!(marked.iter().map(|row| row.int(0)).collect::<Vec<_>>(), [1, 5, 6], "no other is read again");
+    let marked = harness.running.hub.store.read(sql, &[]).await.unwrap();
+    assert_eq!(
+        marked.iter().map(|row| row.int(0)).collect::<Vec<_>>(),
+        [1, 5, 6],
+        "only these sales are marked as following a gap"
+    );
 }
 
-/// What the till gave was a difference, and a decision for the pharmacy took the whole sale back.
-async fn what_was_given_is_no_difference(side: &Side) {
+/// Checks that the amount the till granted is not a reconciliation difference. A ruling for the pharmacy would reverse the whole
+/// sale.
+async fn what_was_given_is_no_difference(harness: &Side) {
     let sql = "SELECT idem_key, settled_on FROM settlement WHERE visit_no = 'OFFLINE-B-2'";
-    let sold = side.running.hub.store.read(sql, &[]).await.unwrap();
+    let sold = harness.running.hub.store.read(sql, &[]).await.unwrap();
     let (key, day) = (sold[0].text(0), format!("/v1/aid/days/{}", sold[0].text(1)));
     for (aid, result) in [("80.00", "STATUS_DIFF"), ("40.00", "STATUS_DIFF"), ("60.00", "AMOUNT_DIFF")] {
-        // Amounts are compared first; with another status the line is not reconciled, and may still be reversed.
+        // Amounts are compared first. With another status the line is not reconciled, and may still be reversed.
         let file = json!({ "lines": [{ "idem_key": key, "aid_pay": aid, "status": "REVERSED" }] });
-        let (_, told) = side.post(PHARMACY, &day, file, &format!("day-{aid}")).await;
-        assert_eq!(told["results"][result], 1, "{aid}: {told}");
+        let (_, response) = harness.post(PHARMACY, &day, file, &format!("day-{aid}")).await;
+        assert_eq!(response["results"][result], 1, "{aid}: {response}");
     }
 }
 
-/// The twin of that sale differed by the loss.
-async fn what_was_taken_back_is_no_difference(side: &Side) {
+/// Checks that the reversal of that sale does not differ by the county's loss.
+async fn what_was_taken_back_is_no_difference(harness: &Side) {
     let sql = "SELECT idem_key, settled_on FROM settlement WHERE visit_no = 'OFFLINE-B-2' AND reverses <> ''";
-    let twin = side.running.hub.store.read(sql, &[]).await.unwrap();
-    let file = json!({ "lines": [{ "idem_key": twin[0].text(0), "aid_pay": "-80.00", "status": "SETTLED" }] });
-    let (_, told) = side.post(PHARMACY, &format!("/v1/aid/days/{}", twin[0].text(1)), file, "day-twin").await;
-    assert_eq!(told["results"]["MATCH"], 1, "{told}");
+    let reversal = harness.running.hub.store.read(sql, &[]).await.unwrap();
+    let file = json!({ "lines": [{ "idem_key": reversal[0].text(0), "aid_pay": "-80.00", "status": "SETTLED" }] });
+    let (_, response) = harness.post(PHARMACY, &format!("/v1/aid/days/{}", reversal[0].text(1)), file, "day-twin").await;
+    assert_eq!(response["results"]["MATCH"], 1, "{response}");
 }
 
-/// It counted against the limit beside itself, and the pharmacy bore it.
-async fn a_reversed_sale_may_come_again(side: &Side) {
+/// Checks that a reversed sale no longer counts against the limit when it is sent again.
+async fn a_reversed_sale_may_come_again(harness: &Side) {
     let send = async |sales: Value, key: &str| {
-        side.post(PHARMACY, "/v1/aid/till", json!({ "till": "C", "sales": sales }), key).await.1["results"][0].clone()
+        harness.post(PHARMACY, "/v1/aid/till", json!({ "till": "C", "sales": sales }), key).await.1["results"][0].clone()
     };
     let first = send(json!([sale(1, 2, "90.00", 2), sale(2, 2, "90.00", 2)]), "c1").await;
-    let back = format!("/v1/aid/settlements/{}/reverse", first["settle_no"].as_str().unwrap());
-    let (status, told) = side.post(PHARMACY, &back, json!({ "reason": "金额有误" }), "c2").await;
-    assert!(status < 300, "{told}");
+    let reverse_path = format!("/v1/aid/settlements/{}/reverse", first["settle_no"].as_str().unwrap());
+    let (status, response) = harness.post(PHARMACY, &reverse_path, json!({ "reason": "金额有误" }), "c2").await;
+    assert!(status < 300, "{response}");
     for (seq, state) in [(3, "settled"), (4, "refused")] {
         let again = send(json!([sale(seq, 2, "80.00", 2)]), &format!("c{seq}")).await;
         assert_eq!(again["state"], state, "{again}");
     }
 }
 
-/// A refused admission and the result of a sale told who is entitled, and left no trace.
-async fn refusals_and_sales_are_in_the_ledger(side: &Side, sent: &Value) {
-    let store = &side.running.hub.store;
+/// Checks that rejected admissions and sale results are in the ledger, because they reveal who is eligible.
+async fn refusals_and_sales_are_in_the_ledger(harness: &Side, sent: &Value) {
+    let store = &harness.running.hub.store;
     let sql =
         "SELECT l.chain FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.event_id LIKE 'told-%' ORDER BY 1";
-    let noted = async || store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>();
-    assert_eq!(noted().await, ["settlement", "tills"], "the one who was asked for, and the other buyer whom the hub knows");
+    let chains = async || store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>();
+    assert_eq!(chains().await, ["settlement", "tills"], "the person who was looked up, and the other buyer whom the hub knows");
     let early = json!({ "visit_no": "Z1", "id_number": number(2), "service": "inpatient", "admit_date": "2017-01-04" });
-    assert_eq!(side.post(FIRST, "/v1/aid/visits", early, "early").await.1["code"], "CH-7221");
-    assert_eq!(noted().await, ["settlement", "settlement", "tills"]);
-    // As on the next day: sales that are known tell nothing new.
+    assert_eq!(harness.post(FIRST, "/v1/aid/visits", early, "early").await.1["code"], "CH-7221");
+    assert_eq!(chains().await, ["settlement", "settlement", "tills"]);
+    // As on the next day: known sales disclose nothing new.
     store.write("DELETE FROM person_event WHERE event_id LIKE 'told-%'", &[]).await.unwrap();
-    assert_eq!(side.post(PHARMACY, "/v1/aid/till", sent.clone(), "next-day").await.0, 200);
-    assert!(noted().await.is_empty());
-    // The snapshot told a pharmacy such a person from one whom nobody knows.
-    let asked = json!({ "id_number": number(2), "date": "2017-01-04" });
-    let (_, told) = side.post(PHARMACY, "/v1/aid/eligibility", asked, "not-yet").await;
-    assert_eq!((&told["eligible"], &told["snapshot"]), (&json!(false), &json!("none")), "{told}");
+    assert_eq!(harness.post(PHARMACY, "/v1/aid/till", sent.clone(), "next-day").await.0, 200);
+    assert!(chains().await.is_empty());
+    // The snapshot must not let a pharmacy tell such a person from an unknown one.
+    let request = json!({ "id_number": number(2), "date": "2017-01-04" });
+    let (_, response) = harness.post(PHARMACY, "/v1/aid/eligibility", request, "not-yet").await;
+    assert_eq!((&response["eligible"], &response["snapshot"]), (&json!(false), &json!("none")), "{response}");
 }
 
 async fn a_pharmacy_sells_without_a_line(db: Db) {
-    let side = Side::start(&db, 3).await;
-    let (status, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
-    assert_eq!((status, &told["cap_left"]), (200, &json!({ "pharmacy": "300.00" })), "{told}");
-    assert!(told["category"].is_null() && told["name"].is_null(), "a pharmacy sees what is left, and nothing else: {told}");
-    assert_eq!(side.get(FIRST, "/v1/aid/till").await.1["code"], "CH-7220");
+    let harness = Side::start(&db, 3).await;
+    let (status, response) = harness.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
+    assert_eq!((status, &response["cap_left"]), (200, &json!({ "pharmacy": "300.00" })), "{response}");
+    assert!(
+        response["category"].is_null() && response["name"].is_null(),
+        "a pharmacy sees what is left, and nothing else: {response}"
+    );
+    assert_eq!(harness.get(FIRST, "/v1/aid/till").await.1["code"], "CH-7220");
 
-    let (status, signed) = side.get(PHARMACY, "/v1/aid/till").await;
+    let (status, signed) = harness.get(PHARMACY, "/v1/aid/till").await;
     assert_eq!(status, 200, "{signed}");
     let text = signed["list"].as_str().unwrap();
     let list: Value = serde_json::from_str(text).unwrap();
@@ -142,7 +150,7 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
         sale(1, 0, "90.00", 5), sale(2, 0, "90.00", 4), sale(3, 0, "90.00", 3), sale(6, 1, "100.01", 2), sale(7, 1, "30.00", 30), sale(8, 9, "40.00", 2),
         { "seq": 9, "sold_at": "yesterday" }, sale(7, 1, "31.00", 1)
     ] });
-    let (status, first) = side.post(PHARMACY, "/v1/aid/till", sales.clone(), "t1").await;
+    let (status, first) = harness.post(PHARMACY, "/v1/aid/till", sales.clone(), "t1").await;
     assert_eq!(status, 200, "{first}");
     let of =
         |answer: &Value, seq: i64| answer["results"].as_array().unwrap().iter().rfind(|line| line["seq"] == seq).unwrap().clone();
@@ -168,16 +176,19 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     );
 
     let is_second = |line: &Value| line["seq"] == 7 && line["error"].is_object();
-    assert!(first["results"].as_array().unwrap().iter().any(is_second), "the second sale under one number is told: {first}");
-    refusals_and_sales_are_in_the_ledger(&side, &sales).await;
+    assert!(
+        first["results"].as_array().unwrap().iter().any(is_second),
+        "the second sale with the same number is reported: {first}"
+    );
+    refusals_and_sales_are_in_the_ledger(&harness, &sales).await;
 
-    // The same batch again: the same answers and no second effect. A number that means another sale is refused.
-    let (_, again) = side.post(PHARMACY, "/v1/aid/till", sales, "t2").await;
+    // The same batch again gives the same results and has no second effect. Reusing a number for another sale is rejected.
+    let (_, again) = harness.post(PHARMACY, "/v1/aid/till", sales, "t2").await;
     assert_eq!(of(&again, 1), of(&first, 1));
-    let (_, reused) = side.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sale(1, 2, "5.00", 1)] }), "t3").await;
+    let (_, reused) = harness.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sale(1, 2, "5.00", 1)] }), "t3").await;
     assert_eq!(of(&reused, 1)["error"]["code"], "CH-7210");
-    // What was sold elsewhere meanwhile: the cap gives less than the till did, and the county bears the rest.
-    let (_, left) = side
+    // After sales elsewhere, the cap allows less than the till granted, and the county bears the rest.
+    let (_, left) = harness
         .post(PHARMACY, "/v1/aid/till", json!({ "till": "B", "sales": [sale(1, 0, "80.00", 0), sale(2, 0, "80.00", 0)] }), "t4")
         .await;
     assert_eq!(
@@ -186,42 +197,47 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
         "{left}"
     );
     let year =
-        side.running.hub.store.read("SELECT MAX(aid) FROM aid_year WHERE service = 'pharmacy'", &[]).await.unwrap()[0].int(0);
+        harness.running.hub.store.read("SELECT MAX(aid) FROM aid_year WHERE service = 'pharmacy'", &[]).await.unwrap()[0].int(0);
     assert_eq!(year, 30_000);
-    let desk = side.running.hub.store.read("SELECT COUNT(*) FROM aid_sale WHERE loss > 0", &[]).await.unwrap();
-    assert_eq!(desk[0].int(0), 2, "both losses wait for the statement");
-    what_was_given_is_no_difference(&side).await;
-    let back = format!("/v1/aid/settlements/{}/reverse", of(&left, 2)["settle_no"].as_str().unwrap());
-    let (status, told) = side.post(PHARMACY, &back, json!({ "reason": "退药" }), "t5").await;
-    assert!(status < 300, "{told}");
-    let desk = side.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
-    assert!(matches!(&desk[..], [sale] if sale.int(0) == 8), "that of a sale that is taken back does not");
-    what_was_taken_back_is_no_difference(&side).await;
-    gaps_close_from_either_side(&side).await;
-    a_reversed_sale_may_come_again(&side).await;
+    let losses = harness.running.hub.store.read("SELECT COUNT(*) FROM aid_sale WHERE loss > 0", &[]).await.unwrap();
+    assert_eq!(losses[0].int(0), 2, "both losses wait for the statement");
+    what_was_given_is_no_difference(&harness).await;
+    let reverse_path = format!("/v1/aid/settlements/{}/reverse", of(&left, 2)["settle_no"].as_str().unwrap());
+    let (status, response) = harness.post(PHARMACY, &reverse_path, json!({ "reason": "退药" }), "t5").await;
+    assert!(status < 300, "{response}");
+    let losses =
+        harness.running.hub.store.read("SELECT seq FROM aid_sale WHERE loss > 0 AND clearing_no = ''", &[]).await.unwrap();
+    assert!(matches!(&losses[..], [sale] if sale.int(0) == 8), "the loss of a reversed sale does not");
+    what_was_taken_back_is_no_difference(&harness).await;
+    gaps_close_from_either_side(&harness).await;
+    a_reversed_sale_may_come_again(&harness).await;
 
-    // The list of the evening was handed out after midnight too: on New Year's Day with the caps of the old year.
+    // The evening's list must not be served after midnight. On New Year's Day it would have the old year's caps.
     clock::advance(std::time::Duration::from_secs(86_400));
-    let (status, next) = side.get(PHARMACY, "/v1/aid/till").await;
+    let (status, next) = harness.get(PHARMACY, "/v1/aid/till").await;
     assert!(status == 200 && next["list"] != signed["list"], "{next}");
-    side.running.stop().await;
+    harness.running.stop().await;
 }
 
-/// It was a loss without a settlement: the cap stayed whole, and nobody could take the sale back.
+/// The sale must be settled and not booked as a loss, so that it uses the cap and can be reversed.
 async fn a_sale_of_which_a_fund_pays_a_part_uses_the_cap(db: Db) {
-    let (side, mut sold) = (Side::start(&db, 1).await, sale(1, 0, "40.00", 0));
+    let (harness, mut sold) = (Side::start(&db, 1).await, sale(1, 0, "40.00", 0));
     (sold["special_pay"], sold["aid_pay"]) = (json!("1.00"), json!("39.00"));
-    let (_, told) = side.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sold] }), "t1").await;
-    assert_eq!((&told["results"][0]["state"], &told["results"][0]["aid_pay"]), (&json!("settled"), &json!("39.00")), "{told}");
-    let (_, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
-    assert_eq!(told["cap_left"]["pharmacy"], "261.00");
-    side.running.stop().await;
+    let (_, response) = harness.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sold] }), "t1").await;
+    assert_eq!(
+        (&response["results"][0]["state"], &response["results"][0]["aid_pay"]),
+        (&json!("settled"), &json!("39.00")),
+        "{response}"
+    );
+    let (_, response) = harness.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
+    assert_eq!(response["cap_left"]["pharmacy"], "261.00");
+    harness.running.stop().await;
 }
 
-/// Random sales of three tills, some of them twice: what was given is what the policy pays and what the county bears.
+/// Random sales from three tills, each batch sent twice. The granted amount equals the policy's payment plus the county's loss.
 async fn whatever_a_till_sends_the_patient_loses_nothing(db: Db) {
     use rand::{RngExt, SeedableRng, rngs::StdRng};
-    let side = Side::start(&db, 3).await;
+    let harness = Side::start(&db, 3).await;
     let seed = rand::random::<u64>();
     let mut random = StdRng::seed_from_u64(seed);
     let mut next = [1_i64; 3];
@@ -241,8 +257,8 @@ async fn whatever_a_till_sends_the_patient_loses_nothing(db: Db) {
         let body = json!({ "till": till.to_string(), "sales": sales });
         let keys = [format!("a{batch}"), format!("b{batch}")];
         let (one, two) = tokio::join!(
-            side.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[0]),
-            side.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[1])
+            harness.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[0]),
+            harness.post(PHARMACY, "/v1/aid/till", body.clone(), &keys[1])
         );
         assert_eq!(one, two, "seed {seed}");
         assert_eq!(one.1["results"].as_array().unwrap().len(), sales.len(), "seed {seed}: a sale has no answer");
@@ -255,6 +271,6 @@ async fn whatever_a_till_sends_the_patient_loses_nothing(db: Db) {
     }
     let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > 30000 OR y.aid <> (SELECT COALESCE(SUM(s.aid), 0) FROM settlement s \
                WHERE s.person = y.person AND s.year = y.year AND s.service = y.service)";
-    assert_eq!(side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0), 0, "seed {seed}: above a cap, or not the sum");
-    side.running.stop().await;
+    assert_eq!(harness.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0), 0, "seed {seed}: above a cap, or not the sum");
+    harness.running.stop().await;
 }

@@ -67,32 +67,32 @@ pub fn without_history(mut body: Value) -> Value {
 
 /// Carries over the history of an assistance case. A case without a start date is known from its first record, and a new
 /// application keeps the ended cases.
-fn case(before: &FactVersion, fact: &Fact, new: &mut Value) {
-    if before.is_deleted {
+fn case(previous: &FactVersion, fact: &Fact, new: &mut Value) {
+    if previous.is_deleted {
         return;
     }
-    let mut old = before.fields();
+    let mut old = previous.fields();
     if let Some(day) = cared_from(&old, fact).filter(|_| is_cared_for(new)) {
         new[CARED_FROM] = day.into();
     }
     if was_refused(&old, new, &fact.day) {
         new[GRANTED] = false.into();
     }
-    if let Some(day) = gave_until(&old, new, &fact.day).filter(|_| before.shares_person(fact)) {
+    if let Some(day) = gave_until(&old, new, &fact.day).filter(|_| previous.shares_person(fact)) {
         new[GAVE_UNTIL] = day.into();
     }
     // If the body lacks the field, as those of earlier releases do, use the day on which it was stored.
-    let since = old[KNOWN_FROM].as_str().or(before.stored_on.as_deref());
+    let since = old[KNOWN_FROM].as_str().or(previous.stored_on.as_deref());
     if let Some(since) = since.filter(|since| *since < text(new, KNOWN_FROM)) {
         new[KNOWN_FROM] = since.into();
     }
     let mut earlier = earlier_cases(&mut old);
     // A family keeps its case when its head changes. Extreme-poverty support (TK) is personal, and most such cases share one
     // application date.
-    let is_of_the_same = before.shares_person(fact) || old["apply_date"] == new["apply_date"] && new["category"] != "TK";
+    let is_same_case = previous.shares_person(fact) || old["apply_date"] == new["apply_date"] && new["category"] != "TK";
     if old["status"] == "TERMINATED" && !is_corrected(&old, new) || is_reapplication(&old, new) {
         old["status"] = "TERMINATED".into();
-        old["division"] = before.division.as_ref().into();
+        old["division"] = previous.division.as_ref().into();
         earlier.push(old);
     }
     // An earlier application date supersedes all cases that began later. For one application, the latest termination wins.
@@ -100,7 +100,7 @@ fn case(before: &FactVersion, fact: &Fact, new: &mut Value) {
         Ordering::Equal => new["status"] != "TERMINATED",
         order => order.is_lt(),
     });
-    if !earlier.is_empty() && is_of_the_same {
+    if !earlier.is_empty() && is_same_case {
         new[CASES] = earlier.into();
     }
 }
@@ -112,8 +112,12 @@ fn is_over(case: &Value) -> bool {
 /// Returns whether a termination really is a refusal, for sources that have no refused state. A late closure does not count,
 /// because the case may have been granted unobserved or reviewed twice.
 fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
-    let tells = new["history"].as_array().into_iter().flatten().any(|step| is_granted(text(step, "step")));
-    if new["status"] != "TERMINATED" || tells || new["begin_month"].is_string() || old["apply_date"] != new["apply_date"] {
+    let has_granted_step = new["history"].as_array().into_iter().flatten().any(|step| is_granted(text(step, "step")));
+    if new["status"] != "TERMINATED"
+        || has_granted_step
+        || new["begin_month"].is_string()
+        || old["apply_date"] != new["apply_date"]
+    {
         return false;
     }
     let days =
@@ -160,18 +164,18 @@ fn last_changed(case: &Value) -> Option<&str> {
 }
 
 /// Carries over an allowance's end date and former accounts, which most sources do not report but the hub has observed.
-fn allowance(before: &FactVersion, fact: &Fact, new: &mut Value) {
-    if !before.shares_person(fact) {
+fn allowance(previous: &FactVersion, fact: &Fact, new: &mut Value) {
+    if !previous.shares_person(fact) {
         return;
     }
-    let mut old = before.fields();
+    let mut old = previous.fields();
     let ended_on = if old["status"] == "active" { Some(fact.day.as_str()) } else { old[ENDED_ON].as_str() };
-    if let Some(day) = ended_on.filter(|_| new["status"] != "active" && !before.is_deleted) {
+    if let Some(day) = ended_on.filter(|_| new["status"] != "active" && !previous.is_deleted) {
         new[ENDED_ON] = day.into();
     }
     let month = fact.day.get(..7).unwrap_or_default().replace('-', "");
     let mut accounts = former_accounts(&mut old);
-    accounts.extend(before.linked(ACCOUNT).map(|account| [account.clone(), month.clone()]));
+    accounts.extend(previous.linked(ACCOUNT).map(|account| [account.clone(), month.clone()]));
     accounts.retain(|[account, _]| fact.links.iter().all(|link| link.1 != *account));
     if !accounts.is_empty() {
         new[ACCOUNTS] = json!(accounts);
@@ -180,11 +184,11 @@ fn allowance(before: &FactVersion, fact: &Fact, new: &mut Value) {
 
 /// Carries over earlier contract terms, because December's bills arrive in January. A version that starts within a term
 /// corrects it, and a deleted contract leaves no history.
-fn contract(before: &FactVersion, fact: &Fact, new: &mut Value) {
-    if before.is_deleted {
+fn contract(previous: &FactVersion, fact: &Fact, new: &mut Value) {
+    if previous.is_deleted {
         return;
     }
-    let (mut old, begins) = (before.fields(), text(new, "contract_from"));
+    let (mut old, begins) = (previous.fields(), text(new, "contract_from"));
     let was_open = old["designated"] == true && old["status"] == "open";
     let mut earlier = if was_open { terms(&old) } else { take_out(&mut old, TERMS) };
     // An open-ended term lasts until the start of a term that has an end or was entered in advance.

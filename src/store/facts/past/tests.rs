@@ -1,4 +1,4 @@
-//! Words of one object, in one batch or in several.
+//! Tests how history is carried across versions of one object, within a batch and across batches.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::{Store, facts::field::KNOWN_FROM};
 use base::{domain::keyed_hash::KeyedHash, envelope::Event};
 
-/// A word of the first of a month in 2017.
+/// Builds a version dated the first of a month in 2017.
 fn word(dataset: &str, month: u8, record: Value) -> Fact {
     let mut event = Event::new("toy", "e".into(), dataset, record);
     event.time = format!("2017-{month:02}-01T00:00:00+08:00");
@@ -18,7 +18,7 @@ fn gone(fact: Fact) -> Fact {
     Fact { deleted: true, ..fact }
 }
 
-/// Stores batch after batch, and holds what is `read` of the fact against what stands beside each.
+/// Stores the batches in order. After each one, compares the values that `read` extracts from the fact with the expected string.
 async fn check<const N: usize>(batches: [(Vec<Fact>, &str); N], read: fn(Value) -> Vec<Value>) {
     let dir = tempfile::tempdir().unwrap();
     let (db, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
@@ -33,7 +33,7 @@ async fn check<const N: usize>(batches: [(Vec<Fact>, &str); N], read: fn(Value) 
 }
 
 #[tokio::test]
-async fn the_first_day_outlasts_changes_in_one_batch_or_several_and_no_deletion() {
+async fn known_from_survives_updates_but_not_a_delete() {
     let remarks = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
     let of = |month| word("assistance-case", month, json!({ "quality": remarks }));
     let batches = [
@@ -42,7 +42,7 @@ async fn the_first_day_outlasts_changes_in_one_batch_or_several_and_no_deletion(
         (vec![of(4), gone(of(5)), of(6)], "2017-06-01"),
         (vec![gone(of(7))], "2017-06-01"),
         (vec![of(8)], "2017-08-01"),
-        // The months before the change had no status any more, where the files of half a year were read at once.
+        // The same holds when half a year's files are read in one batch.
         (vec![of(9), gone(of(10))], "2017-08-01"),
         (vec![of(11), of(12), gone(of(12))], "2017-11-01"),
     ];
@@ -50,12 +50,12 @@ async fn the_first_day_outlasts_changes_in_one_batch_or_several_and_no_deletion(
 }
 
 #[tokio::test]
-async fn a_case_that_begins_anew_keeps_one_end_of_each_application_and_a_correction_does_not() {
+async fn reapplication_keeps_one_ended_case_per_application() {
     let of = |status: &str, applied: &str| {
         let history = [json!({ "step": status, "at": format!("{applied}-12-01T09:00:00+08:00") })];
         word("assistance-case", 1, json!({ "status": status, "apply_date": format!("{applied}-01-01"), "history": history }))
     };
-    let anothers = Fact { links: vec![(PERSON, "q".to_owned())], ..of("IN_BENEFIT", "2020") };
+    let other_person = Fact { links: vec![(PERSON, "q".to_owned())], ..of("IN_BENEFIT", "2020") };
     let batches = [
         (vec![of("IN_BENEFIT", "2014"), of("IN_BENEFIT", "2015"), of("TERMINATED", "2015"), of("TERMINATED", "2015")], ""),
         (vec![of("VERIFYING", "2015"), of("REJECTED", "2015")], "2015-01-01"),
@@ -64,15 +64,15 @@ async fn a_case_that_begins_anew_keeps_one_end_of_each_application_and_a_correct
         (vec![of("REJECTED", "2017")], "2015-01-01 2016-01-01"),
         (vec![of("TERMINATED", "2018"), of("REJECTED", "2018")], "2015-01-01 2016-01-01"),
         (vec![of("TERMINATED", "2019"), of("TERMINATED", "2016")], "2015-01-01"),
-        (vec![anothers], ""),
+        (vec![other_person], ""),
         (vec![of("TERMINATED", "2021"), gone(of("TERMINATED", "2021")), of("IN_BENEFIT", "2022")], ""),
     ];
     check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
 }
 
-/// The stays of those years had no category any more, and R5 accused their settlements.
+/// Without the ended case, hospital stays of those years have no category and R5 flags their settlements.
 #[tokio::test]
-async fn an_ended_case_outlasts_another_head_and_an_application_before_its_last_change() {
+async fn ended_case_survives_a_new_head_and_a_backdated_application() {
     let of = |status: &str, applied: &str, changed: &str| {
         let history = [json!({ "step": status, "at": format!("{changed}T09:00:00+08:00") })];
         word("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
@@ -87,9 +87,9 @@ async fn an_ended_case_outlasts_another_head_and_an_application_before_its_last_
     check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
 }
 
-/// The stays before the suspension had no category any more.
+/// Without the earlier case, hospital stays before the suspension have no category.
 #[tokio::test]
-async fn a_new_application_ends_a_suspended_case_and_a_resumption_or_correction_does_not() {
+async fn only_a_new_application_ends_a_suspended_case() {
     let of = |status: &str, applied: &str, changed: &str| {
         let history = [json!({ "step": status, "at": format!("{changed}T09:00:00+08:00") })];
         word("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
@@ -109,19 +109,20 @@ async fn a_new_application_ends_a_suspended_case_and_a_resumption_or_correction_
 }
 
 #[tokio::test]
-async fn an_ended_case_knows_whether_it_gave_and_until_when() {
+async fn ended_case_records_whether_and_until_when_it_was_granted() {
     let of =
         |month, status: &str, applied: &str| word("assistance-case", month, json!({ "status": status, "apply_date": applied }));
     let (old, new) = ("2014-01-01", "2017-01-01");
-    let stated = word("assistance-case", 3, json!({ "status": "TERMINATED", "apply_date": new, "begin_month": "201702" }));
+    let with_begin_month =
+        word("assistance-case", 3, json!({ "status": "TERMINATED", "apply_date": new, "begin_month": "201702" }));
     let batches = [
         (vec![of(1, "TERMINATED", old)], ""),
         (vec![of(2, "SURVEYING", new), of(3, "TERMINATED", new)], "refused"),
         (vec![of(9, "TERMINATED", new)], "refused"),
         (vec![of(9, "TERMINATED", "2017-08-01")], ""),
-        // A second review of a case that has given for years.
+        // A second review of a case that has paid benefits for years.
         (vec![of(1, "SURVEYING", old), of(2, "TERMINATED", old)], ""),
-        (vec![of(2, "SURVEYING", new), stated], ""),
+        (vec![of(2, "SURVEYING", new), with_begin_month], ""),
         (vec![of(2, "SURVEYING", new), of(3, "SUSPENDED", new)], ""),
         (vec![of(4, "IN_BENEFIT", new), of(5, "SUSPENDED", "2017-05-01")], "2017-05-01"),
         (vec![of(9, "TERMINATED", "2017-09-01")], "2017-05-01"),
@@ -131,22 +132,22 @@ async fn an_ended_case_knows_whether_it_gave_and_until_when() {
 }
 
 #[tokio::test]
-async fn an_allowance_keeps_its_accounts_while_it_is_the_same_persons() {
+async fn allowance_keeps_former_accounts_while_its_person_is_the_same() {
     let of = |month, account: &str| word("welfare-entitlement", month, json!({ "account_ref": format!("account:{account}") }));
-    let anothers = Fact { links: vec![(PERSON, "q".to_owned())], ..of(6, "d") };
+    let other_person = Fact { links: vec![(PERSON, "q".to_owned())], ..of(6, "d") };
     let batches = [
         (vec![of(1, "a"), of(2, "a")], ""),
         (vec![of(3, "b"), of(4, "c")], "a 201703 b 201704"),
         (vec![of(5, "a")], "b 201704 c 201705"),
         (vec![of(6, "e"), gone(of(7, "e"))], "b 201704 c 201705 a 201706"),
         (vec![of(8, "a")], "b 201704 c 201705 e 201708"),
-        (vec![anothers], ""),
+        (vec![other_person], ""),
     ];
     check(batches, |mut body| former_accounts(&mut body).into_iter().flatten().map(Value::from).collect()).await;
 }
 
 #[tokio::test]
-async fn an_allowance_has_ended_on_the_day_of_the_first_word_that_says_so() {
+async fn allowance_ends_on_the_day_of_the_first_inactive_version() {
     let of = |month, status: &str| word("welfare-entitlement", month, json!({ "status": status }));
     let batches = [
         (vec![of(1, "ended"), of(2, "ended")], ""),
@@ -157,9 +158,9 @@ async fn an_allowance_has_ended_on_the_day_of_the_first_word_that_says_so() {
     check(batches, |body| vec![body["ended_on"].clone()]).await;
 }
 
-/// An orphan whose end was dated 2062 was entitled until then.
+/// A mistyped year must not extend an entitlement.
 #[test]
-fn an_end_that_is_dated_ahead_is_of_today() {
+fn future_end_date_is_capped_at_today() {
     let mut event = Event::new("toy", "e".into(), "welfare-entitlement", json!({ "status": "ended", "to_month": "290101" }));
     event.time = "2962-11-01T00:00:00+08:00".to_owned();
     let before = clock::iso_date(clock::today());
@@ -169,16 +170,16 @@ fn an_end_that_is_dated_ahead_is_of_today() {
     assert!(today.contains(&fact.day) && today.contains(&body["ended_on"].as_str().unwrap().to_owned()), "{fact:?}");
 }
 
-/// An orphan who was adopted before the first load was entitled until coming of age.
+/// An orphan who was adopted before the first load must not stay entitled until coming of age.
 #[tokio::test]
-async fn a_planned_last_month_does_not_outlast_an_end_that_the_hub_has_not_seen() {
+async fn ended_allowance_does_not_run_to_its_planned_last_month() {
     let of = |month, to: &str| word("welfare-entitlement", month, json!({ "status": "ended", "to_month": to }));
     let batches = [(vec![of(2, "201702")], ""), (vec![of(3, "203301")], "2017-03-01"), (vec![of(4, "203301")], "2017-03-01")];
     check(batches, |body| vec![body["ended_on"].clone()]).await;
 }
 
 #[tokio::test]
-async fn a_renewal_keeps_the_terms_before_it_and_a_correction_or_deletion_does_not() {
+async fn renewal_keeps_earlier_terms_but_correction_or_delete_does_not() {
     let with = |status: &str, from: &str, to: &str| {
         word("institution", 1, json!({ "designated": true, "status": status, "contract_from": from, "contract_to": to }))
     };

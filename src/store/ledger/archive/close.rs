@@ -41,7 +41,7 @@ pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &Cancellatio
     super::check_reachable(store).await?;
     let (mut moved, mut before) = (0, before);
     if let Some(day) = held_back(store, before).await? {
-        tracing::warn!("an old record is still on its way, and what came since stays in the store: see `civilhub doctor`");
+        tracing::warn!("an old record is still in flight, so later ledger rows are not archived: see `civilhub doctor`");
         before = held_since(&day);
     }
     let trusted = TrustAnchors::of(store, keys.signers()).await?;
@@ -183,16 +183,16 @@ async fn next(
 }
 
 /// Logs a broken chain, unless the rows are missing because another process has just archived them.
-async fn broken(store: &Store, chain: &str, known: &ArchiveEnd) -> Result<Option<i64>, Error> {
-    if end(store, chain).await?.last > known.last {
+async fn broken(store: &Store, chain: &str, expected: &ArchiveEnd) -> Result<Option<i64>, Error> {
+    if end(store, chain).await?.last > expected.last {
         return Err(concurrent_archive_error(chain));
     }
-    tracing::error!(place = chain, "a chain of the ledger is broken and stays in the store: see `civilhub ledger verify`");
+    tracing::error!(place = chain, "a ledger chain is broken and is not archived: see `civilhub ledger verify`");
     Ok(None)
 }
 
 fn concurrent_archive_error(chain: &str) -> Error {
-    Error::Taken(format!("another process archives the chain `{chain}`"))
+    Error::Taken(format!("another process is archiving the chain `{chain}`"))
 }
 
 /// Writes a part's file and reads it back, checking that the archive is still mounted. Fails on any mismatch, so that no rows
@@ -201,21 +201,22 @@ async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error
     // A share can be unmounted at any time, leaving a writable mount point. A file left there could later pass for the
     // newest.
     super::check_reachable(store).await?;
-    let files = store.archive.as_ref().ok_or_else(|| part.unreadable_error("this program was not told where the archive is"))?;
+    let files =
+        store.archive.as_ref().ok_or_else(|| part.unreadable_error("no archive location is configured for this process"))?;
     let is_taken = match files.get(&part.file).await {
-        Ok(there) => there != bytes,
+        Ok(existing) => existing != bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
         Err(error) => return Err(super::storage_error(&part.file, &error)),
     };
     // A restored database reuses sequence numbers. Keep the existing file, which proves what was sent then.
     if is_taken {
-        let mark = part.digest.get(..16).unwrap_or_default();
-        part.file = format!("{}.{mark}{ENDING}", part.file.trim_end_matches(ENDING));
+        let suffix = part.digest.get(..16).unwrap_or_default();
+        part.file = format!("{}.{suffix}{ENDING}", part.file.trim_end_matches(ENDING));
     }
-    let refused = |error: std::io::Error| super::storage_error(&part.file, &error);
-    files.put(&part.file, bytes.clone()).await.map_err(refused)?;
+    let to_error = |error: std::io::Error| super::storage_error(&part.file, &error);
+    files.put(&part.file, bytes.clone()).await.map_err(to_error)?;
     super::check_reachable(store).await?;
-    if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.changed()) }
+    if files.get(&part.file).await.map_err(to_error)? == bytes { Ok(()) } else { Err(part.changed()) }
 }
 
 async fn register_part(store: &Store, part: &Part) -> Result<(), Error> {
@@ -240,7 +241,7 @@ async fn register_part(store: &Store, part: &Part) -> Result<(), Error> {
     Ok(())
 }
 
-/// Takes rows that the archive has out of the store, a page at a time.
+/// Deletes archived rows from the database, a page at a time.
 async fn forget(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
     while last > 0 && !cancel.is_cancelled() {
         let mut rows = page::rows(store, chain, 0, page::LINES).await?;
@@ -258,31 +259,31 @@ async fn forget(store: &Store, chain: &str, last: i64, cancel: &CancellationToke
 mod tests {
     use super::*;
 
-    /// Nothing at all was archived while its record was on its way.
+    /// An in-flight record with an invalid date must not stop all archiving.
     #[test]
-    fn a_day_that_no_calendar_has_holds_back_no_earlier_year() {
+    fn invalid_date_holds_back_no_earlier_year() {
         for (day, since) in [("2026-03-25", "2026-03-25"), ("2026-13-45", "2026-01-01"), ("2026-00-00", "2026-01-01")] {
             assert_eq!(clock::day_of(held_since(day)), since);
         }
     }
 
-    /// One start with a clock of 2022 ended a part there, and the bills of its other days were empty.
+    /// A row written under a wrong clock must not shrink the part's time range.
     #[test]
-    fn the_times_of_a_part_hold_all_its_rows() {
+    fn time_range_of_a_part_covers_all_its_rows() {
         assert_eq!([7, 9, 2, 8].into_iter().fold(None, |times, at| Some(widened(times, at))), Some((2, 9)));
     }
 
-    /// The log said that the chain was broken.
+    /// A concurrent archiver is a conflict, not a broken chain.
     #[tokio::test]
-    async fn rows_that_another_process_has_archived_are_not_missed() {
+    async fn rows_archived_by_another_process_are_not_a_broken_chain() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let (key, known) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
+        let (key, archive_end) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
         let trusted = TrustAnchors::of(&store, vec![key.verifying_key()]).await.unwrap();
-        assert_eq!(next(&store, &key, &trusted, "router.0", &known, 9).await.unwrap(), None);
+        assert_eq!(next(&store, &key, &trusted, "router.0", &archive_end, 9).await.unwrap(), None);
         let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
                    VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
         store.write(sql, &[]).await.unwrap();
-        std::assert_matches!(next(&store, &key, &trusted, "router.0", &known, 9).await, Err(Error::Taken(_)));
+        std::assert_matches!(next(&store, &key, &trusted, "router.0", &archive_end, 9).await, Err(Error::Taken(_)));
     }
 }

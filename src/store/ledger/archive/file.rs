@@ -49,25 +49,25 @@ struct ArchiveLine<'a> {
 }
 
 impl From<ArchiveLine<'_>> for LedgerRow {
-    fn from(form: ArchiveLine<'_>) -> Self {
+    fn from(line: ArchiveLine<'_>) -> Self {
         Self {
-            chain: form.chain.into_owned(),
-            seq: form.seq,
-            at: form.at,
-            kind: form.kind.into_owned(),
-            event_id: form.event_id.into_owned(),
-            system: form.system.into_owned(),
-            bookdate: form.date.into_owned(),
-            dataset: form.dataset.into_owned(),
-            body: form.body.get().to_owned(),
-            hash: form.hash.into_owned(),
+            chain: line.chain.into_owned(),
+            seq: line.seq,
+            at: line.at,
+            kind: line.kind.into_owned(),
+            event_id: line.event_id.into_owned(),
+            system: line.system.into_owned(),
+            bookdate: line.date.into_owned(),
+            dataset: line.dataset.into_owned(),
+            body: line.body.get().to_owned(),
+            hash: line.hash.into_owned(),
         }
     }
 }
 
 /// Serializes a ledger row as a file line.
 pub(super) fn text(line: &LedgerRow, signature: Option<&str>) -> io::Result<String> {
-    let form = ArchiveLine {
+    let archive_line = ArchiveLine {
         chain: line.chain.as_str().into(),
         seq: line.seq,
         at: line.at,
@@ -80,7 +80,7 @@ pub(super) fn text(line: &LedgerRow, signature: Option<&str>) -> io::Result<Stri
         hash: line.hash.as_str().into(),
         signature: signature.map(Into::into),
     };
-    Ok(serde_json::to_string(&form)?)
+    Ok(serde_json::to_string(&archive_line)?)
 }
 
 /// A file that is being written.
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_stays_as_it_was_hashed() {
+    fn body_round_trips_byte_for_byte() {
         let line = LedgerRow {
             chain: "router.0".to_owned(),
             seq: 7,

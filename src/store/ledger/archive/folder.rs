@@ -55,10 +55,10 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     sweep(folder);
     // Use a unique temporary name, because another process may be writing the same part.
-    let half = path.with_extension(format!("{}.part", clock::now().unix_timestamp_nanos()));
-    let mut file = File::create_new(&half)?;
-    if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&half, path)) {
-        let _ = fs::remove_file(&half);
+    let temp_path = path.with_extension(format!("{}.part", clock::now().unix_timestamp_nanos()));
+    let mut file = File::create_new(&temp_path)?;
+    if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temp_path, path)) {
+        let _ = fs::remove_file(&temp_path);
         return Err(error);
     }
     for folder in folder.ancestors().take(3).filter(|folder| !folder.as_os_str().is_empty()) {
@@ -72,7 +72,7 @@ fn sweep(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let is_old =
             || entry.metadata().and_then(|file| file.modified()).is_ok_and(|at| at.elapsed().is_ok_and(|age| age > ABANDONED));
-        if entry.path().extension().is_some_and(|ending| ending == "part") && is_old() {
+        if entry.path().extension().is_some_and(|extension| extension == "part") && is_old() {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -83,14 +83,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_halves_that_nobody_writes_are_swept() {
+    fn sweep_removes_only_abandoned_temporary_files() {
         let dir = tempfile::tempdir().unwrap();
         for (name, age) in [("killed.1.part", 2 * ABANDONED), ("written.2.part", Duration::ZERO), ("whole.gz", 2 * ABANDONED)] {
             File::create(dir.path().join(name)).unwrap().set_modified((clock::now() - age).into()).unwrap();
         }
         write(&dir.path().join("next.gz"), b"rows").unwrap();
-        let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        left.sort();
-        assert_eq!(left, ["next.gz", "whole.gz", "written.2.part"]);
+        let mut remaining: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        remaining.sort();
+        assert_eq!(remaining, ["next.gz", "whole.gz", "written.2.part"]);
     }
 }

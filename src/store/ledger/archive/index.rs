@@ -49,8 +49,8 @@ pub(super) fn mark_rows(lines: i64) -> i64 {
 
 impl PartIndex {
     pub fn add(&mut self, line: &LedgerRow) {
-        let said = line.body_json();
-        let ids = ["occurrence", "delivery"].iter().filter_map(|name| said[*name].as_str()).chain([line.event_id.as_str()]);
+        let body = line.body_json();
+        let ids = ["occurrence", "delivery"].iter().filter_map(|name| body[*name].as_str()).chain([line.event_id.as_str()]);
         self.shelves.extend(ids.filter_map(|id| id.get(..SHELF)).map(str::to_owned));
         self.days.extend([DATED.to_owned(), shelf_of(&line.bookdate)]);
         self.marks.insert(mark(&line.event_id));
@@ -59,7 +59,7 @@ impl PartIndex {
     fn rows(&self, part: &Part) -> Vec<(i64, String)> {
         let mut rows: BTreeMap<i64, String> = BTreeMap::new();
         for (number, mark) in &self.marks {
-            number.checked_rem(part.mark_rows).into_iter().for_each(|place| rows.entry(place).or_default().push_str(mark));
+            number.checked_rem(part.mark_rows).into_iter().for_each(|bucket| rows.entry(bucket).or_default().push_str(mark));
         }
         rows.into_iter().collect()
     }
@@ -82,9 +82,10 @@ impl PartIndex {
         let has_shelves = is_on(store, part, Arg::rows(&self.shelves)).await?;
         let lacks_days = is_dated(store, part).await? && !is_on(store, part, Arg::rows(&self.days)).await?;
         let sql = "SELECT place, marks FROM ledger_mark WHERE chain = $1 AND last = $2";
-        let kept = damage::read(store, "nt", sql, &[part.chain.as_str().into(), part.last.into()]).await?;
-        let kept: BTreeSet<(i64, String)> = kept.iter().filter(|row| row.is_whole).map(|row| (row.int(0), row.text(1))).collect();
-        Ok(has_shelves && !lacks_days && self.rows(part).iter().all(|row| kept.contains(row)))
+        let stored = damage::read(store, "nt", sql, &[part.chain.as_str().into(), part.last.into()]).await?;
+        let stored: BTreeSet<(i64, String)> =
+            stored.iter().filter(|row| row.is_whole).map(|row| (row.int(0), row.text(1))).collect();
+        Ok(has_shelves && !lacks_days && self.rows(part).iter().all(|row| stored.contains(row)))
     }
 }
 
@@ -115,12 +116,12 @@ pub(super) async fn parts_by_prefix(store: &Store, id: &str) -> Result<Vec<Part>
 
 /// Returns the parts that mention these events, with few false positives, oldest first.
 pub(super) async fn parts_for_events(store: &Store, events: impl Iterator<Item = &str>) -> Result<Vec<Part>, Error> {
-    let asked = Arg::rows(events.filter_map(|event| Some((event.get(..SHELF)?, mark(event)))));
+    let keys = Arg::rows(events.filter_map(|event| Some((event.get(..SHELF)?, mark(event)))));
     let sql = format!(
         "SELECT DISTINCT {COLUMNS} FROM {{rows}} CROSS JOIN ledger_shelf s CROSS JOIN ledger_part p \
          WHERE s.shelf = value ->> 0 AND p.chain = s.chain AND p.first = s.first AND (p.mark_rows = 0 OR EXISTS (SELECT 1 FROM ledger_mark m \
          WHERE m.chain = p.chain AND m.last = p.last AND m.place = CAST(value ->> 1 AS BIGINT) % NULLIF(p.mark_rows, 0) \
          AND m.marks LIKE '%' || (value ->> 2) || '%')) ORDER BY p.since, p.chain"
     );
-    found(store, &sql, &[asked]).await
+    found(store, &sql, &[keys]).await
 }

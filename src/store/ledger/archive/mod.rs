@@ -98,8 +98,8 @@ impl Part {
         self.last - self.first + 1
     }
 
-    fn unreadable_error(&self, why: &str) -> Error {
-        Error::Unfit(Box::new(lost(&self.file, why)))
+    fn unreadable_error(&self, reason: &str) -> Error {
+        Error::Unfit(Box::new(lost(&self.file, reason)))
     }
 
     /// Reads all rows of the part, in order.
@@ -113,10 +113,10 @@ impl Part {
     /// Reads the rows after `seq`, and returns whether the file was modified. Rows are skipped by position, because their
     /// numbers may have been tampered with.
     pub(super) async fn lines_after(&self, store: &Store, seq: i64) -> Result<(Vec<LedgerRow>, bool), Error> {
-        let known = usize::try_from(seq.saturating_sub(self.first - 1)).unwrap_or_default();
+        let skipped = usize::try_from(seq.saturating_sub(self.first - 1)).unwrap_or_default();
         let bytes = self.fetch(store).await?;
         let is_changed = self.is_changed(&bytes);
-        Ok((self.read(bytes, |_| true).await?.into_iter().skip(known).collect(), is_changed))
+        Ok((self.read(bytes, |_| true).await?.into_iter().skip(skipped).collect(), is_changed))
     }
 
     /// Reads the rows that match `wanted`. Fails if the file was modified, because the result would be wrong.
@@ -133,7 +133,7 @@ impl Part {
     }
 
     pub(super) fn changed(&self) -> Error {
-        self.unreadable_error("it is not what was written")
+        self.unreadable_error("its content differs from what was written")
     }
 
     fn is_changed(&self, bytes: &[u8]) -> bool {
@@ -142,7 +142,7 @@ impl Part {
 
     async fn fetch(&self, store: &Store) -> Result<Vec<u8>, Error> {
         let files =
-            store.archive.as_ref().ok_or_else(|| self.unreadable_error("this program was not told where the archive is"))?;
+            store.archive.as_ref().ok_or_else(|| self.unreadable_error("no archive location is configured for this process"))?;
         files.get(&self.file).await.map_err(|error| storage_error(&self.file, &error))
     }
 
@@ -155,14 +155,14 @@ impl Part {
         match read {
             Ok(Ok(lines)) => Ok(lines),
             Ok(Err(error)) => Err(self.unreadable_error(&error.to_string())),
-            Err(_) => Err(self.unreadable_error("it was not read to its end")),
+            Err(_) => Err(self.unreadable_error("reading was interrupted")),
         }
     }
 }
 
-fn lost(file: &str, why: &str) -> Fault {
-    let fault = Fault::new(ARCHIVE_UNAVAILABLE, format!("a part of the archive cannot be read: {why}")).in_file(file);
-    fault.hint("put the file back from a backup, or see `retention.archive`")
+fn lost(file: &str, reason: &str) -> Fault {
+    let fault = Fault::new(ARCHIVE_UNAVAILABLE, format!("a part of the archive cannot be read: {reason}")).in_file(file);
+    fault.hint("restore the file from a backup, or check `retention.archive`")
 }
 
 /// Converts an I/O error from [`ArchiveStorage`]. A backend can give a more precise cause by wrapping a [`Fault`] in the error.
@@ -170,9 +170,9 @@ pub fn storage_error(file: &str, error: &std::io::Error) -> Error {
     let fault = match error.get_ref().and_then(|inner| inner.downcast_ref::<Fault>()) {
         Some(fault) => fault.clone(),
         None if error.kind() == std::io::ErrorKind::NotFound => lost(file, &error.kind().to_string()),
-        None => Fault::new(ARCHIVE_UNAVAILABLE, format!("the folder of the archive cannot be used: {}", error.kind()))
+        None => Fault::new(ARCHIVE_UNAVAILABLE, format!("the archive directory is unusable: {}", error.kind()))
             .in_file(file)
-            .hint("check that `retention.archive` is mounted, has room, and belongs to the user of the hub"),
+            .hint("check that `retention.archive` is mounted, has free space, and is owned by the hub's user"),
     };
     Error::Unfit(Box::new(fault))
 }
@@ -197,8 +197,8 @@ pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
 /// The database failed.
 pub async fn parts_with_errors(store: &Store) -> Result<(Vec<Part>, Vec<Fault>), Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
-    let (whole, damaged): (Vec<_>, Vec<_>) = read_part_rows(store, &sql, &[]).await?.into_iter().partition(|row| row.is_whole);
-    Ok((whole.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
+    let (intact, damaged): (Vec<_>, Vec<_>) = read_part_rows(store, &sql, &[]).await?.into_iter().partition(|row| row.is_whole);
+    Ok((intact.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
 }
 
 /// Checks that this process can access the archive, by reading its newest file. An unmounted share looks empty, and files
@@ -215,9 +215,9 @@ pub async fn check_reachable(store: &Store) -> Result<(), Error> {
     {
         let fault = Fault::new(
             ARCHIVE_UNAVAILABLE,
-            format!("the folder `retention.archive` has no file `{MARKER_FILE}`, and may not be mounted"),
+            format!("the directory `retention.archive` has no file `{MARKER_FILE}`, and may not be mounted"),
         );
-        return Err(Error::Unfit(Box::new(fault.hint(format!("mount it, and make an empty file `{MARKER_FILE}` in it once")))));
+        return Err(Error::Unfit(Box::new(fault.hint(format!("mount it, and create an empty file `{MARKER_FILE}` in it once")))));
     }
     Ok(())
 }

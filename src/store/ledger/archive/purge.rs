@@ -30,9 +30,9 @@ struct ReceivedRecord {
 
 impl ReceivedRecord {
     fn of(line: &LedgerRow) -> Option<Self> {
-        let said = line.body_json();
-        let occurrence = Occurrence::from(said["occurrence"].as_str()?);
-        let receivers = said["to"].as_array()?.iter().filter_map(|to| to[0].as_str());
+        let body = line.body_json();
+        let occurrence = Occurrence::from(body["occurrence"].as_str()?);
+        let receivers = body["to"].as_array()?.iter().filter_map(|to| to[0].as_str());
         let deliveries = receivers.map(|to| DeliveryId::derive(&occurrence, &to.into())).collect();
         Some(Self { occurrence, deliveries })
     }
@@ -48,16 +48,16 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger_part p WHERE p.chain LIKE 'router.%' AND p.until < $1 AND p.awaited < $1 ORDER BY p.until"
     );
-    let (mut forgotten, mut unread) = (0, None);
+    let (mut purged, mut read_error) = (0, None);
     for part in found(store, &sql, &[before.into()]).await? {
         // Check for cancellation here, because an unavailable archive is slow to fail for each part.
         if cancel.is_cancelled() {
-            return Ok(forgotten);
+            return Ok(purged);
         }
         let lines = match part.lines(store).await {
             Ok(lines) => lines,
             Err(error) => {
-                unread = unread.or(Some(error));
+                read_error = read_error.or(Some(error));
                 continue;
             }
         };
@@ -67,19 +67,19 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
         let mut awaited = None;
         for page in records.chunks(PAGE) {
             if cancel.is_cancelled() {
-                return Ok(forgotten);
+                return Ok(purged);
             }
-            let young = recent_receipts(store, page, before).await?;
+            let recent = recent_receipts(store, page, before).await?;
             // A dead-lettered record may still be delivered, and its receipt will be later than now.
             let unsettled = is_unsettled(store, page).await?.then(clock::millis);
-            awaited = awaited.max(young.values().copied().max()).max(unsettled);
+            awaited = awaited.max(recent.values().copied().max()).max(unsettled);
             let is_old =
-                |record: &&ReceivedRecord| !record.deliveries.iter().any(|delivery| young.contains_key(delivery.as_str()));
-            forgotten += remove(store, &page.iter().filter(is_old).collect::<Vec<_>>(), before).await?;
+                |record: &&ReceivedRecord| !record.deliveries.iter().any(|delivery| recent.contains_key(delivery.as_str()));
+            purged += remove(store, &page.iter().filter(is_old).collect::<Vec<_>>(), before).await?;
         }
         set_awaited(store, &part, awaited.unwrap_or(DONE)).await?;
     }
-    unread.map_or(Ok(forgotten), Err)
+    read_error.map_or(Ok(purged), Err)
 }
 
 /// Returns the time before which all delivery chains are fully archived. Receipt reports for earlier days are built from the
@@ -109,18 +109,19 @@ async fn remove(store: &Store, records: &[&ReceivedRecord], before: i64) -> Resu
     let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND bookdate <= $2 \
                AND state IN ('dispatched', 'duplicate', 'superseded') AND open = 0 AND parked = 0 \
                RETURNING occurrence, bookdate, system, CASE WHEN state = 'dispatched' THEN 'delivered' ELSE state END";
-    let asked = Arg::rows(records.iter().map(|record| &record.occurrence));
-    let (mut gone, mut counts) = (BTreeSet::new(), BTreeMap::new());
-    for row in tx.read(sql, &[asked, clock::day_of(before).into()]).await? {
-        gone.insert(row.text(0));
+    let occurrences = Arg::rows(records.iter().map(|record| &record.occurrence));
+    let (mut deleted, mut counts) = (BTreeSet::new(), BTreeMap::new());
+    for row in tx.read(sql, &[occurrences, clock::day_of(before).into()]).await? {
+        deleted.insert(row.text(0));
         *counts.entry([row.text(1), row.text(2), row.text(3)]).or_default() += 1;
     }
-    let theirs = records.iter().filter(|record| gone.contains(record.occurrence.as_str())).flat_map(|record| &record.deliveries);
+    let deliveries =
+        records.iter().filter(|record| deleted.contains(record.occurrence.as_str())).flat_map(|record| &record.deliveries);
     let sql = "DELETE FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
-    tx.put(sql, [Arg::rows(theirs)]).await?;
+    tx.put(sql, [Arg::rows(deliveries)]).await?;
     // If the record is pushed again, the router counts it again, so its source must too.
     let sql = "DELETE FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-    tx.put(sql, [Arg::rows(&gone)]).await?;
+    tx.put(sql, [Arg::rows(&deleted)]).await?;
     count(&mut tx, &counts).await?;
     tx.commit().await?;
     Ok(counts.values().sum())

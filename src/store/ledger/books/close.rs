@@ -56,8 +56,8 @@ fn close(line: &mut BalanceRow, early: &mut i64, waiting: &mut i64) {
     *waiting -= on_the_bus;
     line.in_flight += on_the_bus;
     line.received = handed_over + line.refused;
-    let known = line.delivered + line.rejected + line.parked + line.superseded + line.duplicate + line.in_flight + line.lost;
-    line.gap = line.received - known;
+    let accounted = line.delivered + line.rejected + line.parked + line.superseded + line.duplicate + line.in_flight + line.lost;
+    line.gap = line.received - accounted;
 }
 
 /// Offsets records that a source counted on an earlier day than they arrived. This happens after a crash between confirm and
@@ -83,18 +83,18 @@ mod tests {
     }
 
     #[test]
-    fn a_day_closes() {
+    fn balances_one_day() {
         // (handed over, arrived and delivered, early, waiting) -> (received, in flight, gap, early, waiting)
         for (given, expected) in [
             ((5, 5, 0, 0), (5, 0, 0, 0, 0)),
-            // On the bus, as far as the bus says so.
+            // In flight, up to the depth that the bus reports.
             ((5, 3, 0, 2), (5, 2, 0, 0, 0)),
             ((5, 3, 0, 9), (5, 2, 0, 0, 7)),
-            // One is lost.
+            // One record is lost.
             ((5, 3, 0, 1), (5, 1, 1, 0, 0)),
-            // The source died before it counted, and what waits belongs to somebody else.
+            // The source crashed before counting, and the waiting record belongs to another system.
             ((0, 4, 0, 1), (4, 0, 0, 4, 1)),
-            // It counts on the next day what arrived on the day before; a true loss beside it still shows.
+            // The source counts yesterday's arrivals today. A real loss on the same day still shows.
             ((4, 0, 4, 0), (0, 0, 0, 0, 0)),
             ((6, 1, 4, 0), (2, 0, 1, 0, 0)),
             ((2, 2, 3, 0), (2, 0, 0, 3, 0)),
@@ -107,11 +107,11 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_makes_no_gap() {
+    fn clock_set_back_causes_no_gap() {
         // (handed over, arrived) on two days -> (received, gap) of each
         for (given, expected) in [
             ([(4, 0), (0, 4)], [(0, 0), (4, 0)]),
-            // One of five is lost all the same.
+            // One of five is still lost.
             ([(5, 0), (0, 4)], [(1, 1), (4, 0)]),
             ([(5, 3), (7, 7)], [(5, 2), (7, 0)]),
         ] {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_off_hides_nothing_else() {
+    fn write_off_hides_no_other_gap() {
         // Two are written off: (handed over, arrived, waiting, arrived on a later day) -> (lost, in flight, gap)
         for (given, expected) in [
             ((5, 3, 9, 0), (2, 0, 0)),
@@ -142,15 +142,15 @@ mod tests {
     }
 
     #[test]
-    fn refused_rows_are_received_and_rejected() {
+    fn rejected_rows_count_as_received_and_rejected() {
         let mut line = BalanceRow { refused: 2, rejected: 2, ..line(1, 1) };
         close(&mut line, &mut 0, &mut 0);
         assert_eq!((line.received, line.gap), (3, 0));
     }
 
-    /// Three records that a crash had left uncounted hid the next three that were lost, years later or earlier.
+    /// Records that a crash left uncounted must not offset records that are lost much later or earlier.
     #[test]
-    fn what_no_source_has_counted_hides_no_loss_a_week_away() {
+    fn uncounted_arrivals_hide_no_loss_a_week_away() {
         // Days between, and whether the system has records on them -> gap
         for (between, records, expected) in [(6, 1, 0), (7, 1, 3), (20, 0, 0)] {
             let mut days = [vec![(0, 3)], vec![(records, records); between], vec![(5, 2)]].concat();

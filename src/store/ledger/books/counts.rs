@@ -96,9 +96,9 @@ fn line<'a>(lines: &'a mut BalanceRows, row: &Row) -> &'a mut BalanceRow {
     })
 }
 
-fn arrive(line: &mut BalanceRow, what: &str, count: i64) {
+fn arrive(line: &mut BalanceRow, outcome: &str, count: i64) {
     line.arrived += count;
-    match what {
+    match outcome {
         "delivered" => line.delivered += count,
         "rejected" => line.rejected += count,
         "parked" => line.parked += count,

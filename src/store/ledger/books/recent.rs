@@ -31,9 +31,9 @@ impl RecentBooks {
     /// Reconciles all days as if no records were waiting for a router, and refreshes the cache.
     pub async fn all(&self, store: &Store) -> Result<Vec<BalanceRow>, Error> {
         let lines = counts::since(store, "").await?;
-        let telling = relevant_rows(&lines);
+        let relevant = relevant_rows(&lines);
         let all = closed(lines, 0);
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = CachedDays::of(telling, &all);
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = CachedDays::of(relevant, &all);
         Ok(all)
     }
 
@@ -78,17 +78,17 @@ impl CachedDays {
 /// Selects the rows worth caching: unbalanced ones, those with open records, and enough balanced days after an unbalanced one
 /// for its credit to expire.
 fn relevant_rows(lines: &BalanceRows) -> BalanceRows {
-    let mut passed: BTreeMap<&str, u8> = BTreeMap::new();
-    let mut kept = BalanceRows::new();
+    let mut balanced_days: BTreeMap<&str, u8> = BTreeMap::new();
+    let mut relevant = BalanceRows::new();
     for (key, line) in lines {
-        let days = passed.entry(&line.system).or_default();
+        let days = balanced_days.entry(&line.system).or_default();
         let is_uneven = line.handed_over != line.arrived;
         if is_uneven || *days < GRACE || line.parked != 0 || line.in_flight != 0 {
-            kept.insert(key.clone(), line.clone());
+            relevant.insert(key.clone(), line.clone());
         }
         *days = if is_uneven { 0 } else { days.saturating_add(u8::from(line.handed_over > 0)) };
     }
-    kept
+    relevant
 }
 
 #[cfg(test)]
@@ -97,10 +97,10 @@ mod tests {
 
     use super::*;
 
-    /// Days of two systems in turns: handed over, arrived, written off.
+    /// Builds rows for two alternating systems from (handed over, arrived, written off).
     fn lines(days: &[(i64, i64, i64)]) -> BalanceRows {
-        let line = |(at, &(handed_over, arrived, lost)): (usize, &(i64, i64, i64))| {
-            let (date, system) = (format!("{:04}", at / 2), (at % 2).to_string());
+        let line = |(index, &(handed_over, arrived, lost)): (usize, &(i64, i64, i64))| {
+            let (date, system) = (format!("{:04}", index / 2), (index % 2).to_string());
             let key = (date.clone(), system.clone());
             (key, BalanceRow { date, system, handed_over, arrived, delivered: arrived, lost, ..BalanceRow::default() })
         };
@@ -113,7 +113,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_left_out_changes_no_other_line(
+        fn omitted_rows_change_no_other_row(
             before in vec(prop_oneof![12 => Just((1, 1, 0)), 2 => Just((0, 0, 0)), 2 => (0..4_i64, 0..4_i64, 2..4_i64)], 14..120),
             changed in vec((0..4_i64, 0..4_i64, 0..2_i64), 14..20),
             waiting in 0..4_u64,
@@ -128,10 +128,10 @@ mod tests {
     }
 
     #[test]
-    fn of_five_balanced_years_a_week_is_kept_and_a_week_is_read() {
+    fn five_balanced_years_cache_one_week_and_read_one_week() {
         let mut days = vec![(1, 1, 0); 2 * 1825];
-        let kept = earlier(&lines(&days));
-        assert_eq!((kept.lines.len(), kept.until.as_str()), (14, "1818"));
+        let cached = earlier(&lines(&days));
+        assert_eq!((cached.lines.len(), cached.until.as_str()), (14, "1818"));
         days[2 * 1000] = (2, 1, 0);
         assert_eq!(earlier(&lines(&days)).until, "1000");
     }

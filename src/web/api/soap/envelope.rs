@@ -71,11 +71,11 @@ impl SoapDialect {
         let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD)]).into_owned();
         let declared = head.split("?>").next().filter(|start| start.trim_start().starts_with("<?xml")).unwrap_or_default();
         let named = if kind.contains("charset=") { kind.clone() } else { declared.to_ascii_lowercase() };
-        let newer = head.contains(SOAP_12);
+        let is_soap_12 = head.contains(SOAP_12);
         Self {
             gbk: ["gbk", "gb2312", "gb18030"].iter().any(|name| named.contains(name)),
-            newer,
-            foreign: !newer && !head.contains(SOAP_11),
+            newer: is_soap_12,
+            foreign: !is_soap_12 && !head.contains(SOAP_11),
         }
     }
 
@@ -94,13 +94,13 @@ impl SoapDialect {
         let rules = XmlRules::new(&table).map_err(|_| sender(malformed_request()))?.with_size_limit(MAX_MESSAGE_BYTES as u64);
         let document = xml::document(bytes, &rules).map_err(sender)?;
         if self.foreign {
-            let fault = Fault::new(MESSAGE, "the envelope is of no known version").expected("SOAP 1.1 or 1.2");
+            let fault = Fault::new(MESSAGE, "the envelope has an unknown SOAP version").expected("SOAP 1.1 or 1.2");
             return Err((SoapFaultCode::Version, fault));
         }
-        let insists =
+        let must_understand =
             |(name, value): (&String, &Value)| name.ends_with("@mustUnderstand") && matches!(value.as_str(), Some("1" | "true"));
-        if document.header.iter().any(insists) {
-            return Err((SoapFaultCode::Header, Fault::new(MESSAGE, "a header that must be understood is not known")));
+        if document.header.iter().any(must_understand) {
+            return Err((SoapFaultCode::Header, Fault::new(MESSAGE, "a header marked `mustUnderstand` is not supported")));
         }
         let body = match document.rows.into_iter().next() {
             Some(Ok(body)) => body.data,
@@ -108,9 +108,9 @@ impl SoapDialect {
             None => return Err(sender(malformed_request())),
         };
         let operation = InstitutionCall::NAMES.iter().find_map(|(name, _)| Some((*name, body.get(*name)?)));
-        let (operation, given) = operation.ok_or_else(|| sender(malformed_request()))?;
+        let (operation, parameters) = operation.ok_or_else(|| sender(malformed_request()))?;
         let text = |name: &str| {
-            let value = given.get(name).unwrap_or(&Value::Null);
+            let value = parameters.get(name).unwrap_or(&Value::Null);
             let text = value.get("#text").unwrap_or(value).as_str();
             text.map(str::to_owned).ok_or_else(|| sender(malformed_request().at_column(name)))
         };
@@ -133,21 +133,21 @@ impl SoapDialect {
         self.message(StatusCode::OK, &inner)
     }
 
-    pub(super) fn fault(self, blame: SoapFaultCode, fault: &Fault) -> Response {
-        let (older, newer) = blame.names();
+    pub(super) fn fault(self, fault_code: SoapFaultCode, fault: &Fault) -> Response {
+        let (soap_11, soap_12) = fault_code.names();
         let (text, code) = (escape(super::detail(fault)), fault.code);
         let detail = format!("<m:code xmlns:m=\"{NAMESPACE}\">{code}</m:code>");
         let inner = if self.newer {
             format!(
-                "<s:Fault><s:Code><s:Value>s:{newer}</s:Value></s:Code><s:Reason><s:Text xml:lang=\"en\">{code}: {text}</s:Text></s:Reason>\
+                "<s:Fault><s:Code><s:Value>s:{soap_12}</s:Value></s:Code><s:Reason><s:Text xml:lang=\"en\">{code}: {text}</s:Text></s:Reason>\
                  <s:Detail>{detail}</s:Detail></s:Fault>"
             )
         } else {
             format!(
-                "<s:Fault><faultcode>s:{older}</faultcode><faultstring>{code}: {text}</faultstring><detail>{detail}</detail></s:Fault>"
+                "<s:Fault><faultcode>s:{soap_11}</faultcode><faultstring>{code}: {text}</faultstring><detail>{detail}</detail></s:Fault>"
             )
         };
-        self.message(status(blame, self.newer), &inner)
+        self.message(status(fault_code, self.newer), &inner)
     }
 
     fn declaration(self) -> String {
@@ -155,8 +155,8 @@ impl SoapDialect {
     }
 
     fn message(self, status: StatusCode, inner: &str) -> Response {
-        let space = if self.newer { SOAP_12 } else { SOAP_11 };
-        let text = format!("{}<s:Envelope xmlns:s=\"{space}\"><s:Body>{inner}</s:Body></s:Envelope>", self.declaration());
+        let namespace = if self.newer { SOAP_12 } else { SOAP_11 };
+        let text = format!("{}<s:Envelope xmlns:s=\"{namespace}\"><s:Body>{inner}</s:Body></s:Envelope>", self.declaration());
         let bytes = if self.gbk { GBK.encode(&text).0.into_owned() } else { text.into_bytes() };
         let kind = match (self.newer, self.gbk) {
             (true, true) => "application/soap+xml; charset=GBK",
@@ -172,9 +172,9 @@ impl SoapDialect {
 }
 
 fn malformed_request() -> Fault {
-    let fault = Fault::new(MESSAGE, "the message is no request to this service");
+    let fault = Fault::new(MESSAGE, "the message is not a valid request to this service");
     fault
-        .expected("an operation with the texts `hospitalId`, `timestamp`, `sign` and `request`")
+        .expected("an operation with the string parameters `hospitalId`, `timestamp`, `sign` and `request`")
         .hint("GET /soap/medaid?wsdl describes them")
 }
 
@@ -185,7 +185,7 @@ mod tests {
     use super::{super::payload::given, *};
     use affairs::settlement::institution_api::InstitutionCall;
 
-    /// As a client of Axis writes it: typed texts, an escaped document.
+    /// A request as an Axis client writes it, with typed strings and an escaped document.
     const WHOLE: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><soapenv:Envelope xmlns:soapenv=\"http://schemas.xmlsoap.org/soap/envelope/\" \
         xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\"><soapenv:Body><ns1:settle xmlns:ns1=\"urn:civilhub:medaid\">\
         <hospitalId xsi:type=\"soapenc:string\">H1</hospitalId><timestamp xsi:type=\"xsd:string\">1</timestamp><sign>00</sign>\
@@ -196,21 +196,20 @@ mod tests {
     }
 
     #[test]
-    fn texts_with_types_are_texts() {
-        let asked = read(WHOLE.as_bytes()).unwrap();
-        assert_eq!((asked.operation.as_str(), asked.institution.as_str(), asked.mac.as_str()), ("settle", "H1", "00"));
-        assert_eq!(given(InstitutionCall::Settle, &asked.payload).unwrap()["visit_no"], "Z1");
+    fn parses_typed_string_parameters() {
+        let request = read(WHOLE.as_bytes()).unwrap();
+        assert_eq!((request.operation.as_str(), request.institution.as_str(), request.mac.as_str()), ("settle", "H1", "00"));
+        assert_eq!(given(InstitutionCall::Settle, &request.payload).unwrap()["visit_no"], "Z1");
     }
 
-    /// It was told that text stands outside the root.
     #[test]
-    fn a_compressed_message_is_told_so() {
+    fn reports_a_compressed_message() {
         assert_eq!(read(b"\x1f\x8b\x08\x00").unwrap_err().1.message, "the message is compressed");
     }
 
     proptest! {
         #[test]
-        fn junk_is_refused_and_one_wrong_byte_changes_one_thing(junk in prop::collection::vec(any::<u8>(), 0..300), place in 0..WHOLE.len(), byte in any::<u8>()) {
+        fn rejects_junk_and_one_wrong_byte_changes_at_most_one_field(junk in prop::collection::vec(any::<u8>(), 0..300), place in 0..WHOLE.len(), byte in any::<u8>()) {
             prop_assert!(read(&junk).is_err());
             let mut message = WHOLE.as_bytes().to_vec();
             message[place] = byte;

@@ -69,44 +69,44 @@ async fn handle_request(State(api): State<Api>, request: Request) -> Response {
     let peer = peer.map(|address| address.ip().to_canonical());
     let bytes = match read_limited(body, MAX_MESSAGE_BYTES).await {
         Ok(bytes) => bytes,
-        Err(why) => return SoapDialect::detect(&parts.headers, b"").fault(SoapFaultCode::Sender, &body_read_error(why)),
+        Err(error) => return SoapDialect::detect(&parts.headers, b"").fault(SoapFaultCode::Sender, &body_read_error(error)),
     };
-    let speech = SoapDialect::detect(&parts.headers, &bytes);
-    let asked = match speech.read(&bytes) {
-        Ok(asked) => asked,
-        Err((blame, fault)) => return speech.fault(blame, &fault),
+    let dialect = SoapDialect::detect(&parts.headers, &bytes);
+    let soap_request = match dialect.read(&bytes) {
+        Ok(soap_request) => soap_request,
+        Err((fault_code, fault)) => return dialect.fault(fault_code, &fault),
     };
     let certificate = parts.extensions.get::<ConnectInfo<Peer>>().and_then(|peer| peer.0.certificate.as_deref());
-    let caller = match sign::authenticate(&api, &asked, peer, certificate).await {
+    let caller = match sign::authenticate(&api, &soap_request, peer, certificate).await {
         Ok(caller) => caller,
-        Err(Error::Refused(fault)) => return speech.fault(SoapFaultCode::Sender, &fault),
-        Err(Error::Unknown(_)) => return speech.answer(&asked.operation, &payload::document(&unknown_outcome())),
+        Err(Error::Refused(fault)) => return dialect.fault(SoapFaultCode::Sender, &fault),
+        Err(Error::Unknown(_)) => return dialect.answer(&soap_request.operation, &payload::document(&unknown_outcome())),
     };
     if api.seats.check_key(&format!("{}:{}", caller.partner, caller.institution)).is_err() {
-        return speech.fault(SoapFaultCode::Receiver, &Fault::new(super::v1::problem::RATE.code, "too many requests"));
+        return dialect.fault(SoapFaultCode::Receiver, &Fault::new(super::v1::problem::RATE.code, "too many requests"));
     }
-    let answer = call(&api, &caller, &asked.operation, &asked.payload).await;
-    speech.answer(&asked.operation, &payload::document(&with_return_code(answer)))
+    let result = call(&api, &caller, &soap_request.operation, &soap_request.payload).await;
+    dialect.answer(&soap_request.operation, &payload::document(&with_return_code(result)))
 }
 
 async fn call(api: &Api, caller: &Caller, operation: &str, payload: &str) -> Result<Value, Error> {
-    let closed = || Error::Unknown("the window is closed".to_owned());
+    let closed = || Error::Unknown("the settlement service is unavailable".to_owned());
     let call = InstitutionCall::named(operation).ok_or_else(closed)?;
-    let given = payload::given(call, payload)?;
+    let fields = payload::given(call, payload)?;
     // One system may serve several hospitals. Without this check, one hospital's bill could be paid to another.
-    if given.get("institution").is_some_and(|named| *named != caller.institution) {
-        let fault = Fault::new(NOT_ALLOWED.code, "the document names another institution than the one that has signed");
+    if fields.get("institution").is_some_and(|named| *named != caller.institution) {
+        let fault = Fault::new(NOT_ALLOWED.code, "the document names a different institution from the one that signed it");
         return Err(fault.at_pointer("/institution").hint("sign with the code and the secret of that institution").into());
     }
-    api.window.call(caller, call, &given).await
+    api.window.call(caller, call, &fields).await
 }
 
-fn body_read_error(why: BodyError) -> Fault {
-    match why {
+fn body_read_error(error: BodyError) -> Fault {
+    match error {
         BodyError::TooLarge => {
-            Fault::new(MESSAGE, "the message is too long").expected(format!("at most {MAX_MESSAGE_BYTES} bytes"))
+            Fault::new(MESSAGE, "the message is too large").expected(format!("at most {MAX_MESSAGE_BYTES} bytes"))
         }
-        BodyError::BrokenOff => Fault::new(MESSAGE, "the message did not arrive whole").hint("send it again"),
+        BodyError::BrokenOff => Fault::new(MESSAGE, "the message is incomplete").hint("send it again"),
     }
 }
 
@@ -129,8 +129,8 @@ fn with_return_code(answer: Result<Value, Error>) -> Map<String, Value> {
         ("return_msg".to_owned(), kind.map_or("请求有误", |kind| kind.zh).into()),
         ("return_detail".to_owned(), detail(&fault).into()),
     ]);
-    if let Some(place) = fault.place.pointer.or(fault.place.column) {
-        coded.insert("return_field".to_owned(), place.into());
+    if let Some(location) = fault.place.pointer.or(fault.place.column) {
+        coded.insert("return_field".to_owned(), location.into());
     }
     coded
 }
@@ -141,14 +141,14 @@ fn detail(fault: &Fault) -> String {
 }
 
 fn unknown_outcome() -> Map<String, Value> {
-    let answer = json!({ "return_code": UNKNOWN, "return_msg": "结果未知，请按幂等键查询", "return_detail": "the outcome is not known: ask by the key" });
+    let answer = json!({ "return_code": UNKNOWN, "return_msg": "结果未知，请按幂等键查询", "return_detail": "the outcome is unknown: query it by the idempotency key" });
     answer.as_object().cloned().unwrap_or_default()
 }
 
 /// Returns the HTTP status of a SOAP fault. SOAP 1.1 uses 500 for all faults. SOAP 1.2 uses 400 for `Sender` only (part 2,
 /// table 20).
-fn status(blame: SoapFaultCode, newer: bool) -> StatusCode {
-    if newer && blame == SoapFaultCode::Sender { StatusCode::BAD_REQUEST } else { StatusCode::INTERNAL_SERVER_ERROR }
+fn status(fault_code: SoapFaultCode, is_soap_12: bool) -> StatusCode {
+    if is_soap_12 && fault_code == SoapFaultCode::Sender { StatusCode::BAD_REQUEST } else { StatusCode::INTERNAL_SERVER_ERROR }
 }
 
 #[cfg(test)]
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_have_the_statuses_of_their_version() {
+    fn fault_status_depends_on_the_soap_version() {
         let all = [SoapFaultCode::Sender, SoapFaultCode::Receiver, SoapFaultCode::Version, SoapFaultCode::Header];
         assert_eq!(all.map(|blame| status(blame, true).as_u16()), [400, 500, 500, 500]);
         assert_eq!(all.map(|blame| status(blame, false).as_u16()), [500; 4]);

@@ -61,7 +61,7 @@ pub(super) fn given(call: InstitutionCall, payload: &str) -> Result<Map<String, 
         // Ignoring `<refund><amount>` would reverse the full amount, and ignoring `<query><date>` would mean today. Pass them
         // on, so that the settlement API rejects them as unknown fields.
         for (name, value) in
-            element.iter().filter(|(name, _)| name.strip_prefix('@').is_none_or(|own| affects_result(&snake(own))))
+            element.iter().filter(|(name, _)| name.strip_prefix('@').is_none_or(|attribute| affects_result(&snake(attribute))))
         {
             let (name, found) = (snake(name), figures(value));
             if !found.is_empty() && name != "lines" {
@@ -75,7 +75,8 @@ pub(super) fn given(call: InstitutionCall, payload: &str) -> Result<Map<String, 
 }
 
 fn request(payload: &str) -> Result<Map<String, Value>, Fault> {
-    let shape = || Fault::new(MESSAGE, "the text is no document of this service").expected("XML with the root `request`");
+    let shape =
+        || Fault::new(MESSAGE, "the payload is not a valid document for this service").expected("XML with the root `request`");
     let lists = toml::Value::Array(vec!["line".into()]);
     let table = toml::Table::from_iter([("rows".to_owned(), "request".into()), ("lists".to_owned(), lists)]);
     let rules = XmlRules::new(&table).map_err(|_| shape())?.already_decoded();
@@ -105,7 +106,7 @@ fn fields(element: &Map<String, Value>) -> Map<String, Value> {
         }
         let wrapped = element.iter().filter(|(name, _)| *name != "lines");
         let of = |(name, value): (&String, &Value)| match name.strip_prefix('@') {
-            Some(own) if names.contains(&snake(own).as_str()) => figures(value),
+            Some(attribute) if names.contains(&snake(attribute).as_str()) => figures(value),
             _ => inside(value, names),
         };
         let found: Vec<Value> = wrapped.flat_map(of).collect();
@@ -130,8 +131,8 @@ fn field(name: &str, value: &Value) -> Option<Value> {
         Some("") => None,
         Some(text) if affects_result(name) && text_is_misleading(value, text) => Some(Value::Array(vec![text.into()])),
         Some(text) => {
-            let known = SERVICES.iter().find(|(number, _)| name == "service" && text == *number);
-            Some(known.map_or(text, |(_, service)| *service).into())
+            let service_code = SERVICES.iter().find(|(number, _)| name == "service" && text == *number);
+            Some(service_code.map_or(text, |(_, service)| *service).into())
         }
         None => affects_result(name).then(|| complex_value(name, value)).flatten(),
     }
@@ -201,11 +202,11 @@ fn inside(value: &Value, names: &[&str]) -> Vec<Value> {
 }
 
 /// Serializes the response fields as a `<response>` XML document.
-pub(super) fn document(answer: &Map<String, Value>) -> String {
+pub(super) fn document(response: &Map<String, Value>) -> String {
     let mut text = String::from("<response>");
     // Put the return code first, where readers look for it.
     let first = |name: &str| !name.starts_with("return_");
-    let mut all: Vec<(&String, &Value)> = answer.iter().collect();
+    let mut all: Vec<(&String, &Value)> = response.iter().collect();
     all.sort_by_key(|(name, _)| first(name));
     all.into_iter().for_each(|(name, value)| element(&mut text, &camel(name), value));
     text + "</response>"
@@ -214,7 +215,7 @@ pub(super) fn document(answer: &Map<String, Value>) -> String {
 fn element(text: &mut String, name: &str, value: &Value) {
     let inner = match value {
         Value::Null => return,
-        Value::String(word) => escape(word.as_str()).into_owned(),
+        Value::String(string) => escape(string.as_str()).into_owned(),
         Value::Object(fields) => {
             let mut inner = String::new();
             fields.iter().for_each(|(name, value)| element(&mut inner, &camel(name), value));
@@ -245,7 +246,7 @@ fn snake(name: &str) -> String {
 }
 
 fn camel(field: &str) -> String {
-    if let Some((element, _)) = NAMES.iter().find(|(_, known)| *known == field) {
+    if let Some((element, _)) = NAMES.iter().find(|(_, name)| *name == field) {
         return (*element).to_owned();
     }
     // The keys of per-result counts contain upper case and are kept unchanged.
@@ -255,9 +256,9 @@ fn camel(field: &str) -> String {
     let mut parts = field.split('_');
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |name, part| {
-        let mut letters = part.chars();
-        let head = letters.next().map(|c| c.to_ascii_uppercase());
-        name + &head.into_iter().chain(letters).collect::<String>()
+        let mut chars = part.chars();
+        let head = chars.next().map(|c| c.to_ascii_uppercase());
+        name + &head.into_iter().chain(chars).collect::<String>()
     })
 }
 
@@ -272,21 +273,21 @@ mod tests {
     }
 
     #[test]
-    fn names_of_the_period_and_ours_mean_the_same() {
-        let period = "<?xml version='1.0' encoding='GBK'?><request><idCard> 1 </idCard><inDate>20170703</inDate><serviceType>1</serviceType>\
+    fn legacy_and_current_element_names_are_equivalent() {
+        let legacy = "<?xml version='1.0' encoding='GBK'?><request><idCard> 1 </idCard><inDate>20170703</inDate><serviceType>1</serviceType>\
                       <totalExpense>5.00</totalExpense><specialPay/><note xsi:type='xsd:string' xmlns:xsi='x'>n</note>\
                       <lines><line><code>a</code><inScope>1</inScope></line></lines></request>";
         let expected = json!({ "id_number": "1", "admit_date": "20170703", "service": "inpatient", "total": "5.00", "note": "n",
             "lines": [{ "code": "a", "in_scope": "1" }] });
-        assert_eq!(Value::Object(given(period).unwrap()), expected);
+        assert_eq!(Value::Object(given(legacy).unwrap()), expected);
         let ours = "<request><idNumber>1</idNumber><admitDate>20170703</admitDate><service>inpatient</service><total>5.00</total>\
                     <note>n</note><lines><line><code>a</code><inScope>1</inScope></line></lines></request>";
         assert_eq!(Value::Object(given(ours).unwrap()), expected);
     }
 
-    /// Each of these counted as nothing paid by the insurance.
+    /// None of these may count as a zero insurance payment.
     #[test]
-    fn an_amount_that_is_not_one_text_is_refused() {
+    fn rejects_an_amount_that_is_not_a_single_string() {
         let paid = |more: &str| {
             let bill = format!("<request><totalExpense>90</totalExpense><insuranceExpense>80</insuranceExpense>{more}</request>");
             affairs::settlement::case::BillAmounts::of_bill(&given(&bill).unwrap(), &[]).map(|amounts| amounts.basic_pay)
@@ -316,9 +317,9 @@ mod tests {
         }
     }
 
-    /// It counted as nothing paid, and the aid rose.
+    /// Ignoring the attribute would count the payment as zero and raise the assistance amount.
     #[test]
-    fn a_payment_in_an_attribute_of_the_request_is_refused() {
+    fn rejects_a_payment_in_a_request_attribute() {
         let paid = |attributes: &str| {
             let bill =
                 format!("<request {attributes}><totalExpense>90</totalExpense><insuranceExpense>80</insuranceExpense></request>");
@@ -329,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_that_toolkits_write_change_nothing() {
+    fn ignores_attributes_that_soap_toolkits_add() {
         let written = "<request xmlns='urn:aid:1' xmlns:xsi='http://www.w3.org/2001/XMLSchema-instance' xmlns:ns1='urn:aid:1' \
                        xmlns:soapenv='http://schemas.xmlsoap.org/soap/envelope/' id='id1' xsi:type='ns1:Bill' \
                        soapenv:encodingStyle='http://schemas.xmlsoap.org/soap/encoding/'>\
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_that_comes_twice_is_not_today() {
+    fn repeated_date_does_not_default_to_today() {
         let day = |inner: &str| given(&format!("<request>{inner}</request>")).unwrap()["admit_date"].clone();
         assert_eq!(day("<inDate>20170703</inDate><inDate>2017-07-03</inDate>"), "20170703");
         assert_eq!(day("<inDate>20170703</inDate><inDate>20180102</inDate>"), json!(["20170703", "20180102"]));
@@ -347,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_documents_are_refused_by_their_limits() {
+    fn xml_limits_reject_hostile_documents() {
         let deep = format!("<request>{}{}</request>", "<a>".repeat(40), "</a>".repeat(40));
         let many = format!("<request><a {}/></request>", (0..70).map(|n| format!("x{n}='' ")).collect::<String>());
         for (text, code) in [
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_cannot_leave_its_section() {
+    fn response_cannot_escape_its_cdata_section() {
         let answer =
             json!({ "aid_pay": "1.00", "return_code": "00000", "x": "]]><a>&", "lines": [{ "idem_key": "k" }], "n": null });
         let text = document(answer.as_object().unwrap());

@@ -25,57 +25,59 @@ const MAX_CLOCK_SKEW_SECS: u64 = 300;
 /// nothing about the other checks.
 pub(super) async fn authenticate(
     api: &Api,
-    asked: &SoapRequest,
+    request: &SoapRequest,
     peer: Option<IpAddr>,
     certificate: Option<&str>,
 ) -> Result<Caller, Error> {
     let sites = InstitutionConnections { store: api.hub.store.clone(), keys: api.hub.keys.clone() };
-    let site = sites.find(&asked.institution).await?;
+    let site = sites.find(&request.institution).await?;
     // No secret could be decrypted. Report a server error, because a hospital would not retry after a signature error.
     if site.as_ref().is_some_and(|site| site.secrets.is_empty()) {
         return Err(store::sealed::decryption_error().into());
     }
-    let refused = |message: &'static str| Fault::new(NOT_ADMITTED, message);
-    let Some(site) = site.filter(|site| mac_matches(site, asked)) else {
-        let fault = refused("the hospital is not connected, or its signature is wrong").at_column("sign");
-        let expected = "HMAC-SHA256, hexadecimal, over hospitalId, operation, timestamp and request, a line feed between them";
-        return Err(fault.expected(expected).hint("use the newest secret; docs/settlement.md has a worked example").into());
-    };
-    if !is_timely(&asked.timestamp, clock::now().unix_timestamp()) {
-        let fault = refused("the time is unreadable or too far from the hub's clock").at_column("timestamp");
+    let rejection = |message: &'static str| Fault::new(NOT_ADMITTED, message);
+    let Some(site) = site.filter(|site| mac_matches(site, request)) else {
+        let fault = rejection("the hospital is not registered, or its signature is wrong").at_column("sign");
+        let expected = "hexadecimal HMAC-SHA256 over hospitalId, operation, timestamp and request, joined with line feeds";
         return Err(fault
-            .expected("yyyyMMddHHmmss of China, or seconds since 1970")
-            .hint("set the clock by NTP and sign every try anew")
+            .expected(expected)
+            .hint("use the newest secret, and see the worked example in docs/settlement.md")
+            .into());
+    };
+    if !is_timely(&request.timestamp, clock::now().unix_timestamp()) {
+        let fault = rejection("the timestamp is invalid or too far from the hub's clock").at_column("timestamp");
+        return Err(fault
+            .expected("yyyyMMddHHmmss in China time, or Unix seconds")
+            .hint("synchronise the clock with NTP, and sign every attempt again")
             .into());
     }
-    let near = |network: &String| network.parse::<Network>().is_ok_and(|network| peer.is_some_and(|peer| network.contains(peer)));
-    if !site.networks.iter().any(near) {
-        return Err(refused("the request comes from a network that was not agreed")
-            .hint("tell the department your address")
+    let contains_peer =
+        |network: &String| network.parse::<Network>().is_ok_and(|network| peer.is_some_and(|peer| network.contains(peer)));
+    if !site.networks.iter().any(contains_peer) {
+        return Err(rejection("the request comes from a network that is not allowed")
+            .hint("give the department your IP address")
             .into());
     }
     if may_settle(api, &site.partner).is_err() {
-        return Err(refused("the agreement under which the hospital takes part has no settlement").into());
+        return Err(rejection("the hospital's agreement does not allow settlement").into());
     }
     let partner = api.hub.agreements.partner(&site.partner);
     if !partner.is_some_and(|partner| partner.is_in_force(clock::today())) {
-        return Err(refused("the agreement under which the hospital takes part has run out")
-            .hint("ask the department to renew it")
-            .into());
+        return Err(rejection("the hospital's agreement has expired").hint("ask the department to renew it").into());
     }
     if !partner.is_some_and(|partner| partner.accepts_certificate(certificate)) {
-        return Err(refused("the connection shows none of the certificates that were agreed")
-            .hint("call the address with TLS")
+        return Err(rejection("the connection presents none of the agreed client certificates")
+            .hint("call the TLS endpoint")
             .into());
     }
     Ok(settlement_caller(api, site.institution, site.partner))
 }
 
-fn mac_matches(site: &InstitutionConnection, asked: &SoapRequest) -> bool {
-    let Some(sent) = hex::decode(&asked.mac).ok().filter(|sent| sent.len() == 32) else { return false };
+fn mac_matches(site: &InstitutionConnection, request: &SoapRequest) -> bool {
+    let Some(sent) = hex::decode(&request.mac).ok().filter(|sent| sent.len() == 32) else { return false };
     // Line endings may be changed in transit, so carriage returns are not signed.
-    let payload = asked.payload.replace('\r', "");
-    let text = [asked.institution.as_str(), &asked.operation, &asked.timestamp, &payload].join("\n");
+    let payload = request.payload.replace('\r', "");
+    let text = [request.institution.as_str(), &request.operation, &request.timestamp, &payload].join("\n");
     let mut good = Choice::from(0);
     for secret in &site.secrets {
         good |= mac(secret, text.as_bytes()).as_slice().ct_eq(&sent);
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn either_secret_either_charset_and_nothing_else() {
+    fn mac_matches_either_secret_in_either_charset_only() {
         let text = "H\nsettle\n20170703090000\n<a>张\n</a>";
         for bytes in [text.as_bytes().to_vec(), GBK.encode(text).0.into_owned()] {
             for secret in ["old", "new"] {
@@ -140,15 +142,15 @@ mod tests {
     }
 
     #[test]
-    fn times_of_both_forms() {
+    fn parses_both_timestamp_formats() {
         assert_eq!(parse_timestamp("20170703090000"), Some(1_499_043_600));
         assert_eq!(parse_timestamp("1499043600"), Some(1_499_043_600));
         assert_eq!((parse_timestamp("20170230090000"), parse_timestamp("now")), (None, None));
     }
 
-    /// The difference overflowed.
+    /// The difference must not overflow.
     #[test]
-    fn no_number_is_too_far_to_be_refused() {
+    fn rejects_extreme_timestamps() {
         let timely = [i64::MIN, i64::MIN + 1_000, 699, 700, 1_300, 1_301].map(|sent| is_timely(&sent.to_string(), 1_000));
         assert_eq!(timely, [false, false, false, true, true, false]);
     }

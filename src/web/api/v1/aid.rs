@@ -63,23 +63,23 @@ async fn answer(
     caller: &Caller,
     call: InstitutionCall,
     names: PathParams,
-    given: Result<Map<String, Value>, Problem>,
+    fields: Result<Map<String, Value>, Problem>,
 ) -> Result<Response, Problem> {
     may_settle(api, caller.slug())?;
-    let mut given = given?;
+    let mut fields = fields?;
     for (name, value) in names.map(|Path(names)| names).unwrap_or_default() {
-        given.insert(field(call, &name).to_owned(), Value::String(value));
+        fields.insert(field(call, &name).to_owned(), Value::String(value));
     }
-    let site = resolve_institution(api, caller, &mut given)?;
-    let answer = api.window.call(&site, call, &given).await.map_err(|error| match error {
+    let site = resolve_institution(api, caller, &mut fields)?;
+    let answer = api.window.call(&site, call, &fields).await.map_err(|error| match error {
         // The cursor is the only input that this listing can reject.
         Error::Refused(_) if call == InstitutionCall::Statements => page::invalid_parameter("after"),
         error => to_problem(error),
     })?;
     // Return 201 only if this request created something, not for a repeat or a read.
-    let made = matches!(call, InstitutionCall::Register | InstitutionCall::Settle | InstitutionCall::Reverse)
+    let created = matches!(call, InstitutionCall::Register | InstitutionCall::Settle | InstitutionCall::Reverse)
         && answer["repeated"] == false;
-    Ok((if made { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
+    Ok((if created { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
 }
 
 /// Checks that the caller may still settle for the institution named in a request, before its stored idempotent response is
@@ -94,25 +94,24 @@ pub(super) fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(),
     }
 }
 
-/// Checks that the settlement in the stored response `kept` has not been reversed. A client that derives its
-/// `Idempotency-Key` from the visit sends the same key after a reversal. Replaying the old response would make it book money
-/// that it will not receive.
-pub(super) async fn check_not_reversed(api: &Api, kept: &[u8]) -> Result<(), Problem> {
-    let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
-    let Some(key) = kept["idem_key"].as_str() else { return Ok(()) };
+/// Checks that the settlement in the `stored` response has not been reversed. A client that derives its `Idempotency-Key` from
+/// the visit sends the same key after a reversal. Replaying the old response would make it book money that it will not receive.
+pub(super) async fn check_not_reversed(api: &Api, stored: &[u8]) -> Result<(), Problem> {
+    let stored: Value = serde_json::from_slice(stored).unwrap_or_default();
+    let Some(key) = stored["idem_key"].as_str() else { return Ok(()) };
     Box::pin(api.window.desk.ensure_not_reversed(key)).await.map_err(to_problem)
 }
 
-/// Checks that a visit is still in the state that the stored response `kept` reports. A visit can be cancelled and registered
-/// again with the same request body.
-pub(super) async fn check_visit_unchanged(api: &Api, caller: &Caller, bytes: &[u8], kept: &[u8]) -> Result<(), Problem> {
-    let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
-    let mut given = parse_body(bytes)?;
-    let Ok(site) = resolve_institution(api, caller, &mut given) else { return Ok(()) };
-    if Box::pin(api.window.is_response_current(&site, &given, &kept)).await.map_err(to_problem)? {
+/// Checks that a visit is still in the state that the `stored` response reports. A visit can be cancelled and registered again
+/// with the same request body.
+pub(super) async fn check_visit_unchanged(api: &Api, caller: &Caller, bytes: &[u8], stored: &[u8]) -> Result<(), Problem> {
+    let stored: Value = serde_json::from_slice(stored).unwrap_or_default();
+    let mut fields = parse_body(bytes)?;
+    let Ok(site) = resolve_institution(api, caller, &mut fields) else { return Ok(()) };
+    if Box::pin(api.window.is_response_current(&site, &fields, &stored)).await.map_err(to_problem)? {
         return Ok(());
     }
-    Err(Problem::from(CONFLICT).detail("the visit was cancelled or registered since: ask under a new Idempotency-Key"))
+    Err(Problem::from(CONFLICT).detail("the visit has since been cancelled or registered: retry with a new Idempotency-Key"))
 }
 
 /// Maps a path parameter name to the field name that `call` expects.
@@ -128,27 +127,29 @@ fn field(call: InstitutionCall, name: &str) -> &str {
 /// Checks that the partner has the `settlement` permission.
 pub(in crate::api) fn may_settle(api: &Api, slug: &str) -> Result<(), Problem> {
     let may = api.hub.agreements.partner(slug).is_some_and(|partner| partner.may("settlement"));
-    if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not let you settle")) }
+    if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not allow settlement")) }
 }
 
-/// Resolves the institution that a request acts for, and removes the `institution` field from `given`. An institution's key
-/// acts only for that institution. A partner's key acts for any of the partner's `codes`.
-fn resolve_institution(api: &Api, caller: &Caller, given: &mut Map<String, Value>) -> Result<institution_api::Caller, Problem> {
+/// Resolves the institution that a request acts for, and removes the `institution` field from `fields`. An institution's key acts
+/// only for that institution. A partner's key acts for any of the partner's `codes`.
+fn resolve_institution(api: &Api, caller: &Caller, fields: &mut Map<String, Value>) -> Result<institution_api::Caller, Problem> {
     let codes = api.hub.agreements.partner(caller.slug()).map_or(&[][..], |partner| &partner.codes);
-    let own: Vec<&str> = match caller.institution_code() {
-        Some(seat) => vec![seat],
+    let allowed: Vec<&str> = match caller.institution_code() {
+        Some(code) => vec![code],
         // Dataset codes have a `system:` prefix, which is removed here.
         None => codes.iter().map(|code| code.rsplit(':').next().unwrap_or(code)).collect(),
     };
-    let asked = given.remove("institution");
-    let found = match (asked.as_ref().map(|asked| asked.as_str().unwrap_or_default()), own.as_slice()) {
-        (Some(asked), own) => own.iter().find(|code| **code == asked).copied(),
+    let requested = fields.remove("institution");
+    let found = match (requested.as_ref().map(|requested| requested.as_str().unwrap_or_default()), allowed.as_slice()) {
+        (Some(requested), allowed) => allowed.iter().find(|code| **code == requested).copied(),
         (None, [one]) => Some(*one),
         (None, []) => None,
-        (None, _) => return Err(Problem::from(INVALID).at("/institution").detail("say for which of your institutions")),
+        (None, _) => {
+            return Err(Problem::from(INVALID).at("/institution").detail("specify which of your institutions the request is for"));
+        }
     };
     let institution =
-        found.ok_or_else(|| Problem::from(NOT_ALLOWED).at("/institution").detail("the institution is not yours"))?;
+        found.ok_or_else(|| Problem::from(NOT_ALLOWED).at("/institution").detail("the institution does not belong to you"))?;
     Ok(settlement_caller(api, institution.to_owned(), caller.slug().to_owned()))
 }
 
@@ -165,20 +166,20 @@ fn parse_body(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
         return Ok(Map::new());
     }
     match strict(bytes)? {
-        Value::Object(mut given) => {
+        Value::Object(mut fields) => {
             // Clients serialize every field they know, so treat null here as absent.
-            given.retain(|name, value| !matches!(name.as_str(), "institution" | "till") || !value.is_null());
-            Ok(given)
+            fields.retain(|name, value| !matches!(name.as_str(), "institution" | "till") || !value.is_null());
+            Ok(fields)
         }
         // Generated Java clients send `null` for an omitted body.
         Value::Null => Ok(Map::new()),
-        _ => Err(Problem::from(BODY).detail("the body is no object")),
+        _ => Err(Problem::from(BODY).detail("the body is not a JSON object")),
     }
 }
 
 /// Parses the query string. Every call accepts `institution`, and the statement listing also accepts `after` and `limit`.
 fn parameters(call: InstitutionCall, query: Option<&str>) -> Result<Map<String, Value>, Problem> {
-    let mut given = Map::new();
+    let mut fields = Map::new();
     for (name, value) in url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
         let value = match (&*name, call) {
             ("institution", _) | ("after", InstitutionCall::Statements) => Value::String(value.into_owned()),
@@ -186,9 +187,9 @@ fn parameters(call: InstitutionCall, query: Option<&str>) -> Result<Map<String, 
             (_, InstitutionCall::Statements) => return Err(page::unknown_parameter("institution, after and limit")),
             _ => return Err(page::unknown_parameter("institution")),
         };
-        given.insert(name.into_owned(), value);
+        fields.insert(name.into_owned(), value);
     }
-    Ok(given)
+    Ok(fields)
 }
 
 /// Converts a settlement error into a problem response. An unknown outcome is reported as unavailable, and the client should
@@ -197,7 +198,7 @@ fn to_problem(error: Error) -> Problem {
     let fault = match error {
         Error::Refused(fault) => fault,
         Error::Unknown(error) => {
-            tracing::warn!(%error, "the outcome of a settlement call is not known");
+            tracing::warn!(%error, "the outcome of a settlement call is unknown");
             return Problem::from(UNAVAILABLE).retry_after(3);
         }
     };
@@ -216,22 +217,20 @@ fn to_problem(error: Error) -> Problem {
 mod tests {
     use super::*;
 
-    /// It was told that the institution is not its own.
     #[test]
-    fn an_institution_that_is_null_is_not_named() {
-        let names = |sent: &str| parse_body(sent.as_bytes()).ok().map(|given| given.contains_key("institution"));
+    fn null_institution_counts_as_absent() {
+        let names = |sent: &str| parse_body(sent.as_bytes()).ok().map(|fields| fields.contains_key("institution"));
         assert_eq!([names(r#"{"institution":null}"#), names(r#"{"institution":5}"#)], [Some(false), Some(true)]);
     }
 
-    /// All of its sales were refused.
     #[test]
-    fn a_till_that_is_null_is_not_named() {
+    fn null_till_counts_as_absent() {
         assert_eq!(parse_body(br#"{"till":null}"#).ok(), Some(Map::new()));
     }
 
-    /// A generated client could neither cancel a visit nor confirm a statement without naming its institution.
+    /// Generated clients send `null` for an omitted body.
     #[test]
-    fn a_body_that_is_null_is_none() {
+    fn null_body_counts_as_empty() {
         assert_eq!([parse_body(b"null").ok(), parse_body(b"[]").ok()], [Some(Map::new()), None]);
     }
 }

@@ -19,12 +19,13 @@ use affairs::verification::authorisation::{self, Authorisation};
 /// Handles `POST /v1/authorisations`: stores a signed authorisation. The request is idempotent.
 pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
     may_verify(&api, &caller)?;
-    let paper: Authorisation = body(&bytes)?;
-    if let Err(fault) = authorisation::submit(&api.hub.books(), &paper, &caller.partner).await? {
+    let submitted: Authorisation = body(&bytes)?;
+    if let Err(fault) = authorisation::submit(&api.hub.books(), &submitted, &caller.partner).await? {
         let pointer = fault.place.pointer.unwrap_or_default();
         return Err(Problem::from(INVALID).at(pointer).detail(fault.expected.unwrap_or(fault.message)));
     }
-    Ok((StatusCode::CREATED, Json(json!({ "no": paper.no, "valid_to": paper.valid_to, "state": "STORED" }))).into_response())
+    Ok((StatusCode::CREATED, Json(json!({ "no": submitted.no, "valid_to": submitted.valid_to, "state": "STORED" })))
+        .into_response())
 }
 
 /// Handles `DELETE /v1/authorisations/{no}`: revokes a household's authorisation. Queries that have not been sent yet will

@@ -54,7 +54,7 @@ pub async fn create(
         }
     }
     if schema_of(&api, &caller, &manifest.dataset).is_none() {
-        return Err(Problem::from(INVALID).at("/dataset").detail("there is no such dataset"));
+        return Err(Problem::from(INVALID).at("/dataset").detail("unknown dataset"));
     }
     let today = clock::today();
     let partner = api.hub.agreements.partner(&caller.partner);
@@ -134,12 +134,12 @@ pub async fn upload(
 ) -> Result<Response, Problem> {
     let row = find(&api, &caller, &id).await?;
     let manifest: Manifest = serde_json::from_str(&row.text(2)).map_err(|_| Problem::from(NOT_FOUND))?;
-    let same = |given: &str, found: &str| given.eq_ignore_ascii_case(found);
+    let same = |expected: &str, found: &str| expected.eq_ignore_ascii_case(found);
     if !same(&manifest.sha256, &digest::sha256_hex(&bytes)) {
-        return Err(Problem::from(INVALID).at("/sha256").detail("the file is not the one of the manifest: SHA-256 differs"));
+        return Err(Problem::from(INVALID).at("/sha256").detail("the file does not match the manifest: SHA-256 differs"));
     }
     if manifest.sm3.as_deref().is_some_and(|sm3| !same(sm3, &digest::sm3_hex(&bytes))) {
-        return Err(Problem::from(INVALID).at("/sm3").detail("the file is not the one of the manifest: SM3 differs"));
+        return Err(Problem::from(INVALID).at("/sm3").detail("the file does not match the manifest: SM3 differs"));
     }
     if row.text(3) != "announced" {
         return Ok(Json(batch_json(&row)).into_response());
@@ -164,8 +164,8 @@ pub async fn upload(
 
 /// Returns the schema that the caller's rows of `dataset` are validated against.
 fn schema_of<'a>(api: &'a Api, caller: &Caller, dataset: &str) -> Option<&'a DatasetSchema> {
-    let is_passed_on = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.sends.contains_key(dataset));
-    hub::batches::schema(&api.hub.registry, &Dataset::from(dataset), is_passed_on)
+    let is_forwarded = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.sends.contains_key(dataset));
+    hub::batches::schema(&api.hub.registry, &Dataset::from(dataset), is_forwarded)
 }
 
 /// Validates the row count and every row. Returns at most `MAX_ERRORS_PER_FILE` row errors.
@@ -174,7 +174,7 @@ fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Resul
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();
     // The line count is unreliable if the file is not UTF-8. The row errors report the encoding problem instead.
     if lines.len() as u64 != manifest.rows && std::str::from_utf8(bytes).is_ok() {
-        let detail = format!("the manifest speaks of {} rows, the file has {}", manifest.rows, lines.len());
+        let detail = format!("the manifest declares {} rows, but the file has {}", manifest.rows, lines.len());
         return Err(Problem::from(INVALID).at("/rows").detail(detail));
     }
     let key = api.hub.agreements.partner(&caller.partner).and_then(|partner| partner.sends.get(&manifest.dataset));
@@ -214,9 +214,9 @@ mod tests {
         schema::{SchemaRegistry, fault::WRONG_LENGTH},
     };
 
-    /// The batch was accepted and handed over, and the router rejected the row as no event.
+    /// Otherwise the batch would be accepted, and the router would then reject the row.
     #[test]
-    fn a_row_that_is_passed_on_must_fit_an_event() {
+    fn forwarded_row_must_fit_in_an_event() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("a")).unwrap();
         let text = json!({ "type": "string", "x-sensitivity": 1 });
@@ -232,6 +232,6 @@ mod tests {
         assert_eq!(code(1, &long, Some(&key)), Some(TOO_LARGE));
         assert_eq!(code(MAX_ATTRIBUTE_BYTES + 1, "", Some(&key)), Some(WRONG_LENGTH));
         assert_eq!(code(MAX_ATTRIBUTE_BYTES, &r"\u0077".repeat(200_000), Some(&key)), None);
-        assert_eq!(code(MAX_ATTRIBUTE_BYTES + 1, &long, None), None, "what is only kept becomes no event");
+        assert_eq!(code(MAX_ATTRIBUTE_BYTES + 1, &long, None), None, "a row that is only stored does not become an event");
     }
 }

@@ -76,7 +76,7 @@ impl BillCsv {
 
     /// Returns the next CSV chunk, which may be empty, or `None` at the end.
     async fn read(&mut self) -> Result<Option<String>, Problem> {
-        let piece = if !self.head.is_empty() {
+        let chunk = if !self.head.is_empty() {
             Some(std::mem::take(&mut self.head).to_owned())
         } else if let Some(text) = Box::pin(self.delivered()).await? {
             Some(text)
@@ -85,11 +85,11 @@ impl BillCsv {
         } else {
             None
         };
-        if let Some(piece) = &piece {
-            self.bytes += piece.len();
-            self.digests.add(piece.as_bytes());
+        if let Some(chunk) = &chunk {
+            self.bytes += chunk.len();
+            self.digests.add(chunk.as_bytes());
         }
-        Ok(piece)
+        Ok(chunk)
     }
 
     async fn delivered(&mut self) -> Result<Option<String>, Problem> {
@@ -171,23 +171,23 @@ fn read<'a>(api: &Api, token: &'a str) -> Option<(Bill<'a>, &'a str)> {
 
 /// Handles `GET /v1/files/{token}`: downloads a bill. The signed token is the only authorization.
 pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<Response, Problem> {
-    let not_found = |why: &str| Problem::from(NOT_FOUND).detail(format!("{why}: ask for the bill again"));
-    let (bill, sha256) = read(&api, &token).ok_or_else(|| not_found("the link is not good or no longer good"))?;
+    let not_found = |reason: &str| Problem::from(NOT_FOUND).detail(format!("{reason}: request the bill again"));
+    let (bill, sha256) = read(&api, &token).ok_or_else(|| not_found("the link is invalid or has expired"))?;
     let (mut lines, mut text) = (BillCsv::of(&api, &bill).await?, String::new());
-    while let Some(piece) = lines.read().await? {
+    while let Some(chunk) = lines.read().await? {
         if lines.bytes <= MAX_BUFFERED_RESPONSE {
-            text.push_str(&piece);
+            text.push_str(&chunk);
         }
     }
-    let whole = lines.digests.sha256_hex();
-    if !whole.starts_with(sha256) {
-        return Err(not_found("what the bill names has changed since"));
+    let digest = lines.digests.sha256_hex();
+    if !digest.starts_with(sha256) {
+        return Err(not_found("the content of the bill has changed"));
     }
     let kind = [(header::CONTENT_TYPE, "text/csv; charset=utf-8")];
     if lines.bytes <= MAX_BUFFERED_RESPONSE {
         return Ok((kind, text).into_response());
     }
-    let body = stream_bill(BillCsv::of(&api, &bill).await?, lines.bytes, whole);
+    let body = stream_bill(BillCsv::of(&api, &bill).await?, lines.bytes, digest);
     Ok((kind, [(header::CONTENT_LENGTH, lines.bytes.to_string())], body).into_response())
 }
 
@@ -195,10 +195,10 @@ pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<R
 /// announced length, so that the client cannot mistake it for a complete file.
 fn stream_bill(lines: BillCsv, bytes: usize, sha256: String) -> Body {
     Body::from_stream(try_unfold((lines, sha256), move |(mut lines, sha256)| async move {
-        let piece = lines.read().await.map_err(|_| io::Error::other("the store failed"))?;
-        if (piece.is_none() || lines.bytes >= bytes) && lines.digests.sha256_hex() != sha256 {
+        let chunk = lines.read().await.map_err(|_| io::Error::other("the database failed"))?;
+        if (chunk.is_none() || lines.bytes >= bytes) && lines.digests.sha256_hex() != sha256 {
             return Err(io::Error::other("the bill has changed"));
         }
-        Ok::<_, io::Error>(piece.map(|piece| (piece, (lines, sha256))))
+        Ok::<_, io::Error>(chunk.map(|chunk| (chunk, (lines, sha256))))
     }))
 }

@@ -67,7 +67,7 @@ async fn receipt(api: &Api, caller: &Caller, id: &str) -> Result<Option<Row>, st
 }
 
 fn unknown() -> Problem {
-    Problem::from(NOT_FOUND).detail("no such delivery, or so old that only the bill of its day lists it")
+    Problem::from(NOT_FOUND).detail("no such delivery, or it is so old that only its day's bill lists it")
 }
 
 /// Handles `GET /v1/deliveries/{id}`: returns a delivery with one page of its resend requests.
@@ -78,7 +78,7 @@ pub async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let page = page::nested_page(query.as_deref())?;
-    let mut answer = match receipt(&api, &caller, &id).await? {
+    let mut response = match receipt(&api, &caller, &id).await? {
         Some(row) => delivery(&row),
         // A delivery that never succeeded has no receipt.
         None => undelivered::show(&api, &caller, &id).await?.ok_or_else(unknown)?,
@@ -90,11 +90,11 @@ pub async fn show(
         [caller.partner.as_str().into(), id.into(), at.into(), resend.into(), (i64::from(page.limit) + 1).into()];
     let rows = api.hub.store.read(sql, &args).await?;
     let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
-    let again: Vec<Value> =
+    let resends: Vec<Value> =
         rows.iter().map(|row| json!({ "id": row.text(0), "state": row.text(1), "asked_at": format_time(row.int(2)) })).collect();
-    answer["resends"] = Value::Array(again);
-    answer["next"] = json!(next);
-    Ok(Json(answer).into_response())
+    response["resends"] = Value::Array(resends);
+    response["next"] = json!(next);
+    Ok(Json(response).into_response())
 }
 
 /// Handles `POST /v1/deliveries/{id}/resend`: schedules a delivery to be sent again.
@@ -105,30 +105,31 @@ pub async fn resend(
     Extension(request): Extension<IdempotentRequest>,
 ) -> Result<Response, Problem> {
     let resend = request.resend_id(&api.hub.store, "rs", EARLIER, &[]).await?;
-    let asked = |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
+    let accepted =
+        |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
     let Some(row) = receipt(&api, &caller, &id).await? else {
         // Failed deliveries and verification queries have no receipt.
         let is_sent =
             undelivered::replay(&api, &caller, &id).await? || queries::resend_query(&api, &caller, &id, &resend).await?;
-        return if is_sent { Ok(asked(&id)) } else { Err(unknown()) };
+        return if is_sent { Ok(accepted(&id)) } else { Err(unknown()) };
     };
     if row.optional_text(3).is_none() {
-        return Err(Problem::from(CONFLICT).detail("the copy of this delivery is no longer kept"));
+        return Err(Problem::from(CONFLICT).detail("the copy of this delivery has expired"));
     }
     let sql =
         "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ($1, $2, $3, 'open', $4) ON CONFLICT DO NOTHING";
     let args = [resend.as_str().into(), caller.partner.as_str().into(), id.as_str().into(), clock::millis().into()];
     api.hub.store.write(sql, &args).await?;
-    Ok(asked(&id))
+    Ok(accepted(&id))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Each page read the receipts of all partners and years.
+    /// A page must use the index, and not scan the receipts of all partners and years.
     #[tokio::test]
-    async fn a_page_begins_where_the_last_one_ended() {
+    async fn page_query_seeks_to_the_cursor() {
         let dir = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(dir.path()).await.unwrap();
         let args = ["bank".into(), 1.into(), "".into(), 2.into(), 100.into()];
@@ -137,9 +138,9 @@ mod tests {
         assert!(plan.contains("(at,delivery_id)>(?,?)") && !plan.contains("TEMP B-TREE"), "{plan}");
     }
 
-    /// Its answer was forgotten and its row was not: the partner was told "open", and nothing came.
+    /// The resend row outlives the stored response. Reusing its ID would report "open" and send nothing.
     #[tokio::test]
-    async fn the_same_request_days_later_is_a_new_one() {
+    async fn same_resend_request_days_later_gets_a_new_id() {
         let dir = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(dir.path()).await.unwrap();
         let request = IdempotentRequest::new("bank", "resend-1", "/v1/deliveries/1/resend", b"");

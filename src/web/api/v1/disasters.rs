@@ -30,8 +30,9 @@ pub async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     page::no_parameters(query.as_deref())?;
-    let places: Vec<&str> = agreements(&api, &caller)?.into_iter().flat_map(|one| &one.divisions).map(String::as_str).collect();
-    let events = disaster::events_below(&api.hub.store, &places).await?;
+    let divisions: Vec<&str> =
+        agreements(&api, &caller)?.into_iter().flat_map(|agreement| &agreement.divisions).map(String::as_str).collect();
+    let events = disaster::events_below(&api.hub.store, &divisions).await?;
     Ok(Json(json!({ "disasters": events })).into_response())
 }
 
@@ -42,9 +43,9 @@ pub async fn show(
     Path(event): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let (asked, as_of) = page::view(query.as_deref())?;
+    let (requested, as_of) = page::view(query.as_deref())?;
     let agreements = agreements(&api, &caller)?;
-    let code = asked.or_else(|| agreements.first()?.divisions.first().cloned()).unwrap_or_default();
+    let code = requested.or_else(|| agreements.first()?.divisions.first().cloned()).unwrap_or_default();
     let wrong = || Problem::from(PARAMETER).at("/query/division").detail("a division code of 2 to 12 digits");
     let of = pad_division_code(&division::normalise(&pad_division_code(&code)).map_err(|_| wrong())?);
     let covering = agreements.iter().find_map(|one| Some((one, disclosed_digits(one, stem(&of))?)));
@@ -59,37 +60,37 @@ pub async fn show(
     }
     let view = view::roll_up(&event, &reports, &of, at);
     let conflicts = agency_figures::conflicts(&view.totals, &published);
-    let mut line = json!(view);
-    line["published"] = json!(published);
-    line["conflicts"] = json!(conflicts);
-    retain_indicators(&mut line, &|code| {
+    let mut response = json!(view);
+    response["published"] = json!(published);
+    response["conflicts"] = json!(conflicts);
+    retain_indicators(&mut response, &|code| {
         agreement.fields.get(&format!("indicators.{code}")).is_some_and(|form| form.as_str() == "plain")
     });
-    retain_divisions(&mut line, digits);
-    Ok(Json(line).into_response())
+    retain_divisions(&mut response, digits);
+    Ok(Json(response).into_response())
 }
 
-/// Returns how many digits of a division code the agreement discloses, through its delivered events or the divisions it
-/// names. Returns `None` if the agreement does not disclose `place`.
-fn disclosed_digits(agreement: &Agreement, place: &str) -> Option<usize> {
-    let named = agreement.divisions.iter().filter(|named| place.starts_with(named.as_str())).map(String::len).max()?;
+/// Returns how many digits of a division code the agreement discloses, through its delivered events or the divisions it names.
+/// Returns `None` if the agreement does not disclose `division`.
+fn disclosed_digits(agreement: &Agreement, division: &str) -> Option<usize> {
+    let named = agreement.divisions.iter().filter(|named| division.starts_with(named.as_str())).map(String::len).max()?;
     let in_field = match agreement.fields.get("division_code") {
         Some(Form::Plain) => usize::MAX,
         Some(Form::Coarse) => COUNTY,
         _ => 0,
     };
-    Some(agreement.division_digits.max(in_field).max(named)).filter(|digits| place.len() <= *digits)
+    Some(agreement.division_digits.max(in_field).max(named)).filter(|digits| division.len() <= *digits)
 }
 
 /// Removes from the view all data about divisions whose codes are longer than `digits`.
-fn retain_divisions(line: &mut Value, digits: usize) {
-    if let Some(below) = line["below"].as_array_mut() {
+fn retain_divisions(view: &mut Value, digits: usize) {
+    if let Some(below) = view["below"].as_array_mut() {
         below.retain(|one| one["division"].as_str().is_some_and(|code| stem(code).len() <= digits));
     }
     if digits < COUNTY {
-        line["direct"] = json!([]);
+        view["direct"] = json!([]);
     }
-    if let Some(places) = line["places"].as_object_mut().filter(|_| digits < TOWNSHIP) {
+    if let Some(places) = view["places"].as_object_mut().filter(|_| digits < TOWNSHIP) {
         places.values_mut().filter_map(Value::as_array_mut).for_each(Vec::clear);
     }
 }
@@ -98,44 +99,44 @@ fn retain_divisions(line: &mut Value, digits: usize) {
 /// permit totals over all of them.
 fn agreements<'a>(api: &'a Api, caller: &Caller) -> Result<Vec<&'a Agreement>, Problem> {
     let all = api.hub.agreements.partner(&caller.partner).map_or(&[][..], |partner| &partner.agreements);
-    let in_force = all.iter().filter(|one| one.dataset == "disaster-report" && one.is_valid(clock::today()));
-    let found: Vec<_> = in_force.filter(|one| one.filter.is_empty() && one.own.is_none()).collect();
+    let in_force = all.iter().filter(|agreement| agreement.dataset == "disaster-report" && agreement.is_valid(clock::today()));
+    let found: Vec<_> = in_force.filter(|agreement| agreement.filter.is_empty() && agreement.own.is_none()).collect();
     if found.is_empty() {
-        return Err(Problem::from(NOT_ALLOWED).detail("no agreement of yours is over all disaster reports of a division"));
+        return Err(Problem::from(NOT_ALLOWED).detail("none of your agreements covers all disaster reports of a division"));
     }
     Ok(found)
 }
 
 /// Removes from the view all data about indicators that are not `allowed`.
-fn retain_indicators(line: &mut Value, allowed: &dyn Fn(&str) -> bool) {
+fn retain_indicators(view: &mut Value, allowed: &dyn Fn(&str) -> bool) {
     let only = |figures: &mut Value| {
         if let Value::Object(figures) = figures {
             *figures = std::mem::take(figures).into_iter().filter(|(code, _)| allowed(code)).collect::<Map<_, _>>();
         }
     };
-    only(&mut line["totals"]);
-    only(&mut line["not_stated"]);
+    only(&mut view["totals"]);
+    only(&mut view["not_stated"]);
     let each = |list: &mut Value, field: &str| {
         list.as_array_mut().into_iter().flatten().for_each(|one| only(&mut one[field]));
     };
-    each(&mut line["below"], "totals");
-    each(&mut line["published"], "figures");
-    if let Some(conflicts) = line["conflicts"].as_array_mut() {
+    each(&mut view["below"], "totals");
+    each(&mut view["published"], "figures");
+    if let Some(conflicts) = view["conflicts"].as_array_mut() {
         conflicts.retain(|code| code.as_str().is_some_and(allowed));
     }
     // Derived values would reveal the indicators they are computed from.
     let all = |codes: &[&str]| codes.iter().copied().all(allowed);
     if !all(&["A03", "A04"]) {
-        line["direct"] = json!([]);
+        view["direct"] = json!([]);
     }
-    if let Some(fields) = line.as_object_mut().filter(|_| !all(&["A03", "A06", "A09", "B02", "B06"])) {
+    if let Some(fields) = view.as_object_mut().filter(|_| !all(&["A03", "A06", "A09", "B02", "B06"])) {
         fields.remove("emergency_level");
     }
     // A plausibility warning quotes the inconsistent figures. The one about losses quotes a sum without naming its
     // indicators.
     let is_open = |question: &Value| question["code"] != json!(plausibility::LOSS) || all(&plausibility::LOSSES);
-    for asked in line["places"]["asked"].as_array_mut().into_iter().flatten() {
-        if let Some(questions) = asked["questions"].as_array_mut() {
+    for entry in view["places"]["asked"].as_array_mut().into_iter().flatten() {
+        if let Some(questions) = entry["questions"].as_array_mut() {
             questions.retain(is_open);
             questions.retain(|question| question["message"].as_str().is_some_and(|text| indicators(text).all(allowed)));
         }
@@ -144,7 +145,7 @@ fn retain_indicators(line: &mut Value, allowed: &dyn Fn(&str) -> bool) {
 
 /// Extracts the indicator codes (a letter and two digits) from a message.
 fn indicators(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let words = text.split(|character: char| !character.is_ascii_alphanumeric());
     words.filter(|word| word.len() == 3 && word.starts_with(|first: char| first.is_ascii_uppercase()))
 }
 
@@ -154,31 +155,31 @@ mod tests {
     use base::agreements::{Agreements, example, keys::AgreementKeys};
 
     #[test]
-    fn what_is_not_agreed_on_is_not_there() {
-        let mut line = json!({
+    fn removes_indicators_outside_the_agreement() {
+        let mut view = json!({
             "totals": { "A02": 5, "A03": 1 }, "not_stated": { "A03": 2 }, "below": [{ "totals": { "A02": 5, "A03": 1 } }],
             "published": [{ "source": "x", "figures": { "A03": 2, "counties": 4 } }], "conflicts": ["A03"],
             "places": { "asked": [{ "questions": [{ "message": "A03 is 9, A02 is 5" }, { "message": "A02 was 50 and is 5" }] }] },
         });
-        retain_indicators(&mut line, &|code| code == "A02");
-        let text = line.to_string();
+        retain_indicators(&mut view, &|code| code == "A02");
+        let text = view.to_string();
         assert!(!text.contains("A03") && !text.contains("counties"), "{text}");
-        assert_eq!((&line["totals"], &line["below"][0]["totals"]), (&json!({ "A02": 5 }), &json!({ "A02": 5 })));
-        assert_eq!(line["places"]["asked"][0]["questions"].as_array().unwrap().len(), 1);
+        assert_eq!((&view["totals"], &view["below"][0]["totals"]), (&json!({ "A02": 5 }), &json!({ "A02": 5 })));
+        assert_eq!(view["places"]["asked"][0]["questions"].as_array().unwrap().len(), 1);
     }
 
-    /// A partner without the dead and the missing read their sum, by county.
+    /// A sum by county would reveal the withheld numbers of dead and missing.
     #[test]
-    fn what_follows_from_withheld_indicators_is_not_there() {
+    fn removes_values_derived_from_withheld_indicators() {
         let whole = json!({
             "direct": [{ "county": "220221000000", "dead_and_missing": 23 }], "emergency_level": "IV",
             "places": { "asked": [{ "questions": [{ "code": plausibility::LOSS, "message": "D01 is 5, its parts are 9" }] }] },
         });
         let without = |withheld: &str| {
-            let mut line = whole.clone();
-            retain_indicators(&mut line, &|code| code != withheld);
-            let questions = &line["places"]["asked"][0]["questions"];
-            [line["direct"] != json!([]), line.get("emergency_level").is_some(), *questions != json!([])]
+            let mut view = whole.clone();
+            retain_indicators(&mut view, &|code| code != withheld);
+            let questions = &view["places"]["asked"][0]["questions"];
+            [view["direct"] != json!([]), view.get("emergency_level").is_some(), *questions != json!([])]
         };
         assert_eq!(without("A02"), [true, true, true]);
         assert_eq!(without("A03"), [false, false, true]);
@@ -186,9 +187,9 @@ mod tests {
         assert_eq!(without("D02"), [true, true, false]);
     }
 
-    /// A partner whose events name the prefecture alone read the dead of each township.
+    /// A partner whose events name only the prefecture must not see figures by township.
     #[test]
-    fn no_finer_place_is_shown_than_the_agreement_shows() {
+    fn shows_no_finer_division_than_the_agreement_discloses() {
         let dir = tempfile::tempdir().unwrap();
         let shown = |field: &str| {
             let file = example::renewed(include_str!("../../../../config/partners/mca.toml"));
@@ -196,18 +197,18 @@ mod tests {
             std::fs::write(dir.path().join("mca.toml"), file.replace(r#"division_code = "plain""#, field)).unwrap();
             let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
             ["2202", "220221", "220221100"]
-                .map(|place| disclosed_digits(&agreements.partners()[0].agreements[0], place).is_some())
+                .map(|division| disclosed_digits(&agreements.partners()[0].agreements[0], division).is_some())
         };
         assert_eq!(shown(""), [true, false, false]);
         assert_eq!(shown("division_code = 'coarse'"), [true, true, false]);
         assert_eq!(shown("division_code = 'plain'"), [true, true, true]);
-        let left = |digits: usize| {
-            let mut line = json!({ "below": [{ "division": "220221000000" }], "direct": [{ "county": "220221000000" }],
+        let remaining = |digits: usize| {
+            let mut view = json!({ "below": [{ "division": "220221000000" }], "direct": [{ "county": "220221000000" }],
                 "places": { "counted": 3, "silent": ["220221100000"] } });
-            retain_divisions(&mut line, digits);
-            assert_eq!(line["places"]["counted"], 3);
-            [&line["below"], &line["direct"], &line["places"]["silent"]].map(|list| *list != json!([]))
+            retain_divisions(&mut view, digits);
+            assert_eq!(view["places"]["counted"], 3);
+            [&view["below"], &view["direct"], &view["places"]["silent"]].map(|list| *list != json!([]))
         };
-        assert_eq!([4, 6, 9].map(left), [[false; 3], [true, true, false], [true; 3]]);
+        assert_eq!([4, 6, 9].map(remaining), [[false; 3], [true, true, false], [true; 3]]);
     }
 }

@@ -20,23 +20,23 @@ use base::{clock, domain::division};
 
 /// Handles `GET /v1/disclosures`: returns one page of the notices that are on display today.
 pub async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
-    let asked = page::notices(query.as_deref())?;
+    let params = page::notices(query.as_deref())?;
     let wrong = || Problem::from(PARAMETER).at("/query/division").detail("a division code of 2 to 12 digits");
-    let place = match asked.division.as_str() {
+    let prefix = match params.division.as_str() {
         "" => "22".to_owned(),
         code => stem(&division::normalise(&pad_division_code(code)).map_err(|_| wrong())?).to_owned(),
     };
-    let after = (asked.after.0.as_str(), asked.after.1.as_str());
-    let limit = i64::from(asked.limit);
-    let _turn = crate::export_limit::NOTICES.acquire().await;
+    let after = (params.after.0.as_str(), params.after.1.as_str());
+    let limit = i64::from(params.limit);
+    let _permit = crate::export_limit::NOTICES.acquire().await;
     // Fetch one extra row to detect a next page. Only today's notices are served, never expired ones.
     let hub = &api.hub;
-    let mut notices = disclosure::current_notices(&hub.store, &hub.keys, clock::today(), &place, after, limit + 1).await?;
-    let more = notices.len() > asked.limit as usize;
-    notices.truncate(asked.limit as usize);
+    let mut notices = disclosure::current_notices(&hub.store, &hub.keys, clock::today(), &prefix, after, limit + 1).await?;
+    let more = notices.len() > params.limit as usize;
+    notices.truncate(params.limit as usize);
     let next = notices.last().filter(|_| more).map(|last| {
         let cursor = page::notice_cursor(&last.division, &last.id);
-        format!("/v1/disclosures?division={}&limit={}&after={cursor}", asked.division, asked.limit)
+        format!("/v1/disclosures?division={}&limit={}&after={cursor}", params.division, params.limit)
     });
     let mut feed = json!({
         "version": "https://jsonfeed.org/version/1.1",

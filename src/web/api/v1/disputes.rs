@@ -55,7 +55,7 @@ impl From<Fault> for Problem {
             None if fault.code == NO_DISPUTE => NOT_FOUND.into(),
             None if fault.code == RECEIPT_PENDING => Self::from(UNAVAILABLE).detail(&fault.message).retry_after(2),
             None => {
-                tracing::warn!(code = %fault.code, "a dispute cannot be worked on");
+                tracing::warn!(code = %fault.code, "cannot process a dispute");
                 Self::from(UNAVAILABLE).retry_after(5)
             }
         }
@@ -64,8 +64,8 @@ impl From<Fault> for Problem {
 
 /// Handles `POST /v1/disputes`: opens a dispute about a delivery or an event.
 pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
-    let asked: NewDispute = body(&bytes)?;
-    let what = match (asked.delivery_id, asked.event) {
+    let request: NewDispute = body(&bytes)?;
+    let target = match (request.delivery_id, request.event) {
         (Some(delivery), None) => DisputeTarget::Delivery(delivery),
         (None, Some(mut event)) => {
             let dataset = schema_name(&event.dataschema).split('/').next().unwrap_or_default();
@@ -80,13 +80,13 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
         }
         _ => return Err(Problem::from(INVALID).at("/delivery_id").detail("either delivery_id or event")),
     };
-    let claim = Claim { pointer: asked.pointer, problem: asked.problem, proposed: asked.proposed };
+    let claim = Claim { pointer: request.pointer, problem: request.problem, proposed: request.proposed };
     let hub = &api.hub;
     let (who, days) = (Disputant::Partner(caller.partner.clone()), hub.config.exchange.dispute_workdays);
-    let Opened { id, fresh } = open::open(&hub.disputes(), &hub.agreements, &who, &what, &claim, days).await?;
-    let answer = detail_json(&api, &caller, &list::find(&hub.store, &id).await?).await?;
+    let Opened { id, fresh } = open::open(&hub.disputes(), &hub.agreements, &who, &target, &claim, days).await?;
+    let response = detail_json(&api, &caller, &list::find(&hub.store, &id).await?).await?;
     let status = if fresh { StatusCode::CREATED } else { StatusCode::OK };
-    Ok((status, Json(answer)).into_response())
+    Ok((status, Json(response)).into_response())
 }
 
 /// Builds the detailed JSON of a dispute for its partner. Other receivers are only counted, not named.
@@ -94,13 +94,13 @@ async fn detail_json(api: &Api, caller: &Caller, dispute: &Dispute) -> Result<Va
     let receivers = list::receivers(&api.hub.store, &dispute.id).await?;
     let done = receivers.iter().filter(|one| matches!(one.state.as_str(), "received" | "waived")).count();
     let own = receivers.iter().find(|one| one.subscription == caller.partner);
-    let mut answer = summary_json(api, dispute);
-    answer["reason"] = json!(non_empty(&list::reason(&api.hub.disputes(), dispute)?));
-    answer["receivers"] = json!({ "all": receivers.len(), "done": done });
-    answer["yours"] = own
+    let mut response = summary_json(api, dispute);
+    response["reason"] = json!(non_empty(&list::reason(&api.hub.disputes(), dispute)?));
+    response["receivers"] = json!({ "all": receivers.len(), "done": done });
+    response["yours"] = own
         .map(|own| json!({ "kind": own.kind, "state": own.state, "delivery_id": non_empty(&own.delivery_id) }))
         .unwrap_or_default();
-    Ok(answer)
+    Ok(response)
 }
 
 /// Builds the summary JSON of a dispute for the partner that opened it.

@@ -111,11 +111,11 @@ pub async fn create(
     let new: NewEndpoint = body(&bytes)?;
     let Partner { endpoint_networks: networks, transport, .. } = partner(&api, &caller)?;
     if networks.is_empty() {
-        return Err(Problem::from(NOT_ALLOWED).detail("no networks are agreed in which an endpoint of yours may lie"));
+        return Err(Problem::from(NOT_ALLOWED).detail("your partner file allows no networks for endpoints"));
     }
     // A registered URL only replaces a mailbox. With any other transport it would never be called.
     if !matches!(transport, Transport::Mailbox(_)) {
-        return Err(Problem::from(CONFLICT).detail("your address is in the partner file: ask the department"));
+        return Err(Problem::from(CONFLICT).detail("your endpoint is set in the partner file: ask the department to change it"));
     }
     if let Err(fault) = check_url(&new.url, networks) {
         return Err(Problem::from(INVALID).at("/url").detail(fault.message));
@@ -135,8 +135,8 @@ pub async fn create(
     if tx.execute(sql, &args).await? > 0 {
         // Log only the origin, because the path and query may contain a partner's secret.
         let origin = url::Url::parse(&new.url).map(|url| url.origin().ascii_serialization()).unwrap_or_default();
-        let said = json!({ "decision": "endpoint-add", "partner": caller.partner, "endpoint": id, "origin": origin });
-        Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", said).await?;
+        let decision = json!({ "decision": "endpoint-add", "partner": caller.partner, "endpoint": id, "origin": origin });
+        Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", decision).await?;
     }
     tx.commit().await?;
     Ok((StatusCode::CREATED, Json(endpoint_json(&api, &caller, &find(&api, &caller, &id).await?)?)).into_response())
@@ -163,7 +163,8 @@ pub async fn rotate(
     Extension(request): Extension<IdempotentRequest>,
 ) -> Result<Response, Problem> {
     if id == DEFAULT_ENDPOINT {
-        return Err(Problem::from(CONFLICT).detail("the keys of this endpoint are in the partner file: ask the department"));
+        return Err(Problem::from(CONFLICT)
+            .detail("the keys of this endpoint are set in the partner file: ask the department to change them"));
     }
     let row = find(&api, &caller, &id).await?;
     let (secret, next) = (row.text(3), row.text(4));
@@ -173,11 +174,11 @@ pub async fn rotate(
                RETURNING id, url, state, secret, next_secret";
     let mut tx = api.hub.store.begin().await?;
     let rows = tx.read(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
-    let answer = endpoint_json(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
+    let response = endpoint_json(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
     // Commit together with the response. A re-executed retry would act as the second call and retire a key that the partner
     // still uses.
-    idempotency::commit(&api, &request, tx, &answer.to_string()).await?;
-    Ok(Json(answer).into_response())
+    idempotency::commit(&api, &request, tx, &response.to_string()).await?;
+    Ok(Json(response).into_response())
 }
 
 /// Handles `DELETE /v1/endpoints/{id}`: removes a registered webhook.
@@ -187,14 +188,14 @@ pub async fn remove(
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
     if id == DEFAULT_ENDPOINT {
-        return Err(Problem::from(CONFLICT).detail("the default endpoint stays"));
+        return Err(Problem::from(CONFLICT).detail("the default endpoint cannot be removed"));
     }
     find(&api, &caller, &id).await?;
     let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
     let mut tx = api.hub.store.begin().await?;
     if tx.execute(sql, &[caller.partner.as_str().into(), id.as_str().into()]).await? > 0 {
-        let said = json!({ "decision": "endpoint-remove", "partner": caller.partner, "endpoint": id });
-        Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", said).await?;
+        let decision = json!({ "decision": "endpoint-remove", "partner": caller.partner, "endpoint": id });
+        Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", decision).await?;
     }
     tx.commit().await?;
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -236,7 +237,7 @@ pub async fn replay(
     let from = page::moment(&range.from).ok_or_else(|| Problem::from(INVALID).at("/from"))?;
     let to = page::moment(&range.to).ok_or_else(|| Problem::from(INVALID).at("/to"))?;
     if to < from {
-        return Err(Problem::from(INVALID).at("/to").detail("`to` lies before `from`"));
+        return Err(Problem::from(INVALID).at("/to").detail("`to` is before `from`"));
     }
     let rest = next_replay_start(&api.hub.store, &caller.partner, from, to).await?;
     let earlier = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
@@ -254,18 +255,18 @@ pub async fn replay(
     // Count the range and not the inserted rows: an earlier attempt whose response was lost may have inserted them.
     let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
     let count = api.hub.store.read(sql, &range).await?.first().map_or(0, |row| row.int(0));
-    let answer = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
+    let response = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
         "next_from": rest.map(clock::rfc3339_of) });
-    Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A replay ended in the middle of a second and did not say where: who guessed a later `from` missed deliveries.
+    /// A client that had to guess the next `from` could miss deliveries.
     #[tokio::test]
-    async fn a_long_replay_says_where_the_next_begins() {
+    async fn long_replay_returns_the_start_of_the_next_one() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) SELECT value ->> 0, 'bank', '', $2, '' FROM {rows}";
@@ -277,9 +278,9 @@ mod tests {
         }
     }
 
-    /// It was accepted with no delivery and no more, as if the partner had missed nothing.
+    /// An empty replay must not suggest that the partner missed nothing.
     #[tokio::test]
-    async fn a_replay_knows_of_deliveries_that_are_too_old() {
+    async fn replay_reports_expired_deliveries() {
         let dir = tempfile::tempdir().unwrap();
         let (store, now) = (Store::scratch(dir.path()).await.unwrap(), clock::millis());
         let receipts =

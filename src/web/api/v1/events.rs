@@ -33,35 +33,35 @@ pub async fn list(
     if let Some(last) = found.beyond {
         return Err(unknown_cursor("/query/after", last));
     }
-    let next = found.letters.last().map_or(after, |letter| letter.cursor);
+    let next = found.letters.last().map_or(after, |entry| entry.cursor);
     // An empty page must not fix the partner's `dataschema` prefix.
     let attributes = if found.letters.is_empty() { Attributes::default() } else { api.hub.attributes(&caller.partner).await? };
-    let events: Vec<Value> = found.letters.iter().map(|letter| entry_json(&api, &caller, &attributes, letter)).collect();
-    let answer = json!({ "events": events, "next": next, "more": found.more });
-    Ok(([(header::CACHE_CONTROL, "no-store")], Json(answer)).into_response())
+    let events: Vec<Value> = found.letters.iter().map(|entry| entry_json(&api, &caller, &attributes, entry)).collect();
+    let response = json!({ "events": events, "next": next, "more": found.more });
+    Ok(([(header::CACHE_CONTROL, "no-store")], Json(response)).into_response())
 }
 
 /// Converts a mailbox entry to JSON. The event is withheld if it is damaged, its authorisation has ended, or the agreement no
 /// longer covers it.
-fn entry_json(api: &Api, caller: &Caller, attributes: &Attributes, letter: &MailboxEntry) -> Value {
-    if letter.body.is_empty() {
-        let why = json!({ "code": DAMAGED, "en": "the delivery is damaged", "zh": "交付内容已损坏" });
-        return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
+fn entry_json(api: &Api, caller: &Caller, attributes: &Attributes, entry: &MailboxEntry) -> Value {
+    if entry.body.is_empty() {
+        let reason = json!({ "code": DAMAGED, "en": "the delivery is damaged", "zh": "交付内容已损坏" });
+        return json!({ "cursor": entry.cursor, "event": null, "withheld": reason });
     }
-    if letter.unauthorised {
-        let en = "the authorisation is revoked or has run out, or the request is closed";
-        let why = json!({ "code": REVOKED, "en": en, "zh": "授权已撤销或到期，或请求已关闭" });
-        return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
+    if entry.unauthorised {
+        let en = "the authorisation was revoked or has expired, or the request is closed";
+        let reason = json!({ "code": REVOKED, "en": en, "zh": "授权已撤销或到期，或请求已关闭" });
+        return json!({ "cursor": entry.cursor, "event": null, "withheld": reason });
     }
     let subscription = SubscriptionId::from(caller.partner.as_str());
-    let event = serde_json::from_str::<Event>(&letter.body).ok();
+    let event = serde_json::from_str::<Event>(&entry.body).ok();
     let permitted = event.as_ref().map_or(Ok(None), |event| api.hub.agreements.permit(&subscription, event, clock::today()));
-    let Some(less) = permitted.ok().filter(|_| !letter.is_outside_agreements(&api.hub.agreements, &caller.partner)) else {
-        let en = "the agreement has run out or covers it no more";
-        let why = json!({ "code": ENDED.code, "en": en, "zh": "协议已到期或不再覆盖该数据" });
-        return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
+    let Some(reduced) = permitted.ok().filter(|_| !entry.is_outside_agreements(&api.hub.agreements, &caller.partner)) else {
+        let en = "the agreement has expired or no longer covers this event";
+        let reason = json!({ "code": ENDED.code, "en": en, "zh": "协议已到期或不再覆盖该数据" });
+        return json!({ "cursor": entry.cursor, "event": null, "withheld": reason });
     };
-    json!({ "cursor": letter.cursor, "event": less.or(event).map(|event| attributes.value(&event)) })
+    json!({ "cursor": entry.cursor, "event": reduced.or(event).map(|event| attributes.value(&event)) })
 }
 
 #[derive(Deserialize)]
@@ -86,6 +86,6 @@ pub async fn acknowledge(
     }
 }
 
-fn unknown_cursor(place: &str, last: i64) -> Problem {
-    Problem::from(CONFLICT).at(place).detail(format!("this cursor was never given out; the last is {last}"))
+fn unknown_cursor(pointer: &str, last: i64) -> Problem {
+    Problem::from(CONFLICT).at(pointer).detail(format!("this cursor was never issued, and the last one is {last}"))
 }

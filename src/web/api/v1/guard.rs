@@ -1,5 +1,5 @@
 //! Middleware of the partner API. A signed request is checked in this order: body size, signature and nonce (`signer`), rate
-//! limit, idempotency. Every response is then post-processed by `answer`.
+//! limit, idempotency. Every response then goes through `postprocess`.
 
 mod host;
 mod postprocess;
@@ -46,9 +46,9 @@ const INSTITUTION_RATE: NonZeroU32 = NonZeroU32::MIN.saturating_add(49);
 pub async fn open(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let trace = trace_id(&parts.headers);
-    let (asked, etag) = (parts.method.clone(), parts.headers.clone());
+    let (method, headers) = (parts.method.clone(), parts.headers.clone());
     let response = call(next, Request::from_parts(parts, body)).await;
-    finish(response, &trace, &asked, &etag).await
+    finish(response, &trace, &method, &headers).await
 }
 
 /// Middleware for authenticated routes: admits only signed requests, and enforces rate limits and idempotency.
@@ -77,10 +77,10 @@ pub async fn no_path(method: Method, uri: Uri, headers: HeaderMap) -> Response {
     let problem = match uri.path() {
         path if path.split('/').nth(1) == Some("in") => return http_push::not_found_response(),
         path if has_prefix(path) => {
-            Problem::from(NOT_FOUND).detail("there is no such address: the hub cannot stand below a path")
+            Problem::from(NOT_FOUND).detail("there is no such path: the hub cannot be served under a path prefix")
         }
-        path if path.ends_with('/') => Problem::from(NOT_FOUND).detail("there is no such address: leave out the `/` at its end"),
-        _ => Problem::from(NOT_FOUND).detail("there is no such address"),
+        path if path.ends_with('/') => Problem::from(NOT_FOUND).detail("there is no such path: remove the trailing `/`"),
+        _ => Problem::from(NOT_FOUND).detail("there is no such path"),
     };
     finish(problem.into_response(), &trace_id(&headers), &method, &headers).await
 }
@@ -92,7 +92,8 @@ fn has_prefix(path: &str) -> bool {
 
 /// Fallback for all other paths in a process that serves only health probes.
 pub async fn no_role(method: Method, headers: HeaderMap) -> Response {
-    let problem = Problem::from(NOT_FOUND).detail("this process answers probes only: ask one with the role `api` or `adapters`");
+    let problem =
+        Problem::from(NOT_FOUND).detail("this process serves only health probes: call one with the role `api` or `adapters`");
     finish(problem.into_response(), &trace_id(&headers), &method, &headers).await
 }
 
@@ -101,7 +102,7 @@ pub async fn no_role(method: Method, headers: HeaderMap) -> Response {
 async fn call(next: Next, request: Request) -> Response {
     let response = next.run(request).await;
     if response.status() == StatusCode::BAD_REQUEST && response.extensions().get::<ProblemMarker>().is_none() {
-        return Problem::from(PARAMETER).at("/path").detail("the path cannot be read").into_response();
+        return Problem::from(PARAMETER).at("/path").detail("the path cannot be decoded").into_response();
     }
     response
 }
@@ -111,24 +112,24 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
     if parts.method != Method::POST {
         return call(next, request(parts, bytes)).await;
     }
-    let named = parts.headers.get("idempotency-key").and_then(|value| value.to_str().ok()).map(str::trim);
-    let Some(key) = named.filter(|key| (1..=128).contains(&key.len())).map(str::to_owned) else {
+    let key_header = parts.headers.get("idempotency-key").and_then(|value| value.to_str().ok()).map(str::trim);
+    let Some(key) = key_header.filter(|key| (1..=128).contains(&key.len())).map(str::to_owned) else {
         return Problem::from(NO_IDEMPOTENCY_KEY).into_response();
     };
     let target = parts.uri.path_and_query().map_or_else(String::new, ToString::to_string);
-    let asked = idempotency::IdempotentRequest::new(&caller.partner, &key, &target, &bytes);
-    parts.extensions.insert(asked.clone());
+    let idempotent = idempotency::IdempotentRequest::new(&caller.partner, &key, &target, &bytes);
+    parts.extensions.insert(idempotent.clone());
     // A client disconnect must not cancel the work halfway. The client retries and gets the stored response.
     let (api, caller, trace, path) = (api.clone(), caller.clone(), trace.to_owned(), parts.uri.path().to_owned());
     let request = request(parts, bytes.clone());
     let work = async move {
-        match idempotency::begin(&api, &asked).await {
+        match idempotency::begin(&api, &idempotent).await {
             Err(problem) => problem.into_response(),
-            Ok(Some(kept)) => match kept.check(&api, &caller, &path, &bytes).await {
-                Ok(()) => kept.into_response(),
+            Ok(Some(stored)) => match stored.check(&api, &caller, &path, &bytes).await {
+                Ok(()) => stored.into_response(),
                 Err(problem) => problem.into_response(),
             },
-            Ok(None) => idempotency::end(&api, &asked, call(next, request).await, &trace).await,
+            Ok(None) => idempotency::end(&api, &idempotent, call(next, request).await, &trace).await,
         }
     };
     crate::cancel_safe::run_to_completion(work).await.unwrap_or_else(|| Problem::from(BROKEN).into_response())
@@ -144,12 +145,12 @@ async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Byte
     let limit = if path.ends_with("/file") { MAX_FILE_BYTES } else { MAX_BODY_BYTES };
     let bytes = read_limited(body, limit)
         .await
-        .map_err(|why| Problem::from(if why == BodyError::TooLarge { TOO_LARGE } else { UNFINISHED }))?;
+        .map_err(|error| Problem::from(if error == BodyError::TooLarge { TOO_LARGE } else { UNFINISHED }))?;
     let caller = authenticate(api, parts, &bytes).await?;
     check_certificate(api, parts, &caller)?;
     check_rate_limit(api, &caller)?;
-    if caller.institution_code().is_some() && !["/v1/aid", "/v1/keys", "/v1/meta"].iter().any(|own| path.starts_with(own)) {
-        return Err(Problem::from(NOT_ALLOWED).detail("the key of one institution is for /v1/aid, /v1/keys and /v1/meta"));
+    if caller.institution_code().is_some() && !["/v1/aid", "/v1/keys", "/v1/meta"].iter().any(|prefix| path.starts_with(prefix)) {
+        return Err(Problem::from(NOT_ALLOWED).detail("an institution's key is valid only for /v1/aid, /v1/keys and /v1/meta"));
     }
     let partner = api.hub.agreements.partner(caller.slug());
     let today = clock::today();
@@ -201,7 +202,7 @@ mod tests {
     use super::has_prefix;
 
     #[test]
-    fn a_path_of_the_hub_is_known_behind_that_of_a_proxy() {
+    fn detects_a_hub_path_behind_a_proxy_prefix() {
         let paths = ["/civilhub/v1/events", "/a/b/console/", "/v1/schemas/person/v1", "/favicon.ico"];
         assert_eq!(paths.map(has_prefix), [true, true, false, false]);
     }

@@ -46,8 +46,14 @@ impl IdempotentRequest {
         hash.update((target.len() as u64).to_be_bytes());
         hash.update(target);
         hash.update(body);
-        let patience = if target.starts_with("/v1/aid/settlements") { SETTLEMENT_ABANDONED_AFTER_MS } else { ABANDONED_AFTER_MS };
-        Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()), patience }
+        let abandoned_after_ms =
+            if target.starts_with("/v1/aid/settlements") { SETTLEMENT_ABANDONED_AFTER_MS } else { ABANDONED_AFTER_MS };
+        Self {
+            partner: partner.to_owned(),
+            key: key.to_owned(),
+            request: hex::encode(hash.finalize()),
+            patience: abandoned_after_ms,
+        }
     }
 
     /// Derives a resource ID from the request, so that a retry creates the same resource. The content is included because the
@@ -136,35 +142,35 @@ impl IntoResponse for StoredResponse {
 
 /// Claims the idempotency key. Returns the stored response if the request was already answered, or `None` if the caller
 /// should process it now.
-pub async fn begin(api: &Api, asked: &IdempotentRequest) -> Result<Option<StoredResponse>, Problem> {
+pub async fn begin(api: &Api, idempotent: &IdempotentRequest) -> Result<Option<StoredResponse>, Problem> {
     let now = clock::millis();
     let mut tx = api.hub.store.begin().await?;
-    let key = asked.stored_key(api);
-    if key != asked.key {
+    let key = idempotent.stored_key(api);
+    if key != idempotent.key {
         // Migrate a key that an earlier version stored unhashed, so that its response stays valid.
         let sql = "UPDATE api_answer SET idempotency_key = $2 WHERE partner = $1 AND idempotency_key = $3 \
                    AND NOT EXISTS (SELECT 1 FROM api_answer WHERE partner = $1 AND idempotency_key = $2)";
-        tx.execute(sql, &[asked.partner.as_str().into(), key.as_str().into(), asked.key.as_str().into()]).await?;
+        tx.execute(sql, &[idempotent.partner.as_str().into(), key.as_str().into(), idempotent.key.as_str().into()]).await?;
     }
     // An earlier version stored the request hash unkeyed, so accept that form too.
-    let (request, former) = (asked.stored_request(api), asked.request.as_str());
+    let (request, former) = (idempotent.stored_request(api), idempotent.request.as_str());
     let args = [
-        asked.partner.as_str().into(),
+        idempotent.partner.as_str().into(),
         key.as_str().into(),
         request.as_str().into(),
         now.into(),
-        (now - asked.patience).into(),
+        (now - idempotent.patience).into(),
         former.into(),
     ];
     // Claim the key if it is free, or if an earlier attempt of the same request was abandoned.
     let sql = "INSERT INTO api_answer (partner, idempotency_key, request, state, status, body, at) VALUES ($1, $2, $3, 'open', 0, '', $4) \
                ON CONFLICT (partner, idempotency_key) DO UPDATE SET at = excluded.at \
                WHERE api_answer.state = 'open' AND api_answer.at < $5 AND api_answer.request IN (excluded.request, $6)";
-    let taken = tx.execute(sql, &args).await? == 1;
+    let claimed = tx.execute(sql, &args).await? == 1;
     let sql = "SELECT request, state, status, body FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
     let rows = tx.read(sql, &args[..2]).await?;
     tx.commit().await?;
-    if taken {
+    if claimed {
         return Ok(None);
     }
     let Some(row) = rows.first() else { return Err(IN_FLIGHT.into()) };
@@ -181,32 +187,32 @@ pub async fn begin(api: &Api, asked: &IdempotentRequest) -> Result<Option<Stored
 
 /// Commits non-idempotent work in one transaction with its 200 response. A retry then either finds the response, or nothing
 /// was done.
-pub(super) async fn commit(api: &Api, asked: &IdempotentRequest, mut tx: Tx, body: &str) -> Result<(), Problem> {
-    if tx.execute(STORE_RESPONSE_SQL, &asked.response_args(api, StatusCode::OK, body.as_bytes())).await? == 0 {
+pub(super) async fn commit(api: &Api, request: &IdempotentRequest, mut tx: Tx, body: &str) -> Result<(), Problem> {
+    if tx.execute(STORE_RESPONSE_SQL, &request.response_args(api, StatusCode::OK, body.as_bytes())).await? == 0 {
         return Err(IN_FLIGHT.into());
     }
     Ok(tx.commit().await?)
 }
 
 /// Stores the response for later retries. After a transient failure the key is released instead, so that a retry runs again.
-pub async fn end(api: &Api, asked: &IdempotentRequest, response: Response, trace: &str) -> Response {
+pub async fn end(api: &Api, request: &IdempotentRequest, response: Response, trace: &str) -> Response {
     let (parts, body) = response.into_parts();
     let Ok(bytes) = to_bytes(body, MAX_STORED_BYTES).await else { return Problem::from(BROKEN).into_response() };
     // An error is stored with the trace ID of this request.
-    let bytes = parts.extensions.get::<ProblemMarker>().map_or(bytes, |told| Bytes::from(told.0.body(trace).to_string()));
+    let bytes = parts.extensions.get::<ProblemMarker>().map_or(bytes, |marker| Bytes::from(marker.0.body(trace).to_string()));
     // This includes daily quotas: a client that retries after `Retry-After` must not get yesterday's rejection.
-    let passes = parts.headers.contains_key(header::RETRY_AFTER);
-    let kept = if parts.status.is_server_error() || passes {
+    let is_transient = parts.headers.contains_key(header::RETRY_AFTER);
+    let written = if parts.status.is_server_error() || is_transient {
         let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
-        api.hub.store.write(sql, &[asked.partner.as_str().into(), asked.stored_key(api).into()]).await
+        api.hub.store.write(sql, &[request.partner.as_str().into(), request.stored_key(api).into()]).await
     } else {
-        api.hub.store.write(STORE_RESPONSE_SQL, &asked.response_args(api, parts.status, &bytes)).await
+        api.hub.store.write(STORE_RESPONSE_SQL, &request.response_args(api, parts.status, &bytes)).await
     };
-    match kept {
+    match written {
         Ok(_) => Response::from_parts(parts, Body::from(bytes)),
         // The work is done. Without a stored response, a retry repeats it with the same IDs.
         Err(error) => {
-            tracing::warn!(code = %error.fault().code, "an answer could not be kept for its Idempotency-Key");
+            tracing::warn!(code = %error.fault().code, "cannot store a response for its Idempotency-Key");
             Response::from_parts(parts, Body::from(bytes))
         }
     }
@@ -216,10 +222,10 @@ pub async fn end(api: &Api, asked: &IdempotentRequest, response: Response, trace
 mod tests {
     use super::*;
 
-    /// The first answer to a question about a person said so, and its repeat did not.
+    /// A replayed response may contain personal data, like the original.
     #[test]
-    fn nobody_is_to_store_an_answer_that_is_given_again() {
-        let again = StoredResponse { status: StatusCode::OK, body: Vec::new() }.into_response();
-        assert_eq!(again.headers()[header::CACHE_CONTROL], "no-store");
+    fn replayed_response_is_marked_no_store() {
+        let replayed = StoredResponse { status: StatusCode::OK, body: Vec::new() }.into_response();
+        assert_eq!(replayed.headers()[header::CACHE_CONTROL], "no-store");
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     let text = text(bytes)?;
     match serde_json::from_str(text) {
         // For a duplicate map key, serde silently keeps the last value. Reject that.
-        Ok(read) => json::find_duplicate_key(text).map_or(Ok(read), |fault| Err(problem(fault))),
+        Ok(parsed) => json::find_duplicate_key(text).map_or(Ok(parsed), |fault| Err(problem(fault))),
         Err(error) if error.is_data() => without_nulls(strict(bytes)?),
         // Report only the position, because the parser's message may quote the body.
         Err(error) => Err(Problem::from(BODY).detail(format!(
@@ -51,7 +51,7 @@ fn without_nulls<T: DeserializeOwned>(mut value: Value) -> Result<T, Problem> {
     let mut dropped = 0;
     loop {
         let error = match serde_path_to_error::deserialize(&value) {
-            Ok(read) => return Ok(read),
+            Ok(parsed) => return Ok(parsed),
             Err(error) => error,
         };
         let is_null = error.inner().to_string().starts_with("invalid type: null");
@@ -86,22 +86,22 @@ fn type_mismatch(error: &serde_path_to_error::Error<serde_json::Error>) -> Probl
             _ => pointer.push('*'),
         }
     }
-    let (said, problem) = (error.inner().to_string(), Problem::from(BODY));
-    if let Some(name) = said.strip_prefix("missing field `") {
-        return problem.at(format!("{pointer}/{}", name.trim_end_matches('`'))).detail("this field is needed");
+    let (message, problem) = (error.inner().to_string(), Problem::from(BODY));
+    if let Some(name) = message.strip_prefix("missing field `") {
+        return problem.at(format!("{pointer}/{}", name.trim_end_matches('`'))).detail("this field is required");
     }
     // The text before ", expected " quotes the body. Only the text after it is safe to show.
-    let wanted = said.rsplit_once(", expected ").map_or("", |(_, wanted)| wanted);
+    let expected = message.rsplit_once(", expected ").map_or("", |(_, expected)| expected);
     let problem = problem.at(pointer);
-    if said.starts_with("unknown field") {
-        return problem.detail(format!("unknown field; known: {}", wanted.trim_start_matches("one of ")));
+    if message.starts_with("unknown field") {
+        return problem.detail(format!("unknown field; known: {}", expected.trim_start_matches("one of ")));
     }
-    match wanted {
-        "a string" => problem.detail("expected a text, in quotes"),
-        "i32" | "i64" | "u32" | "u64" | "usize" => problem.detail("expected a whole number, without quotes"),
+    match expected {
+        "a string" => problem.detail("expected a string, in quotes"),
+        "i32" | "i64" | "u32" | "u64" | "usize" => problem.detail("expected an integer, without quotes"),
         "a boolean" => problem.detail("expected true or false, without quotes"),
         "a sequence" => problem.detail("expected a list"),
-        _ if wanted == "a map" || wanted.starts_with("struct ") => problem.detail("expected an object"),
+        _ if expected == "a map" || expected.starts_with("struct ") => problem.detail("expected an object"),
         _ => problem,
     }
 }
@@ -112,9 +112,9 @@ mod tests {
 
     use super::*;
 
-    /// A household that had declared two deposits was said to have understated them.
+    /// Keeping only the last value would make a household that declared two deposits seem to understate them.
     #[test]
-    fn a_name_that_a_map_has_twice_is_refused() {
+    fn rejects_a_duplicate_map_key() {
         let read = |text: &str| body::<std::collections::BTreeMap<String, Value>>(text.as_bytes()).is_ok();
         assert!(read(r#"{"declared":{"DEPOSIT":"8.00","WEALTH":"2.00"}}"#));
         assert!(!read(r#"{"declared":{"DEPOSIT":"8.00","DEPOSIT":"2.00"}}"#));
@@ -137,31 +137,30 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_in_front_and_nulls_say_nothing() {
+    fn ignores_a_byte_order_mark_and_null_fields() {
         let plain = body::<Shape>(br#"{"cursor":1,"members":[{"name":"a"}]}"#).ok();
         assert!(plain.is_some());
-        let marked = "\u{feff}{\"cursor\":1,\"members\":[{\"name\":\"a\",\"signed\":null}]}";
-        assert_eq!(body::<Shape>(marked.as_bytes()).ok(), plain);
-        assert!(strict(marked.as_bytes()).is_ok());
+        let with_bom = "\u{feff}{\"cursor\":1,\"members\":[{\"name\":\"a\",\"signed\":null}]}";
+        assert_eq!(body::<Shape>(with_bom.as_bytes()).ok(), plain);
+        assert!(strict(with_bom.as_bytes()).is_ok());
     }
 
-    /// Each of them was told a line and a column, and no more.
     #[test]
-    fn a_body_that_does_not_fit_is_told_field_and_cause() {
+    fn type_mismatch_names_the_field_and_the_cause() {
         for (sent, pointer, detail) in [
-            (r#"{"cursor":"1"}"#, "/cursor", "expected a whole number, without quotes"),
-            (r#"{"cursor":null}"#, "/cursor", "this field is needed"),
+            (r#"{"cursor":"1"}"#, "/cursor", "expected an integer, without quotes"),
+            (r#"{"cursor":null}"#, "/cursor", "this field is required"),
             (r#"{"cursor":1,"members":null,"note":null}"#, "/note", "unknown field; known: `cursor` or `members`"),
             (r#"{"Cursor":1}"#, "/Cursor", "unknown field; known: `cursor` or `members`"),
             (r#"{"王建国, expected 李明":1}"#, "/*", "unknown field; known: `cursor` or `members`"),
             (r#"{"cursor":1,"members":{}}"#, "/members", "expected a list"),
             (r#"{"cursor":1,"members":["王建国"]}"#, "/members/0", "expected an object"),
-            (r#"{"cursor":1,"members":[{}]}"#, "/members/0/name", "this field is needed"),
-            (r#"{"cursor":1,"members":[{"name":5}]}"#, "/members/0/name", "expected a text, in quotes"),
+            (r#"{"cursor":1,"members":[{}]}"#, "/members/0/name", "this field is required"),
+            (r#"{"cursor":1,"members":[{"name":5}]}"#, "/members/0/name", "expected a string, in quotes"),
             (r#"{"cursor":1,"cursor":2}"#, "/cursor", "an object names this member twice"),
         ] {
-            let told = body::<Shape>(sent.as_bytes()).unwrap_err().body("");
-            assert_eq!((told["pointer"].as_str(), told["detail"].as_str()), (Some(pointer), Some(detail)), "{sent}");
+            let problem = body::<Shape>(sent.as_bytes()).unwrap_err().body("");
+            assert_eq!((problem["pointer"].as_str(), problem["detail"].as_str()), (Some(pointer), Some(detail)), "{sent}");
         }
         let gbk = body::<Shape>(b"{\"\xcd\xf5\":1}").unwrap_err().body("");
         assert!(gbk["zh"]["detail"].as_str().unwrap().contains("GBK"), "{gbk}");

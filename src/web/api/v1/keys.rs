@@ -95,13 +95,14 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_
     let rows = tx
         .read("SELECT serial, public_key, valid_to FROM partner_key WHERE partner = $1 ORDER BY serial", &[partner.into()])
         .await?;
-    let known = rows.iter().find(|row| row.text(1) == text);
-    if let Some(row) = known {
+    let existing = rows.iter().find(|row| row.text(1) == text);
+    if let Some(row) = existing {
         let mut key = Key::stored(partner, row.int(0), text, [now, row.int(2)]);
         // The rotation was cancelled by retiring the new key, so remove this key's expiry.
-        let stays = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
+        let remove_expiry = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
         let args = [partner.into(), key.serial.into(), key.valid_to.into()];
-        if key.is_valid(clock::millis()) && rows.iter().all(|row| row.int(2) != 0) && tx.execute(stays, &args).await? == 1 {
+        if key.is_valid(clock::millis()) && rows.iter().all(|row| row.int(2) != 0) && tx.execute(remove_expiry, &args).await? == 1
+        {
             by.record_decision(&mut tx, "", audit_entry("key-add", partner, key.serial, &key.public)).await?;
             tx.commit().await?;
             key.valid_to = 0;
@@ -109,13 +110,13 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_
         // A retired key cannot be reactivated.
         return Ok(key.is_valid(now).then_some(key));
     }
-    let good = rows.iter().filter(|row| row.int(2) == 0 || now < row.int(2)).count();
-    if good as i64 >= MAX_VALID_KEYS {
+    let valid = rows.iter().filter(|row| row.int(2) == 0 || now < row.int(2)).count();
+    if valid as i64 >= MAX_VALID_KEYS {
         return Ok(None);
     }
     let serial = rows.last().map_or(0, |row| row.int(0)) + 1;
-    let ending = "UPDATE partner_key SET valid_to = $2 WHERE partner = $1 AND valid_to = 0";
-    tx.execute(ending, &[partner.into(), (now + OVERLAP).into()]).await?;
+    let set_expiry = "UPDATE partner_key SET valid_to = $2 WHERE partner = $1 AND valid_to = 0";
+    tx.execute(set_expiry, &[partner.into(), (now + OVERLAP).into()]).await?;
     let sql =
         "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ($1, $2, $3, $4, 0, $5)";
     tx.execute(sql, &[partner.into(), serial.into(), text.as_str().into(), now.into(), by.name.into()]).await?;
@@ -161,7 +162,7 @@ async fn retire_by(store: &Store, caller: &Caller, serial: i64, by: Actor<'_>) -
     let now = clock::millis();
     let sql = "SELECT serial FROM partner_key WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
     if tx.read(sql, &[partner.into(), caller.serial.into(), (now + CLOCK_SKEW_MS).into()]).await?.is_empty() {
-        return Err(Problem::from(CONFLICT).detail("the key that has signed is at its end: sign with another one"));
+        return Err(Problem::from(CONFLICT).detail("the signing key is retired or about to expire: sign with another key"));
     }
     Ok(retire_matching(tx, RETIRE_SQL, &[partner.into(), serial.into(), now.into()], by).await?)
 }
@@ -194,7 +195,7 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
     let who = signed_by(&caller);
     match add(&api.hub.store, &caller.partner, public.as_ref(), Actor::new(&who, &api.hub.keys)).await? {
         Some(key) => Ok((StatusCode::CREATED, Json(key.show(caller.serial))).into_response()),
-        None => Err(Problem::from(CONFLICT).detail("the key was retired before, or four keys are good already: retire one")),
+        None => Err(Problem::from(CONFLICT).detail("the key is already retired, or four keys are already active: retire one")),
     }
 }
 
@@ -206,7 +207,7 @@ pub async fn remove(
 ) -> Result<Response, Problem> {
     let serial: i64 = serial.parse().map_err(|_| Problem::from(NOT_FOUND))?;
     if serial == caller.serial {
-        return Err(Problem::from(CONFLICT).detail("a key does not retire itself: sign with the new one"));
+        return Err(Problem::from(CONFLICT).detail("a key cannot retire itself: sign the request with the new key"));
     }
     let who = signed_by(&caller);
     if retire_by(&api.hub.store, &caller, serial, Actor::new(&who, &api.hub.keys)).await? {
@@ -220,9 +221,9 @@ pub async fn remove(
 mod tests {
     use super::*;
 
-    /// Both requests had been admitted, and the partner was left without a key.
+    /// Both requests pass authentication before either retires a key.
     #[tokio::test]
-    async fn two_keys_do_not_retire_each_other() {
+    async fn two_keys_cannot_retire_each_other() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let by = Actor::unrecorded("test");
@@ -235,11 +236,11 @@ mod tests {
         assert!(retire_by(&store, &first, 2, by).await.is_err());
         let (retired, now) = (load_all(&store, "finance").await.unwrap().remove(0), clock::millis());
         assert!((now - 60_000..=now).contains(&retired.valid_to));
-        assert!(!retired.is_valid(now - clock::DAY_MS), "the clock was ahead when it was retired");
+        assert!(!retired.is_valid(now - clock::DAY_MS), "a retired key stays invalid if the clock is set back");
     }
 
     #[tokio::test]
-    async fn a_key_changes_with_its_row_of_the_ledger_or_not_at_all() {
+    async fn key_change_and_its_audit_entry_are_atomic() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), base::config::keys::Keys::dry_run());
         let (by, public) = (Actor::new("li", &keys), algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().1);

@@ -26,29 +26,29 @@ pub async fn ask(
     Extension(request): Extension<IdempotentRequest>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
-    let asked: LookupRequest = body(&bytes)?;
+    let lookup: LookupRequest = body(&bytes)?;
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
     let id = request.keyed_id(&api, "qu");
-    let answer = api.hub.answer(persons, caller.slug(), &dataset, &id, &asked).await.map_err(to_problem)?;
+    let answer = api.hub.answer(persons, caller.slug(), &dataset, &id, &lookup).await.map_err(to_problem)?;
     let records = records(&api, &caller, &answer).await?;
     let body = json!({ "question": id, "dataset": dataset, "agreement": answer.agreement, "purpose": answer.purpose,
         "as_of": clock::rfc3339(clock::now()), "records": records, "next": answer.next });
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }
 
-/// Checks that the caller may still see every record in the stored response `kept`. Records added since then do not matter.
-pub(super) async fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8], kept: &[u8]) -> Result<(), Problem> {
-    let (asked, kept): (LookupRequest, Value) = (body(bytes)?, body(kept)?);
+/// Checks that the caller may still see every record in the `stored` response. Records added since then do not matter.
+pub(super) async fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8], stored: &[u8]) -> Result<(), Problem> {
+    let (lookup, stored): (LookupRequest, Value) = (body(bytes)?, body(stored)?);
     // Use the maximum limit, because new records may have pushed earlier ones to the next page.
-    let asked = LookupRequest { limit: Some(MAX_RECORDS), ..asked };
+    let lookup = LookupRequest { limit: Some(MAX_RECORDS), ..lookup };
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
-    let (dataset, id) = (kept["dataset"].as_str().unwrap_or_default(), kept["question"].as_str().unwrap_or_default());
-    let answer = Box::pin(api.hub.preview_answer(persons, caller.slug(), dataset, id, &asked)).await.map_err(to_problem)?;
-    let shown = records(api, caller, &answer).await?;
-    if kept["records"].as_array().is_some_and(|before| before.iter().all(|record| shown.contains(record))) {
+    let (dataset, id) = (stored["dataset"].as_str().unwrap_or_default(), stored["question"].as_str().unwrap_or_default());
+    let answer = Box::pin(api.hub.preview_answer(persons, caller.slug(), dataset, id, &lookup)).await.map_err(to_problem)?;
+    let visible = records(api, caller, &answer).await?;
+    if stored["records"].as_array().is_some_and(|stored_records| stored_records.iter().all(|record| visible.contains(record))) {
         return Ok(());
     }
-    Err(Problem::from(CONFLICT).detail("the answer to this question holds no more: ask under a new Idempotency-Key"))
+    Err(Problem::from(CONFLICT).detail("the stored response to this lookup is no longer valid: retry with a new Idempotency-Key"))
 }
 
 async fn records(api: &Api, caller: &Caller, answer: &LookupResponse) -> Result<Vec<Value>, Problem> {
@@ -59,8 +59,8 @@ async fn records(api: &Api, caller: &Caller, answer: &LookupResponse) -> Result<
     Ok(answer.records.iter().map(|event| attributes.value(event)).collect())
 }
 
-fn to_problem(refusal: LookupError) -> Problem {
-    let fault = match refusal {
+fn to_problem(lookup_error: LookupError) -> Problem {
+    let fault = match lookup_error {
         LookupError::Asked(fault) => fault,
         LookupError::Store(error) => return error.into(),
     };
@@ -79,6 +79,6 @@ fn to_problem(refusal: LookupError) -> Problem {
 /// Returns the number of seconds until midnight.
 pub(super) fn until_tomorrow() -> u64 {
     let now = clock::now();
-    let gone = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
-    86_400 - gone
+    let elapsed = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
+    86_400 - elapsed
 }

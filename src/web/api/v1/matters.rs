@@ -32,7 +32,7 @@ pub(super) fn to_problem(fault: Fault) -> Problem {
         return NOT_FOUND.into();
     }
     let Some(kind) = KINDS.iter().find(|kind| kind.code == fault.code) else {
-        tracing::warn!(code = %fault.code, "a matter cannot be worked on");
+        tracing::warn!(code = %fault.code, "cannot process a service request");
         return Problem::from(UNAVAILABLE).retry_after(5);
     };
     let detail = match &fault.expected {
@@ -45,11 +45,11 @@ pub(super) fn to_problem(fault: Fault) -> Problem {
 
 /// Builds the JSON of a service request for its department, with the result and the steps allowed next.
 fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
-    let desk = api.hub.services();
-    let mut shown = partner_view::shown_to(&desk, &caller.partner, matter).ok_or(NOT_FOUND)?;
-    shown["result"] = partner_view::result_for(&desk, &caller.partner, matter)?.unwrap_or_default();
-    shown["legal_steps"] = json!(actions::allowed_steps(matter, &MatterActor::Department(caller.partner.clone())));
-    Ok(shown)
+    let service = api.hub.services();
+    let mut view = partner_view::shown_to(&service, &caller.partner, matter).ok_or(NOT_FOUND)?;
+    view["result"] = partner_view::result_for(&service, &caller.partner, matter)?.unwrap_or_default();
+    view["legal_steps"] = json!(actions::allowed_steps(matter, &MatterActor::Department(caller.partner.clone())));
+    Ok(view)
 }
 
 /// Handles `GET /v1/matters`: lists the service requests assigned to the caller.
@@ -63,8 +63,8 @@ pub async fn list(
     let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
     let (matters, next) = page::split_page(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
-    let desk = api.hub.services();
-    let lines: Vec<Value> = matters.iter().filter_map(|one| partner_view::shown_to(&desk, &caller.partner, one)).collect();
+    let service = api.hub.services();
+    let lines: Vec<Value> = matters.iter().filter_map(|one| partner_view::shown_to(&service, &caller.partner, one)).collect();
     Ok(Json(json!({ "matters": lines, "next": next })).into_response())
 }
 
@@ -110,26 +110,26 @@ pub async fn step(
     Path(id): Path<String>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
-    let asked: StepRequest = body(&bytes)?;
+    let request: StepRequest = body(&bytes)?;
     // A future-dated step would make every later step look stale.
     let latest = clock::millis() + MAX_CLOCK_AHEAD_MS;
-    let wrong = || Problem::from(INVALID).at("/at").detail("a time that has been, with its zone: 2017-07-03T09:00:00+08:00");
+    let wrong = || Problem::from(INVALID).at("/at").detail("a time in the past, with its zone: 2017-07-03T09:00:00+08:00");
     let at =
-        asked.at.map(|text| page::moment(&text).filter(|at| *at <= latest).ok_or_else(wrong)).transpose()?.unwrap_or_default();
-    let StepResult { decision, document_no } = asked.result;
-    let said = StepInput { step: asked.step, at, reason: asked.reason, dept: asked.dept, decision, document_no, score: 0 };
+        request.at.map(|text| page::moment(&text).filter(|at| *at <= latest).ok_or_else(wrong)).transpose()?.unwrap_or_default();
+    let StepResult { decision, document_no } = request.result;
+    let input = StepInput { step: request.step, at, reason: request.reason, dept: request.dept, decision, document_no, score: 0 };
     let who = MatterActor::Department(caller.partner.clone());
     let matter = list::find_matter(&api.hub.store, &id).await.map_err(to_problem)?;
     if matter.partner == caller.partner && !partner_view::is_covered_by_agreement(&api.hub.services(), &caller.partner, &matter) {
         return Err(NOT_FOUND.into());
     }
-    let done = act(&api.hub.services(), &id, &who, &said).await.map_err(to_problem)?;
+    let done = act(&api.hub.services(), &id, &who, &input).await.map_err(to_problem)?;
     // A department may no longer see a service request that it has returned.
-    let mut answer = if done.matter.partner == caller.partner {
+    let mut response = if done.matter.partner == caller.partner {
         shown(&api, &caller, &done.matter)?
     } else {
         json!({ "id": done.matter.id, "status": "RETURNED" })
     };
-    answer["repeated"] = json!(done.repeated);
-    Ok(Json(answer).into_response())
+    response["repeated"] = json!(done.repeated);
+    Ok(Json(response).into_response())
 }

@@ -28,30 +28,30 @@ pub async fn services(
         .registry
         .iter()
         .map(|schema| {
-            let own: Vec<&Agreement> = agreements.iter().filter(|one| one.dataset == schema.dataset.as_str()).collect();
-            let reason = denial_reason(&own, today);
+            let matching: Vec<&Agreement> = agreements.iter().filter(|one| one.dataset == schema.dataset.as_str()).collect();
+            let reason = denial_reason(&matching, today);
             json!({
                 "dataset": schema.dataset,
                 "schema": schema.id(),
                 "name": schema.title,
                 "allowed": reason.is_none(),
                 "reason": reason,
-                "agreements": own.iter().map(|agreement| agreement.id.clone()).collect::<Vec<_>>(),
+                "agreements": matching.iter().map(|agreement| agreement.id.clone()).collect::<Vec<_>>(),
             })
         })
         .collect();
     Ok(Json(json!({ "partner": caller.partner, "datasets": datasets, "operations": openapi::operations() })).into_response())
 }
 
-fn denial_reason(own: &[&Agreement], today: time::Date) -> Option<Value> {
-    let reason = if own.is_empty() {
+fn denial_reason(agreements: &[&Agreement], today: time::Date) -> Option<Value> {
+    let reason = if agreements.is_empty() {
         ("no agreement covers this dataset", "没有覆盖该数据集的协议")
-    } else if own.iter().any(|agreement| agreement.is_valid(today)) {
+    } else if agreements.iter().any(|agreement| agreement.is_valid(today)) {
         return None;
-    } else if own.iter().all(|agreement| agreement.days_left(today) < 0) {
-        ("the agreement has run out", "协议已到期")
+    } else if agreements.iter().all(|agreement| agreement.days_left(today) < 0) {
+        ("the agreement has expired", "协议已到期")
     } else {
-        ("the agreement has not begun", "协议尚未生效")
+        ("the agreement is not in force yet", "协议尚未生效")
     };
     Some(json!({ "en": reason.0, "zh": reason.1 }))
 }

@@ -74,7 +74,7 @@ impl Caller {
 
     /// Returns the institution code if the key belongs to an institution and not to the partner itself.
     pub fn institution_code(&self) -> Option<&str> {
-        self.partner.split_once(':').map(|(_, seat)| seat)
+        self.partner.split_once(':').map(|(_, institution)| institution)
     }
 }
 
@@ -86,16 +86,16 @@ fn slug(holder: &str) -> &str {
 /// responses.
 fn window(hub: &Hub) -> InstitutionApi {
     let policy = hub.policies.aid.as_ref().inspect_err(|error| {
-        tracing::error!(%error, "no settlement: the policy of medical assistance has a fault");
+        tracing::error!(%error, "settlement is disabled: the medical assistance policy is invalid");
     });
-    let desk =
+    let service =
         SettlementService::of_hub(hub.store.high_priority(), hub.keys.clone(), policy.ok().cloned(), &hub.config.settlement);
-    if let Err(error) = desk.policy()
+    if let Err(error) = service.policy()
         && hub.agreements.partners().iter().any(|partner| partner.may("settlement"))
     {
-        tracing::warn!(code = %error.code, "settlement is closed until the operator supplies a policy of medical assistance");
+        tracing::warn!(code = %error.code, "settlement is disabled until the operator supplies a medical assistance policy");
     }
-    InstitutionApi::new(desk, hub.config.settlement.bill_days)
+    InstitutionApi::new(service, hub.config.settlement.bill_days)
 }
 
 /// Returns all partner API and SOAP routes.

@@ -45,17 +45,20 @@ pub fn document() -> Value {
         "info": {
             "title": "civilhub partner API",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Requests are signed after RFC 9421 (Ed25519, ECDSA P-256 with SHA-256, or SM2 with SM3) over @method, @target-uri and content-digest, with created, nonce and keyid. Every POST carries an Idempotency-Key. Errors are application/problem+json. Later versions may add fields to answers, and values to their enums.",
+            "description": "Requests are signed according to RFC 9421 (Ed25519, ECDSA P-256 with SHA-256, or SM2 with SM3) over \
+                 @method, @target-uri and content-digest, with created, nonce and keyid. Every POST carries an \
+                 Idempotency-Key. Errors are application/problem+json. Later versions may add fields to responses, and \
+                 values to their enums.",
         },
         "servers": [{ "url": "/" }],
         "paths": paths,
         "webhooks": { "event": { "post": webhook() } },
         "components": {
             "securitySchemes": {
-                "signature": { "type": "apiKey", "in": "header", "name": "signature", "description": "RFC 9421, beside signature-input" }
+                "signature": { "type": "apiKey", "in": "header", "name": "signature", "description": "RFC 9421, together with signature-input" }
             },
             "schemas": shapes::components(),
-            "headers": { "trace-id": { "schema": { "type": "string" }, "description": "Give it when you ask about this request" } },
+            "headers": { "trace-id": { "schema": { "type": "string" }, "description": "Quote it when you ask about this request" } },
         },
     })
 }
@@ -69,23 +72,25 @@ fn webhook() -> Value {
     let header = |name: &str, text: &str| json!({ "name": name, "in": "header", "required": true, "schema": { "type": "string" }, "description": text });
     json!({
         "operationId": "receive_event",
-        "summary": "An event, sent to your address and signed after Standard Webhooks",
+        "summary": "An event, sent to your URL and signed according to Standard Webhooks",
         "description": "推送事件，按 Standard Webhooks 签名",
         "tags": ["webhooks"],
         "security": [],
         "parameters": [
             header("webhook-id", "The delivery id, or for a batch a hash of its delivery ids. A retry has the same id and the same events"),
-            header("webhook-timestamp", "Seconds since 1970 of this try; refuse what is more than five minutes off"),
-            header("webhook-signature", "One or more, with a space between: v1 (HMAC-SHA256), or v1a and v2a (Ed25519). One that fits is enough"),
+            header("webhook-timestamp", "Unix time of this attempt, in seconds. Reject it if it is more than five minutes off"),
+            header("webhook-signature", "One or more signatures, separated by spaces: v1 (HMAC-SHA256), or v1a and v2a (Ed25519). One valid \
+                 signature is enough"),
         ],
         "requestBody": { "required": true, "content": {
             "application/cloudevents+json": reference("Event"),
             "application/cloudevents-batch+json": reference("EventBatch"),
         } },
         "responses": {
-            "2XX": { "description": "The event is safe with you, unless a JSON body reports a failure" },
-            "4XX": { "description": "400, 409, 412, 413, 422, 423 and 424 refuse this event: it is set aside. Any other pauses all" },
-            "5XX": { "description": "It is sent again later, as Retry-After says with 503" },
+            "2XX": { "description": "You have stored the event, unless a JSON body reports a failure" },
+            "4XX": { "description": "400, 409, 412, 413, 422, 423 and 424 reject this event, and it is dead-lettered. Any other status pauses \
+                 all deliveries" },
+            "5XX": { "description": "The event is retried later. With 503, Retry-After is honoured" },
         },
     })
 }
@@ -133,19 +138,21 @@ fn parameter(name: &str) -> Value {
     let (name, schema) = match name {
         "number" => ("after", json!({ "type": "integer", "format": "int64", "minimum": 0 })),
         "limit" => ("limit", json!({ "type": "integer", "minimum": 1, "maximum": 500 })),
-        "after" => ("after", json!({ "type": "string", "description": "`next` of the page before" })),
+        "after" => ("after", json!({ "type": "string", "description": "the `next` value of the previous page" })),
         "state" => ("state", json!({ "enum": ["refused", "parked", "waiting"] })),
-        "open" => ("open", json!({ "type": "boolean", "description": "also what was refused, is parked or waits" })),
+        "open" => ("open", json!({ "type": "boolean", "description": "also list refused, parked and waiting deliveries" })),
         "version" => {
-            let description = "of the report; the newest if it is not given";
+            let description = "version of the report, by default the newest";
             ("version", json!({ "type": "integer", "format": "int64", "minimum": 1, "description": description }))
         }
         "reported_from" => {
-            let description = "only requests that are not CLOSED and got their newest report at this moment or later";
+            let description = "only requests that are not CLOSED and got their newest report at or after this time";
             ("reported_from", json!({ "type": "string", "format": "date-time", "description": description }))
         }
-        "place" => ("after", json!({ "type": "string", "description": "as `next_url` has it" })),
-        "institution" => ("institution", json!({ "type": "string", "description": "needed where a key speaks for several" })),
+        "place" => ("after", json!({ "type": "string", "description": "the cursor from `next_url`" })),
+        "institution" => {
+            ("institution", json!({ "type": "string", "description": "required if the key acts for several institutions" }))
+        }
         "division" => ("division", json!({ "type": "string", "pattern": "^[0-9]{2,12}$" })),
         other => (other, json!({ "type": "string", "format": "date-time" })),
     };
@@ -162,13 +169,13 @@ fn responses(operation: &Operation) -> Value {
         "" => json!({}),
         media if media.contains('/') => json!({ media: { "schema": { "type": "string" } } }),
         component => {
-            let own = KINDS_OF_JSON.iter().find(|(name, _)| *name == component);
-            json!({ own.map_or(JSON, |(_, media)| media): reference(component) })
+            let special = KINDS_OF_JSON.iter().find(|(name, _)| *name == component);
+            json!({ special.map_or(JSON, |(_, media)| media): reference(component) })
         }
     };
     if REPEATABLE.contains(&operation.id) {
-        let before = json!({ "description": "It was done before: what came of it", "headers": trace, "content": content });
-        responses.insert("200".to_owned(), before);
+        let repeated = json!({ "description": "Already done by an earlier request, whose result is returned", "headers": trace, "content": content });
+        responses.insert("200".to_owned(), repeated);
     }
     responses.insert(operation.status.to_string(), json!({ "description": operation.en, "headers": trace, "content": content }));
     if operation.method == "GET" {
@@ -213,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_route_is_described_and_the_page_needs_nothing_from_elsewhere() {
+    fn every_route_is_described_and_the_page_is_self_contained() {
         let routes = concat!(include_str!("mod.rs"), include_str!("aid.rs"));
         for operation in OPERATIONS {
             assert!(routes.contains(&format!("\"{}\"", operation.path)), "{}", operation.path);
@@ -227,40 +234,40 @@ mod tests {
         assert_eq!(repeatable.count(), REPEATABLE.len());
     }
 
-    /// A generated client of a partner with several institutions could neither cancel nor confirm.
+    /// A generated client of a partner with several institutions must be able to cancel and confirm too.
     #[test]
-    fn every_call_of_settlement_can_name_its_institution() {
+    fn every_settlement_call_can_name_its_institution() {
         let document = document();
         for operation in OPERATIONS.iter().filter(|operation| operation.path.starts_with("/v1/aid/")) {
             let in_body = document["components"]["schemas"][operation.body]["properties"]["institution"].is_object();
             let can = if operation.method == "GET" { operation.query.contains(&"institution") } else { in_body };
             assert!(can, "{}", operation.id);
         }
-        // Earlier clients send no body with the first two.
+        // Existing clients send no body with the first two.
         let paths = ["/v1/aid/visits/{id}/cancel", "/v1/aid/statements/{id}/confirm", "/v1/aid/visits"];
         let required = paths.map(|path| document["paths"][path]["post"]["requestBody"]["required"].as_bool());
         assert_eq!(required, [Some(false), Some(false), Some(true)]);
     }
 
-    /// Each row is what a generated client or a linter failed at.
+    /// Each row is something that a client generator or a linter needs.
     #[test]
-    fn generators_get_what_they_need() {
+    fn document_meets_the_needs_of_client_generators() {
         let document = document();
-        for (place, wanted) in [
-            // Java has 32 bits unless it is told.
+        for (pointer, wanted) in [
+            // Java uses 32 bits unless the format is given.
             ("/components/schemas/EventPage/properties/next/format", Some(json!("int64"))),
             ("/components/schemas/Sale/properties/seq/format", Some(json!("int64"))),
             ("/components/schemas/RequestLine/properties/report_version/format", Some(json!("int64"))),
             ("/components/schemas/Report/properties/version/format", Some(json!("int64"))),
-            // It sends a list that nobody has set as an empty one, unless it may be null.
+            // Java sends an unset list as an empty one, unless it is nullable.
             ("/components/schemas/VerificationRequest/properties/kinds/type", Some(json!(["array", "null"]))),
-            // An error with a later code could not be read at all.
+            // With an enum, a client could not parse an error code that is added later.
             ("/components/schemas/Problem/properties/code/enum", None),
-            // Without a name of its own it took that of `Event`.
+            // An inline schema would be given the name `Event`.
             ("/components/schemas/Dispute/properties/event/properties", None),
             ("/webhooks/event/post/security", Some(json!([]))),
         ] {
-            assert_eq!(document.pointer(place), wanted.as_ref(), "{place}");
+            assert_eq!(document.pointer(pointer), wanted.as_ref(), "{pointer}");
         }
     }
 }

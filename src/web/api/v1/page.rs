@@ -38,14 +38,14 @@ pub fn page(query: Option<&str>) -> Result<Page, Problem> {
 
 /// Like [`page`], but also accepts the parameter `name` and returns its value.
 pub fn page_and(query: Option<&str>, name: &str) -> Result<(Page, Option<String>), Problem> {
-    let (mut own, rest): (Vec<_>, Vec<_>) = parameters(query).into_iter().partition(|(key, _)| key == name);
-    Ok((page_of(rest, &format!("after, limit, from, to and {name}"))?, own.pop().map(|(_, value)| value)))
+    let (mut named, rest): (Vec<_>, Vec<_>) = parameters(query).into_iter().partition(|(key, _)| key == name);
+    Ok((page_of(rest, &format!("after, limit, from, to and {name}"))?, named.pop().map(|(_, value)| value)))
 }
 
 /// Parses pagination parameters. `known` lists the valid names for the error message.
-fn page_of(given: Vec<(String, String)>, known: &str) -> Result<Page, Problem> {
+fn page_of(pairs: Vec<(String, String)>, known: &str) -> Result<Page, Problem> {
     let mut page = Page { limit: DEFAULT_LIMIT, ..Page::default() };
-    for (name, value) in given {
+    for (name, value) in pairs {
         match name.as_str() {
             "limit" => page.limit = limit(&value)?,
             "after" => page.after = Some(decode_cursor(&value)?),
@@ -87,15 +87,15 @@ pub fn split_page<T>(found: &[T], limit: u32, cursor: impl FnOnce(&T) -> String)
 
 /// Parses the mailbox parameters `after` (a numeric cursor) and `limit`.
 pub fn mailbox_page(query: Option<&str>) -> Result<(i64, u32), Problem> {
-    let (mut after, mut most) = (0, DEFAULT_LIMIT);
+    let (mut after, mut page_size) = (0, DEFAULT_LIMIT);
     for (name, value) in parameters(query) {
         match name.as_str() {
-            "limit" => most = limit(&value)?,
+            "limit" => page_size = limit(&value)?,
             "after" => after = value.parse().ok().filter(|after| *after >= 0).ok_or_else(|| invalid_parameter("after"))?,
             _ => return Err(unknown_parameter("after and limit")),
         }
     }
-    Ok((after, most))
+    Ok((after, page_size))
 }
 
 /// The query parameters of the public notice feed.
@@ -110,17 +110,17 @@ pub struct NoticeQuery {
 
 /// Parses the notice feed's parameters `division`, `limit` and `after`.
 pub fn notices(query: Option<&str>) -> Result<NoticeQuery, Problem> {
-    let mut asked = NoticeQuery { division: String::new(), limit: DEFAULT_LIMIT, after: Default::default() };
+    let mut params = NoticeQuery { division: String::new(), limit: DEFAULT_LIMIT, after: Default::default() };
     for (name, value) in parameters(query) {
         match name.as_str() {
-            "division" if value.bytes().all(|byte| byte.is_ascii_digit()) => asked.division = value,
+            "division" if value.bytes().all(|byte| byte.is_ascii_digit()) => params.division = value,
             "division" => return Err(invalid_parameter("division")),
-            "limit" => asked.limit = limit(&value)?,
-            "after" => asked.after = cursor_parts(&value)?,
+            "limit" => params.limit = limit(&value)?,
+            "after" => params.after = cursor_parts(&value)?,
             _ => return Err(unknown_parameter("division, limit and after")),
         }
     }
-    Ok(asked)
+    Ok(params)
 }
 
 /// Parses the disaster view's parameters `division` and `as_of`.
@@ -175,7 +175,7 @@ fn parameters(query: Option<&str>) -> Vec<(String, String)> {
 
 /// Returns the error for an invalid value of the parameter `name`.
 pub(super) fn invalid_parameter(name: &str) -> Problem {
-    Problem::from(PARAMETER).at(format!("/query/{name}")).detail(format!("`{name}` cannot be used"))
+    Problem::from(PARAMETER).at(format!("/query/{name}")).detail(format!("`{name}` is invalid"))
 }
 
 /// Returns the error for an unknown parameter. `known` lists the valid names.
@@ -197,7 +197,7 @@ pub fn moment(text: &str) -> Option<i64> {
     Some(base::clock::millis_of(moment).min(MAX_TIME_MS))
 }
 
-/// Like [`moment`], but tolerates an unescaped `+` in `+08:00`, which query decoding turns into a space.
+/// Like [`parse_time`], but tolerates an unescaped `+` in `+08:00`, which query decoding turns into a space.
 pub(super) fn parse_query_time(text: &str) -> Option<i64> {
     moment(text).or_else(|| text.rsplit_once(' ').and_then(|(time, zone)| moment(&format!("{time}+{zone}"))))
 }
@@ -218,14 +218,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plus_of_a_zone_need_not_be_escaped() {
+    fn accepts_an_unescaped_plus_in_the_time_zone() {
         let from = |time: &str| page(Some(&format!("from={time}"))).ok().and_then(|page| page.from);
         assert_eq!([from("2017-07-03T09:00:00+08:00"), from("2017-07-03T09:00:00%2b08:00")], [Some(1_499_043_600_000); 2]);
         assert_eq!(from("2017-07-03+09:00"), None);
     }
 
     #[test]
-    fn the_end_of_time_can_be_shown() {
+    fn latest_accepted_time_can_be_formatted() {
         let last = moment("9999-12-31T23:59:59Z").unwrap();
         let shown = base::clock::rfc3339_of(last);
         assert_eq!((shown.as_str(), moment(&shown)), ("9999-12-31T23:59:59+08:00", Some(last)));

@@ -109,7 +109,7 @@ impl IntoResponse for Problem {
 
 impl From<store::Error> for Problem {
     fn from(error: store::Error) -> Self {
-        tracing::warn!(code = %error.fault().code, "the partner API cannot reach the store");
+        tracing::warn!(code = %error.fault().code, "the partner API cannot reach the database");
         Self::from(UNAVAILABLE).retry_after(5)
     }
 }

@@ -40,15 +40,15 @@ pub async fn open(
     Ok(Json(json!({ "queries": queries, "next": next })).into_response())
 }
 
-pub(super) const NO_PROVIDER: &str = "only providers of queries answer them";
+pub(super) const NO_PROVIDER: &str = "only data providers can answer queries";
 
 /// Resends the open query `id` to the calling provider. Returns false if there is no such query. `resend` is the ID of the
 /// resend order, which identifies the new copy.
 pub(super) async fn resend_query(api: &Api, caller: &Caller, id: &str, resend: &str) -> Result<bool, Problem> {
     let books = api.hub.books();
     let Some(source) = books.roll.of_partner(&caller.partner) else { return Ok(false) };
-    let again = outstanding::resend(&books, &api.hub.agreements, source.code(), id, query_transport(api, source)).await?;
-    let event = match again {
+    let outcome = outstanding::resend(&books, &api.hub.agreements, source.code(), id, query_transport(api, source)).await?;
+    let event = match outcome {
         ResendOutcome::None => return Ok(false),
         ResendOutcome::Sent => return Ok(true),
         ResendOutcome::Paused => return Err(Problem::from(UNAVAILABLE).detail("queries to you are paused")),
@@ -58,7 +58,11 @@ pub(super) async fn resend_query(api: &Api, caller: &Caller, id: &str, resend: &
     let name = event.deliveryid.as_ref().map_or_else(|| id.to_owned(), ToString::to_string);
     let delivery = Delivery::new(DeliveryId::new(format!("{name}~{resend}")), event);
     let placed = api.hub.mailboxes().append(&caller.partner, &[delivery], CAPACITY).await?;
-    if placed.is_some() { Ok(true) } else { Err(Problem::from(UNAVAILABLE).detail("your mailbox is full: fetch some first")) }
+    if placed.is_some() {
+        Ok(true)
+    } else {
+        Err(Problem::from(UNAVAILABLE).detail("your mailbox is full: fetch some events first"))
+    }
 }
 
 fn query_transport(api: &Api, source: &ProviderConfig) -> QueryTransport {

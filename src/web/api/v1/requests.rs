@@ -29,7 +29,7 @@ use base::{clock, error::Fault};
 /// Checks that the caller's partner file grants the `verification` permission.
 pub(super) fn may_verify(api: &Api, caller: &Caller) -> Result<(), Problem> {
     let may = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.may("verification"));
-    if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not let you ask for verifications")) }
+    if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not allow verification requests")) }
 }
 
 /// Handles `POST /v1/requests`: starts the verification of a household.
@@ -151,13 +151,13 @@ pub async fn appeal(
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     may_verify(&api, &caller)?;
-    let asked: Appeal = body(&bytes)?;
+    let input: Appeal = body(&bytes)?;
     let books = api.hub.books();
-    let known = report::status(&books, &id).await?.is_some_and(|status| status["asked_by"] == caller.partner.as_str());
-    if !known {
+    let is_own = report::status(&books, &id).await?.is_some_and(|status| status["asked_by"] == caller.partner.as_str());
+    if !is_own {
         return Err(NOT_FOUND.into());
     }
-    match appeal::file_appeal(&books, &id, &asked.provider, AppealInput { by: &asked.operator, reason: &asked.reason }).await {
+    match appeal::file_appeal(&books, &id, &input.provider, AppealInput { by: &input.operator, reason: &input.reason }).await {
         Ok(appeal) => Ok((StatusCode::ACCEPTED, Json(json!({ "appeal": appeal, "state": "OPEN" }))).into_response()),
         Err(fault) if fault.code == NO_APPEAL => {
             Err(Problem::from(CONFLICT).detail(format!("{}: {}", fault.code, fault.message)))
@@ -190,9 +190,9 @@ mod tests {
 
     use super::*;
 
-    /// Each call for what is new read the requests of ninety days, and the report of each.
+    /// Polling for new reports must not read all requests of ninety days with their reports.
     #[tokio::test]
-    async fn new_reports_are_found_by_their_time() {
+    async fn recent_reports_are_found_through_the_time_index() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let requests = "INSERT INTO verification (request_no, asked_by, state, version, at, authorisation, purpose, division, operator, \

@@ -48,12 +48,12 @@ pub async fn trigger(
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let Some(sandbox) = api.hub.sandbox.get() else {
-        return Err(Problem::from(NOT_ALLOWED).detail("this hub is no sandbox"));
+        return Err(Problem::from(NOT_ALLOWED).detail("this hub is not a sandbox"));
     };
     let trigger: Trigger = body(&bytes)?;
     // The ID is derived from the request, so a retry creates no duplicate.
     let name = request.id("tr");
-    let done: Value = match trigger {
+    let response: Value = match trigger {
         Trigger { event: Some(dataset), outcome: None, forward: None, bank: None, manner: None } => {
             sandbox::trigger_event(&api.hub, &caller.partner, &dataset, &name).await.map_err(wrong("/event"))?
         }
@@ -63,7 +63,7 @@ pub async fn trigger(
         }
         Trigger { event: None, outcome: None, forward: Some(by), bank: None, manner: None } => {
             let by = clock::duration(&by).filter(|by| *by <= MAX_CLOCK_STEP);
-            let expected = "a time like 3d or 2h, at most 400 days";
+            let expected = "a duration like 3d or 2h, at most 400 days";
             clock::advance(by.ok_or_else(|| Problem::from(INVALID).at("/forward").detail(expected))?);
             json!({ "now": clock::rfc3339(clock::now()) })
         }
@@ -73,5 +73,5 @@ pub async fn trigger(
         }
         _ => return Err(Problem::from(INVALID).detail("give one of `event`, `outcome`, `forward`, or `bank` with `manner`")),
     };
-    Ok((StatusCode::ACCEPTED, Json(done)).into_response())
+    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
 }

@@ -34,28 +34,28 @@ const STATES: [&str; 5] = ["SUBMITTED", "SUPPLEMENT", "ACCEPTED", "NOT_ACCEPTED"
 
 /// Handles `POST /v1/service-requests`: validates a request and publishes it as an event.
 pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
-    let mut asked: Map<String, Value> = body(&bytes)?;
-    normalize_request(&mut asked);
-    let event = event(&api, &caller, asked)?;
+    let mut request: Map<String, Value> = body(&bytes)?;
+    normalize_request(&mut request);
+    let event = event(&api, &caller, request)?;
     intake::submit_request(api.hub.bus.as_ref(), &api.hub.store, &api.hub.keys, &event).await?;
-    let answer = json!({ "request_no": event.data.record["request_no"], "state": "TAKEN", "event": event.id });
-    Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+    let response = json!({ "request_no": event.data.record["request_no"], "state": "TAKEN", "event": event.id });
+    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
 }
 
 /// Normalizes a request for the dataset: removes nulls, and converts the materials' times to China time. Client libraries
 /// write null for unset fields and use UTC. The content of `form` belongs to the platform and is not changed.
-fn normalize_request(asked: &mut Map<String, Value>) {
+fn normalize_request(request: &mut Map<String, Value>) {
     let drop_nulls = |fields: &mut Map<String, Value>| fields.retain(|_, value| !value.is_null());
-    drop_nulls(asked);
-    if let Some(Value::Object(agent)) = asked.get_mut("agent") {
+    drop_nulls(request);
+    if let Some(Value::Object(agent)) = request.get_mut("agent") {
         drop_nulls(agent);
     }
-    let Some(Value::Array(materials)) = asked.get_mut("materials") else { return };
+    let Some(Value::Array(materials)) = request.get_mut("materials") else { return };
     for material in materials.iter_mut().filter_map(Value::as_object_mut) {
         drop_nulls(material);
         // A time that is already in China time is kept as written, because the event ID is derived from it.
-        let elsewhere = material.get("received_at").and_then(Value::as_str).filter(|time| !time.ends_with("+08:00"));
-        if let Some(at) = elsewhere.and_then(page::moment) {
+        let other_zone = material.get("received_at").and_then(Value::as_str).filter(|time| !time.ends_with("+08:00"));
+        if let Some(at) = other_zone.and_then(page::moment) {
             material.insert("received_at".to_owned(), json!(clock::rfc3339_of(at)));
         }
     }
@@ -65,10 +65,10 @@ fn normalize_request(asked: &mut Map<String, Value>) {
 fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<Event, Problem> {
     let invalid = |pointer: &str, expected: &str| Problem::from(INVALID).at(pointer).detail(expected.to_owned());
     let text = |record: &Map<String, Value>, name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let stated = record.remove("at").and_then(|at| page::moment(at.as_str()?));
+    let declared_at = record.remove("at").and_then(|at| page::moment(at.as_str()?));
     // A future timestamp would make all later versions of the request look stale.
-    let stated = stated.filter(|at| *at <= clock::millis() + MAX_CLOCK_AHEAD_MS);
-    let at = stated.ok_or_else(|| invalid("/at", "a time that has been, with its zone: 2017-07-03T09:00:00+08:00"))?;
+    let declared_at = declared_at.filter(|at| *at <= clock::millis() + MAX_CLOCK_AHEAD_MS);
+    let at = declared_at.ok_or_else(|| invalid("/at", "a time in the past, with its zone: 2017-07-03T09:00:00+08:00"))?;
     let number = text(&record, "request_no");
     let system = system(api, caller, &number)?;
     let item = items::item(&text(&record, "item_code")).ok_or_else(|| invalid("/item_code", "one of the 145 items"))?;
@@ -119,13 +119,14 @@ fn key(number: String) -> String {
 /// request number must match too.
 fn system(api: &Api, caller: &Caller, number: &str) -> Result<String, Problem> {
     let partner = api.hub.agreements.partner(&caller.partner);
-    let own = |code: &&String| {
+    let is_callers = |code: &&String| {
         let system = code.split('/').next().unwrap_or(code);
         partners::platform(&api.hub.agreements, system, number).is_some_and(|found| found.slug == caller.partner)
     };
-    let code = partner.and_then(|partner| partner.codes.iter().find(own));
-    let refused = || Problem::from(NOT_ALLOWED).at("/request_no").detail("your partner file names no platform with such numbers");
-    code.map(|code| code.split('/').next().unwrap_or(code).to_owned()).ok_or_else(refused)
+    let code = partner.and_then(|partner| partner.codes.iter().find(is_callers));
+    let not_allowed =
+        || Problem::from(NOT_ALLOWED).at("/request_no").detail("your partner file names no platform with such numbers");
+    code.map(|code| code.split('/').next().unwrap_or(code).to_owned()).ok_or_else(not_allowed)
 }
 
 /// Validates a record against the `service-request` schema. The problem lists all errors and points to the first.
@@ -135,7 +136,7 @@ fn check(api: &Api, record: &Value) -> Result<(), Problem> {
     let Some(first) = faults.first() else { return Ok(()) };
     let all: Vec<String> =
         faults.iter().map(|one| format!("{} {}", one.code, one.place.pointer.as_deref().unwrap_or("/"))).collect();
-    let problem = Problem::from(INVALID).detail(format!("{} faults: {}", faults.len(), all.join(", ")));
+    let problem = Problem::from(INVALID).detail(format!("{} errors: {}", faults.len(), all.join(", ")));
     Err(problem.at(first.place.pointer.clone().unwrap_or_default()))
 }
 
@@ -145,22 +146,22 @@ pub async fn show(
     Extension(caller): Extension<Caller>,
     Path(number): Path<String>,
 ) -> Result<Response, Problem> {
-    let desk = api.hub.services();
-    let (status, matter) = partner_view::find_platform_request(&desk, &caller.partner, &number).await.map_err(to_problem)?;
+    let service = api.hub.services();
+    let (status, matter) = partner_view::find_platform_request(&service, &caller.partner, &number).await.map_err(to_problem)?;
     // Until processing starts, the status is the one that the platform submitted.
-    let mut answer = match &matter {
-        Some(matter) => partner_view::shown_to(&desk, &caller.partner, matter).ok_or(NOT_FOUND)?,
+    let mut response = match &matter {
+        Some(matter) => partner_view::shown_to(&service, &caller.partner, matter).ok_or(NOT_FOUND)?,
         None => json!({ "status": status }),
     };
-    answer["request_no"] = json!(number);
-    answer["result"] = Value::Null;
+    response["request_no"] = json!(number);
+    response["result"] = Value::Null;
     if let Some((result, delivery)) =
-        matter.map(|matter| partner_view::agreed_result(&desk, &caller.partner, &matter)).transpose()?.flatten()
+        matter.map(|matter| partner_view::agreed_result(&service, &caller.partner, &matter)).transpose()?.flatten()
     {
-        answer["result"] = result;
-        answer["deliveryid"] = json!(delivery.as_str());
+        response["result"] = result;
+        response["deliveryid"] = json!(delivery.as_str());
     }
-    Ok(Json(answer).into_response())
+    Ok(Json(response).into_response())
 }
 
 #[derive(Deserialize)]
@@ -179,11 +180,11 @@ pub async fn evaluate(
     bytes: Bytes,
 ) -> Result<Response, Problem> {
     let RatingRequest { score, comment } = body(&bytes)?;
-    let desk = api.hub.services();
-    let (_, matter) = partner_view::find_platform_request(&desk, &caller.partner, &number).await.map_err(to_problem)?;
+    let service = api.hub.services();
+    let (_, matter) = partner_view::find_platform_request(&service, &caller.partner, &number).await.map_err(to_problem)?;
     let id = matter.ok_or_else(|| Problem::from(NOT_FOUND))?.id;
-    let said = StepInput { step: "evaluate".to_owned(), score, reason: comment, ..StepInput::default() };
-    let done = act(&desk, &id, &MatterActor::Citizen(caller.partner), &said).await.map_err(to_problem)?;
+    let input = StepInput { step: "evaluate".to_owned(), score, reason: comment, ..StepInput::default() };
+    let done = act(&service, &id, &MatterActor::Citizen(caller.partner), &input).await.map_err(to_problem)?;
     Ok(Json(json!({ "request_no": number, "status": done.matter.state, "score": done.matter.score, "repeated": done.repeated }))
         .into_response())
 }
@@ -192,25 +193,25 @@ pub async fn evaluate(
 mod tests {
     use super::*;
 
-    /// What generated clients sent was refused.
+    /// Generated clients send nulls and UTC times.
     #[test]
-    fn nulls_and_other_zones_become_what_the_dataset_has() {
-        let kept = json!({ "name": "b", "received_at": "2017-07-03T09:00:00.5+08:00" });
+    fn drops_nulls_and_converts_times_to_china_time() {
+        let unchanged = json!({ "name": "b", "received_at": "2017-07-03T09:00:00.5+08:00" });
         let mut sent = json!({ "status": null, "agent": { "name": "李明", "mobile": null }, "form": { "note": null },
-            "materials": [{ "name": "a", "sha256": null, "received_at": "2017-07-03T01:00:00.123456789Z" }, kept] });
+            "materials": [{ "name": "a", "sha256": null, "received_at": "2017-07-03T01:00:00.123456789Z" }, unchanged] });
         normalize_request(sent.as_object_mut().unwrap());
         let wanted = json!({ "agent": { "name": "李明" }, "form": { "note": null },
-            "materials": [{ "name": "a", "received_at": "2017-07-03T09:00:00+08:00" }, kept] });
+            "materials": [{ "name": "a", "received_at": "2017-07-03T09:00:00+08:00" }, unchanged] });
         assert_eq!(sent, wanted);
     }
 
     #[test]
-    fn a_request_is_not_named_as_the_records_of_a_citizen_are() {
+    fn request_number_that_looks_like_an_id_number_gets_a_prefix() {
         for number in ["220171197001010053", "220171197001010053/3"] {
             let key = key(number.to_owned());
             assert!(key != number && base::domain::resident_id::has_identity_number(&key), "{key}");
         }
-        // All others stay the objects that they were.
+        // All other numbers keep their key.
         for number in ["220171197001010054", "SQ220171-2017070300000001", "1"] {
             assert_eq!(key(number.to_owned()), number);
         }

@@ -36,9 +36,9 @@ fn delivery(caller: &Caller, occurrence: &str) -> String {
 
 async fn list_dead_letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<Value, Problem> {
     let (at, id) = page.after.clone().unwrap_or((i64::MIN, String::new()));
-    let mark = if state == "refused" { "=" } else { "<>" };
+    let operator = if state == "refused" { "=" } else { "<>" };
     let sql = format!(
-        "{SELECT_DEAD_LETTERS} AND state IN ('parked', 'replaying', 'underway') AND code {mark} $2 AND (at > $3 OR at = $3 AND id > $4) \
+        "{SELECT_DEAD_LETTERS} AND state IN ('parked', 'replaying', 'underway') AND code {operator} $2 AND (at > $3 OR at = $3 AND id > $4) \
          AND at >= $5 AND at < $6 ORDER BY at, id LIMIT $7"
     );
     let args = [
@@ -116,9 +116,9 @@ pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool,
     let Some(row) = find(api, caller, id, "parked").await? else { return Ok(false) };
     let filter = Filter { id: Some(row.text(0)), subscription: Some(caller.partner.clone()), ..Filter::default() };
     let key = std::sync::Arc::clone(&api.hub.keys.ledger);
-    let letters = replay::replayable(&api.hub.store, &filter).await?;
+    let dead_letters = replay::replayable(&api.hub.store, &filter).await?;
     let reason = format!("{}: asked for by the partner", super::keys::signed_by(caller));
-    Ok(replay::request(&api.hub.store, key, &letters, &reason).await? > 0)
+    Ok(replay::request(&api.hub.store, key, &dead_letters, &reason).await? > 0)
 }
 
 /// Paged reader for the second CSV table of a daily bill, which lists undelivered items: delivery ID, since, state and code.

@@ -13,27 +13,32 @@ const LOCKED_MILLIS: i64 = 15 * 60 * 1000;
 
 /// Returns the login error. It is deliberately the same for a wrong name, password or code and for a locked account.
 fn login_error() -> Fault {
-    Fault::new(LOGIN, "name, password or code are not right, or the account is locked")
+    Fault::new(LOGIN, "the name, password or code is wrong, or the account is locked")
 }
 
 /// Writes the real reason for a failed login to the audit log, and returns the generic error.
-async fn reject_login(store: &Store, keys: &Keys, name: &str, why: &str) -> Result<String, Fault> {
-    login_log::record_rejection(store, keys, name, why).await?;
+async fn reject_login(store: &Store, keys: &Keys, name: &str, reason: &str) -> Result<String, Fault> {
+    login_log::record_rejection(store, keys, name, reason).await?;
     Err(login_error())
 }
 
-/// Starts a session after a successful login and returns the cookie token. `proven` is the password hash that the login
+/// Starts a session after a successful login and returns the cookie token. `verified_hash` is the password hash that the login
 /// verified.
-pub(in super::super) async fn start_session(store: &Store, keys: &Keys, name: &str, proven: &str) -> Result<String, Fault> {
-    let word = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
+pub(in super::super) async fn start_session(
+    store: &Store,
+    keys: &Keys,
+    name: &str,
+    verified_hash: &str,
+) -> Result<String, Fault> {
+    let token = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
     // Check after creating the session: a concurrent reset has either changed the password already or will end this session.
     // The check is a write, so that it waits for a reset that has deleted the sessions but not yet committed.
     let sql = "UPDATE console_user SET state = 'active' WHERE name = $1 AND password = $2 AND state = 'active'";
-    let rows = store.write(sql, &[name.into(), proven.into()]).await.map_err(|error| error.fault())?;
+    let rows = store.write(sql, &[name.into(), verified_hash.into()]).await.map_err(|error| error.fault())?;
     if rows == 0 {
         return reject_login(store, keys, name, login_log::BARRED).await;
     }
-    login_log::record_session(store, keys, name, login_log::ENTERED).await.map(|()| word)
+    login_log::record_session(store, keys, name, login_log::ENTERED).await.map(|()| token)
 }
 
 /// Verifies a password and TOTP code. Returns the stored password hash that matched.
@@ -41,8 +46,9 @@ pub(in super::super) async fn login(store: &Store, keys: &Keys, name: &str, secr
     let failed = |error: store::Error| error.fault();
     let sql = format!("SELECT {COLUMNS}, password, totp, totp_step, failures FROM console_user WHERE name = $1");
     let rows = store.read(&sql, &[name.into()]).await.map_err(failed)?;
-    let (stored, given) = (rows.first().map(|row| row.text(7)), secret.to_owned());
-    let fits = tokio::task::spawn_blocking(move || password::verify_password(&given, stored.as_deref())).await.unwrap_or(false);
+    let (stored, entered) = (rows.first().map(|row| row.text(7)), secret.to_owned());
+    let password_matches =
+        tokio::task::spawn_blocking(move || password::verify_password(&entered, stored.as_deref())).await.unwrap_or(false);
     let Some(row) = rows.first() else { return reject_login(store, keys, "", login_log::UNKNOWN).await };
     let (found, now) = (account(row), clock::millis());
     if found.state != "active" || found.locked_until > now {
@@ -50,23 +56,23 @@ pub(in super::super) async fn login(store: &Store, keys: &Keys, name: &str, secr
     }
     // The secret may be encrypted under newer keys. That is not the user's failure and must not count toward the lockout.
     let key = keys.open(row.str(8)).ok_or_else(login_error)?;
-    let step = totp::verify_code(&key, code, totp::step(now), row.int(9)).filter(|_| fits && !key.is_empty());
+    let step = totp::verify_code(&key, code, totp::step(now), row.int(9)).filter(|_| password_matches && !key.is_empty());
     let Some(step) = step else {
         let sql = "UPDATE console_user SET locked_until = CASE WHEN failures + 1 >= $2 THEN $3 ELSE locked_until END, \
                    failures = CASE WHEN failures + 1 >= $2 THEN 0 ELSE failures + 1 END WHERE name = $1";
         store.write(sql, &[name.into(), MAX_FAILURES.into(), (now + LOCKED_MILLIS).into()]).await.map_err(failed)?;
-        let why = if row.int(10) + 1 >= MAX_FAILURES { login_log::LOCKED } else { login_log::WRONG };
-        return reject_login(store, keys, name, why).await;
+        let reason = if row.int(10) + 1 >= MAX_FAILURES { login_log::LOCKED } else { login_log::WRONG };
+        return reject_login(store, keys, name, reason).await;
     };
     consume_totp_step(store, name, row.str(7), step).await.map(|()| row.text(7))
 }
 
 /// Marks a TOTP step as used and clears the failure count. Fails if a concurrent login used the same code, or if the account
 /// was locked or reset while the password was being hashed.
-async fn consume_totp_step(store: &Store, name: &str, proven: &str, step: i64) -> Result<(), Fault> {
+async fn consume_totp_step(store: &Store, name: &str, verified_hash: &str, step: i64) -> Result<(), Fault> {
     let sql = "UPDATE console_user SET totp_step = $2, failures = 0 \
                WHERE name = $1 AND totp_step < $2 AND password = $3 AND locked_until <= $4";
-    let args = [name.into(), step.into(), proven.into(), clock::millis().into()];
+    let args = [name.into(), step.into(), verified_hash.into(), clock::millis().into()];
     match store.write(sql, &args).await.map_err(|error| error.fault())? {
         0 => Err(login_error()),
         _ => Ok(()),
@@ -84,20 +90,20 @@ pub(in super::super) async fn change_password(
     who: (&str, &str),
     [old, code, new]: [&str; 3],
 ) -> Result<(), Fault> {
-    let (name, own) = who;
+    let (name, session_id) = who;
     if new == old {
-        return Err(Fault::new(BAD_ACCOUNT, "the new password is the old one"));
+        return Err(Fault::new(BAD_ACCOUNT, "the new password is the same as the old one"));
     }
     let stored = hash_password(new)?;
-    let proven = login(store, keys, name, old, code).await?;
+    let verified_hash = login(store, keys, name, old, code).await?;
     let failed = |error: store::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;
     // Do not overwrite a password set by a concurrent reset.
     let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3 RETURNING name, role, division";
-    let rows = tx.read(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(failed)?;
+    let rows = tx.read(sql, &[name.into(), stored.into(), verified_hash.into()]).await.map_err(failed)?;
     let Some(row) = rows.first() else { return Err(login_error()) };
     let sql = "DELETE FROM console_session WHERE name = $1 AND id <> $2";
-    tx.execute(sql, &[name.into(), own.into()]).await.map_err(failed)?;
+    tx.execute(sql, &[name.into(), session_id.into()]).await.map_err(failed)?;
     audit_change(keys, &mut tx, ("password", name), row).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }
@@ -111,7 +117,7 @@ mod tests {
     use hub::role::Role;
 
     #[tokio::test]
-    async fn a_second_factor_under_newer_keys_locks_nobody_out() {
+    async fn totp_secret_under_newer_keys_causes_no_lockout() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, newer, password) = (Keys::dry_run(), Keys::dry_run().next().unwrap(), "a password of some length");
@@ -127,24 +133,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_login_under_way_is_overtaken_by_a_lock_or_a_reset() {
+    async fn concurrent_lock_or_reset_fails_a_login_in_progress() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, password) = (Keys::dry_run(), "a password of some length");
         add(&store, &keys, &NewAccount { name: "li.wei", role: Role::Viewer, division: "220000", password }, "li").await.unwrap();
-        let proven = store.read("SELECT password FROM console_user", &[]).await.unwrap()[0].text(0);
-        consume_totp_step(&store, "li.wei", &proven, 1).await.unwrap();
-        start_session(&store, &keys, "li.wei", &proven).await.unwrap();
+        let verified_hash = store.read("SELECT password FROM console_user", &[]).await.unwrap()[0].text(0);
+        consume_totp_step(&store, "li.wei", &verified_hash, 1).await.unwrap();
+        start_session(&store, &keys, "li.wei", &verified_hash).await.unwrap();
         store.write("UPDATE console_user SET locked_until = $1", &[i64::MAX.into()]).await.unwrap();
-        assert_eq!(consume_totp_step(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
+        assert_eq!(consume_totp_step(&store, "li.wei", &verified_hash, 2).await.unwrap_err().code, LOGIN);
         reset(&store, &keys, "li.wei", "another password of length", "li").await.unwrap();
-        assert_eq!(consume_totp_step(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
-        assert_eq!(start_session(&store, &keys, "li.wei", &proven).await.unwrap_err().code, LOGIN);
+        assert_eq!(consume_totp_step(&store, "li.wei", &verified_hash, 2).await.unwrap_err().code, LOGIN);
+        assert_eq!(start_session(&store, &keys, "li.wei", &verified_hash).await.unwrap_err().code, LOGIN);
     }
 
-    /// A process that died between the two left a new password and the old sessions.
+    /// A crash between the two must not leave a new password with the old sessions.
     #[tokio::test]
-    async fn an_account_changes_only_together_with_the_end_of_its_sessions() {
+    async fn account_change_and_ending_its_sessions_are_atomic() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
@@ -160,7 +166,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn logins_and_a_new_password_are_in_the_audit_log() {
+    async fn logins_and_password_changes_are_in_the_audit_log() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
@@ -177,6 +183,6 @@ mod tests {
         let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
         assert_eq!(rows, ["account-add", "account-password", "entered", "wrong", "locked", "barred", "unknown"]);
         let all = store.read("SELECT event_id || body FROM ledger", &[]).await.unwrap();
-        assert!(all.iter().all(|row| !row.str(0).contains(other)), "a password was typed for the name");
+        assert!(all.iter().all(|row| !row.str(0).contains(other)), "a password typed as the name must not be logged");
     }
 }

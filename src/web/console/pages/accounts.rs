@@ -33,85 +33,90 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 }
 
 fn accounts_page(lang: Lang, accounts: &[Account]) -> Page {
-    let row = |one: &Account| {
-        let locked = one.locked_until > clock::millis();
-        let state = if locked { lang.t("已锁定", "locked").to_owned() } else { localized_term(lang, &one.state) };
+    let row = |account: &Account| {
+        let locked = account.locked_until > clock::millis();
+        let state = if locked { lang.t("已锁定", "locked").to_owned() } else { localized_term(lang, &account.state) };
         vec![
-            one.name.as_str().into(),
-            localized_term(lang, one.role.as_str()).into(),
-            if one.division.is_empty() { lang.t("全省", "the province").into() } else { division_name(&one.division).into() },
-            lang.t(if one.login == "hub" { "本系统" } else { "统一身份认证" }, one.login).into(),
+            account.name.as_str().into(),
+            localized_term(lang, account.role.as_str()).into(),
+            if account.division.is_empty() {
+                lang.t("全省", "the province").into()
+            } else {
+                division_name(&account.division).into()
+            },
+            lang.t(if account.login == "hub" { "本系统" } else { "统一身份认证" }, account.login).into(),
             Cell::from(state).with_style(if locked { "bad" } else { "" }),
-            format_timestamp(one.created_at).into(),
+            format_timestamp(account.created_at).into(),
         ]
     };
     let heads = lang.t("用户名|角色|行政区划|登录方式|状态|建立时间", "name|role|division|login|state|made");
     let roles =
         Role::ALL.into_iter().map(|role| (role.as_str().to_owned(), localized_term(lang, role.as_str()), role == Role::Viewer));
     let secret = |label: &str| Input::secret("password", label, "new-password");
-    let names = |what: &str| {
-        let own = accounts.iter().filter(|one| one.login == "hub" || what != "reset");
+    let names = |action: &str| {
+        let eligible = accounts.iter().filter(|account| account.login == "hub" || action != "reset");
         // Preselect nothing, or a stray click would disable the first account in the list.
         let none = (String::new(), lang.t("请选择", "choose").to_owned(), true);
-        let options = std::iter::once(none).chain(own.map(|one| (one.name.clone(), one.name.clone(), false))).collect();
+        let options =
+            std::iter::once(none).chain(eligible.map(|account| (account.name.clone(), account.name.clone(), false))).collect();
         Input::Choice { name: "name", label: lang.t("用户名", "Name").to_owned(), options }
     };
-    let deed = |deed: &'static str| Input::hidden("deed", deed);
+    let action_input = |action_input: &'static str| Input::hidden("deed", action_input);
     let form = |caption: &str, inputs: Vec<Input>| Form::post(caption, "/console/accounts".to_owned(), inputs, caption);
     Page::new(lang.t("账号管理", "Accounts"))
         .table(lang.t("账号", "Accounts"), &heads.split('|').collect::<Vec<_>>(), accounts.iter().map(row).collect())
         .with(form(
-            lang.t("新建账号", "Make an account"),
+            lang.t("新建账号", "Create an account"),
             vec![
-                deed("add"),
-                Input::line("name", lang.t("用户名（小写字母、数字）", "Name: small letters and digits"), ""),
+                action_input("add"),
+                Input::line("name", lang.t("用户名（小写字母、数字）", "Name: lower-case letters and digits"), ""),
                 Input::Choice { name: "role", label: lang.t("角色", "Role").to_owned(), options: roles.collect() },
                 Input::line(
                     "division",
                     lang.t("行政区划代码（全省填 220000）", "Division code; 220000 for the whole province"),
                     "",
                 ),
-                secret(lang.t("初始密码（至少 12 位）", "First password, twelve characters or more")),
+                secret(lang.t("初始密码（至少 12 位）", "Initial password, at least twelve characters")),
             ],
         ))
         .width("half")
         .with(form(
-            lang.t("重置密码和验证器", "New password and second factor"),
+            lang.t("重置密码和验证器", "Reset password and second factor"),
             vec![
-                deed("reset"),
+                action_input("reset"),
                 names("reset"),
-                secret(lang.t("新密码（至少 12 位）", "New password, twelve characters or more")),
+                secret(lang.t("新密码（至少 12 位）", "New password, at least twelve characters")),
             ],
         ))
         .width("half")
-        .with(form(lang.t("停用账号", "Close an account"), vec![deed("disable"), names("disable")]))
+        .with(form(lang.t("停用账号", "Disable an account"), vec![action_input("disable"), names("disable")]))
         .width("half")
-        .with(form(lang.t("启用账号", "Open an account"), vec![deed("enable"), names("enable")]))
+        .with(form(lang.t("启用账号", "Enable an account"), vec![action_input("enable"), names("enable")]))
         .width("half")
 }
 
 /// Handles `POST /console/accounts`: creates, resets, disables or enables an account.
-pub(in super::super) async fn change(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    match apply_change(&console, &act).await {
+pub(in super::super) async fn change(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    match apply_change(&console, &form).await {
         Ok(Some(secret)) => {
-            show(&act.viewer, Ok(totp_secret_page(act.viewer.lang, &normalize_input(act.fields.get("name")), &secret)))
+            show(&form.viewer, Ok(totp_secret_page(form.viewer.lang, &normalize_input(form.fields.get("name")), &secret)))
         }
         Ok(None) => Redirect::to("/console/accounts").into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&form.viewer, &fault),
     }
 }
 
 /// Applies the submitted account action. Returns the new TOTP secret if one was created.
-async fn apply_change(console: &Console, act: &SubmittedForm) -> Result<Option<String>, Fault> {
-    act.viewer.need(Permission::Manage)?;
-    let (store, keys, fields) = (&console.hub.store, &console.hub.keys, &act.fields);
+async fn apply_change(console: &Console, form: &SubmittedForm) -> Result<Option<String>, Fault> {
+    form.viewer.need(Permission::Manage)?;
+    let (store, keys, fields) = (&console.hub.store, &console.hub.keys, &form.fields);
     let (name, division) = (normalize_input(fields.get("name")), normalize_input(fields.get("division")));
-    let (name, deed) = (name.as_str(), fields.get("deed"));
-    if name == act.viewer.name && deed == "disable" {
-        return Err(Fault::new(FORBIDDEN, "nobody closes the own account"));
+    let (name, action) = (name.as_str(), fields.get("deed"));
+    if name == form.viewer.name && action == "disable" {
+        return Err(Fault::new(FORBIDDEN, "you cannot disable your own account"));
     }
-    let (password, by) = (fields.get("password"), act.viewer.name.as_str());
-    match deed {
+    let (password, by) = (fields.get("password"), form.viewer.name.as_str());
+    match action {
         "add" => {
             let role = Role::named(fields.get("role")).ok_or_else(foreign_form_error)?;
             account::add(store, keys, &NewAccount { name, role, division: &division, password }, by).await.map(Some)
@@ -129,10 +134,7 @@ fn totp_secret_page(lang: Lang, name: &str, secret: &str) -> Page {
     Page::new(lang.t("账号管理", "Accounts"))
         .note(
             "good",
-            lang.t(
-                "请现在记下验证器密钥，本页关闭后不再显示。",
-                "Note the secret of the second factor now: it is shown this once.",
-            ),
+            lang.t("请现在记下验证器密钥，本页关闭后不再显示。", "Save the second factor's secret now. It is shown only once."),
         )
         .pairs(
             lang.t("动态口令验证器", "Second factor"),
@@ -148,6 +150,6 @@ fn qr_code(lang: Lang, name: &str, secret: &str) -> Option<Part> {
     let width = code.width();
     let dark = code.to_colors().into_iter().enumerate().filter(|(_, colour)| *colour == Color::Dark);
     let path = dark.map(|(at, _)| format!("M{} {}h1v1h-1z", at % width + QUIET, at / width + QUIET)).collect();
-    let caption = lang.t("用验证器扫描", "For the camera of an authenticator").to_owned();
+    let caption = lang.t("用验证器扫描", "Scan with an authenticator app").to_owned();
     Some(Part::Picture { caption, size: width + 2 * QUIET, path })
 }

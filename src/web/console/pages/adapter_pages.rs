@@ -41,11 +41,11 @@ pub(in super::super) struct AdapterDocs {
 
 /// Returns the cached adapter data. The first call reads all mapping scripts and samples on a blocking thread.
 async fn texts(console: &Arc<Console>) -> AdapterDocs {
-    if let Some(texts) = console.texts.get() {
-        return texts.clone();
+    if let Some(cached) = console.texts.get() {
+        return cached.clone();
     }
     let hub = Arc::clone(&console.hub);
-    let made = tokio::task::spawn_blocking(move || {
+    let computed = tokio::task::spawn_blocking(move || {
         let specs: Vec<AdapterSpec> = hub.adapters.iter().map(|spec| AdapterSpec::clone(spec)).collect();
         let coverage = specs.iter().map(coverage::measure);
         let coverage = coverage.map(|one| (one.system.clone(), (one.percent(), one.fields.len() - one.covered()))).collect();
@@ -53,8 +53,8 @@ async fn texts(console: &Arc<Console>) -> AdapterDocs {
         let known = specs.iter().map(|spec| (spec.slug.to_string(), infer::known(spec))).collect();
         AdapterDocs { coverage: Arc::new(coverage), known: Arc::new(known), pages: Arc::new(pages) }
     });
-    let made = made.await.unwrap_or_default();
-    console.texts.get_or_init(|| made).clone()
+    let computed = computed.await.unwrap_or_default();
+    console.texts.get_or_init(|| computed).clone()
 }
 
 /// Handles `GET /console/adapters`: lists the source systems.
@@ -63,23 +63,23 @@ pub(in super::super) async fn adapters(State(console): State<Arc<Console>>, view
 }
 
 async fn systems(console: &Arc<Console>, lang: Lang) -> Result<Page, Fault> {
-    let (texts, none) = (texts(console).await, SystemStats::default());
-    let glance = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
-    let drifts = infer::source_drift(&console.hub.store, &console.hub.adapters, &texts.known).await?;
+    let (docs, none) = (texts(console).await, SystemStats::default());
+    let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
+    let drifts = infer::source_drift(&console.hub.store, &console.hub.adapters, &docs.known).await?;
     let row = |spec: &Arc<AdapterSpec>| {
         let slug = spec.slug.as_str();
-        let (percent, open) = texts.coverage.get(slug).copied().unwrap_or_default();
-        let line = glance.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
+        let (percent, unmapped) = docs.coverage.get(slug).copied().unwrap_or_default();
+        let stats = snapshot.screen.systems.iter().find(|stats| stats.system == slug).unwrap_or(&none);
         let drift = drifts.get(slug).map_or(0, Vec::len);
         vec![
-            Cell::health(lang, health::system(lang, spec, line, glance.turns.get(slug)).health),
+            Cell::health(lang, health::system(lang, spec, stats, snapshot.turns.get(slug)).health),
             Cell::link(name(lang, &spec.name, slug), format!("/console/adapters/{slug}")),
             kind(lang, spec.kind).into(),
             view::duration_cell(lang, i64::try_from(spec.every.as_secs()).unwrap_or(i64::MAX)),
             Cell::number(spec.objects.len()),
             Cell::error_count(i64::try_from(drift).unwrap_or(i64::MAX)),
             Cell::number(format!("{percent} %")),
-            Cell::error_count(i64::try_from(open).unwrap_or(i64::MAX)),
+            Cell::error_count(i64::try_from(unmapped).unwrap_or(i64::MAX)),
         ]
     };
     let heads = lang.t(
@@ -88,7 +88,7 @@ async fn systems(console: &Arc<Console>, lang: Lang) -> Result<Page, Fault> {
     );
     let rows = console.hub.adapters.iter().map(row).collect();
     let mut page = Page::new(lang.t("接入系统", "Adapters"));
-    page.counted = format_timestamp(glance.at);
+    page.counted = format_timestamp(snapshot.at);
     Ok(page.table(lang.t("业务系统", "Systems"), &heads.split('|').collect::<Vec<_>>(), rows))
 }
 
@@ -102,23 +102,23 @@ pub(in super::super) async fn adapter(State(console): State<Arc<Console>>, viewe
 }
 
 async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> Result<Page, Fault> {
-    let (texts, slug, lang) = (texts(console).await, spec.slug.as_str(), viewer.lang);
-    let glance = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
-    let line = glance.screen.systems.iter().find(|line| line.system == slug).cloned().unwrap_or_default();
-    let judged = health::system(lang, spec, &line, glance.turns.get(slug));
+    let (docs, slug, lang) = (texts(console).await, spec.slug.as_str(), viewer.lang);
+    let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
+    let stats = snapshot.screen.systems.iter().find(|stats| stats.system == slug).cloned().unwrap_or_default();
+    let status = health::system(lang, spec, &stats, snapshot.turns.get(slug));
     let mut page = Page::new(&name(lang, &spec.name, slug));
-    page.counted = format_timestamp(glance.at);
-    if judged.health < Health::Idle {
-        page = page.note("bad", judged.why.as_str());
+    page.counted = format_timestamp(snapshot.at);
+    if status.health < Health::Idle {
+        page = page.note("bad", status.why.as_str());
     }
-    let read = glance.read.get(slug).map_or_else(|| "–".to_owned(), |at| format_timestamp(*at));
+    let read = snapshot.read.get(slug).map_or_else(|| "–".to_owned(), |at| format_timestamp(*at));
     page = page.pairs(
         lang.t("现状", "Now"),
         [
-            (lang.t("状态", "State"), Cell::health(lang, judged.health)),
-            (lang.t("每秒", "Per second"), line.rate.to_string().into()),
-            (lang.t("累计收到", "Received"), thousands(line.received).into()),
-            (lang.t("交换异常", "Set aside"), Cell::link(thousands(line.dead), "/console/failures")),
+            (lang.t("状态", "State"), Cell::health(lang, status.health)),
+            (lang.t("每秒", "Per second"), stats.rate.to_string().into()),
+            (lang.t("累计收到", "Received"), thousands(stats.received).into()),
+            (lang.t("交换异常", "Dead letters"), Cell::link(thousands(stats.dead), "/console/failures")),
             (lang.t("最近读到新记录", "Last new record"), read.into()),
             (lang.t("主管处室", "Owner"), names::office(lang, &spec.owner).into()),
         ],
@@ -127,24 +127,24 @@ async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> 
     let forms = controls::forms(&console.hub.store, viewer, PauseTarget::Adapter, slug, is_read).await?;
     page = forms.into_iter().fold(page, Page::with);
     let drifts =
-        infer::source_drift(&console.hub.store, &console.hub.adapters, &texts.known).await?.remove(slug).unwrap_or_default();
+        infer::source_drift(&console.hub.store, &console.hub.adapters, &docs.known).await?.remove(slug).unwrap_or_default();
     let row = |(object, drift): &(String, Drift)| {
         let text =
-            |side: &Option<String>, there: &str, none: &str| if side.is_some() { there.to_owned() } else { none.to_owned() };
-        let (there, none) = (lang.t("有", "has it"), lang.t("无", "has not"));
+            |side: &Option<String>, present: &str, none: &str| if side.is_some() { present.to_owned() } else { none.to_owned() };
+        let (present, none) = (lang.t("有", "present"), lang.t("无", "absent"));
         let column = drift.what.trim_start_matches("column ");
         vec![
             object.as_str().into(),
             Cell::code(column),
-            text(&drift.declared, there, none).into(),
-            text(&drift.found, there, none).into(),
+            text(&drift.declared, present, none).into(),
+            text(&drift.found, present, none).into(),
         ]
     };
     let heads =
         [lang.t("数据表", "object"), lang.t("字段", "column"), lang.t("接入配置", "adapter"), lang.t("来源系统", "source")];
-    let none = lang.t("来源系统的表结构没有变化。", "The columns of the source are those that its adapter knows.");
+    let none = lang.t("来源系统的表结构没有变化。", "The source's columns match those that its adapter declares.");
     page = page.table_or(lang.t("源表结构变化", "Drift"), &heads, drifts.iter().map(row).collect(), none);
-    let lineage = texts.pages.get(&format!("{slug}.md")).map(|text| markdown::page(text));
+    let lineage = docs.pages.get(&format!("{slug}.md")).map(|text| markdown::page(text));
     let parts = lineage.map(|lineage| lineage.parts).unwrap_or_default();
     Ok(lineage::localize_parts(console, lang, parts).into_iter().fold(page, Page::with))
 }

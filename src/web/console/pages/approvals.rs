@@ -79,8 +79,8 @@ const COLUMNS: &str = "id, kind, filter, letters, reason, asked_by, asked_at, de
 /// Converts a database row into a request. Returns `None` if it is outside the viewer's division.
 fn read(viewer: &Viewer, row: &store::Row) -> Option<ApprovalRequest> {
     let filter: Filter = serde_json::from_str(&row.text(2)).ok()?;
-    let seen = viewer.sees(filter.division.as_deref().unwrap_or_default());
-    seen.then(|| ApprovalRequest {
+    let is_visible = viewer.sees(filter.division.as_deref().unwrap_or_default());
+    is_visible.then(|| ApprovalRequest {
         id: row.text(0),
         kind: ApprovalKind::parse(&row.text(1)),
         filter,
@@ -93,22 +93,22 @@ fn read(viewer: &Viewer, row: &store::Row) -> Option<ApprovalRequest> {
     })
 }
 
-/// Creates an approval request for `letters` dead letters that match the filter.
+/// Creates an approval request for `count` dead letters that match the filter.
 pub(super) async fn create_request(
     console: &Console,
     viewer: &Viewer,
-    (kind, filter, letters): (ApprovalKind, &Filter, i64),
+    (kind, filter, count): (ApprovalKind, &Filter, i64),
     reason: &str,
 ) -> Result<(), Fault> {
-    let _turn = console.writing.lock().await;
-    insert_request(&console.hub.store, &viewer.name, (kind, filter, letters), reason).await.map_err(|error| error.fault())
+    let _guard = console.writing.lock().await;
+    insert_request(&console.hub.store, &viewer.name, (kind, filter, count), reason).await.map_err(|error| error.fault())
 }
 
 /// Inserts a request unless an identical one is open, so that a double submission creates only one.
 async fn insert_request(
     store: &Store,
     by: &str,
-    (kind, filter, letters): (ApprovalKind, &Filter, i64),
+    (kind, filter, count): (ApprovalKind, &Filter, i64),
     reason: &str,
 ) -> Result<(), store::Error> {
     let text = serde_json::to_string(filter).unwrap_or_default();
@@ -118,7 +118,7 @@ async fn insert_request(
                SELECT $1, $2, $3, CAST($4 AS BIGINT), $5, $6, CAST($7 AS BIGINT), 'open', '', 0 WHERE NOT EXISTS \
                (SELECT 1 FROM console_request WHERE state = 'open' AND kind = $2 AND filter = $3 AND letters = $4 \
                AND reason = $5 AND asked_by = $6)";
-    let args = [id.into(), kind.as_str().into(), text.into(), letters.into(), reason.into(), by.into(), now.into()];
+    let args = [id.into(), kind.as_str().into(), text.into(), count.into(), reason.into(), by.into(), now.into()];
     store.write(sql, &args).await.map(drop)
 }
 
@@ -134,8 +134,8 @@ async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, 
     let mut open = Vec::new();
     while open.len() < MOST_WAITING {
         let Some(rows) = pages.read().await? else { break };
-        let seen = rows.iter().filter_map(|row| read(viewer, row));
-        open.extend(seen.filter(|asked| viewer.may(asked.kind.right()) || asked.asked_by == viewer.name));
+        let visible = rows.iter().filter_map(|row| read(viewer, row));
+        open.extend(visible.filter(|request| viewer.may(request.kind.right()) || request.asked_by == viewer.name));
     }
     open.truncate(MOST_WAITING);
     Ok(open)
@@ -148,18 +148,23 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
     if open.len() == MOST_WAITING {
         let text = lang.t(
             "待审批的申请较多：较早的办结后，才会列出较新的。",
-            "Many requests wait: newer ones are listed when older ones are decided.",
+            "Many requests are pending. Newer ones are listed once older ones are decided.",
         );
         page = page.note("", text);
     }
-    for asked in open {
-        page = page.note("", format!("{} · {} · {}", asked.asked_by, format_timestamp(asked.asked_at), asked.reason));
-        if viewer.may(asked.kind.right()) {
+    for request in open {
+        page = page.note("", format!("{} · {} · {}", request.asked_by, format_timestamp(request.asked_at), request.reason));
+        if viewer.may(request.kind.right()) {
             let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
             let buttons = vec![button("approve", lang.t("批准", "Approve")), button("refuse", lang.t("驳回", "Refuse"))];
-            let (action, inputs) = ("/console/requests".to_owned(), vec![Input::hidden("id", asked.id.as_str())]);
-            page =
-                page.with(Part::Form(Form { caption: caption(console, lang, &asked), action, method: "post", inputs, buttons }));
+            let (action, inputs) = ("/console/requests".to_owned(), vec![Input::hidden("id", request.id.as_str())]);
+            page = page.with(Part::Form(Form {
+                caption: caption(console, lang, &request),
+                action,
+                method: "post",
+                inputs,
+                buttons,
+            }));
         }
     }
     let sql = format!(
@@ -167,16 +172,16 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
     );
     let args = [viewer.name.as_str().into(), (clock::millis() - UNMASK_APPROVAL_MILLIS).into()];
     for row in store.read(&sql, &args).await.map_err(|error| error.fault())? {
-        let Some(asked) = read(viewer, &row) else { continue };
-        let until = format_timestamp(asked.decided_at + UNMASK_APPROVAL_MILLIS);
+        let Some(request) = read(viewer, &row) else { continue };
+        let until = format_timestamp(request.decided_at + UNMASK_APPROVAL_MILLIS);
         let text = match lang {
-            Lang::Zh => format!("{} 已批准：查看 {} 条完整信息，{until} 前有效", asked.decided_by, thousands(asked.letters)),
+            Lang::Zh => format!("{} 已批准：查看 {} 条完整信息，{until} 前有效", request.decided_by, thousands(request.letters)),
             Lang::En => {
-                format!("{} has approved: see {} records in plain, until {until}", asked.decided_by, thousands(asked.letters))
+                format!("{} approved unmasking {} records, valid until {until}", request.decided_by, thousands(request.letters))
             }
         };
-        let action = format!("/console/sights/{}", asked.id);
-        page = page.with(Form::post(&text, action, Vec::new(), lang.t("查看完整信息", "See them in plain")));
+        let action = format!("/console/sights/{}", request.id);
+        page = page.with(Form::post(&text, action, Vec::new(), lang.t("查看完整信息", "Show them unmasked")));
     }
     let notes = rejection_notices(store, viewer).await.map_err(|error| error.fault())?;
     Ok(notes.into_iter().fold(page, |page, note| page.note("bad", note)))
@@ -189,36 +194,33 @@ async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>
         "SELECT {COLUMNS} FROM console_request WHERE state = 'refused' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
     );
     let rows = store.read(&sql, &[viewer.name.as_str().into(), (clock::millis() - 7 * clock::DAY_MS).into()]).await?;
-    let note = |asked: ApprovalRequest| match viewer.lang {
-        Lang::Zh => format!("{} 已驳回您于 {} 提出的申请：{}", asked.decided_by, format_timestamp(asked.asked_at), asked.reason),
+    let note = |request: ApprovalRequest| match viewer.lang {
+        Lang::Zh => {
+            format!("{} 已驳回您于 {} 提出的申请：{}", request.decided_by, format_timestamp(request.asked_at), request.reason)
+        }
         Lang::En => {
-            format!(
-                "{} has refused what you asked for at {}: {}",
-                asked.decided_by,
-                format_timestamp(asked.asked_at),
-                asked.reason
-            )
+            format!("{} rejected your request of {}: {}", request.decided_by, format_timestamp(request.asked_at), request.reason)
         }
     };
     Ok(rows.iter().filter_map(|row| read(viewer, row)).map(note).collect())
 }
 
-fn caption(console: &Console, lang: Lang, asked: &ApprovalRequest) -> String {
-    let filter = asked.filter.clone();
-    let what = [
+fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
+    let filter = request.filter.clone();
+    let scope = [
         filter.code.map(|code| error_text::title(lang, &code)),
         filter.dataset.map(|name| console.content(lang, filter.system.as_deref().unwrap_or_default(), &name)),
         filter.system.map(|slug| console.system(lang, &slug)),
         filter.subscription.map(|slug| console.receiver(lang, &slug)),
         filter.division.map(|digits| division_name(&digits)),
     ];
-    let what = what.into_iter().flatten().collect::<Vec<_>>().join(" · ");
-    let letters = thousands(asked.letters);
-    match (lang, asked.kind) {
-        (Lang::Zh, ApprovalKind::Replay) => format!("待批准：重新推送 {letters} 条（{what}）"),
-        (Lang::En, ApprovalKind::Replay) => format!("Waits for approval: replay {letters} dead letters ({what})"),
-        (Lang::Zh, ApprovalKind::Sight) => format!("待批准：查看 {letters} 条完整信息（{what}）"),
-        (Lang::En, ApprovalKind::Sight) => format!("Waits for approval: see {letters} records in plain ({what})"),
+    let scope = scope.into_iter().flatten().collect::<Vec<_>>().join(" · ");
+    let count = thousands(request.letters);
+    match (lang, request.kind) {
+        (Lang::Zh, ApprovalKind::Replay) => format!("待批准：重新推送 {count} 条（{scope}）"),
+        (Lang::En, ApprovalKind::Replay) => format!("Awaiting approval: replay {count} dead letters ({scope})"),
+        (Lang::Zh, ApprovalKind::Sight) => format!("待批准：查看 {count} 条完整信息（{scope}）"),
+        (Lang::En, ApprovalKind::Sight) => format!("Awaiting approval: unmask {count} records ({scope})"),
     }
 }
 
@@ -233,37 +235,43 @@ pub(super) async fn approved(console: &Console, viewer: &Viewer, id: &str) -> Re
 }
 
 /// Handles `POST /console/requests`: approves or rejects a request.
-pub(in super::super) async fn decide(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    answer(&act.viewer, apply_decision(&console, &act).await)
+pub(in super::super) async fn decide(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    answer(&form.viewer, apply_decision(&console, &form).await)
 }
 
-async fn apply_decision(console: &Console, act: &SubmittedForm) -> Result<(), Fault> {
+async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
     let failed = |error: store::Error| error.fault();
-    let (store, id, me) = (&console.hub.store, act.fields.get("id"), act.viewer.name.as_str());
+    let (store, id, me) = (&console.hub.store, form.fields.get("id"), form.viewer.name.as_str());
     let sql = format!("SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'open', FALSE)");
     let rows = store.read(&sql, &[id.into()]).await.map_err(failed)?;
-    let asked = rows.first().and_then(|row| read(&act.viewer, row)).ok_or_else(not_waiting)?;
-    act.viewer.need(asked.kind.right())?;
-    let approve = act.fields.get("answer") == "approve";
-    if approve && asked.asked_by == me {
-        return Err(Fault::new(FOUR_EYES, "the one who asked cannot approve").hint("ask somebody else who has this right"));
+    let request = rows.first().and_then(|row| read(&form.viewer, row)).ok_or_else(not_waiting)?;
+    form.viewer.need(request.kind.right())?;
+    let approve = form.fields.get("answer") == "approve";
+    if approve && request.asked_by == me {
+        return Err(Fault::new(FOUR_EYES, "you cannot approve your own request").hint("ask another user who has this permission"));
     }
-    let is_replay = approve && asked.kind == ApprovalKind::Replay;
-    let letters = if is_replay { replayable_as_shown(console, &asked.filter, asked.letters).await? } else { Vec::new() };
+    let is_replay = approve && request.kind == ApprovalKind::Replay;
+    let dead_letters = if is_replay { replayable_as_shown(console, &request.filter, request.letters).await? } else { Vec::new() };
     let state = if approve { "approved" } else { "refused" };
     let second = if approve { format!("; approved by {me}") } else { String::new() };
-    let reason = format!("{}: {}{second}", asked.asked_by, asked.reason);
-    close(store, &console.hub.keys, [id, state, me], &letters, &reason).await
+    let reason = format!("{}: {}{second}", request.asked_by, request.reason);
+    close(store, &console.hub.keys, [id, state, me], &dead_letters, &reason).await
 }
 
 /// Returns the error for a request that is already decided or belongs to another division, without revealing which.
 fn not_waiting() -> Fault {
-    Fault::new(NOT_THERE, "no such request waits; it may have been decided")
+    Fault::new(NOT_THERE, "no such request is pending, and it may already have been decided")
 }
 
-/// Records a decision, writes it to the audit log and starts the replay of `letters`, all in one transaction. The request
+/// Records a decision, writes it to the audit log and starts the replay of `dead_letters`, all in one transaction. The request
 /// stays open if the replay cannot start.
-async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: &[String], reason: &str) -> Result<(), Fault> {
+async fn close(
+    store: &Store,
+    keys: &Keys,
+    [id, state, by]: [&str; 3],
+    dead_letters: &[String],
+    reason: &str,
+) -> Result<(), Fault> {
     let failed = |error: store::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;
     // Of two concurrent decisions, only the first succeeds.
@@ -276,10 +284,10 @@ async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: 
     let (system, dataset) = (login_log::SYSTEM.to_owned(), "request".to_owned());
     let entry = Entry { kind: ledger::Kind::Decided, event_id, system, bookdate, dataset, body };
     chain::append_shared(&keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
-    if letters.is_empty() {
+    if dead_letters.is_empty() {
         return tx.commit().await.map_err(failed);
     }
-    let (marked, rest) = replay::request_first(&mut tx, &keys.ledger, letters, reason).await.map_err(failed)?;
+    let (marked, rest) = replay::request_first(&mut tx, &keys.ledger, dead_letters, reason).await.map_err(failed)?;
     // Someone else has replayed or discarded them since they were counted.
     if marked == 0 {
         return Err(count_changed_error(0));
@@ -292,16 +300,16 @@ async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: 
 mod tests {
     use super::*;
 
-    /// A process that died between the two left a request approved and nothing on its way.
+    /// A crash between the two must not leave a request approved without a replay.
     #[tokio::test]
-    async fn a_request_is_approved_only_together_with_the_beginning_of_its_replay() {
+    async fn approval_and_the_start_of_its_replay_are_atomic() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let (keys, letters) = (Keys::dry_run(), ["a".to_owned()]);
+        let (keys, dead_letters) = (Keys::dry_run(), ["a".to_owned()]);
         let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
                    VALUES ('1', 'replay', '', 1, '', 'li', 0, 'open', '', 0)";
         store.write(sql, &[]).await.unwrap();
-        let approve = || close(&store, &keys, ["1", "approved", "wang"], &letters, "agreement signed");
+        let approve = || close(&store, &keys, ["1", "approved", "wang"], &dead_letters, "agreement signed");
         assert_eq!(approve().await.unwrap_err().code, count_changed_error(0).code);
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place) \
@@ -314,9 +322,8 @@ mod tests {
         assert!(crate::console::view::chinese_message(Lang::Zh, &late).is_some_and(|text| text.contains("已经批准或驳回")));
     }
 
-    /// It left no row in the ledger, and was gone from the page of who had asked.
     #[tokio::test]
-    async fn a_refusal_is_proven_and_told_to_who_asked() {
+    async fn rejection_is_audited_and_shown_to_the_requester() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         insert_request(&store, "li", (ApprovalKind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
@@ -324,14 +331,14 @@ mod tests {
         close(&store, &Keys::dry_run(), [&id, "refused", "wang"], &[], "li: agreement signed").await.unwrap();
         assert!(store.read("SELECT body FROM ledger", &[]).await.unwrap()[0].str(0).contains("request-refused"));
         let (parts, ()) = axum::http::Request::new(()).into_parts();
-        for (name, told) in [("li", 1), ("wang", 0)] {
+        for (name, notices) in [("li", 1), ("wang", 0)] {
             let viewer = Viewer { name: name.to_owned(), division: String::new(), ..Viewer::anonymous(&parts) };
-            assert_eq!(rejection_notices(&store, &viewer).await.unwrap().len(), told, "{name}");
+            assert_eq!(rejection_notices(&store, &viewer).await.unwrap().len(), notices, "{name}");
         }
     }
 
     #[tokio::test]
-    async fn a_form_that_is_sent_twice_asks_once() {
+    async fn double_submission_creates_one_request() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for by in ["li", "li", "wang"] {
@@ -340,9 +347,9 @@ mod tests {
         assert_eq!(store.read("SELECT id FROM console_request", &[]).await.unwrap().len(), 2);
     }
 
-    /// The oldest of the province were read, and a county saw none of its own.
+    /// A county must see its own requests, however many older ones other counties have.
     #[tokio::test]
-    async fn a_request_is_listed_behind_those_of_other_counties() {
+    async fn lists_a_request_behind_those_of_other_counties() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO console_request (id, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \

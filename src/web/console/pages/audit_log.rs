@@ -52,31 +52,32 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     viewer.need(Permission::Audit)?;
     let (lang, store) = (viewer.lang, &console.hub.store);
     let failed = |error: store::Error| error.fault();
-    let chosen = AuditFilter::read(store, fields).await.map_err(failed)?;
-    let (seen, sights_of) = rows(store, viewer, &chosen, 0).await.map_err(failed)?;
-    let (decided, decided_of) = rows(store, viewer, &chosen, 1).await.map_err(failed)?;
+    let filter = AuditFilter::read(store, fields).await.map_err(failed)?;
+    let (accesses, access_total) = rows(store, viewer, &filter, 0).await.map_err(failed)?;
+    let (decided, decision_total) = rows(store, viewer, &filter, 1).await.map_err(failed)?;
     let page = verified(console, lang, Page::new(lang.t("审计日志", "Audit log")));
     let day = |name: &'static str, label: &str| Input::day(name, label, fields.get(name));
     let inputs = vec![
         day("from", lang.t("开始日期", "From")),
         day("to", lang.t("结束日期", "To")),
-        Input::line("officer", lang.t("操作人（用户名）", "Officer, by the name of the account"), fields.get("officer")),
+        Input::line("officer", lang.t("操作人（用户名）", "Officer (account name)"), fields.get("officer")),
     ];
     let caption = lang.t("按日期和操作人查询", "By date and officer");
     let limit = lang.t(
         "控制台、命令行、登录和共享协议的记录各取最近 2,000 条（导出时 50,000 条），更早的请按日期查询。",
-        "Of the console, of commands, of logins and of agreements the newest 2,000 rows each are read, 50,000 for a file; older ones are found by their date.",
+        "The newest 2,000 rows each of console actions, commands, logins and agreements are read (50,000 for an export). \
+         Search by date for older ones.",
     );
     let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
-    let sights = seen.iter().map(|row| {
+    let access_rows = accesses.iter().map(|row| {
         let mut cells = access_row(lang, row.at, &row.body, &console.proof(lang, &row.proof));
         cells.insert(1, about(lang, row, viewer.wish.of(0).file));
         cells
     });
     let mut heads = access_headings(lang);
     heads.insert(1, lang.t("查看对象", "whom"));
-    let caption = lang.t("查阅记录（最近的在前）", "Who looked at what, the newest first");
-    let page = mark_paginated(lang, page.table(caption, &heads, sights.collect()), sights_of);
+    let caption = lang.t("查阅记录（最近的在前）", "Data access, newest first");
+    let page = mark_paginated(lang, page.table(caption, &heads, access_rows.collect()), access_total);
     let rows = decided.iter().map(|row| {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
         let about = decisions::target_suffix(console, lang, &row.system, &body);
@@ -87,36 +88,36 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         vec![format_timestamp(row.at).into(), decisions::decided_by(&body).into(), what.into(), reason.into(), proof]
     });
     let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
-    let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
-    let page = mark_paginated(lang, page.table(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect()), decided_of);
-    let page = logins_table(console, viewer, &chosen, page).await.map_err(failed)?;
-    let (changes, changes_of) = query::rows(store, viewer, &chosen, 3).await.map_err(failed)?;
-    Ok(mark_paginated(lang, agreement_changes::table(console, lang, page, &changes), changes_of))
+    let caption = lang.t("人工决定（最近的在前）", "Manual decisions, newest first");
+    let page = mark_paginated(lang, page.table(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect()), decision_total);
+    let page = logins_table(console, viewer, &filter, page).await.map_err(failed)?;
+    let (changes, change_total) = query::rows(store, viewer, &filter, 3).await.map_err(failed)?;
+    Ok(mark_paginated(lang, agreement_changes::table(console, lang, page, &changes), change_total))
 }
 
 /// Adds the table of logins, which is the page's third table.
-async fn logins_table(console: &Console, viewer: &Viewer, chosen: &AuditFilter, page: Page) -> Result<Page, store::Error> {
-    let (lang, (found, of)) = (viewer.lang, rows(&console.hub.store, viewer, chosen, 2).await?);
+async fn logins_table(console: &Console, viewer: &Viewer, filter: &AuditFilter, page: Page) -> Result<Page, store::Error> {
+    let (lang, (found, total)) = (viewer.lang, rows(&console.hub.store, viewer, filter, 2).await?);
     let row = |one: &AuditRow| {
         let [name, outcome] = login_audit::cells(lang, &one.body);
         vec![format_timestamp(one.at).into(), name, outcome, Cell::code(console.proof(lang, &one.proof))]
     };
     let heads: Vec<&str> = lang.t("时间|用户名|结果|凭证", "at|account|outcome|proof").split('|').collect();
-    let caption = lang.t("登录记录（最近的在前）", "Logins, the newest first");
-    Ok(mark_paginated(lang, page.table(caption, &heads, found.iter().map(row).collect()), of))
+    let caption = lang.t("登录记录（最近的在前）", "Logins, newest first");
+    Ok(mark_paginated(lang, page.table(caption, &heads, found.iter().map(row).collect()), total))
 }
 
-/// Marks the last table as one page of `of` rows in total, if the database paginated it.
-fn mark_paginated(lang: Lang, page: Page, of: Option<usize>) -> Page {
-    let finds = lang.t("筛选和排序限最近 2,000 条，更早的请按日期查询", "searched and sorted are the newest 2,000");
-    of.into_iter().fold(page, |page, rows| page.queried_in_database(Some(rows), &[], finds))
+/// Marks the last table as one page of `total` rows, if the database paginated it.
+fn mark_paginated(lang: Lang, page: Page, total: Option<usize>) -> Page {
+    let search_hint = lang.t("筛选和排序限最近 2,000 条，更早的请按日期查询", "search and sorting cover the newest 2,000 rows");
+    total.into_iter().fold(page, |page, rows| page.queried_in_database(Some(rows), &[], search_hint))
 }
 
 /// Adds the result of the latest ledger verification, and the button that starts one in the background.
 fn verified(console: &Console, lang: Lang, page: Page) -> Page {
     let last = console.verified.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let (look, text) = outcome(lang, last);
-    let page = page.note(look, text);
+    let (style, text) = outcome(lang, last);
+    let page = page.note(style, text);
     let button = lang.t("现在校验", "Verify now");
     page.with(Form::post(lang.t("防篡改校验", "Verification"), "/console/ledger".to_owned(), Vec::new(), button))
 }
@@ -129,28 +130,28 @@ fn outcome(lang: Lang, last: Option<LedgerCheckState>) -> (&'static str, String)
             ("", lang.t("防篡改校验：正在进行，请稍后刷新", "The ledger is being verified").to_owned())
         }
         (Some(LedgerCheckState::Failed(at, fault)), _) => {
-            let what = lang.t("防篡改校验：未能完成，请重试。", "The verification broke off, try it again: ");
+            let what = lang.t("防篡改校验：未能完成，请重试。", "The verification did not finish, try again: ");
             ("bad", format!("{what}{} ({})", error_text::describe_error(lang, None, &fault), format_timestamp(at)))
         }
         (Some(LedgerCheckState::Done(at, rows, 0)), Lang::Zh) => {
             ("good", format!("防篡改校验：通过。{} 条记录完整，未被修改（{}）", thousands(rows), format_timestamp(at)))
         }
         (Some(LedgerCheckState::Done(at, rows, 0)), Lang::En) => {
-            ("good", format!("{} rows are whole and unchanged ({})", thousands(rows), format_timestamp(at)))
+            ("good", format!("{} rows are intact and unchanged ({})", thousands(rows), format_timestamp(at)))
         }
         (Some(LedgerCheckState::Done(at, _, faults)), Lang::Zh) => {
             ("bad", format!("防篡改校验：未通过，{faults} 处记录被修改或缺失（{}）。请立即报告系统管理员", format_timestamp(at)))
         }
         (Some(LedgerCheckState::Done(at, _, faults)), Lang::En) => {
-            ("bad", format!("{faults} faults: rows were changed or removed ({})", format_timestamp(at)))
+            ("bad", format!("{faults} errors: rows were changed or removed ({})", format_timestamp(at)))
         }
     }
 }
 
 /// Handles `POST /console/ledger`: starts verifying the whole ledger in the background.
-pub(in super::super) async fn check(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    if let Err(fault) = act.viewer.need(Permission::Audit) {
-        return view::fault(&act.viewer, &fault);
+pub(in super::super) async fn check(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    if let Err(fault) = form.viewer.need(Permission::Audit) {
+        return view::fault(&form.viewer, &fault);
     }
     {
         let mut last = console.verified.lock().unwrap_or_else(PoisonError::into_inner);
@@ -206,21 +207,20 @@ pub(super) fn access_row(lang: Lang, at: i64, body: &str, proof: &str) -> Vec<Ce
 mod tests {
     use super::*;
 
-    /// Every row of the file said "a person", and none said which.
+    /// An export has no links, so it must include the person key.
     #[test]
-    fn the_file_of_the_log_says_who_was_seen() {
+    fn export_names_the_person_who_was_viewed() {
         let [event_id, kind, system, body, proof] = ["k1", "seen", "", r#"{"what":"citizen"}"#, ""].map(str::to_owned);
         let row = AuditRow { at: 0, event_id, kind, system, body, proof };
         assert_eq!([false, true].map(|is_file| about(Lang::Zh, &row, is_file).text), ["服务对象", "服务对象 k1"]);
     }
 
-    /// It looked as if nobody had pressed the button.
     #[test]
-    fn a_verification_that_broke_off_says_why() {
+    fn aborted_verification_shows_its_error() {
         let fault = Fault::new(crate::console::NOT_THERE, "no answer");
         for lang in [Lang::Zh, Lang::En] {
-            let (look, text) = outcome(lang, Some(LedgerCheckState::Failed(1, Box::new(fault.clone()))));
-            assert!(look == "bad" && text.contains(&fault.code.to_string()), "{text}");
+            let (style, text) = outcome(lang, Some(LedgerCheckState::Failed(1, Box::new(fault.clone()))));
+            assert!(style == "bad" && text.contains(&fault.code.to_string()), "{text}");
         }
     }
 }

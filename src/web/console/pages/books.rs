@@ -27,34 +27,34 @@ pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer:
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let page = async {
         let page = day(&console, viewer.lang, fields.get("date")).await?;
-        let glance = console.dashboard_snapshot().await?;
-        Ok(waiting(&console, viewer.lang, page, &glance))
+        let snapshot = console.dashboard_snapshot().await?;
+        Ok(waiting(&console, viewer.lang, page, &snapshot))
     };
     show(&viewer, page.await.map_err(|error: store::Error| error.fault()))
 }
 
 /// Adds the table of deliveries that count as delivered but have not been fetched yet.
-fn waiting(console: &Console, lang: Lang, page: Page, glance: &DashboardSnapshot) -> Page {
+fn waiting(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
     let row = |partner: &Partner| {
-        let fetch = glance.fetch.get(&partner.slug).filter(|fetch| fetch.waiting > 0)?;
-        let state = if fetch.ever { lang.t("待领取", "waits") } else { lang.t("从未领取", "never fetched anything") };
+        let pickup = snapshot.fetch.get(&partner.slug).filter(|pickup| pickup.waiting > 0)?;
+        let state = if pickup.ever { lang.t("待领取", "waits") } else { lang.t("从未领取", "never fetched anything") };
         let name = Cell::link(lang.t(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug));
-        let age = duration_cell(lang, (clock::millis() - fetch.since).max(0) / 1000);
-        Some(vec![name, state.into(), Cell::count(fetch.waiting), age])
+        let age = duration_cell(lang, (clock::millis() - pickup.since).max(0) / 1000);
+        Some(vec![name, state.into(), Cell::count(pickup.waiting), age])
     };
     let rows = console.hub.agreements.partners().iter().filter_map(row).collect();
     let heads =
         [lang.t("对接单位", "receiver"), lang.t("状态", "state"), lang.t("数量", "deliveries"), lang.t("最早", "the oldest")];
     let none = lang.t("已推送的数据均已被接收。", "Everything that was delivered has been received.");
-    let caption = lang.t("已推送、待领取（目前，全部日期）", "Delivered and not fetched yet, of all days");
+    let caption = lang.t("已推送、待领取（目前，全部日期）", "Delivered but not fetched yet (all days)");
     page.table_or(caption, &heads, rows, none)
 }
 
-async fn day(console: &Console, lang: Lang, asked: &str) -> Result<Page, store::Error> {
+async fn day(console: &Console, lang: Lang, requested: &str) -> Result<Page, store::Error> {
     let store = &console.hub.store;
     let days = store.read("SELECT bookdate FROM handed_over ORDER BY bookdate DESC LIMIT 1", &[]).await?;
     let newest = days.first().map_or_else(|| clock::iso_date(clock::today()), |row| row.text(0));
-    let date = if clock::parse_day(asked).is_some() { asked.to_owned() } else { newest };
+    let date = if clock::parse_day(requested).is_some() { requested.to_owned() } else { newest };
     let input = Input::day("date", lang.t("日期", "Day"), &date);
     let form = Form::get(lang.t("选择日期", "Choose a day"), "/console/books", vec![input], lang.t("查看", "Show"));
     let page = Page::new(&format!("{} {date}", lang.t("数据对账", "Reconciliation"))).with(form);
@@ -68,8 +68,8 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
     let lines = console.hub.recent.day(store, date, books::waiting(store).await?).await?;
     let gaps = lines.iter().filter(|line| line.gap != 0).count();
     let page = match gaps {
-        0 => page.note("good", lang.t("对账平衡", "The books balance")),
-        _ => page.note("bad", lang.t("对账不平，见差额一栏", "The books do not balance: see the column of gaps")),
+        0 => page.note("good", lang.t("对账平衡", "The reconciliation balances")),
+        _ => page.note("bad", lang.t("对账不平，见差额一栏", "The reconciliation does not balance: see the gap column")),
     };
     let heads = lang.t(
         "来源系统|已接收|已推送|校验未通过|待人工处理|已有新数据|重复数据|处理中|差额|已核销",
@@ -87,37 +87,37 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
 
 /// Adds the table of that day's verification queries per provider, where sent = answered + failed + expired + cancelled +
 /// open.
-async fn queries(store: &Store, roll: &ProviderRegistry, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
+async fn queries(store: &Store, providers: &ProviderRegistry, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
     let from = clock::beginning_of(date).unwrap_or(0);
     let to = from + clock::DAY_MS;
     let sql =
         "SELECT provider, state, COUNT(*) FROM verification_query WHERE sent_at >= $1 AND sent_at < $2 GROUP BY provider, state";
-    let mut asked: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
+    let mut by_provider: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
     for row in store.read(sql, &[from.into(), to.into()]).await? {
-        asked.entry(row.text(0)).or_default().insert(row.text(1), row.int(2));
+        by_provider.entry(row.text(0)).or_default().insert(row.text(1), row.int(2));
     }
     let row = |source: &ProviderConfig| {
         let none = BTreeMap::new();
-        let states = asked.get(source.code()).unwrap_or(&none);
+        let states = by_provider.get(source.code()).unwrap_or(&none);
         let of = |names: &[&str]| names.iter().filter_map(|name| states.get(*name)).sum::<i64>();
         let name = Cell::link(lang.t(&source.name, source.code()), format!("/console/partners/{}", source.partner));
         let open = of(&["CREATED", "SENT", "ACKED"]);
         let bad = of(&["FAILED", "EXPIRED"]);
-        let known = of(&["ANSWERED"]) + open + bad;
+        let accounted = of(&["ANSWERED"]) + open + bad;
         let all = states.values().sum::<i64>();
         vec![
             name,
             Cell::count(all),
             Cell::count(of(&["ANSWERED"])),
             Cell::error_count(bad),
-            Cell::count(all - known),
+            Cell::count(all - accounted),
             Cell::count(open),
         ]
     };
     let heads = lang
         .t("提供方|当日查询|已答复|失败与超时|其他|待答复", "provider|asked on that day|answered|failed or expired|other|open");
-    let rows = if asked.is_empty() { Vec::new() } else { roll.iter().map(row).collect() };
-    let none = lang.t("这一天没有发出查询。", "Nobody was asked on that day.");
+    let rows = if by_provider.is_empty() { Vec::new() } else { providers.iter().map(row).collect() };
+    let none = lang.t("这一天没有发出查询。", "No queries were sent on that day.");
     Ok(page.table_or(
         lang.t("按提供方：家庭经济状况核对", "By provider: verification"),
         &heads.split('|').collect::<Vec<_>>(),
@@ -151,9 +151,8 @@ mod tests {
     use super::*;
     use crate::console::view::Part;
 
-    /// The page said that nothing was settled, and had no word of the difference.
     #[tokio::test]
-    async fn a_difference_is_shown_where_the_hub_has_settled_nothing() {
+    async fn shows_a_difference_for_an_institution_without_settlements() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \

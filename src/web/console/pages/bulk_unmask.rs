@@ -38,19 +38,19 @@ const ALL: &str = "state IN ('parked', 'rejected', 'replaying', 'underway', 'rep
 
 /// Builds the form that requests unmasking of the dead letters that match `filter`.
 pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inputs: Vec<Input>) -> Result<Part, Fault> {
-    let fits = count_matching(console, filter).await?;
+    let count = count_matching(console, filter).await?;
     inputs.push(Input::reason(lang));
-    let number = thousands(fits);
-    let these = if fits == MOST { lang.t("最早的", "the oldest") } else { lang.t("这", "these") };
-    let caption = match (lang, fits > MAX_WITHOUT_APPROVAL) {
+    let number = thousands(count);
+    let these = if count == MOST { lang.t("最早的", "the oldest") } else { lang.t("这", "these") };
+    let caption = match (lang, count > MAX_WITHOUT_APPROVAL) {
         (Lang::Zh, false) => format!("查看这 {number} 条的完整信息"),
-        (Lang::En, false) => format!("See these {number} in plain"),
+        (Lang::En, false) => format!("Unmask these {number}"),
         (Lang::Zh, true) => format!("查看{these} {number} 条的完整信息（超过 {MAX_WITHOUT_APPROVAL} 条须由另一人批准）"),
         (Lang::En, true) => {
-            format!("See {these} {number} in plain (more than {MAX_WITHOUT_APPROVAL}: a second person must approve)")
+            format!("Unmask {these} {number} (more than {MAX_WITHOUT_APPROVAL}: a second person must approve)")
         }
     };
-    Ok(Form::post(&caption, "/console/sights".to_owned(), inputs, lang.t("查看完整信息", "See them in plain")))
+    Ok(Form::post(&caption, "/console/sights".to_owned(), inputs, lang.t("查看完整信息", "Show them unmasked")))
 }
 
 async fn count_matching(console: &Console, filter: &Filter) -> Result<i64, Fault> {
@@ -58,78 +58,80 @@ async fn count_matching(console: &Console, filter: &Filter) -> Result<i64, Fault
 }
 
 /// Handles `POST /console/sights`: unmasks a few dead letters, or files an approval request.
-pub(in super::super) async fn ask(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    match begin(&console, &act).await {
-        Ok(Some(page)) => show(&act.viewer, Ok(page)),
-        Ok(None) => answer(&act.viewer, Ok(())),
-        Err(fault) => answer(&act.viewer, Err(fault)),
+pub(in super::super) async fn ask(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    match begin(&console, &form).await {
+        Ok(Some(page)) => show(&form.viewer, Ok(page)),
+        Ok(None) => answer(&form.viewer, Ok(())),
+        Err(fault) => answer(&form.viewer, Err(fault)),
     }
 }
 
 /// Returns the unmasked page, or files an approval request and returns `None` if there are too many records.
-async fn begin(console: &Console, act: &SubmittedForm) -> Result<Option<Page>, Fault> {
-    act.viewer.need(Permission::Unmask)?;
-    let reason = redact_numbers(act.fields.reason()?);
-    let filter = filter(&act.viewer, &act.fields)?;
-    let fits = count_matching(console, &filter).await?;
-    if fits > MAX_WITHOUT_APPROVAL {
-        approvals::create_request(console, &act.viewer, (ApprovalKind::Sight, &filter, fits), &reason).await?;
+async fn begin(console: &Console, form: &SubmittedForm) -> Result<Option<Page>, Fault> {
+    form.viewer.need(Permission::Unmask)?;
+    let reason = redact_numbers(form.fields.reason()?);
+    let filter = filter(&form.viewer, &form.fields)?;
+    let count = count_matching(console, &filter).await?;
+    if count > MAX_WITHOUT_APPROVAL {
+        approvals::create_request(console, &form.viewer, (ApprovalKind::Sight, &filter, count), &reason).await?;
         return Ok(None);
     }
-    let letters = oldest(&console.hub.store, filter, MAX_WITHOUT_APPROVAL, i64::MAX).await?;
-    plain(console, &act.viewer, &letters, &reason).await.map(Some)
+    let dead_letters = oldest(&console.hub.store, filter, MAX_WITHOUT_APPROVAL, i64::MAX).await?;
+    plain(console, &form.viewer, &dead_letters, &reason).await.map(Some)
 }
 
 /// Handles `POST /console/sights/{id}`: shows the records of an approved request.
 pub(in super::super) async fn show_approved(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
-    act: SubmittedForm,
+    form: SubmittedForm,
 ) -> Response {
     let page = async {
-        act.viewer.need(Permission::Unmask)?;
-        let asked = approvals::approved(&console, &act.viewer, &id).await?;
+        form.viewer.need(Permission::Unmask)?;
+        let request = approvals::approved(&console, &form.viewer, &id).await?;
         // Dead letters that arrived after the request are not covered by the approval.
-        let letters = oldest(&console.hub.store, asked.filter, asked.letters, asked.asked_at).await?;
-        plain(&console, &act.viewer, &letters, &format!("{}; approved by {}", asked.reason, asked.decided_by)).await
+        let dead_letters = oldest(&console.hub.store, request.filter, request.letters, request.asked_at).await?;
+        plain(&console, &form.viewer, &dead_letters, &format!("{}; approved by {}", request.reason, request.decided_by)).await
     };
-    show(&act.viewer, page.await)
+    show(&form.viewer, page.await)
 }
 
-/// Loads up to `most` of the oldest dead letters created by the time `until`. Without the time limit, newer ones would move
-/// up as these are replayed or discarded.
-async fn oldest(store: &Store, filter: Filter, most: i64, until: i64) -> Result<Vec<Summary>, Fault> {
-    let mut letters = dead::list(store, &Filter { limit: most.min(MOST), ..filter }).await.map_err(|error| error.fault())?;
-    letters.retain(|letter| letter.at <= until);
-    Ok(letters)
+/// Loads up to `limit` of the oldest dead letters created by the time `until`. Without that cutoff, newer ones would move up as
+/// these are replayed or discarded.
+async fn oldest(store: &Store, filter: Filter, limit: i64, until: i64) -> Result<Vec<Summary>, Fault> {
+    let mut dead_letters =
+        dead::list(store, &Filter { limit: limit.min(MOST), ..filter }).await.map_err(|error| error.fault())?;
+    dead_letters.retain(|dead_letter| dead_letter.at <= until);
+    Ok(dead_letters)
 }
 
-async fn plain(console: &Console, viewer: &Viewer, letters: &[Summary], reason: &str) -> Result<Page, Fault> {
+async fn plain(console: &Console, viewer: &Viewer, dead_letters: &[Summary], reason: &str) -> Result<Page, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let sight = |letter: &Summary| (letter.event_id.clone(), letter.system.clone(), letter.dataset.clone());
-    let about: Vec<_> = letters.iter().map(sight).collect();
-    let sights = about.iter().map(|(about, system, dataset)| DataAccess { what: "record", about, system, dataset });
-    console.audit_access(viewer, &sights.collect::<Vec<_>>(), reason).await?;
-    let ids = json_ids(letters.iter().map(|letter| letter.id.as_str()));
+    let identity =
+        |dead_letter: &Summary| (dead_letter.event_id.clone(), dead_letter.system.clone(), dead_letter.dataset.clone());
+    let about: Vec<_> = dead_letters.iter().map(identity).collect();
+    let accesses = about.iter().map(|(about, system, dataset)| DataAccess { what: "record", about, system, dataset });
+    console.audit_access(viewer, &accesses.collect::<Vec<_>>(), reason).await?;
+    let ids = json_ids(dead_letters.iter().map(|dead_letter| dead_letter.id.as_str()));
     let rows = store.read("SELECT id, body FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids.into()]).await;
     let rows = rows.map_err(|error| error.fault())?;
     let body = |id: &str| rows.iter().find(|row| row.text(0) == id).and_then(|row| console.hub.keys.open(&row.text(1)));
-    let row = |letter: &Summary| {
-        let found: Vec<Fault> = serde_json::from_value(letter.faults.clone()).unwrap_or_default();
-        let schema = console.hub.registry.latest(&letter.dataset.as_str().into());
+    let row = |dead_letter: &Summary| {
+        let found: Vec<Fault> = serde_json::from_value(dead_letter.faults.clone()).unwrap_or_default();
+        let schema = console.hub.registry.latest(&dead_letter.dataset.as_str().into());
         let faults = found.iter().map(|fault| error_text::describe_error(lang, schema, fault)).collect::<Vec<_>>().join("；");
-        let said = body(&letter.id).map(|bytes| content(console, lang, &bytes)).unwrap_or_default();
+        let text = body(&dead_letter.id).map(|bytes| content(console, lang, &bytes)).unwrap_or_default();
         vec![
-            Cell::link(lang.t("查看", &letter.event_id), format!("/console/records/{}", letter.event_id)),
+            Cell::link(lang.t("查看", &dead_letter.event_id), format!("/console/records/{}", dead_letter.event_id)),
             faults.into(),
-            said.into(),
+            text.into(),
         ]
     };
     let heads = [lang.t("记录", "record"), lang.t("原因", "faults"), lang.t("内容", "content")];
-    let note =
-        lang.t("以下为完整信息，每一条的查看均已记入审计日志。", "In plain; that you saw each of them stands in the ledger.");
-    let caption = lang.t("同类异常数据的完整信息", "Records of one kind in plain");
-    Ok(Page::new(caption).note("good", note).table(caption, &heads, letters.iter().map(row).collect()))
+    let note = lang
+        .t("以下为完整信息，每一条的查看均已记入审计日志。", "Shown unmasked. Your access to each record is in the audit log.");
+    let caption = lang.t("同类异常数据的完整信息", "Unmasked dead letters of one kind");
+    Ok(Page::new(caption).note("good", note).table(caption, &heads, dead_letters.iter().map(row).collect()))
 }
 
 /// Formats a dead letter's body as one line. Field names come from the schema if the body is a valid event.
@@ -138,12 +140,12 @@ fn content(console: &Console, lang: Lang, bytes: &[u8]) -> String {
         Ok(event) => (event.data.record.clone(), console.hub.registry.latest(&event.dataset())),
         Err(_) => (serde_json::from_slice(bytes).unwrap_or_else(|_| Value::from(String::from_utf8_lossy(bytes))), None),
     };
-    let mut said = Vec::new();
+    let mut fields = Vec::new();
     leaves(&record, "", &mut |pointer, value| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        said.push(format!("{} {text}", name(lang, schema, pointer)));
+        fields.push(format!("{} {text}", name(lang, schema, pointer)));
     });
-    said.join("; ")
+    fields.join("; ")
 }
 
 /// Calls `each` for every non-null leaf value with its JSON pointer. List items share the segment `*`.
@@ -161,7 +163,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_came_after_the_request_does_not_move_up() {
+    async fn approval_excludes_dead_letters_created_after_the_request() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
@@ -171,7 +173,7 @@ mod tests {
             store.write(sql, &[id.into(), state.into(), at.into()]).await.unwrap();
         }
         let filter = Filter { state: Some("rejected".to_owned()), ..Filter::default() };
-        let letters = oldest(&store, filter, 2, 2).await.unwrap();
-        assert_eq!(letters.iter().map(|letter| letter.id.as_str()).collect::<Vec<_>>(), ["approved"]);
+        let dead_letters = oldest(&store, filter, 2, 2).await.unwrap();
+        assert_eq!(dead_letters.iter().map(|letter| letter.id.as_str()).collect::<Vec<_>>(), ["approved"]);
     }
 }

@@ -30,8 +30,8 @@ use store::{
     ledger::{self, line::LedgerRow},
 };
 
-/// Limits of one listing. It stops after about `MOST` decisions province-wide, since each needs a division lookup, or after
-/// `PAGES` ledger pages of `LINES` rows.
+/// Limits of one listing. It stops after about `MAX_DECISIONS` decisions province-wide, since each needs a division lookup, or
+/// after `PAGES` ledger pages of `LINES` rows.
 const MOST: usize = 250;
 const PAGES: usize = 40;
 const LINES: i64 = 500;
@@ -79,8 +79,8 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
         let Some((what, href)) = decision_link(lang, &body) else { continue };
         let persons: Vec<&str> = body["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         // Other links open the first person or a review task of one division, so only the first person is checked.
-        let asked = if href.starts_with("/console/changes/") { persons.len() } else { persons.len().min(1) };
-        if viewer.division.is_empty() || any_in_scope(console, viewer, &persons[..asked]).await? {
+        let checked = if href.starts_with("/console/changes/") { persons.len() } else { persons.len().min(1) };
+        if viewer.division.is_empty() || any_in_scope(console, viewer, &persons[..checked]).await? {
             let reason = body["reason"].as_str().unwrap_or_default();
             shown.push(vec![
                 format_timestamp(row.at).into(),
@@ -92,10 +92,10 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
     }
     let heads = [lang.t("时间", "at"), lang.t("决定", "what"), lang.t("经办人和理由", "by whom and why"), lang.t("操作", "more")];
     let none = match (before, older) {
-        (i64::MAX, None) => lang.t("还没有人工合并或拆分。", "Nobody has merged or split anybody yet."),
-        _ => lang.t("本页没有人工合并或拆分。", "No merge or split is on this page."),
+        (i64::MAX, None) => lang.t("还没有人工合并或拆分。", "There are no manual merges or splits yet."),
+        _ => lang.t("本页没有人工合并或拆分。", "There are no merges or splits on this page."),
     };
-    let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
+    let caption = lang.t("人工决定（最近的在前）", "Manual decisions, newest first");
     let page = Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, shown, none);
     let Some(older) = older else { return Ok(page) };
     let text = lang.t("更早的决定", "Older decisions").to_owned();
@@ -107,13 +107,13 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
 fn decision_link(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
     let are_two = body["persons"][0] != body["persons"][1];
     let is_claim = are_two && body["about"] == "number-held-by-other-name";
-    let question = || format!("/console/reviews/{}", body["review"].as_str().unwrap_or_default());
+    let review_url = || format!("/console/reviews/{}", body["review"].as_str().unwrap_or_default());
     let what = match body["decision"].as_str()? {
-        "corrected" if is_claim => return Some((lang.t("证件号转移", "number given over"), question())),
-        "rejected" if is_claim => return Some((lang.t("认定为非同一人", "two persons"), question())),
+        "corrected" if is_claim => return Some((lang.t("证件号转移", "ID number reassigned"), review_url())),
+        "rejected" if is_claim => return Some((lang.t("认定为非同一人", "different persons"), review_url())),
         "merged" | "accepted" | "corrected" if are_two => lang.t("合并", "merged"),
         "split" => lang.t("拆分", "split"),
-        "undone" => lang.t("撤销", "taken back"),
+        "undone" => lang.t("撤销", "undone"),
         _ => return None,
     };
     let href = match body["change"].as_str() {
@@ -130,7 +130,7 @@ async fn of_person(console: &Console, viewer: &Viewer, key: &str) -> Result<Page
     let lang = viewer.lang;
     let changes = console.stewardship()?.index.changes(&key.into()).await.map_err(|error| error.fault())?;
     let row = |change: &Change| {
-        let state = if change.undone.is_empty() { lang.t("有效", "stands") } else { lang.t("已撤销", "taken back") };
+        let state = if change.undone.is_empty() { lang.t("有效", "stands") } else { lang.t("已撤销", "undone") };
         vec![
             format_timestamp(change.at).into(),
             change_label(lang, change).into(),
@@ -139,16 +139,16 @@ async fn of_person(console: &Console, viewer: &Viewer, key: &str) -> Result<Page
         ]
     };
     let heads = [lang.t("时间", "at"), lang.t("事项", "what"), lang.t("状态", "state"), lang.t("操作", "more")];
-    let none = lang.t("该人员没有合并或拆分记录。", "Nothing was merged into or split off this person.");
-    let caption = lang.t("该人员的合并与拆分", "Of this person");
+    let none = lang.t("该人员没有合并或拆分记录。", "This person has no merges or splits.");
+    let caption = lang.t("该人员的合并与拆分", "Merges and splits of this person");
     Ok(Page::new(lang.t("合并与拆分", "Merges and splits")).table_or(caption, &heads, changes.iter().map(row).collect(), none))
 }
 
 fn change_label(lang: Lang, change: &Change) -> &'static str {
     if change.is_merge() {
-        lang.t("两人合并为一人", "two became one")
+        lang.t("两人合并为一人", "two persons merged")
     } else {
-        lang.t("一人拆分为两人", "one became two")
+        lang.t("一人拆分为两人", "one person split")
     }
 }
 
@@ -177,13 +177,13 @@ pub(in super::super) async fn one(State(console): State<Arc<Console>>, viewer: V
 /// Builds the detail page: both persons, the decision and its reason, and the undo form unless later decisions depend on it.
 async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fault> {
     viewer.need(Permission::Decide)?;
-    let (lang, desk) = (viewer.lang, console.stewardship()?);
+    let (lang, service) = (viewer.lang, console.stewardship()?);
     let failed = |error: store::Error| error.fault();
-    let change = desk.index.change(id).await?;
+    let change = service.index.change(id).await?;
     check(console, viewer, &[change.person_key.as_str(), change.other_key.as_str()]).await?;
-    let reason = desk.reason_of(&change).await.map_err(failed)?;
-    let by = reason.unwrap_or_else(|| lang.t("系统根据数据自动判定", "by evidence").to_owned());
-    let state = if change.undone.is_empty() { lang.t("有效", "stands") } else { lang.t("已撤销", "taken back") };
+    let reason = service.reason_of(&change).await.map_err(failed)?;
+    let by = reason.unwrap_or_else(|| lang.t("系统根据数据自动判定", "automatic, based on the data").to_owned());
+    let state = if change.undone.is_empty() { lang.t("有效", "stands") } else { lang.t("已撤销", "undone") };
     let page = Page::new(lang.t("合并与拆分", "Merges and splits"))
         .pairs(
             change_label(lang, &change),
@@ -206,7 +206,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
 async fn add_undo_section(console: &Console, lang: Lang, page: Page, change: &Change) -> Result<Page, Fault> {
     if !change.undone.is_empty() {
         return Ok(page.with(view::Part::Link {
-            text: lang.t("查看撤销记录", "What took it back").to_owned(),
+            text: lang.t("查看撤销记录", "Show the undo").to_owned(),
             href: change_url(&change.undone),
         }));
     }
@@ -215,19 +215,20 @@ async fn add_undo_section(console: &Console, lang: Lang, page: Page, change: &Ch
             "",
             lang.t(
                 "一条记录被系统改归另一人；如有误，请联系平台运维人员拆分该记录。",
-                "A record found its own person; if that is wrong, an operator splits it off with `civilhub identity split`.",
+                "A record was automatically reassigned to another person. If that is wrong, an operator can split it off \
+                 with `civilhub identity split`.",
             ),
         ));
     }
     let later = console.stewardship()?.index.dependent_changes(change).await.map_err(|error| error.fault())?;
     if !later.is_empty() {
         let note =
-            lang.t("之后还有以下决定与这两人有关，须先撤销：", "Later decisions rest on this one and are taken back first:");
+            lang.t("之后还有以下决定与这两人有关，须先撤销：", "Later decisions depend on this one and must be undone first:");
         let row = |later: &Change| {
             vec![
                 format_timestamp(later.at).into(),
                 change_label(lang, later).into(),
-                Cell::link(lang.t("去撤销", "Take it back"), change_url(&later.id)),
+                Cell::link(lang.t("去撤销", "Undo"), change_url(&later.id)),
             ]
         };
         let heads = [lang.t("时间", "at"), lang.t("事项", "what"), lang.t("操作", "more")];
@@ -241,13 +242,16 @@ async fn add_undo_section(console: &Console, lang: Lang, page: Page, change: &Ch
         true => (
             lang.t(
                 "撤销合并：两人恢复为两个人，并通知收到过合并通知的单位",
-                "Take the merge back: whoever was told of it is told",
+                "Undo the merge. Receivers that were notified of it are notified again",
             ),
-            lang.t("撤销合并", "Take the merge back"),
+            lang.t("撤销合并", "Undo the merge"),
         ),
         false => (
-            lang.t("撤销拆分：两人恢复为一人，并通知收到过拆分通知的单位", "Take the split back: whoever was told of it is told"),
-            lang.t("撤销拆分", "Take the split back"),
+            lang.t(
+                "撤销拆分：两人恢复为一人，并通知收到过拆分通知的单位",
+                "Undo the split. Receivers that were notified of it are notified again",
+            ),
+            lang.t("撤销拆分", "Undo the split"),
         ),
     };
     Ok(page.with(Form::post(caption, change_url(&change.id), vec![Input::reason(lang)], button)))
@@ -261,7 +265,7 @@ async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<V
         (index.person(&change.person_key).await.map_err(failed)?, index.person(&change.other_key).await.map_err(failed)?);
     let (Some(one), Some(other)) = (one, other) else { return Err(not_found()) };
     let row = |key: &PersonKey, records: Vec<&SourceRecord>| {
-        let mut names: Vec<String> = records.iter().filter_map(|filed| filed.said.get("name").map(mask)).collect();
+        let mut names: Vec<String> = records.iter().filter_map(|record| record.said.get("name").map(mask)).collect();
         names.sort();
         names.dedup();
         let names = if names.is_empty() { lang.t("无姓名", "no name").to_owned() } else { names.join("、") };
@@ -271,29 +275,29 @@ async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<V
         return Ok(vec![row(&one.key, one.records.iter().collect()), row(&other.key, other.records.iter().collect())]);
     }
     // They are one person now. Separate the records using the merge log, or else by the key that each record first had.
-    let noted = index.joined_records(change).await.map_err(failed)?;
-    let (theirs, own): (Vec<&SourceRecord>, Vec<&SourceRecord>) = one.records.iter().partition(|filed| {
-        if noted.is_empty() { filed.first_key == change.other_key.as_str() } else { noted.contains(&filed.id) }
+    let joined = index.joined_records(change).await.map_err(failed)?;
+    let (second, first): (Vec<&SourceRecord>, Vec<&SourceRecord>) = one.records.iter().partition(|record| {
+        if joined.is_empty() { record.first_key == change.other_key.as_str() } else { joined.contains(&record.id) }
     });
-    Ok(vec![row(&change.person_key, own), row(&change.other_key, theirs)])
+    Ok(vec![row(&change.person_key, first), row(&change.other_key, second)])
 }
 
 /// Handles `POST /console/changes/{id}`: undoes a merge or split.
-pub(in super::super) async fn undo(State(console): State<Arc<Console>>, Path(id): Path<String>, act: SubmittedForm) -> Response {
-    match undo_change(&console, &act, &id).await {
+pub(in super::super) async fn undo(State(console): State<Arc<Console>>, Path(id): Path<String>, form: SubmittedForm) -> Response {
+    match undo_change(&console, &form, &id).await {
         Ok(done) => Redirect::to(&change_url(&done)).into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&form.viewer, &fault),
     }
 }
 
-async fn undo_change(console: &Console, act: &SubmittedForm, id: &str) -> Result<String, Fault> {
-    act.viewer.need(Permission::Decide)?;
-    let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
-    let desk = console.stewardship()?;
-    let change = desk.index.change(id).await?;
-    check(console, &act.viewer, &[change.person_key.as_str(), change.other_key.as_str()]).await?;
-    let _turn = console.writing.lock().await;
-    Ok(desk.undo(id, &reason).await?.change)
+async fn undo_change(console: &Console, form: &SubmittedForm, id: &str) -> Result<String, Fault> {
+    form.viewer.need(Permission::Decide)?;
+    let reason = format!("{}: {}", form.viewer.name, form.fields.reason()?);
+    let service = console.stewardship()?;
+    let change = service.index.change(id).await?;
+    check(console, &form.viewer, &[change.person_key.as_str(), change.other_key.as_str()]).await?;
+    let _guard = console.writing.lock().await;
+    Ok(service.undo(id, &reason).await?.change)
 }
 
 #[cfg(test)]
@@ -302,9 +306,9 @@ mod tests {
 
     use super::*;
 
-    /// No page led to a closed question, where a number is given over or back.
+    /// No other page links to a closed review task, where an ID number can be reassigned.
     #[test]
-    fn a_decision_about_a_number_leads_to_its_question() {
+    fn id_number_decision_links_to_its_review_task() {
         let href = |decision: &str, about: &str| {
             let body = json!({ "decision": decision, "about": about, "review": "1", "persons": ["a", "b"], "change": "" });
             decision_link(Lang::Zh, &body).map(|(_, href)| href)
@@ -315,9 +319,9 @@ mod tests {
         assert_eq!(href("rejected", "uncertain-match"), None);
     }
 
-    /// The last 500 lines of the province were all that a county could find its own in.
+    /// Paging must reach decisions beyond the newest 500 ledger rows.
     #[tokio::test]
-    async fn every_decision_is_on_one_page() {
+    async fn paging_lists_every_decision_once() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \

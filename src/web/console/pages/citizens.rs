@@ -28,7 +28,7 @@ use store::{Store, dead::json_ids};
 /// The not-found message. It explains the search format, so that a user who typed only a name does not conclude that the
 /// person is unknown.
 const NOT_FOUND_MESSAGE: &str =
-    "nobody in your divisions is found by that; give a whole identity number, or a name with its last four characters";
+    "no matching person in your divisions: enter a full identity number, or a name and the number's last four characters";
 /// Maximum number of same-name persons listed. Each one causes an audit log entry.
 const NAMESAKES: usize = 20;
 /// Number of trailing ID number characters required with a name.
@@ -38,11 +38,11 @@ const EVENTS: usize = 1_000;
 
 /// Splits a search term into a name and the end of an ID number. Accepts `王芳0053`, `王芳 005X`, and `王芳＋0053` as suggested in
 /// the page header.
-pub(super) fn parse_name_and_suffix(word: &str) -> Option<(String, String)> {
-    let word = compact_upper(&normalize_input(word), 80);
-    let count = word.chars().count();
-    let split = word.char_indices().nth(count.checked_sub(ID_SUFFIX_LEN)?)?.0;
-    let (name, end) = word.split_at(split);
+pub(super) fn parse_name_and_suffix(term: &str) -> Option<(String, String)> {
+    let term = compact_upper(&normalize_input(term), 80);
+    let count = term.chars().count();
+    let split = term.char_indices().nth(count.checked_sub(ID_SUFFIX_LEN)?)?.0;
+    let (name, end) = term.split_at(split);
     let end = end.replace(X_LOOKALIKES, "X");
     let name = name.trim_end_matches(['+', ',', '、', '/', ':', ';']);
     let digits = end.bytes().take(ID_SUFFIX_LEN - 1).all(|byte| byte.is_ascii_digit());
@@ -71,28 +71,29 @@ pub(in super::super) async fn citizen(
     show(&viewer, page)
 }
 
-/// Builds the person search form, prefilled with `word`.
-pub(super) fn search_page(viewer: &Viewer, word: &str) -> Result<Page, Fault> {
+/// Builds the person search form, prefilled with `term`.
+pub(super) fn search_page(viewer: &Viewer, term: &str) -> Result<Page, Fault> {
     viewer.need(Permission::Unmask)?;
     let lang = viewer.lang;
-    let label = lang.t("身份证号，或姓名和证件号后四位（如：王芳0053）", "Identity number, or name and its last four characters");
-    let inputs = vec![Input::line("who", label, word), Input::reason(lang)];
+    let label = lang
+        .t("身份证号，或姓名和证件号后四位（如：王芳0053）", "Identity number, or name and the number's last four characters");
+    let inputs = vec![Input::line("who", label, term), Input::reason(lang)];
     let form =
         Form::post(lang.t("查询服务对象", "Find a person"), "/console/citizens".to_owned(), inputs, lang.t("查询", "Find"));
     let note = lang.t(
         "只能查询本行政区划内的服务对象；每次查询连同理由记入审计日志。",
-        "Only persons of your division; each look stands in the audit log.",
+        "You can find only persons in your division. Each search is written to the audit log.",
     );
-    Ok(Page::new(lang.t("服务对象档案", "File of a person")).note("", note).with(form))
+    Ok(Page::new(lang.t("服务对象档案", "Citizen file")).note("", note).with(form))
 }
 
 /// Handles `POST /console/citizens`: searches for a person or unmasks a file. Both need a reason.
-pub(in super::super) async fn unmask_citizen(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    show(&act.viewer, search_or_unmask(&console, &act).await)
+pub(in super::super) async fn unmask_citizen(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    show(&form.viewer, search_or_unmask(&console, &form).await)
 }
 
-async fn search_or_unmask(console: &Console, act: &SubmittedForm) -> Result<Page, Fault> {
-    let (viewer, fields) = (&act.viewer, &act.fields);
+async fn search_or_unmask(console: &Console, form: &SubmittedForm) -> Result<Page, Fault> {
+    let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Unmask)?;
     let reason = fields.reason()?;
     if let Some(key) = fields.non_empty("key") {
@@ -104,40 +105,40 @@ async fn search_or_unmask(console: &Console, act: &SubmittedForm) -> Result<Page
         Some((name, end)) => index.by_name(&name, &end).await.map_err(failed)?,
         None => index.by_number(who).await.map_err(failed)?.into_iter().collect(),
     };
-    let (mut seen, mut is_cut) = (Vec::new(), i64::try_from(keys.len()) == Ok(StoreIndex::MOST_NAMESAKES));
+    let (mut visible, mut is_truncated) = (Vec::new(), i64::try_from(keys.len()) == Ok(StoreIndex::MOST_NAMESAKES));
     for key in keys {
         let all = keys_of(&console.hub.store, key.as_str()).await.map_err(failed)?;
         if !in_scope(console, viewer, &all).await.map_err(failed)? {
             continue;
         }
-        if seen.len() == NAMESAKES {
-            is_cut = true;
+        if visible.len() == NAMESAKES {
+            is_truncated = true;
             break;
         }
-        seen.push(key);
+        visible.push(key);
     }
     let more = viewer
         .lang
-        .t("符合的人员较多，未能全部列出，请按身份证号查询。", "More persons fit than are listed: ask by the identity number.");
-    let told = |page: Page| if is_cut { page.note("", more) } else { page };
-    match seen.as_slice() {
+        .t("符合的人员较多，未能全部列出，请按身份证号查询。", "More persons match than are listed. Search by identity number.");
+    let with_notice = |page: Page| if is_truncated { page.note("", more) } else { page };
+    match visible.as_slice() {
         // A search without a result is audited too.
         [] => {
-            let sight = DataAccess { what: "citizen", about: "", system: people::stewardship::SYSTEM, dataset: "person" };
-            console.audit_access(viewer, &[sight], reason).await?;
-            if is_cut { search_page(viewer, "").map(told) } else { Err(Fault::new(NOT_THERE, NOT_FOUND_MESSAGE)) }
+            let access = DataAccess { what: "citizen", about: "", system: people::stewardship::SYSTEM, dataset: "person" };
+            console.audit_access(viewer, &[access], reason).await?;
+            if is_truncated { search_page(viewer, "").map(with_notice) } else { Err(Fault::new(NOT_THERE, NOT_FOUND_MESSAGE)) }
         }
-        [one] if !is_cut => file(console, viewer, one.as_str(), Some(reason)).await,
-        many => namesakes_page(console, viewer, many, reason).await.map(told),
+        [one] if !is_truncated => file(console, viewer, one.as_str(), Some(reason)).await,
+        many => namesakes_page(console, viewer, many, reason).await.map(with_notice),
     }
 }
 
 /// Builds the page for choosing between several matching persons, and audits each of them.
 async fn namesakes_page(console: &Console, viewer: &Viewer, keys: &[PersonKey], reason: &str) -> Result<Page, Fault> {
     let (lang, keys): (Lang, Vec<&str>) = (viewer.lang, keys.iter().map(PersonKey::as_str).collect());
-    let sights =
+    let accesses =
         keys.iter().map(|about| DataAccess { what: "citizen", about, system: people::stewardship::SYSTEM, dataset: "person" });
-    console.audit_access(viewer, &sights.collect::<Vec<_>>(), reason).await?;
+    console.audit_access(viewer, &accesses.collect::<Vec<_>>(), reason).await?;
     let names = console.stewardship()?.index.masked_names(keys.iter().copied()).await.map_err(|error| error.fault())?;
     let row = |key: &&str| {
         vec![
@@ -146,8 +147,8 @@ async fn namesakes_page(console: &Console, viewer: &Viewer, keys: &[PersonKey], 
         ]
     };
     let heads = [lang.t("姓名", "name"), lang.t("操作", "open")];
-    let caption = lang.t("有多人符合，请选择", "Several persons fit");
-    Ok(Page::new(lang.t("服务对象档案", "File of a person")).table(caption, &heads, keys.iter().map(row).collect()))
+    let caption = lang.t("有多人符合，请选择", "Several persons match");
+    Ok(Page::new(lang.t("服务对象档案", "Citizen file")).table(caption, &heads, keys.iter().map(row).collect()))
 }
 
 async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str>) -> Result<Page, Fault> {
@@ -158,8 +159,8 @@ async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str
         return Err(not_found());
     }
     if let Some(reason) = reason {
-        let sight = DataAccess { what: "citizen", about: key, system: people::stewardship::SYSTEM, dataset: "person" };
-        console.audit_access(viewer, &[sight], reason).await?;
+        let access = DataAccess { what: "citizen", about: key, system: people::stewardship::SYSTEM, dataset: "person" };
+        console.audit_access(viewer, &[access], reason).await?;
     }
     let citizen = console.stewardship()?.citizen(&key.into(), reason.is_some()).await?;
     // Audit the masked view too, because it still reveals the person's benefits.
@@ -176,16 +177,16 @@ async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str
         ("who", "基本信息", "Who"),
         ("gets", "待遇", "Benefits"),
         ("shared", "数据共享记录", "Shared with"),
-        ("seen", "查阅记录", "Who looked"),
+        ("seen", "查阅记录", "Access history"),
         ("fixes", "数据更正", "Corrections"),
     ];
     let tabs = tabs.map(|(anchor, zh, en)| (lang.t(zh, en).to_owned(), format!("#{anchor}")));
-    let mut page = Page::new(lang.t("服务对象档案", "File of a person"));
+    let mut page = Page::new(lang.t("服务对象档案", "Citizen file"));
     page = match reason {
         Some(_) => page
-            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "In plain; that you saw it stands in the ledger.")),
+            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log.")),
         None => {
-            let caption = lang.t("查看完整信息", "See it in plain");
+            let caption = lang.t("查看完整信息", "Show unmasked");
             page.with(Form::post(
                 caption,
                 "/console/citizens".to_owned(),
@@ -216,14 +217,14 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
     has_a_record(&console.hub.store, keys, |division| viewer.sees(division)).await
 }
 
-/// Returns whether any event of the person has a division that satisfies `is_of`. All events are checked, because after a
+/// Returns whether any event of the person has a division that satisfies `is_visible`. All events are checked, because after a
 /// move only the latest may belong to the new county.
-async fn has_a_record(store: &Store, keys: &str, is_of: impl Fn(&str) -> bool) -> Result<bool, store::Error> {
+async fn has_a_record(store: &Store, keys: &str, is_visible: impl Fn(&str) -> bool) -> Result<bool, store::Error> {
     let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})";
     let rows = store.read(sql, &[keys.into()]).await?;
     for page in rows.chunks(EVENTS) {
         let events: Vec<&str> = page.iter().map(|row| row.str(0)).collect();
-        if divisions(store, &events).await?.values().any(|division| is_of(division)) {
+        if divisions(store, &events).await?.values().any(|division| is_visible(division)) {
             return Ok(true);
         }
     }
@@ -234,9 +235,9 @@ async fn has_a_record(store: &Store, keys: &str, is_of: impl Fn(&str) -> bool) -
 mod tests {
     use super::*;
 
-    /// Only the first thousand were looked at, and her new county was told that she is not there.
+    /// Events beyond the first page count too, or the new county of a person who moved could not find them.
     #[tokio::test]
-    async fn a_person_is_of_the_division_of_the_last_of_many_events() {
+    async fn division_check_covers_events_beyond_the_first_page() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let named = "INSERT INTO person_event (person_key, event_id) SELECT 'her', value ->> 0 FROM {rows}";
@@ -245,27 +246,27 @@ mod tests {
                         VALUES ('records.0', 1, 1, 'received', $1, '', '', '', $2, '')";
         store.write(received, &[format!("e{EVENTS:05}").into(), r#"{"division":"220104"}"#.into()]).await.unwrap();
         let keys = keys_of(&store, "her").await.unwrap();
-        for (county, is_hers) in [("220104", true), ("220105", false)] {
-            assert_eq!(has_a_record(&store, &keys, |division| division == county).await.unwrap(), is_hers, "{county}");
+        for (county, expected) in [("220104", true), ("220105", false)] {
+            assert_eq!(has_a_record(&store, &keys, |division| division == county).await.unwrap(), expected, "{county}");
         }
     }
 
     #[test]
-    fn a_name_with_the_end_of_a_number_is_known() {
-        let found = |word: &str| parse_name_and_suffix(word).map(|(name, end)| format!("{name}|{end}"));
+    fn parses_a_name_with_an_id_number_suffix() {
+        let found = |term: &str| parse_name_and_suffix(term).map(|(name, end)| format!("{name}|{end}"));
         assert_eq!(found("王芳0053").as_deref(), Some("王芳|0053"));
         assert_eq!(found(" 阿不都·热合曼 ００５x").as_deref(), Some("阿不都·热合曼|005X"));
-        for word in
+        for term in
             ["王芳＋005X", "王芳，005x", "王芳、005×", "王芳005X\u{200b}", "王芳\u{202d}005\u{2169}\u{202c}", "王芳005\u{425}"]
         {
-            assert_eq!(found(word).as_deref(), Some("王芳|005X"), "{word}");
+            assert_eq!(found(term).as_deref(), Some("王芳|005X"), "{term}");
         }
         assert!(
             view::chinese_message(Lang::Zh, &Fault::new(NOT_THERE, NOT_FOUND_MESSAGE))
                 .is_some_and(|text| text.contains("只输入姓名"))
         );
-        for word in ["王芳", "王＋0053", "0053", "HD2017062000000001", "王0053", "220171197001010053", "王芳00-3", ""] {
-            assert_eq!(found(word), None, "{word}");
+        for term in ["王芳", "王＋0053", "0053", "HD2017062000000001", "王0053", "220171197001010053", "王芳00-3", ""] {
+            assert_eq!(found(term), None, "{term}");
         }
     }
 }

@@ -10,8 +10,8 @@ use super::super::{
 
 /// Returns who made a decision. It is in `by`, in `who` for CLI actions, or before the reason for identity decisions.
 pub(super) fn decided_by(body: &Value) -> &str {
-    let before = || body["reason"].as_str()?.split_once(": ").map(|(by, _)| by);
-    body["by"].as_str().or_else(|| body["who"].as_str()).or_else(before).unwrap_or_default()
+    let from_reason = || body["reason"].as_str()?.split_once(": ").map(|(by, _)| by);
+    body["by"].as_str().or_else(|| body["who"].as_str()).or_else(from_reason).unwrap_or_default()
 }
 
 /// Localizes a decision's reason, which may name a second approver.
@@ -146,9 +146,9 @@ pub(super) fn id_suffix(lang: Lang, event_id: &str, body: &Value) -> Option<Stri
 /// Describes the changed account, with its role and division if the entry has them.
 fn account(lang: Lang, body: &Value) -> Option<String> {
     let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| localized_term(lang, role));
-    let place =
+    let division_label =
         |code: &str| if code.is_empty() { lang.t("全省", "the province").to_owned() } else { view::division_name(code) };
-    let parts = [Some(body["account"].as_str()?.to_owned()), role, body["division"].as_str().map(place)];
+    let parts = [Some(body["account"].as_str()?.to_owned()), role, body["division"].as_str().map(division_label)];
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(lang.t("，", ", ")))
 }
 
@@ -159,14 +159,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_paused_a_system_is_named() {
+    fn finds_the_author_of_a_decision() {
         assert_eq!(decided_by(&json!({ "who": "ops.li", "reason": "ticket: 7" })), "ops.li");
         assert_eq!(decided_by(&json!({ "reason": "li.wei: 已核实" })), "li.wei");
         assert_eq!(decided_by(&json!({})), "");
     }
 
     #[test]
-    fn a_decision_is_called_what_it_was() {
+    fn labels_each_kind_of_decision() {
         let review = |other: &str| json!({ "decision": "rejected", "review": "1", "persons": ["a", other] });
         assert_eq!(what(Lang::Zh, "decided", &review("b")), "认定为非同一人");
         assert_eq!(what(Lang::Zh, "decided", &review("a")), "认定记录有误");
@@ -178,9 +178,8 @@ mod tests {
         assert_eq!(reason(Lang::Zh, "信访核查; approved by li"), "信访核查；批准人：li");
     }
 
-    /// The log said that somebody had returned a report or merged two persons, and not which.
     #[test]
-    fn a_decision_says_what_it_was_about() {
+    fn decision_label_names_its_subject() {
         let of = |event_id: &str, body: Value| id_suffix(Lang::En, event_id, &body).unwrap_or_default();
         assert_eq!(of("e1", json!({ "persons": ["a", "b"] })), ": a b");
         assert_eq!(of("e1", json!({ "persons": ["a", "a"] })), ": a");

@@ -35,20 +35,20 @@ pub(in super::super) struct DoctorRun {
 pub(in super::super) async fn doctor(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     let page = async {
         viewer.need(Permission::Inspect)?;
-        let glance = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
-        Ok(findings(&console, &viewer, &glance))
+        let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
+        Ok(findings(&console, &viewer, &snapshot))
     };
     show(&viewer, page.await)
 }
 
-fn findings(console: &Console, viewer: &Viewer, glance: &DashboardSnapshot) -> Page {
+fn findings(console: &Console, viewer: &Viewer, snapshot: &DashboardSnapshot) -> Page {
     let lang = viewer.lang;
     let last = console.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let button = lang.t("现在检查", "Look now");
-    let mut page = HealthSummary::of(console, lang, glance).show(lang, Page::new(lang.t("运行检查", "Doctor")));
+    let button = lang.t("现在检查", "Run checks now");
+    let mut page = HealthSummary::of(console, lang, snapshot).show(lang, Page::new(lang.t("运行检查", "Doctor")));
     page = page.with(Form::post(lang.t("运行检查", "Examination"), "/console/doctor".to_owned(), Vec::new(), button));
     let Some(DoctorRun { at, mut findings }) = last else {
-        return page.note("", lang.t("还没有检查过。", "Nothing has been looked at yet."));
+        return page.note("", lang.t("还没有检查过。", "No checks have run yet."));
     };
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.status));
     let mut names = Vec::new();
@@ -81,10 +81,10 @@ fn row(lang: Lang, finding: &Finding, names: &[SubjectName]) -> Vec<Cell> {
         Lang::Zh => {
             let title = error_text::title(lang, &code);
             let what = subject(finding, names).map_or_else(|| title.clone(), |name| format!("{name}：{title}"));
-            let cure = chinese::remedy(code.trim_start_matches("CH-")).filter(|_| finding.status != Status::Ok);
-            let said = format!("{}; {}", finding.message, finding.hint);
-            let said = Cell::from(said.trim_end_matches("; ")).with_style("folded");
-            row.extend([Cell::from(what), Cell::from(cure.unwrap_or_default()), said]);
+            let remedy = chinese::remedy(code.trim_start_matches("CH-")).filter(|_| finding.status != Status::Ok);
+            let original = format!("{}; {}", finding.message, finding.hint);
+            let original = Cell::from(original.trim_end_matches("; ")).with_style("folded");
+            row.extend([Cell::from(what), Cell::from(remedy.unwrap_or_default()), original]);
         }
     }
     row.push(Cell::code(code));
@@ -100,12 +100,12 @@ fn subject<'a>(finding: &Finding, names: &'a [SubjectName]) -> Option<&'a str> {
         _ => return None,
     };
     let text = format!("/{}", finding.message);
-    let place = |slug: &str| {
+    let position = |slug: &str| {
         let marks = [format!("`{slug}`"), format!("/{slug}/"), format!("/{slug}.toml"), format!("/{slug}:")];
         marks.iter().filter_map(|mark| text.find(mark.as_str())).min()
     };
     let of_its_kind = names.iter().filter(|one| one.is_source == is_source);
-    of_its_kind.filter_map(|one| Some((place(&one.slug)?, one.name.as_str()))).min().map(|(_, name)| name)
+    of_its_kind.filter_map(|one| Some((position(&one.slug)?, one.name.as_str()))).min().map(|(_, name)| name)
 }
 
 fn category(lang: Lang, finding: &Finding) -> String {
@@ -128,11 +128,11 @@ fn category(lang: Lang, finding: &Finding) -> String {
 }
 
 /// Handles `POST /console/doctor`: runs the checks and stores the findings.
-pub(in super::super) async fn examine(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    if let Err(fault) = act.viewer.need(Permission::Inspect) {
-        return view::fault(&act.viewer, &fault);
+pub(in super::super) async fn examine(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    if let Err(fault) = form.viewer.need(Permission::Inspect) {
+        return view::fault(&form.viewer, &fault);
     }
-    let Ok(_alone) = console.examining.try_lock() else {
+    let Ok(_guard) = console.examining.try_lock() else {
         // A run is in progress. Wait for it and show its findings.
         drop(console.examining.lock().await);
         return Redirect::to("/console/doctor").into_response();
@@ -154,9 +154,9 @@ mod tests {
         row(Lang::Zh, &finding, &names)
     }
 
-    /// It had a title and "平台运维人员处理", whoever was meant and whatever would help.
+    /// A Chinese row needs more than a title and the generic advice "平台运维人员处理".
     #[test]
-    fn a_chinese_row_names_subject_and_cure_and_folds_the_english() {
+    fn chinese_row_has_subject_and_remedy_and_folds_the_english() {
         let row = told(Category::Agreements, Code::new(8286), "agreement `a` of `bank` for `marriage`");
         assert!(row[2].text.starts_with("银行："), "{row:?}");
         assert!(row[3].text.starts_with("新增或续签协议后重新推送") && row[3].text.ends_with('。'), "{row:?}");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subject_is_found_by_its_name_or_its_file() {
+    fn finds_the_subject_by_its_slug_or_file() {
         for (category, message, expected) in [
             (Category::Sources, "source `funeral`, object `marriage`", "殡葬：已暂停"),
             (Category::Adapters, "adapters/funeral/adapter.toml:3: no marriage", "殡葬：已暂停"),

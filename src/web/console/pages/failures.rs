@@ -73,15 +73,15 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
     let division = filter.division.as_deref();
     let groups =
         dead::groups(&console.hub.store, division.unwrap_or_default(), MOST_GROUPS).await.map_err(|error| error.fault())?;
-    let is_cut = i64::try_from(groups.len()) == Ok(MOST_GROUPS);
+    let is_truncated = i64::try_from(groups.len()) == Ok(MOST_GROUPS);
     let row = |group: &Group| {
-        let whose = match group.subscription.is_empty() {
+        let owner = match group.subscription.is_empty() {
             true => console.system(lang, &group.system),
             false => console.receiver(lang, &group.subscription),
         };
         vec![
             Cell::link(error_text::title(lang, &group.code), address(group, division)),
-            whose.into(),
+            owner.into(),
             console.content(lang, &group.system, &group.dataset).into(),
             localized_term(lang, &group.stage).into(),
             localized_term(lang, &group.state).into(),
@@ -101,22 +101,23 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
         page = page.note("", view::division_name(digits));
     }
     if let Some(stage) = &filter.stage {
-        page = page.note("", format!("{}{}", lang.t("仅显示环节：", "Only of the stage "), localized_term(lang, stage)));
+        page = page.note("", format!("{}{}", lang.t("仅显示环节：", "Showing only the stage "), localized_term(lang, stage)));
     }
     page = approvals::waiting(console, viewer, page).await?;
     // Count separately from the groups: a small group may be cut off the list, and stopping affects all divisions.
-    let left = dead::count(&console.hub.store, &Filter::default(), "state = 'replaying'").await.map_err(|error| error.fault())?;
-    if left > 0 && viewer.may(Permission::Replay) && viewer.division.is_empty() {
+    let remaining =
+        dead::count(&console.hub.store, &Filter::default(), "state = 'replaying'").await.map_err(|error| error.fault())?;
+    if remaining > 0 && viewer.may(Permission::Replay) && viewer.division.is_empty() {
         let caption = match lang {
-            Lang::Zh => format!("正在重新推送，还有 {} 条", thousands(left)),
-            Lang::En => format!("A replay is on its way, {} dead letters are left", thousands(left)),
+            Lang::Zh => format!("正在重新推送，还有 {} 条", thousands(remaining)),
+            Lang::En => format!("A replay is running, with {} dead letters left", thousands(remaining)),
         };
         page =
             page.with(Form::post(&caption, "/console/failures/stop".to_owned(), Vec::new(), lang.t("停止重新推送", "Stop it")));
     }
-    let none = lang.t("没有异常数据。", "Nothing has failed.");
+    let none = lang.t("没有异常数据。", "There are no dead letters.");
     let rows = groups.iter().filter(|group| is_listed(group, &filter)).map(row).collect();
-    Ok(page.table_or(lang.t("按种类", "By kind"), &heads, rows, none).note_limit_if(lang, is_cut))
+    Ok(page.table_or(lang.t("按种类", "By kind"), &heads, rows, none).note_limit_if(lang, is_truncated))
 }
 
 /// Returns whether a group matches the stage filter, which links from the topology page use.
@@ -132,41 +133,41 @@ pub(in super::super) async fn group(State(console): State<Arc<Console>>, viewer:
 
 async fn letters(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
     let (lang, filter, store) = (viewer.lang, filter(viewer, fields)?, &console.hub.store);
-    let letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
-    let fits = dead::count(store, &filter, replay::REPLAYABLE).await.map_err(|error| error.fault())?;
-    let row = |letter: &dead::Summary| {
-        let found: Vec<Fault> = serde_json::from_value(letter.faults.clone()).unwrap_or_default();
-        let schema = console.hub.registry.latest(&letter.dataset.as_str().into());
+    let dead_letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
+    let replayable = dead::count(store, &filter, replay::REPLAYABLE).await.map_err(|error| error.fault())?;
+    let row = |dead_letter: &dead::Summary| {
+        let found: Vec<Fault> = serde_json::from_value(dead_letter.faults.clone()).unwrap_or_default();
+        let schema = console.hub.registry.latest(&dead_letter.dataset.as_str().into());
         let faults = found.iter().map(|fault| error_text::describe_error(lang, schema, fault)).collect::<Vec<_>>().join("；");
         vec![
-            Cell::link(lang.t("查看", &letter.id), format!("/console/records/{}", letter.event_id)),
-            localized_term(lang, &letter.state).into(),
-            letter.date.as_str().into(),
+            Cell::link(lang.t("查看", &dead_letter.id), format!("/console/records/{}", dead_letter.event_id)),
+            localized_term(lang, &dead_letter.state).into(),
+            dead_letter.date.as_str().into(),
             faults.into(),
         ]
     };
     let heads = [lang.t("记录", "letter"), lang.t("状态", "state"), lang.t("日期", "day"), lang.t("原因", "faults")];
-    let caption = lang.t("异常数据（最早的在前）", "Dead letters, the oldest first");
+    let caption = lang.t("异常数据（最早的在前）", "Dead letters, oldest first");
     let page = explained(lang, Page::new(lang.t("同类异常数据", "Failures of one kind")), fields.get("code"))
-        .table(caption, &heads, letters.iter().map(row).collect())
+        .table(caption, &heads, dead_letters.iter().map(row).collect())
         .note_limit_at(lang, MOST_LETTERS);
     let hidden = || FIELDS.into_iter().map(|name| Input::hidden(name, fields.get(name))).collect::<Vec<Input>>();
-    let page = if viewer.may(Permission::Unmask) && !letters.is_empty() {
+    let page = if viewer.may(Permission::Unmask) && !dead_letters.is_empty() {
         page.with(bulk_unmask::form(console, lang, &filter, hidden()).await?)
     } else {
         page
     };
-    if fits == 0 || !viewer.may(Permission::Replay) {
+    if replayable == 0 || !viewer.may(Permission::Replay) {
         return Ok(page);
     }
     let mut inputs = hidden();
-    inputs.push(Input::hidden("count", fits.to_string()));
+    inputs.push(Input::hidden("count", replayable.to_string()));
     inputs.push(Input::reason(lang));
     let caption = match lang {
-        Lang::Zh => format!("重新推送这 {fits} 条"),
-        Lang::En => format!("Replay these {fits}"),
+        Lang::Zh => format!("重新推送这 {replayable} 条"),
+        Lang::En => format!("Replay these {replayable}"),
     };
-    let page = if fits > FOUR_EYES_ABOVE {
+    let page = if replayable > FOUR_EYES_ABOVE {
         page.note("", lang.t("超过 100 条：提交后须由另一人批准。", "More than 100: a second person must approve."))
     } else {
         page
@@ -180,7 +181,7 @@ fn explained(lang: Lang, page: Page, code: &str) -> Page {
         return page;
     }
     page.pairs(
-        lang.t("说明", "What it is"),
+        lang.t("说明", "Description"),
         [
             (lang.t("含义", "Meaning"), error_text::title(lang, code).into()),
             (lang.t("由谁处理、怎样处理", "What to do"), error_text::advice(lang, code).into()),
@@ -190,74 +191,74 @@ fn explained(lang: Lang, page: Page, code: &str) -> Page {
 }
 
 /// Handles `POST /console/failures/replay`: replays a group, or files an approval request if it is large.
-pub(in super::super) async fn replay(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    answer(&act.viewer, request_replay(&console, &act).await)
+pub(in super::super) async fn replay(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    answer(&form.viewer, request_replay(&console, &form).await)
 }
 
-pub(super) fn answer(viewer: &Viewer, done: Result<(), Fault>) -> Response {
-    match done {
+pub(super) fn answer(viewer: &Viewer, result: Result<(), Fault>) -> Response {
+    match result {
         Ok(()) => Redirect::to("/console/failures").into_response(),
         Err(fault) => view::fault(viewer, &fault),
     }
 }
 
-async fn request_replay(console: &Console, act: &SubmittedForm) -> Result<(), Fault> {
-    act.viewer.need(Permission::Replay)?;
-    let reason = redact_numbers(act.fields.reason()?);
-    let filter = filter(&act.viewer, &act.fields)?;
-    let fits: i64 = act.fields.get("count").parse().unwrap_or_default();
-    let letters = replayable_as_shown(console, &filter, fits).await?;
-    if fits > FOUR_EYES_ABOVE {
-        return approvals::create_request(console, &act.viewer, (ApprovalKind::Replay, &filter, fits), &reason).await;
+async fn request_replay(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
+    form.viewer.need(Permission::Replay)?;
+    let reason = redact_numbers(form.fields.reason()?);
+    let filter = filter(&form.viewer, &form.fields)?;
+    let count: i64 = form.fields.get("count").parse().unwrap_or_default();
+    let dead_letters = replayable_as_shown(console, &filter, count).await?;
+    if count > FOUR_EYES_ABOVE {
+        return approvals::create_request(console, &form.viewer, (ApprovalKind::Replay, &filter, count), &reason).await;
     }
-    send(console, &letters, &format!("{}: {reason}", act.viewer.name)).await
+    send(console, &dead_letters, &format!("{}: {reason}", form.viewer.name)).await
 }
 
 /// Returns the IDs of the replayable dead letters that match the filter. Fails if their number is zero or differs from
 /// `shown`.
 pub(super) async fn replayable_as_shown(console: &Console, filter: &Filter, shown: i64) -> Result<Vec<String>, Fault> {
-    let letters = replay::replayable(&console.hub.store, filter).await.map_err(|error| error.fault())?;
-    let fits = i64::try_from(letters.len()).unwrap_or(i64::MAX);
-    if fits == shown && fits > 0 {
-        return Ok(letters);
+    let dead_letters = replay::replayable(&console.hub.store, filter).await.map_err(|error| error.fault())?;
+    let count = i64::try_from(dead_letters.len()).unwrap_or(i64::MAX);
+    if count == shown && count > 0 {
+        return Ok(dead_letters);
     }
-    Err(count_changed_error(fits))
+    Err(count_changed_error(count))
 }
 
-pub(super) fn count_changed_error(fits: i64) -> Fault {
-    Fault::new(COUNT_CHANGED, format!("{fits} dead letters fit now, nothing was done")).hint("look at them again")
+pub(super) fn count_changed_error(count: i64) -> Fault {
+    Fault::new(COUNT_CHANGED, format!("{count} dead letters match now, so nothing was done")).hint("review them again")
 }
 
-async fn send(console: &Console, letters: &[String], reason: &str) -> Result<(), Fault> {
+async fn send(console: &Console, dead_letters: &[String], reason: &str) -> Result<(), Fault> {
     let key = Arc::clone(&console.hub.keys.ledger);
     // Someone else may have replayed or discarded the dead letters since they were counted.
-    if replay::request(&console.hub.store, key, letters, reason).await.map_err(|error| error.fault())? == 0 {
+    if replay::request(&console.hub.store, key, dead_letters, reason).await.map_err(|error| error.fault())? == 0 {
         return Err(count_changed_error(0));
     }
     Ok(())
 }
 
 /// Handles `POST /console/failures/stop`: stops all running replays.
-pub(in super::super) async fn stop(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    let done = async {
-        act.viewer.need(Permission::Replay)?;
+pub(in super::super) async fn stop(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    let result = async {
+        form.viewer.need(Permission::Replay)?;
         // This stops the replays of all divisions, so it needs a province-wide account.
-        if !act.viewer.division.is_empty() {
-            return Err(Fault::new(FORBIDDEN, "replays are stopped by an operator of the province"));
+        if !form.viewer.division.is_empty() {
+            return Err(Fault::new(FORBIDDEN, "only a province-wide operator can stop replays"));
         }
-        let by = Actor::new(&act.viewer.name, &console.hub.keys);
+        let by = Actor::new(&form.viewer.name, &console.hub.keys);
         replay::stop(&console.hub.store, by).await.map(|_| ()).map_err(|error| error.fault())
     };
-    answer(&act.viewer, done.await)
+    answer(&form.viewer, result.await)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The link of a partition led to the failures of sources and receivers too.
+    /// A partition's link must not list the failures of sources and receivers.
     #[test]
-    fn the_address_chooses_a_stage() {
+    fn stage_parameter_filters_the_groups() {
         let viewer = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
         let [state, system, stage, subscription, dataset, code] = ["parked", "", "deliver", "", "", ""].map(str::to_owned);
         let group = Group { state, system, stage, subscription, dataset, code, letters: 1, first: 0, last: 0 };

@@ -48,26 +48,26 @@ pub(in super::super) async fn no_page(viewer: Viewer) -> Response {
 
 async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let glance = console.dashboard_snapshot().await?;
+    let snapshot = console.dashboard_snapshot().await?;
     let alerts = Alerts::read(console, &viewer.division).await?;
     let mut disputed = super::disputes::list_visible(console, viewer, "open").await?;
     let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-    let is_cut = number(disputed.len()) == super::disputes::MOST;
+    let is_truncated = number(disputed.len()) == super::disputes::MOST;
     // An answered dispute waits for its receivers, not for an officer.
     disputed.retain(|one| matches!(one.state.as_str(), "opened" | "sent"));
     let today = clock::iso_date(clock::today());
-    let (mut todo, mut unread, mut unread_due) = (Vec::new(), 0, 0);
+    let (mut todo, mut unloaded, mut unloaded_due) = (Vec::new(), 0, 0);
     if viewer.may(Permission::Decide) {
         todo.extend(reviews(console, viewer).await?);
         if number(todo.len()) == MOST {
-            unread = (viewer.waits.reviews - MOST).max(0);
+            unloaded = (viewer.waits.reviews - MOST).max(0);
             // The loaded tasks are the oldest, so they are the first to be due.
-            unread_due = (reviews_due(store, &viewer.division, &today).await? - MOST).max(0);
+            unloaded_due = (reviews_due(store, &viewer.division, &today).await? - MOST).max(0);
         }
-        if is_cut {
-            unread += (viewer.waits.disputes - number(disputed.len())).max(0);
+        if is_truncated {
+            unloaded += (viewer.waits.disputes - number(disputed.len())).max(0);
             let read = number(disputed.iter().filter(|one| one.due_on <= today).count());
-            unread_due += (list::count_due(store, &viewer.division, &today).await? - read).max(0);
+            unloaded_due += (list::count_due(store, &viewer.division, &today).await? - read).max(0);
         }
         todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
         todo.extend(disasters(store, viewer, &today).await?);
@@ -75,8 +75,8 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     if viewer.may(Permission::Replay) {
         todo.extend(failures(console, viewer).await?);
     }
-    let mut due = unread_due + number(todo.iter().filter(|one| one.due_on <= today).count());
-    let mut all = number(todo.len()) + unread;
+    let mut due = unloaded_due + number(todo.iter().filter(|one| one.due_on <= today).count());
+    let mut all = number(todo.len()) + unloaded;
     // Users who cannot act on alerts see them only on the summary card.
     if viewer.may(Permission::Decide) {
         due += alerts.due;
@@ -86,18 +86,18 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));
     let caption = todo_caption(lang, all);
     let (due, all) = (thousands(due), thousands(all));
-    let mut page = Page::new(lang.t("工作台", "My desk"));
-    page.counted = format_timestamp(glance.at);
+    let mut page = Page::new(lang.t("工作台", "My work"));
+    page.counted = format_timestamp(snapshot.at);
     page = page.note(
         "",
         match lang {
             Lang::Zh => format!("{}，您好。今日到期或已逾期 {due} 件，待办共 {all} 件。", viewer.name),
-            Lang::En => format!("{}: {due} things are due today or late, {all} wait in all", viewer.name),
+            Lang::En => format!("{}: {due} items are due today or overdue, {all} are pending in total", viewer.name),
         },
     );
     page = page.with(Part::Works(summary_cards(console, viewer, &alerts, &disputed).await?));
     page = todo_table(lang, page, &caption, todo, &today).width("wide");
-    page = health(console, lang, &glance, page).width("narrow");
+    page = health(console, lang, &snapshot, page).width("narrow");
     page = page.with(new_alerts(store, viewer).await?).width("half");
     Ok(page.with(money(console, lang, &alerts.sums)).width("half"))
 }
@@ -112,11 +112,11 @@ struct Alerts {
 
 impl Alerts {
     async fn read(console: &Console, division: &str) -> Result<Self, Error> {
-        let (choice, store) = (AlertFilter { is_own_work: true, ..AlertFilter::open(division) }, &console.hub.store);
+        let (filter, store) = (AlertFilter { is_own_work: true, ..AlertFilter::open(division) }, &console.hub.store);
         Ok(Self {
-            soonest: choice.page(store, AlertOrder::LastDay, false, 0..SHOWN).await?,
-            sums: console.sums(&choice).await?,
-            due: choice.count_due(store, &clock::iso_date(clock::today())).await?,
+            soonest: filter.page(store, AlertOrder::LastDay, false, 0..SHOWN).await?,
+            sums: console.sums(&filter).await?,
+            due: filter.count_due(store, &clock::iso_date(clock::today())).await?,
         })
     }
 }
@@ -128,9 +128,9 @@ async fn summary_cards(
     alerts: &Alerts,
     disputed: &[Dispute],
 ) -> Result<Vec<WorkCard>, Error> {
-    let (lang, waits) = (viewer.lang, viewer.waits);
-    let grave = alerts.sums.iter().filter(|sum| sum.severity == "high").map(|sum| sum.alerts).sum::<i64>();
-    let say = |number: i64, zh: &str, en: &str| match lang {
+    let (lang, pending) = (viewer.lang, viewer.waits);
+    let high_severity = alerts.sums.iter().filter(|sum| sum.severity == "high").map(|sum| sum.alerts).sum::<i64>();
+    let label = |number: i64, zh: &str, en: &str| match lang {
         Lang::Zh => format!("{zh} {}", thousands(number)),
         Lang::En => format!("{} {en}", thousands(number)),
     };
@@ -149,25 +149,28 @@ async fn summary_cards(
             lang.t("监管预警", "Alerts"),
             alerts.sums.iter().map(|sum| sum.alerts).sum(),
             "alerts",
-            vec![(red(grave), say(grave, "高风险", "are grave")), (red(alerts.due), say(alerts.due, "到期", "are due"))],
+            vec![
+                (red(high_severity), label(high_severity, "高风险", "high severity")),
+                (red(alerts.due), label(alerts.due, "到期", "are due")),
+            ],
         ),
         work(
             lang.t("人员核实", "Persons"),
-            waits.reviews,
+            pending.reviews,
             "reviews",
-            vec![("", lang.t("疑似重复人员", "may be one person").to_owned())],
+            vec![("", lang.t("疑似重复人员", "possible duplicates").to_owned())],
         ),
         work(
             lang.t("家庭经济状况核对", "Verification"),
-            waits.checks,
+            pending.checks,
             "checks",
-            vec![(red(banks), say(banks, "未答复单位", "have not answered"))],
+            vec![(red(banks), label(banks, "未答复单位", "have not answered"))],
         ),
         work(
             lang.t("数据更正", "Corrections"),
-            waits.disputes,
+            pending.disputes,
             "disputes",
-            left.map(|left| say(left, "最近一件剩余工作日", "workdays are left for the next"))
+            left.map(|left| label(left, "最近一件剩余工作日", "workdays left for the next one due"))
                 .map(|text| ("", text))
                 .into_iter()
                 .collect(),
@@ -178,18 +181,18 @@ async fn summary_cards(
 }
 
 /// Adds the health table: the first problems by name, followed by a summary line.
-fn health(console: &Console, lang: Lang, glance: &DashboardSnapshot, page: Page) -> Page {
-    let verdict = HealthSummary::of(console, lang, glance);
+fn health(console: &Console, lang: Lang, snapshot: &DashboardSnapshot, page: Page) -> Page {
+    let summary = HealthSummary::of(console, lang, snapshot);
     let row = |one: &super::super::verdict::HealthProblem| {
         vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str())]
     };
-    let mut rows: Vec<Vec<Cell>> = verdict.exceptions.iter().take(NAMED).map(row).collect();
-    if let Some(next) = verdict.exceptions.get(NAMED) {
-        let more = format!("{} {}", lang.t("其余需要关注的：", "More to look at:"), verdict.exceptions.len() - NAMED);
+    let mut rows: Vec<Vec<Cell>> = summary.exceptions.iter().take(NAMED).map(row).collect();
+    if let Some(next) = summary.exceptions.get(NAMED) {
+        let more = format!("{} {}", lang.t("其余需要关注的：", "More problems:"), summary.exceptions.len() - NAMED);
         rows.push(vec![Cell::health(lang, next.health), Cell::link(more, "/console/monitor")]);
     }
-    rows.push(vec![Cell::health(lang, Health::Well), Cell::link(verdict.sentence(lang), "/console/monitor")]);
-    page.table(lang.t("数据接收与共享", "What flows"), &[lang.t("状态", "state"), lang.t("名称", "name")], rows)
+    rows.push(vec![Cell::health(lang, Health::Well), Cell::link(summary.sentence(lang), "/console/monitor")]);
+    page.table(lang.t("数据接收与共享", "Data flow"), &[lang.t("状态", "state"), lang.t("名称", "name")], rows)
 }
 
 /// Builds the bar chart of new alerts per day for the last 30 days.
@@ -203,13 +206,13 @@ async fn new_alerts(store: &Store, viewer: &Viewer) -> Result<Part, Error> {
                AND ($2 = '' OR substr(division, 1, length($2)) = $2) GROUP BY (at + 28800000) / 86400000";
     let rows = store.read(sql, &[since.into(), viewer.division.as_str().into()]).await?;
     let counts: BTreeMap<i64, i64> = rows.iter().map(|row| (row.int(0), row.int(1))).collect();
-    let most = counts.values().copied().max().unwrap_or_default().max(1);
+    let highest = counts.values().copied().max().unwrap_or_default().max(1);
     let name = |number: i64| clock::iso_date(deadlines::day(number * clock::DAY_MS));
     let bars = (today - DAYS + 1..=today).map(|day| {
         let count = counts.get(&day).copied().unwrap_or_default();
-        Bar { name: name(day), value: thousands(count), share: count * 100 / most }
+        Bar { name: name(day), value: thousands(count), share: count * 100 / highest }
     });
-    let caption = lang.t("近 30 天新增预警", "New alerts of thirty days").to_owned();
+    let caption = lang.t("近 30 天新增预警", "New alerts in the last 30 days").to_owned();
     Ok(Part::Days { caption, bars: bars.collect(), from: name(today - DAYS + 1), to: name(today) })
 }
 
@@ -221,35 +224,35 @@ fn money(console: &Console, lang: Lang, alerts: &[AlertTotals]) -> Part {
     }
     let mut sums: Vec<(&str, i64)> = sums.into_iter().collect();
     sums.sort_by_key(|(_, fen)| std::cmp::Reverse(*fen));
-    let most = sums.first().map_or(1, |(_, fen)| *fen).max(1);
+    let highest = sums.first().map_or(1, |(_, fen)| *fen).max(1);
     let bar = |(rule, fen): (&str, i64)| Bar {
         name: console.rule(lang, rule),
         value: super::audit_log::yuan(fen),
-        share: (fen * 100 / most).max(1),
+        share: (fen * 100 / highest).max(1),
     };
-    let caption = lang.t("待处理预警涉及资金（元）", "Money of open alerts, yuan").to_owned();
+    let caption = lang.t("待处理预警涉及资金（元）", "Amounts in open alerts (yuan)").to_owned();
     Part::Shares { caption, bars: sums.into_iter().map(bar).collect() }
 }
 
 /// Handles `POST /console/find`, the search box in every page header.
-pub(in super::super) async fn find(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    let word = act.fields.get("q");
+pub(in super::super) async fn find(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    let term = form.fields.get("q");
     // An ID or phone number, or a name with the end of an ID number, goes to the audited person search.
-    if super::super::access::is_personal(word) || super::citizens::parse_name_and_suffix(word).is_some() {
-        return show(&act.viewer, super::citizens::search_page(&act.viewer, word));
+    if super::super::access::is_personal(term) || super::citizens::parse_name_and_suffix(term).is_some() {
+        return show(&form.viewer, super::citizens::search_page(&form.viewer, term));
     }
-    super::records::search_page(&console, &act.viewer, word).await
+    super::records::search_page(&console, &form.viewer, term).await
 }
 
 /// Handles `POST /console/filter`: redirects to the table's page with the search term encrypted in the URL.
-pub(in super::super) async fn filter(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    let (page, word) = (super::login::safe_return_path(act.fields.get("page")), act.fields.get("find"));
-    if let Err(fault) = super::super::access::refuse_personal(word) {
-        return view::fault(&act.viewer, &fault);
+pub(in super::super) async fn filter(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    let (page, term) = (super::login::safe_return_path(form.fields.get("page")), form.fields.get("find"));
+    if let Err(fault) = super::super::access::refuse_personal(term) {
+        return view::fault(&form.viewer, &fault);
     }
-    let find = super::super::tables::encrypt_search_term(&console.hub.keys, word);
-    let wishes = [("t", act.fields.get("t").to_owned()), ("find", find)];
+    let find = super::super::tables::encrypt_search_term(&console.hub.keys, term);
+    let params = [("t", form.fields.get("t").to_owned()), ("find", find)];
     axum::response::IntoResponse::into_response(axum::response::Redirect::to(&super::super::tables::with_table_params(
-        &page, &wishes,
+        &page, &params,
     )))
 }

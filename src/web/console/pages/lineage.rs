@@ -129,21 +129,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_transport_has_its_word() {
+    fn every_transport_has_a_chinese_name() {
         assert_eq!(["lake", "webhook", "mailbox", "files"].map(kind), ["大数据平台", "接口推送", "对方领取", "文件"]);
     }
 
-    /// Three rows were called the same, and two of them had no source.
     #[test]
-    fn versions_of_a_dataset_are_told_apart() {
+    fn dataset_versions_get_different_names() {
         assert_eq!(with_version("婚姻登记", "marriage-registration/v3"), "婚姻登记（第 3 版）");
         assert_eq!(with_version("志愿服务", "volunteer-service"), "志愿服务");
     }
 
-    /// A field that nothing reads was said to be used, so the Chinese page did not tell which one is lost.
+    /// A field that nothing reads must not be described as used.
     #[test]
-    fn a_field_that_is_not_mapped_is_called_so() {
-        let fates = ["not mapped", "mapped with the object of its table", "ignored: empty", "the source polls or joins by it"];
-        assert_eq!(fates.map(unmapped_field_label), ["未接入", "随所在数据表接入", "不使用", "用于定位或校验"]);
+    fn labels_each_kind_of_unmapped_field() {
+        let statuses = ["not mapped", "mapped with the object of its table", "ignored: empty", "the source polls or joins by it"];
+        assert_eq!(statuses.map(unmapped_field_label), ["未接入", "随所在数据表接入", "不使用", "用于定位或校验"]);
     }
 }

@@ -31,14 +31,15 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
     if fields.non_empty("lost").is_some() {
         let text = viewer.lang.t(
             "登录已失效，刚才提交的内容没有保存。请重新登录后再次提交。",
-            "The session has ended, and what you sent was not taken. Log in and send it again.",
+            "Your session has expired, and your submission was not saved. Log in and submit it again.",
         );
         page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
     }
     if drops_cookies(&parts.headers) {
         let text = viewer.lang.t(
             "当前地址未加密（http://），浏览器无法保持登录。请改用以 https:// 开头的地址；如没有，请系统管理员配置带 TLS 的反向代理。",
-            "This address is not encrypted (http://), so the browser keeps no session. Use the one with https://, or ask the administrator for a reverse proxy with TLS.",
+            "This address is not encrypted (http://), so the browser cannot keep a session. Use the https:// address, or \
+             ask the administrator to set up a reverse proxy with TLS.",
         );
         page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
     }
@@ -47,7 +48,7 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
 
 /// Builds the login page. `then` is the page to open afterwards. The flags add the OIDC link, the notice that no account
 /// exists, and the failed login notice.
-fn login_page(lang: Lang, then: &str, provider: bool, none: bool, refused: bool) -> Page {
+fn login_page(lang: Lang, then: &str, provider: bool, no_accounts: bool, failed: bool) -> Page {
     let mut page = Page::new(lang.t("登录", "Log in"));
     if provider {
         let href =
@@ -57,16 +58,17 @@ fn login_page(lang: Lang, then: &str, provider: bool, none: bool, refused: bool)
                 text: lang.t("统一身份认证登录", "Log in with the department's account").to_owned(), href
             });
     }
-    if none {
+    if no_accounts {
         let text = lang.t(
             "还没有账号。请系统管理员在服务器上建立第一个账号",
-            "There are no accounts yet. On the machine of the hub: civilhub console user add <name> --role administrator --division 220000",
+            "There are no accounts yet. On the hub's server, run: civilhub console user add <name> --role administrator \
+             --division 220000",
         );
         page = page.note("", text);
     }
-    if refused {
+    if failed {
         let text =
-            lang.t("用户名、密码或验证码不正确，或账号已锁定", "Name, password or code are not right, or the account is locked");
+            lang.t("用户名、密码或验证码不正确，或账号已锁定", "The name, password or code is wrong, or the account is locked");
         page = page.note("bad", text);
     }
     let line = |name, label: &str, kind, fill| Input::Line {
@@ -84,7 +86,7 @@ fn login_page(lang: Lang, then: &str, provider: bool, none: bool, refused: bool)
         line("code", lang.t("验证码（六位）", "Code (six digits)"), "text", "one-time-code"),
     ];
     let buttons = vec![Button { name: "", value: "", label: lang.t("登录", "Log in").to_owned() }];
-    let caption = lang.t("本系统账号", "Account of the hub").to_owned();
+    let caption = lang.t("本系统账号", "Local account").to_owned();
     page.with(Part::Form(Form { caption, action: "/console/login".to_owned(), method: "post", inputs, buttons }))
 }
 
@@ -99,11 +101,11 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     let fields = Fields::parse(&bytes);
     let then = safe_return_path(fields.get("page"));
     match attempt(&console, &fields).await {
-        Ok(word) => session_redirect(secure(&parts.headers, false), &word, &then),
-        Err(found) if found.code == super::super::LOGIN => {
+        Ok(token) => session_redirect(secure(&parts.headers, false), &token, &then),
+        Err(error) if error.code == super::super::LOGIN => {
             render(&viewer, &login_page(viewer.lang, &then, console.provider.is_some(), false, true), StatusCode::UNAUTHORIZED)
         }
-        Err(found) => fault(&viewer, &found),
+        Err(error) => fault(&viewer, &error),
     }
 }
 
@@ -111,49 +113,49 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
 async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
     console.admit_login()?;
     let secret = fields.get("password");
-    let turn = console.trying.acquire().await;
+    let permit = console.trying.acquire().await;
     let secret = if secret.chars().count() > password::LONGEST { "" } else { secret };
     // Authenticator apps show the code in two groups, and a Chinese keyboard may type full-width digits.
     let code = compact_upper(fields.get("code"), 6);
     let name = normalize_input(fields.get("name"));
-    let proven = account::login(&console.hub.store, &console.hub.keys, &name, secret, &code).await?;
-    drop(turn);
-    account::start_session(&console.hub.store, &console.hub.keys, &name, &proven).await
+    let verified_hash = account::login(&console.hub.store, &console.hub.keys, &name, secret, &code).await?;
+    drop(permit);
+    account::start_session(&console.hub.store, &console.hub.keys, &name, &verified_hash).await
 }
 
 /// Builds the response that sets the session cookie and redirects to `then`.
-pub(super) fn session_redirect(secure: &str, word: &str, then: &str) -> Response {
-    let cookie = format!("{COOKIE}={word}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
+pub(super) fn session_redirect(secure: &str, token: &str, then: &str) -> Response {
+    let cookie = format!("{COOKIE}={token}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
     (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, then.to_owned())]).into_response()
 }
 
 /// Handles `POST /console/logout`: ends the session, and the OIDC provider's session if there is one.
-pub(in super::super) async fn leave(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    let token = match session::end(&console.hub.store, &act.viewer.session).await {
+pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    let token = match session::end(&console.hub.store, &form.viewer.session).await {
         Ok(token) => token,
-        Err(error) => return fault(&act.viewer, &error.fault()),
+        Err(error) => return fault(&form.viewer, &error.fault()),
     };
     // Continue despite an audit failure: the session is gone, the form cannot be resubmitted, and the provider's session must
     // still end.
-    if let Err(found) = login_log::record_session(&console.hub.store, &console.hub.keys, &act.viewer.name, login_log::LEFT).await
+    if let Err(error) = login_log::record_session(&console.hub.store, &console.hub.keys, &form.viewer.name, login_log::LEFT).await
     {
-        tracing::error!(code = %found.code, "a logout has no row in the audit log");
+        tracing::error!(code = %error.code, "cannot write a logout to the audit log");
     }
-    let gone = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
+    let expired_cookie = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
     let onward = match (&console.provider, token) {
         (Some(provider), Some(token)) => super::oidc::provider_logout_url(&console, provider, &token).await,
         _ => None,
     };
     let Some(onward) = onward else {
-        return (StatusCode::SEE_OTHER, [(header::SET_COOKIE, gone), (header::LOCATION, "/console/login".to_owned())])
+        return (StatusCode::SEE_OTHER, [(header::SET_COOKIE, expired_cookie), (header::LOCATION, "/console/login".to_owned())])
             .into_response();
     };
     // The CSP forbids a form to redirect to another host, so return a page that forwards there.
-    let (viewer, lang) = (Viewer { name: String::new(), ..act.viewer }, act.viewer.lang);
-    let text = lang.t("继续退出统一身份认证", "Log out there too");
+    let (viewer, lang) = (Viewer { name: String::new(), ..form.viewer }, form.viewer.lang);
+    let text = lang.t("继续退出统一身份认证", "Also log out of the identity provider");
     let mut page = Page::new(lang.t("已退出", "Logged out")).with(Part::Link { text: text.to_owned(), href: onward.clone() });
     page.onward = Some(onward);
-    ([(header::SET_COOKIE, gone)], render(&viewer, &page, StatusCode::OK)).into_response()
+    ([(header::SET_COOKIE, expired_cookie)], render(&viewer, &page, StatusCode::OK)).into_response()
 }
 
 /// Handles `GET /console/language?to=en&back=/console/…`: sets the language cookie.
@@ -167,9 +169,9 @@ pub(in super::super) async fn language(headers: HeaderMap, RawQuery(query): RawQ
 
 /// Returns `path` if it is a console page, and otherwise `/console`. This prevents open redirects.
 pub(super) fn safe_return_path(path: &str) -> String {
-    let own = path == "/console" || ["/console/", "/console?"].iter().any(|start| path.starts_with(start));
+    let is_console = path == "/console" || ["/console/", "/console?"].iter().any(|start| path.starts_with(start));
     let plain = path.bytes().all(|byte| byte.is_ascii_graphic()) && !path.contains('\\') && !path.contains("//");
-    if own && plain { path.to_owned() } else { "/console".to_owned() }
+    if is_console && plain { path.to_owned() } else { "/console".to_owned() }
 }
 
 /// Handles `GET /console/style.css`: serves the embedded stylesheet.
@@ -190,9 +192,9 @@ fn cached_asset(kind: &'static str, text: &'static str) -> Response {
 mod tests {
     use super::*;
 
-    /// The browser of the suite is a new one, and took what those of county offices drop. This knows the usual suspects, not all of CSS.
+    /// County offices use old browsers, while the browser tests use a new one. This list covers common features, not all of CSS.
     #[test]
-    fn the_style_sheet_has_nothing_known_to_be_newer_than_chromium_86_or_firefox_78() {
+    fn stylesheet_needs_nothing_newer_than_chromium_86_or_firefox_78() {
         let sheet = include_str!("../style.css");
         let rules = [":is(", ":where(", ":has(", "&", "@layer", "@container", "width <", "width >"];
         let alignments = ["items: start", "items: end", "content: start", "content: end", "self: start", "self: end"];
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_switch_of_language_leads_nowhere_else() {
+    fn return_path_stays_inside_the_console() {
         for path in ["/console", "/console/records?q=a%20b", "/console?again=10"] {
             assert_eq!(safe_return_path(path), path);
         }

@@ -12,23 +12,25 @@ use super::super::{
 pub(super) fn cells(lang: Lang, body: &str) -> [Cell; 2] {
     let body: Value = serde_json::from_str(body).unwrap_or_default();
     let outcome = body["outcome"].as_str().unwrap_or_default();
-    let said = match outcome {
+    let label = match outcome {
         ENTERED => lang.t("登录成功", "logged in"),
-        BY_PROVIDER => lang.t("登录成功（统一身份认证）", "logged in by the provider"),
+        BY_PROVIDER => lang.t("登录成功（统一身份认证）", "logged in through the identity provider"),
         LEFT => lang.t("退出", "logged out"),
         WRONG => lang.t("失败：密码或验证码不正确", "refused: wrong password or code"),
         LOCKED => lang.t("失败：连续五次不正确，账号锁定", "refused for the fifth time: the account is locked"),
-        BARRED => lang.t("失败：账号已锁定或已停用", "refused: the account is locked or closed"),
+        BARRED => lang.t("失败：账号已锁定或已停用", "refused: the account is locked or disabled"),
         UNKNOWN => lang.t("失败：没有这个用户名", "refused: no such account"),
-        NOT_ACCEPTED => lang.t("失败：统一身份认证的凭证或账号未被接受", "refused: the provider's token or account"),
+        NOT_ACCEPTED => {
+            lang.t("失败：统一身份认证的凭证或账号未被接受", "refused: the provider's token or account was not accepted")
+        }
         _ => lang.t("其他", outcome),
     };
     let last = if body["last"] == true {
-        lang.t("（当日此后的失败不再记录）", "; later refusals of this day have no row")
+        lang.t("（当日此后的失败不再记录）", "; further failures on this day are not logged")
     } else {
         ""
     };
-    let look = if matches!(outcome, ENTERED | BY_PROVIDER | LEFT) { "" } else { "bad" };
+    let style = if matches!(outcome, ENTERED | BY_PROVIDER | LEFT) { "" } else { "bad" };
     let name = body["by"].as_str().filter(|name| !name.is_empty()).unwrap_or("–");
-    [name.into(), Cell::from(format!("{said}{last}")).with_style(look)]
+    [name.into(), Cell::from(format!("{label}{last}")).with_style(style)]
 }

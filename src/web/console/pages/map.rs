@@ -16,12 +16,12 @@ use base::domain::division::{self, Division};
 /// Handles `GET /console/map`: shows open alerts and dead letters by county.
 pub(in super::super) async fn map(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     let lang = viewer.lang;
-    let page = console.dashboard_snapshot().await.map(|glance| {
-        let (map, rows) = counties(&viewer, &glance);
-        let note = lang.t("方格示意图，不表示行政区域界线。", "Tiles, not a map: no boundary is shown.");
+    let page = console.dashboard_snapshot().await.map(|snapshot| {
+        let (map, rows) = counties(&viewer, &snapshot);
+        let note = lang.t("方格示意图，不表示行政区域界线。", "The tiles are schematic and show no boundaries.");
         let heads = [lang.t("县区", "county"), lang.t("监管预警", "alerts"), lang.t("交换异常", "failures")];
         let mut page = Page::new(lang.t("县区图", "Map")).note("", note).with(map).table(lang.t("数字", "Numbers"), &heads, rows);
-        page.counted = format_timestamp(glance.at);
+        page.counted = format_timestamp(snapshot.at);
         page
     });
     show(&viewer, page.map_err(|error| error.fault()))
@@ -80,40 +80,40 @@ static OTHERS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
 /// province. A new county code is not merged into the old code's tile, because lists and permissions go by code.
 fn extra_tiles(is_wanted: impl Fn(&str) -> bool) -> Vec<County> {
     let wanted = OTHERS.iter().filter(|(digits, _)| is_wanted(digits));
-    let county = |(place, (digits, name)): (i32, &(String, String))| County {
+    let county = |(index, (digits, name)): (i32, &(String, String))| County {
         digits: digits.clone(),
         name: name.clone(),
-        x: place % SHEET.0,
-        y: SHEET.1 + 1 + place / SHEET.0,
+        x: index % SHEET.0,
+        y: SHEET.1 + 1 + index / SHEET.0,
     };
     (0..).zip(wanted).map(county).collect()
 }
 
 /// Builds the tile map and the table rows for the counties that the viewer may see.
-pub(super) fn counties(viewer: &Viewer, glance: &DashboardSnapshot) -> (Part, Vec<Vec<Cell>>) {
-    let (lang, letters) = (viewer.lang, &glance.screen.letters.divisions);
+pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, Vec<Vec<Cell>>) {
+    let (lang, dead_letters) = (viewer.lang, &snapshot.screen.letters.divisions);
     let (mut tiles, mut rows) = (Vec::new(), Vec::new());
-    let waits = |digits: &str| glance.open.alerts_of(digits) + sum_in_division(letters, digits) > 0;
-    let others = extra_tiles(|digits| viewer.division.starts_with(digits) || viewer.sees(digits) && waits(digits));
+    let has_open_work = |digits: &str| snapshot.open.alerts_of(digits) + sum_in_division(dead_letters, digits) > 0;
+    let others = extra_tiles(|digits| viewer.division.starts_with(digits) || viewer.sees(digits) && has_open_work(digits));
     for County { digits, name, x, y } in COUNTIES.iter().chain(&others) {
         if !viewer.sees(digits) && !viewer.division.starts_with(digits) {
             continue;
         }
         // A township account sees only its own share of the county.
         let scope = if viewer.sees(digits) { digits } else { &viewer.division };
-        let (open, set_aside) = (glance.open.alerts_of(scope), sum_in_division(letters, scope));
-        let number = open + set_aside;
+        let (open, failures) = (snapshot.open.alerts_of(scope), sum_in_division(dead_letters, scope));
+        let number = open + failures;
         let href = format!("/console/{}?division={scope}", if open > 0 { "alerts" } else { "failures" });
         tiles.push(Tile { x: x * STEP.0, y: y * STEP.1, name: short(name, digits), number, level: level(number), href });
         rows.push(vec![
             if *y < SHEET.1 { name.as_str().into() } else { format!("{name} {digits}").into() },
             Cell::count(open).to(format!("/console/alerts?division={scope}")),
-            Cell::count(set_aside).to(format!("/console/failures?division={scope}")),
+            Cell::count(failures).to(format!("/console/failures?division={scope}")),
         ]);
     }
     let caption = lang.t("各县区待处理事项（监管预警与交换异常）", "Open alerts and failures by county").to_owned();
-    let down = others.last().map_or(SHEET.1, |last| last.y + 1);
-    (Part::Map { caption, width: SHEET.0 * STEP.0, height: down * STEP.1, tiles }, rows)
+    let grid_rows = others.last().map_or(SHEET.1, |last| last.y + 1);
+    (Part::Map { caption, width: SHEET.0 * STEP.0, height: grid_rows * STEP.1, tiles }, rows)
 }
 
 /// Returns a label that fits on a tile: the name, an abbreviation, or the code.
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_name_on_a_tile_is_cut() {
+    fn tile_names_are_not_truncated() {
         for (name, tile) in [("前郭尔罗斯蒙古族自治县", "前郭县"), ("伊通满族自治县", "伊通县"), ("公主岭市", "公主岭市")]
         {
             assert_eq!(short(name, ""), tile);
@@ -154,14 +154,14 @@ mod tests {
     #[test]
     fn sixty_counties_have_a_tile_each() {
         assert_eq!(COUNTIES.len(), 60);
-        let places: BTreeSet<_> = COUNTIES.iter().map(|county| (county.x, county.y)).collect();
-        assert_eq!(places.len(), 60, "two tiles at one place");
-        assert!(places.iter().all(|(x, y)| (0..11).contains(x) && (0..8).contains(y)), "one leaves the sheet");
+        let positions: BTreeSet<_> = COUNTIES.iter().map(|county| (county.x, county.y)).collect();
+        assert_eq!(positions.len(), 60, "two tiles at the same position");
+        assert!(positions.iter().all(|(x, y)| (0..11).contains(x) && (0..8).contains(y)), "a tile is outside the grid");
     }
 
-    /// Alerts of 公主岭 under its new code, of a zone or of a city's own office stood on no tile.
+    /// Alerts of 公主岭 under its new code, of a functional zone or of a city's own office need a tile too.
     #[test]
-    fn every_other_code_can_have_one() {
+    fn every_other_division_code_can_get_a_tile() {
         let some = extra_tiles(|digits| ["220100", "220184", "220381"].contains(&digits));
         let some: Vec<_> = some.iter().map(|one| (one.name.as_str(), one.x, one.y)).collect();
         assert_eq!(some, [("长春市本级", 0, 9), ("公主岭市", 1, 9)]);
@@ -171,6 +171,10 @@ mod tests {
             let code = one.code.to_string();
             assert_eq!(all().filter(|tile| code.starts_with(&tile.digits)).count(), 1, "{code}");
         }
-        assert_eq!(all().map(|tile| (tile.x, tile.y)).collect::<BTreeSet<_>>().len(), all().count(), "two tiles at one place");
+        assert_eq!(
+            all().map(|tile| (tile.x, tile.y)).collect::<BTreeSet<_>>().len(),
+            all().count(),
+            "two tiles at the same position"
+        );
     }
 }

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headings_tables_and_paragraphs_come_out() {
+    fn parses_headings_tables_and_paragraphs() {
         let text = "# 殡葬 (`funeral`)\n\nMade by x.\n\nOwner: y.\n\n## hh\n\n| a | b |\n|---|---|\n| [`x`](x.md) | [`x`](x.md), [`y`](y.md) |\n| p \\| q | - |\n\nThe end.\n";
         let page = page(text);
         assert_eq!(page.title, "殡葬 (funeral)");
@@ -77,9 +77,8 @@ mod tests {
         assert_eq!(cells, [("x", "/console/adapters/x"), ("x, y", ""), ("p | q", ""), ("-", "")]);
     }
 
-    /// A field in a list was shown as `MEMBERS].AGE`.
     #[test]
-    fn brackets_that_are_no_link_stay() {
+    fn keeps_brackets_that_are_not_a_link() {
         assert_eq!(cell("`MEMBERS[].AGE`").text, "MEMBERS[].AGE");
         assert_eq!(plain("`a[]` of [`x`](x.md)"), "a[] of x");
     }

@@ -33,24 +33,30 @@ pub(super) const REFRESH_SECONDS: u32 = 10;
 /// Slugs of the receivers that take part in medical assistance settlement.
 const MEDICAL: [&str; 3] = ["hospitals", "pharmacies", "basic-insurance"];
 
-/// Handles `GET /console/monitor`: shows the monitoring page, which refreshes itself if `again` is set.
+/// Handles `GET /console/monitor`: shows the monitoring page, which refreshes itself if `auto_refresh` is set.
 pub(in super::super) async fn overview(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let again = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("again").is_some();
+    let auto_refresh = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("again").is_some();
     let page = async {
-        let (glance, hours) = (console.dashboard_snapshot().await?, hours::recent_hours(&console.hub.store).await?);
-        let page = compose(&console, &viewer, &glance, &hours, again);
+        let (snapshot, hours) = (console.dashboard_snapshot().await?, hours::recent_hours(&console.hub.store).await?);
+        let page = compose(&console, &viewer, &snapshot, &hours, auto_refresh);
         Ok(storage_table(viewer.lang, page, &storage_usage::current_usage(&console.hub.store).await?))
     };
     show(&viewer, page.await.map_err(|error: store::Error| error.fault()))
 }
 
-fn compose(console: &Console, viewer: &Viewer, glance: &DashboardSnapshot, hours: &[HourlyTraffic], again: bool) -> Page {
+fn compose(
+    console: &Console,
+    viewer: &Viewer,
+    snapshot: &DashboardSnapshot,
+    hours: &[HourlyTraffic],
+    auto_refresh: bool,
+) -> Page {
     let lang = viewer.lang;
-    let systems: Vec<Card> = console.hub.adapters.iter().map(|spec| system(lang, spec, glance)).collect();
+    let systems: Vec<Card> = console.hub.adapters.iter().map(|spec| system(lang, spec, snapshot)).collect();
     let partners = console.hub.agreements.partners();
     let (mut banks, mut medical, mut others) = (Vec::new(), Vec::new(), Vec::new());
     for partner in partners {
@@ -59,21 +65,21 @@ fn compose(console: &Console, viewer: &Viewer, glance: &DashboardSnapshot, hours
             slug if MEDICAL.contains(&slug) => &mut medical,
             _ => &mut others,
         };
-        list.push(receiver(lang, partner, glance));
+        list.push(receiver(lang, partner, snapshot));
     }
-    let verdict = HealthSummary::of(console, lang, glance);
-    let mut page = verdict.show(lang, Page::new(lang.t("运行监控", "Monitor"))).with(sums(lang, viewer, glance));
-    (page.counted, page.renews, page.again) = (format_timestamp(glance.at), true, again.then_some(REFRESH_SECONDS));
+    let summary = HealthSummary::of(console, lang, snapshot);
+    let mut page = summary.show(lang, Page::new(lang.t("运行监控", "Monitor"))).with(sums(lang, viewer, snapshot));
+    (page.counted, page.renews, page.again) = (format_timestamp(snapshot.at), true, auto_refresh.then_some(REFRESH_SECONDS));
     page = page
-        .with(hourly_chart(lang.t("近 24 小时接收数据（条）", "Records that came in, 24 hours"), hours, |hour| {
+        .with(hourly_chart(lang.t("近 24 小时接收数据（条）", "Records received, last 24 hours"), hours, |hour| {
             hour.came
         }))
         .width("half")
-        .with(hourly_chart(lang.t("近 24 小时推送数据（条）", "Deliveries that went out, 24 hours"), hours, |hour| {
+        .with(hourly_chart(lang.t("近 24 小时推送数据（条）", "Deliveries sent, last 24 hours"), hours, |hour| {
             hour.went
         }))
         .width("half");
-    page = oldest(console, lang, page, glance);
+    page = oldest(console, lang, page, snapshot);
     for (caption, cards) in [
         (lang.t("业务系统", "Systems"), systems),
         (lang.t("银行", "Banks"), banks),
@@ -82,29 +88,29 @@ fn compose(console: &Console, viewer: &Viewer, glance: &DashboardSnapshot, hours
     ] {
         page = page.with(Part::Board { caption: caption.to_owned(), cards });
     }
-    page.with(counties(viewer, glance).0)
+    page.with(counties(viewer, snapshot).0)
 }
 
 /// Adds the table of storage usage and daily growth.
-fn storage_table(lang: Lang, page: Page, held: &BTreeMap<String, StorageUsage>) -> Page {
-    let name = |what: &str| match what {
+fn storage_table(lang: Lang, page: Page, usage: &BTreeMap<String, StorageUsage>) -> Page {
+    let name = |kind: &str| match kind {
         "store" => lang.t("数据库", "store"),
-        "archive" => lang.t("账本归档", "archive of the ledger"),
+        "archive" => lang.t("账本归档", "ledger archive"),
         _ => lang.t("数据湖", "lake"),
     };
-    let row = |(what, held): (&str, &StorageUsage)| {
+    let row = |(kind, usage): (&str, &StorageUsage)| {
         vec![
-            name(what).into(),
-            Cell::number(size(held.bytes)).rank(held.bytes),
-            Cell::number(size(held.growth)).rank(held.growth),
+            name(kind).into(),
+            Cell::number(size(usage.bytes)).rank(usage.bytes),
+            Cell::number(size(usage.growth)).rank(usage.growth),
         ]
     };
-    let rows: Vec<_> = storage_usage::ALL.iter().filter_map(|what| Some((*what, held.get(*what)?))).map(row).collect();
+    let rows: Vec<_> = storage_usage::ALL.iter().filter_map(|kind| Some((*kind, usage.get(*kind)?))).map(row).collect();
     if rows.is_empty() {
         return page;
     }
     let heads = lang.t("内容|占用|近 30 天日均增长", "what|size|growth a day, 30 days");
-    page.table_or(lang.t("存储用量", "What is held"), &heads.split('|').collect::<Vec<_>>(), rows, "")
+    page.table_or(lang.t("存储用量", "Storage usage"), &heads.split('|').collect::<Vec<_>>(), rows, "")
 }
 
 /// Formats a byte count in the largest unit that it fills.
@@ -118,9 +124,9 @@ fn size(bytes: i64) -> String {
 
 /// Builds a bar chart with one bar per hour. The last hour is incomplete.
 fn hourly_chart(caption: &str, hours: &[HourlyTraffic], of: fn(&HourlyTraffic) -> i64) -> Part {
-    let most = hours.iter().map(of).max().unwrap_or_default().max(1);
+    let highest = hours.iter().map(of).max().unwrap_or_default().max(1);
     let clock = |hour: &HourlyTraffic| format_timestamp(hour.begins).get(5..16).unwrap_or_default().to_owned();
-    let bar = |hour: &HourlyTraffic| Bar { name: clock(hour), value: thousands(of(hour)), share: of(hour) * 100 / most };
+    let bar = |hour: &HourlyTraffic| Bar { name: clock(hour), value: thousands(of(hour)), share: of(hour) * 100 / highest };
     let caption = match hours.iter().map(of).sum::<i64>() {
         0 => caption.to_owned(),
         sum => format!("{caption} · {}", thousands(sum)),
@@ -130,8 +136,8 @@ fn hourly_chart(caption: &str, hours: &[HourlyTraffic], of: fn(&HourlyTraffic) -
 }
 
 /// Adds the table of non-empty queues, longest wait first.
-fn oldest(console: &Console, lang: Lang, page: Page, glance: &DashboardSnapshot) -> Page {
-    let mut queues: Vec<&QueueStats> = glance.screen.queues.iter().filter(|line| line.messages > 0).collect();
+fn oldest(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
+    let mut queues: Vec<&QueueStats> = snapshot.screen.queues.iter().filter(|line| line.messages > 0).collect();
     queues.sort_by_key(|line| std::cmp::Reverse(line.oldest_seconds));
     let row = |line: &&QueueStats| {
         vec![
@@ -139,21 +145,21 @@ fn oldest(console: &Console, lang: Lang, page: Page, glance: &DashboardSnapshot)
             console.queue_name(lang, &line.queue).into(),
             Cell::count(line.messages),
             duration_cell(lang, line.oldest_seconds),
-            format_timestamp(glance.at - line.oldest_seconds * 1000).into(),
+            format_timestamp(snapshot.at - line.oldest_seconds * 1000).into(),
         ]
     };
     let heads = lang.t("状态|队列|排队（条）|最早一条已等待|最早一条到达时间", "state|queue|messages|the oldest waits|since");
-    let none = lang.t("没有排队等待的数据。", "Nothing waits.");
+    let none = lang.t("没有排队等待的数据。", "All queues are empty.");
     let caption = lang.t("各队列最早等待的数据", "The oldest message of each queue");
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), queues.iter().map(row).collect(), none)
 }
 
-fn sums(lang: Lang, viewer: &Viewer, glance: &DashboardSnapshot) -> Part {
-    let screen = &glance.screen;
-    let sum = |of: fn(&SystemStats) -> i64| screen.systems.iter().map(of).sum::<i64>();
-    let rate: f64 = screen.systems.iter().map(|line| line.rate).sum();
-    let waiting: i64 = screen.queues.iter().map(|line| line.messages).sum();
-    let oldest = screen.queues.iter().map(|line| line.oldest_seconds).max().unwrap_or_default();
+fn sums(lang: Lang, viewer: &Viewer, snapshot: &DashboardSnapshot) -> Part {
+    let report = &snapshot.screen;
+    let sum = |of: fn(&SystemStats) -> i64| report.systems.iter().map(of).sum::<i64>();
+    let rate: f64 = report.systems.iter().map(|line| line.rate).sum();
+    let waiting: i64 = report.queues.iter().map(|line| line.messages).sum();
+    let oldest = report.queues.iter().map(|line| line.oldest_seconds).max().unwrap_or_default();
     let (alerts, reviews) = match viewer.division.is_empty() {
         true => (lang.t("未处理预警", "Open alerts"), lang.t("待核实人员", "Identity reviews")),
         false => (lang.t("本区划未处理预警", "Your open alerts"), lang.t("本区划待核实人员", "Your identity reviews")),
@@ -164,16 +170,16 @@ fn sums(lang: Lang, viewer: &Viewer, glance: &DashboardSnapshot) -> Part {
         (lang.t("排队", "Waiting"), Cell::link(thousands(waiting), "/console/topology")),
         (lang.t("最久等待", "Oldest"), format_duration(lang, oldest).into()),
         (
-            lang.t("交换异常", "Set aside"),
-            Cell::link(thousands(sum(|line| line.dead) + screen.letters.receivers.values().sum::<i64>()), "/console/failures"),
+            lang.t("交换异常", "Dead letters"),
+            Cell::link(thousands(sum(|line| line.dead) + report.letters.receivers.values().sum::<i64>()), "/console/failures"),
         ),
         (alerts, Cell::link(thousands(viewer.waits.alerts), "/console/alerts")),
     ];
     if viewer.may(hub::role::Permission::Decide) {
         rows.push((reviews, Cell::link(thousands(viewer.waits.reviews), "/console/reviews")));
     }
-    if glance.requests > 0 {
-        rows.push((lang.t("待批申请", "Requests to approve"), Cell::link(thousands(glance.requests), "/console/failures")));
+    if snapshot.requests > 0 {
+        rows.push((lang.t("待批申请", "Requests to approve"), Cell::link(thousands(snapshot.requests), "/console/failures")));
     }
     let rows = rows.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect();
     Part::Pairs { caption: lang.t("全省", "The province").to_owned(), rows }
@@ -184,12 +190,12 @@ pub(super) fn name(lang: Lang, name: &str, slug: &str) -> String {
     lang.t(name, slug).to_owned()
 }
 
-fn system(lang: Lang, spec: &AdapterSpec, glance: &DashboardSnapshot) -> Card {
+fn system(lang: Lang, spec: &AdapterSpec, snapshot: &DashboardSnapshot) -> Card {
     let (slug, none) = (spec.slug.as_str(), SystemStats::default());
-    let line = glance.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
-    let health = health::system(lang, spec, line, glance.turns.get(slug)).health;
+    let line = snapshot.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
+    let health = health::system(lang, spec, line, snapshot.turns.get(slug)).health;
     let share = line.dead * 1000 / line.received.max(1);
-    let read = glance.read.get(slug).map(|at| format_duration(lang, (clock::millis() - at).max(0) / 1000));
+    let read = snapshot.read.get(slug).map(|at| format_duration(lang, (clock::millis() - at).max(0) / 1000));
     // Push sources have no read position, so there is no last read time.
     let figures = match (lang, read) {
         _ if line.received == 0 => lang.t("尚无记录", "no records yet").to_owned(),
@@ -199,22 +205,22 @@ fn system(lang: Lang, spec: &AdapterSpec, glance: &DashboardSnapshot) -> Card {
         }
         (Lang::En, read) => {
             let read = read.map_or_else(|| "pushed".to_owned(), |read| format!("{read} ago"));
-            format!("{}/s · {read} · {}.{}% aside", line.rate, share / 10, share % 10)
+            format!("{}/s · {read} · {}.{}% dead-lettered", line.rate, share / 10, share % 10)
         }
     };
     Card { health, name: name(lang, &spec.name, slug), href: format!("/console/adapters/{slug}"), figures }
 }
 
-fn receiver(lang: Lang, partner: &Partner, glance: &DashboardSnapshot) -> Card {
-    let health = health::receiver(lang, partner, glance).health;
-    let fetch = glance.fetch.get(&partner.slug).filter(|fetch| fetch.waiting > 0);
-    let figures = match (lang, glance.queue(&partner.slug), fetch) {
-        (_, _, Some(fetch)) => fetch.text(lang),
+fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapshot) -> Card {
+    let health = health::receiver(lang, partner, snapshot).health;
+    let pickup = snapshot.fetch.get(&partner.slug).filter(|pickup| pickup.waiting > 0);
+    let figures = match (lang, snapshot.queue(&partner.slug), pickup) {
+        (_, _, Some(pickup)) => pickup.text(lang),
         (Lang::Zh, Some(line), _) => {
             format!("{}/秒 · 排队 {} · 最久 {}", line.rate, thousands(line.messages), format_duration(lang, line.oldest_seconds))
         }
         (Lang::En, Some(line), _) => {
-            format!("{}/s · {} wait · {}", line.rate, thousands(line.messages), format_duration(lang, line.oldest_seconds))
+            format!("{}/s · {} waiting · {}", line.rate, thousands(line.messages), format_duration(lang, line.oldest_seconds))
         }
         (_, None, _) => lang.t("尚无队列", "no queue yet").to_owned(),
     };

@@ -37,14 +37,14 @@ pub(in super::super) async fn begin(State(console): State<Arc<Console>>, request
         provider.begin(&console.hub.keys, &safe_return_path(fields.get("page"))).await
     };
     match begun.await {
-        Ok((location, kept)) => {
+        Ok((location, state)) => {
             let cookie = format!(
-                "{COOKIE}={kept}; Path=/console/login/oidc; HttpOnly; SameSite=Lax; Max-Age={LOGIN_TIMEOUT_SECONDS}{}",
+                "{COOKIE}={state}; Path=/console/login/oidc; HttpOnly; SameSite=Lax; Max-Age={LOGIN_TIMEOUT_SECONDS}{}",
                 state_cookie_secure(&parts.headers, is_back_by_tls(&console))
             );
             (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, location)]).into_response()
         }
-        Err(found) => failed(&parts, &found),
+        Err(error) => failed(&parts, &error),
     }
 }
 
@@ -55,30 +55,30 @@ fn is_back_by_tls(console: &Console) -> bool {
 
 /// Returns the `Secure` attribute for the state cookie. A login may start on a plain HTTP page even if it returns over TLS,
 /// and the browser would drop a `Secure` cookie there.
-fn state_cookie_secure(headers: &HeaderMap, is_back_by_tls: bool) -> &'static str {
+fn state_cookie_secure(headers: &HeaderMap, redirect_uses_tls: bool) -> &'static str {
     let is_plain = headers.get(header::REFERER).is_some_and(|page| page.as_bytes().starts_with(b"http:"));
-    secure(headers, is_back_by_tls && !is_plain)
+    secure(headers, redirect_uses_tls && !is_plain)
 }
 
 /// Renders a short error page, and logs errors that an operator can fix. These errors contain no token or personal data.
-fn failed(parts: &Parts, found: &Fault) -> Response {
-    if matches!(found.code, NO_PROVIDER | TOKEN | NO_ACCOUNT | WRONG_ACCOUNT) {
-        tracing::warn!(reason = %found, "a login by the provider has failed");
+fn failed(parts: &Parts, error: &Fault) -> Response {
+    if matches!(error.code, NO_PROVIDER | TOKEN | NO_ACCOUNT | WRONG_ACCOUNT) {
+        tracing::warn!(reason = %error, "an OIDC login failed");
     }
-    fault(&Viewer::anonymous(parts), found)
+    fault(&Viewer::anonymous(parts), error)
 }
 
 /// Handles `GET /console/login/oidc/back?code=…&state=…`: completes the login and starts a session.
 pub(in super::super) async fn finish(State(console): State<Arc<Console>>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let mut response = match enter(&console, &parts.headers, parts.uri.query().unwrap_or_default()).await {
-        Ok((word, page)) => session_redirect(secure(&parts.headers, is_back_by_tls(&console)), &word, &page),
-        Err(found) => failed(&parts, &found),
+        Ok((token, page)) => session_redirect(secure(&parts.headers, is_back_by_tls(&console)), &token, &page),
+        Err(error) => failed(&parts, &error),
     };
     // The state cookie is single-use, so clear it whatever the outcome.
-    let gone = format!("{COOKIE}=; Path=/console/login/oidc; HttpOnly; SameSite=Lax; Max-Age=0");
-    if let Ok(gone) = gone.parse() {
-        response.headers_mut().append(header::SET_COOKIE, gone);
+    let expired_cookie = format!("{COOKIE}=; Path=/console/login/oidc; HttpOnly; SameSite=Lax; Max-Age=0");
+    if let Ok(expired_cookie) = expired_cookie.parse() {
+        response.headers_mut().append(header::SET_COOKIE, expired_cookie);
     }
     response
 }
@@ -88,21 +88,21 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     console.admit_login()?;
     let fields = Fields::parse(query.as_bytes());
     let (store, keys) = (&console.hub.store, &console.hub.keys);
-    let said = ["state", "code", "error"].map(|name| fields.get(name));
-    let came = provider.finish(keys, cookie(headers, COOKIE).unwrap_or_default(), said).await;
-    if came.as_ref().is_err_and(|found| found.code == TOKEN) {
+    let params = ["state", "code", "error"].map(|name| fields.get(name));
+    let login = provider.finish(keys, cookie(headers, COOKIE).unwrap_or_default(), params).await;
+    if login.as_ref().is_err_and(|error| error.code == TOKEN) {
         login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;
     }
-    let came = came?;
-    if came.guest.is_err() {
-        revoke_identity(store, keys, &came.origin).await?;
+    let login = login?;
+    if login.guest.is_err() {
+        revoke_identity(store, keys, &login.origin).await?;
     }
-    let guest = came.guest?;
+    let guest = login.guest?;
     let name = welcome(store, keys, &guest).await?;
-    let word =
-        session::begin(store, &name, (&came.sid, keys.seal(came.token.as_bytes()))).await.map_err(|error| error.fault())?;
+    let token =
+        session::begin(store, &name, (&login.sid, keys.seal(login.token.as_bytes()))).await.map_err(|error| error.fault())?;
     login_log::record_session(store, keys, &name, login_log::BY_PROVIDER).await?;
-    Ok((word, safe_return_path(&came.page)))
+    Ok((token, safe_return_path(&login.page)))
 }
 
 /// Returns the provider's logout URL for the encrypted ID token `sealed`.
@@ -114,14 +114,14 @@ pub(super) async fn provider_logout_url(console: &Console, provider: &Provider, 
 /// Handles `POST /console/login/oidc/logout`: ends sessions at the provider's request (OpenID Connect Back-Channel Logout).
 pub(in super::super) async fn back_channel_logout(State(console): State<Arc<Console>>, body: axum::body::Body) -> Response {
     let fields = Fields::parse(&read_limited(body, super::MAX_FORM_BYTES).await.unwrap_or_default());
-    let done = async {
+    let result = async {
         let provider = console.provider.as_ref().ok_or_else(not_found)?;
         let (sid, origin) = provider.verify_logout_token(fields.get("logout_token")).await?;
         session::end_provider_sessions(&console.hub.store, &sid, &origin).await.map_err(|error| error.fault())
     };
-    match done.await {
+    match result.await {
         Ok(_) => StatusCode::OK.into_response(),
-        Err(found) => (StatusCode::BAD_REQUEST, found.to_string()).into_response(),
+        Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
     }
 }
 
@@ -131,10 +131,10 @@ mod tests {
 
     use super::*;
 
-    /// Behind a proxy that replaced the host no cookie of such a login was secure.
+    /// A proxy may replace `Host`, so the configured redirect URL decides.
     #[test]
-    fn the_address_of_the_settings_makes_the_cookie_secure_where_the_browser_keeps_it() {
-        for (is_back_by_tls, page, expected) in [
+    fn state_cookie_is_secure_unless_the_login_page_is_plain_http() {
+        for (redirect_uses_tls, page, expected) in [
             (true, None, "; Secure"),
             (true, Some("https://hub.example/console/login"), "; Secure"),
             (true, Some("http://hub.example/console/login"), ""),
@@ -145,7 +145,7 @@ mod tests {
             if let Some(page) = page {
                 headers.insert(header::REFERER, HeaderValue::from_static(page));
             }
-            assert_eq!(state_cookie_secure(&headers, is_back_by_tls), expected, "{page:?}");
+            assert_eq!(state_cookie_secure(&headers, redirect_uses_tls), expected, "{page:?}");
         }
     }
 }

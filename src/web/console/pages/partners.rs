@@ -30,22 +30,22 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 
 async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
     let (now, today) = (clock::millis(), clock::today());
-    let glance = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
+    let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
     let sql = "SELECT partner, COUNT(*) FROM partner_key WHERE valid_to = 0 OR valid_to > $1 GROUP BY partner";
     let keys = console.hub.store.read(sql, &[now.into()]).await.map_err(|error| error.fault())?;
     let keys: BTreeMap<String, i64> = keys.iter().map(|row| (row.text(0), row.int(1))).collect();
     let row = |partner: &Partner| {
-        let ends = partner.agreements.iter().map(|one| one.days_left(today)).min();
+        let days_left = partner.agreements.iter().map(|one| one.days_left(today)).min();
         vec![
-            Cell::health(lang, health::receiver(lang, partner, &glance).health),
+            Cell::health(lang, health::receiver(lang, partner, &snapshot).health),
             Cell::link(lang.t(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)),
             endpoint(lang, partner.endpoint()).into(),
-            pickup_text(lang, partner, glance.fetch.get(&partner.slug)).into(),
+            pickup_text(lang, partner, snapshot.fetch.get(&partner.slug)).into(),
             Cell::number(limit(lang, partner.rate_per_second.map(u32::from))),
             Cell::number(partner.requests_per_second),
             Cell::number(keys.get(&partner.slug).copied().unwrap_or_default()),
             Cell::number(partner.agreements.len()),
-            ends.map_or_else(|| Cell::number("–"), days),
+            days_left.map_or_else(|| Cell::number("–"), days),
         ]
     };
     let heads = lang.t(
@@ -54,15 +54,15 @@ async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
     );
     let rows = console.hub.agreements.partners().iter().map(row).collect();
     let mut page = Page::new(lang.t("对接单位", "Partners"));
-    page.counted = format_timestamp(glance.at);
+    page.counted = format_timestamp(snapshot.at);
     Ok(page.table(lang.t("对接单位", "Partners"), &heads.split('|').collect::<Vec<_>>(), rows))
 }
 
 /// Describes a partner's pickup status. Lake and webhook deliveries count as received on delivery.
-fn pickup_text(lang: Lang, partner: &Partner, fetch: Option<&PickupStatus>) -> String {
-    match (partner.endpoint(), fetch) {
-        (_, Some(fetch)) => fetch.text(lang),
-        (Endpoint::Lake | Endpoint::Webhook, None) => lang.t("推送即接收", "received when it is delivered").to_owned(),
+fn pickup_text(lang: Lang, partner: &Partner, pickup: Option<&PickupStatus>) -> String {
+    match (partner.endpoint(), pickup) {
+        (_, Some(pickup)) => pickup.text(lang),
+        (Endpoint::Lake | Endpoint::Webhook, None) => lang.t("推送即接收", "received on delivery").to_owned(),
         (_, None) => lang.t("尚无数据", "nothing yet").to_owned(),
     }
 }
@@ -97,8 +97,8 @@ pub(super) fn fields<'a>(
     let field = |path: &str| match lang {
         Lang::Zh => {
             let dotted = |pointer: &str| pointer.trim_start_matches('/').replace("/*/", ".").replace('/', ".");
-            let known = schema.and_then(|schema| schema.fields.iter().find(|field| dotted(&field.pointer) == path));
-            known.map_or_else(|| "其他字段".to_owned(), |field| super::record_trace::name(lang, schema, &field.pointer))
+            let definition = schema.and_then(|schema| schema.fields.iter().find(|field| dotted(&field.pointer) == path));
+            definition.map_or_else(|| "其他字段".to_owned(), |field| super::record_trace::name(lang, schema, &field.pointer))
         }
         Lang::En => path.to_owned(),
     };

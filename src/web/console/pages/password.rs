@@ -20,7 +20,8 @@ pub(in super::super) async fn page(viewer: Viewer) -> Response {
     if viewer.must_change_password() {
         let text = viewer.lang.t(
             "建立或重置账号的人也知道现在的密码，修改后才能使用其他页面。请等验证器显示下一个验证码。",
-            "Who made or reset this account knows its password: change it to go on. Wait for the next code of your authenticator.",
+            "The person who created or reset this account knows its password. Change it to continue, using the next code \
+             from your authenticator.",
         );
         page = page.note("", text);
     }
@@ -31,34 +32,35 @@ fn sheet(lang: Lang) -> Page {
     let inputs = vec![
         Input::secret("old", lang.t("原密码", "Old password"), "current-password"),
         Input::line("code", lang.t("验证码", "Code"), ""),
-        Input::secret("new", lang.t("新密码（至少 12 位）", "New password, twelve characters or more"), "new-password"),
-        Input::secret("again", lang.t("再次输入新密码", "The new password again"), "new-password"),
+        Input::secret("new", lang.t("新密码（至少 12 位）", "New password, at least twelve characters"), "new-password"),
+        Input::secret("again", lang.t("再次输入新密码", "Repeat the new password"), "new-password"),
     ];
-    let title = lang.t("修改密码", "My password");
+    let title = lang.t("修改密码", "Change password");
     Page::new(title).with(Form::post(title, "/console/password".to_owned(), inputs, lang.t("修改", "Change it"))).width("half")
 }
 
 /// Handles `POST /console/password`: changes the password.
-pub(in super::super) async fn change(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    let lang = act.viewer.lang;
-    match apply_change(&console, &act).await {
+pub(in super::super) async fn change(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    let lang = form.viewer.lang;
+    match apply_change(&console, &form).await {
         Ok(()) => {
-            let text = lang.t("密码已修改，其他地方的登录已退出。", "It is changed; sessions elsewhere have ended.");
-            show(&act.viewer, Ok(Page::new(lang.t("修改密码", "My password")).note("good", text)))
+            let text =
+                lang.t("密码已修改，其他地方的登录已退出。", "Your password is changed, and your other sessions have ended.");
+            show(&form.viewer, Ok(Page::new(lang.t("修改密码", "Change password")).note("good", text)))
         }
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&form.viewer, &fault),
     }
 }
 
-async fn apply_change(console: &Console, act: &SubmittedForm) -> Result<(), Fault> {
+async fn apply_change(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
     console.admit_login()?;
-    let (fields, viewer) = (&act.fields, &act.viewer);
+    let (fields, viewer) = (&form.fields, &form.viewer);
     let (old, new) = (fields.get("old"), fields.get("new"));
     if new != fields.get("again") {
         return Err(Fault::new(BAD_ACCOUNT, "the two new passwords differ"));
     }
     let old = if old.chars().count() > password::LONGEST { "" } else { old };
-    let _turn = console.trying.acquire().await;
+    let _permit = console.trying.acquire().await;
     let code = compact_upper(fields.get("code"), 6);
     account::change_password(&console.hub.store, &console.hub.keys, (&viewer.name, &viewer.session), [old, &code, new]).await
 }

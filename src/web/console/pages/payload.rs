@@ -41,22 +41,25 @@ pub(super) struct Payload {
 impl Payload {
     pub fn title(&self, console: &Console, lang: Lang) -> String {
         match (&self.side, self.delivered) {
-            (PayloadSide::Before, _) if self.whole => lang.t("来源系统报送的内容", "Before: what the source said").to_owned(),
+            (PayloadSide::Before, _) if self.whole => lang.t("来源系统报送的内容", "Before: as the source sent it").to_owned(),
             (PayloadSide::Before, _) => lang.t("为监管规则保留的字段", "Before: fields kept for the rules").to_owned(),
             (PayloadSide::After(receiver), true) => {
                 format!("{} {}", lang.t("已推送给", "After: delivered to"), console.receiver(lang, receiver))
             }
             (PayloadSide::After(receiver), false) => {
-                format!("{} {}", lang.t("将推送给", "After: would go to"), console.receiver(lang, receiver))
+                format!("{} {}", lang.t("将推送给", "After: would be delivered to"), console.receiver(lang, receiver))
             }
         }
     }
 
-    /// Formats the payload as JSON, with all values masked unless `plain` is set. `stated` lists the field names that the
+    /// Formats the payload as JSON, with all values masked unless `plain` is set. `declared` lists the field names that the
     /// adapter declares.
-    pub fn text(&self, plain: bool, stated: &[String]) -> String {
-        let value =
-            if plain { serde_json::from_slice(&self.bytes).ok() } else { Some(dead::masked(&self.bytes, self.is_event, stated)) };
+    pub fn text(&self, plain: bool, declared: &[String]) -> String {
+        let value = if plain {
+            serde_json::from_slice(&self.bytes).ok()
+        } else {
+            Some(dead::masked(&self.bytes, self.is_event, declared))
+        };
         match value {
             Some(value) => serde_json::to_string_pretty::<Value>(&value).unwrap_or_default(),
             None => String::from_utf8_lossy(&self.bytes).into_owned(),
@@ -81,11 +84,11 @@ impl Payload {
 /// Loads all payloads held for an event, with the source's data first.
 pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[TraceStep]) -> Result<Vec<Payload>, Error> {
     let (store, keys) = (&console.hub.store, &console.hub.keys);
-    let mut held = Vec::new();
+    let mut payloads = Vec::new();
     let sql = "SELECT id, stage, subscription, code, body FROM dead WHERE event_id = $1 ORDER BY place LIMIT $2";
     for row in store.read(sql, &[event.into(), MOST.into()]).await? {
         let Some(bytes) = keys.open(&row.text(4)) else { continue };
-        held.extend(dead_letter_payloads(console, &row, bytes));
+        payloads.extend(dead_letter_payloads(console, &row, bytes));
     }
     let received = steps.iter().find(|step| step.what == "received").map(|step| step.proof.clone()).unwrap_or_default();
     let object = &if object.is_empty() { derive_object_id(console, event, steps).await? } else { object.to_owned() };
@@ -94,7 +97,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
     let is_last = !store.read(sql, &[object.as_str().into(), event.into()]).await?.is_empty();
     let latest = latest::of(store, keys, std::slice::from_ref(object)).await?;
     let latest = latest.into_iter().filter(|latest| is_last || latest.id.as_str() == event);
-    held.extend(latest.map(|latest| Payload {
+    payloads.extend(latest.map(|latest| Payload {
         side: PayloadSide::Before,
         step: received.clone(),
         delivered: false,
@@ -105,7 +108,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
     let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
     for row in store.read(sql, &[object.as_str().into(), event.into()]).await? {
         let bytes = sealed::json(keys, row.str(0)).ok().map(|body| past::without_history(body).to_string().into_bytes());
-        held.extend(bytes.map(|bytes| Payload {
+        payloads.extend(bytes.map(|bytes| Payload {
             side: PayloadSide::Before,
             step: received.clone(),
             delivered: false,
@@ -114,19 +117,21 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
             whole: false,
         }));
     }
-    held.extend(delivered(console, steps).await?);
+    payloads.extend(delivered(console, steps).await?);
     // The full source event comes before the subset stored for rules.
-    held.sort_by_key(|payload| (payload.side != PayloadSide::Before, !payload.is_event));
-    Ok(held)
+    payloads.sort_by_key(|payload| (payload.side != PayloadSide::Before, !payload.is_event));
+    Ok(payloads)
 }
 
-/// Returns the notice to show if a record has more dead letters than [`held`] loads.
+/// Returns the notice to show if a record has more dead letters than [`load_payloads`] loads.
 pub(super) fn left_out(lang: Lang, steps: &[TraceStep]) -> Option<String> {
     let all = i64::try_from(steps.iter().filter(|step| step.proof.starts_with("dead ")).count()).unwrap_or(i64::MAX);
     (all > MOST).then(|| match lang {
         Lang::Zh => format!("这条记录有 {all} 条异常数据，本页只显示最早 {MOST} 条的内容，其余见“交换异常”。"),
         Lang::En => {
-            format!("Of its {all} dead letters the first {MOST} are shown with their bodies; the page of failures has all.")
+            format!(
+                "The first {MOST} of its {all} dead letters are shown with their bodies. The failures page lists all of them."
+            )
         }
     })
 }
@@ -135,8 +140,8 @@ pub(super) fn left_out(lang: Lang, steps: &[TraceStep]) -> Option<String> {
 async fn derive_object_id(console: &Console, event: &str, steps: &[TraceStep]) -> Result<String, Error> {
     let Some(step) = steps.iter().find(|step| step.what == "received") else { return Ok(String::new()) };
     let subject = without_groups(step.detail["subject"].as_str().unwrap_or_default());
-    let said = [[event, step.system.as_str(), step.dataset.as_str(), subject.as_str()]];
-    let schema = console.hub.object_schemas(&said).await?.pop().unwrap_or_default();
+    let identity = [[event, step.system.as_str(), step.dataset.as_str(), subject.as_str()]];
+    let schema = console.hub.object_schemas(&identity).await?.pop().unwrap_or_default();
     Ok(object_of(event, &format!("/systems/{}", step.system), &schema, &subject))
 }
 
@@ -179,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bodies_that_are_left_out_are_told_of() {
+    fn notice_reports_omitted_dead_letter_bodies() {
         let [what, proof, system, dataset] = ["dead letter, parked", "dead 1", "", ""].map(str::to_owned);
         let steps = vec![TraceStep { at: 0, what, proof, system, dataset, detail: Value::Null }; 21];
         assert!(left_out(Lang::En, &steps[1..]).is_none());

@@ -58,14 +58,14 @@ pub(in super::super) async fn one(
 pub(in super::super) async fn unmask(
     State(console): State<Arc<Console>>,
     Path(event): Path<String>,
-    act: SubmittedForm,
+    form: SubmittedForm,
 ) -> Response {
-    let reason = act.viewer.need(Permission::Unmask).and_then(|()| act.fields.reason());
+    let reason = form.viewer.need(Permission::Unmask).and_then(|()| form.fields.reason());
     let page = match reason {
-        Ok(reason) => trace_page(&console, &act.viewer, &event, act.fields.get("object"), Some(reason)).await,
+        Ok(reason) => trace_page(&console, &form.viewer, &event, form.fields.get("object"), Some(reason)).await,
         Err(fault) => Err(fault),
     };
-    show(&act.viewer, page)
+    show(&form.viewer, page)
 }
 
 /// Returns a record's trace steps and division, or `None` if the ID is not a record that the viewer may see. The ledger also
@@ -97,37 +97,39 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
         // Audit the original event of a duplicate too, because only the original is linked to the person's file. Skip this
         // for dead letters, whose content is not trusted.
         let is_good = steps.iter().all(|step| !step.proof.starts_with("dead "));
-        let kept = payloads.iter().filter(|_| is_good).filter_map(Payload::stored_event_id);
-        let events: BTreeSet<String> = kept.chain([event.to_owned()]).collect();
-        let sights =
+        let originals = payloads.iter().filter(|_| is_good).filter_map(Payload::stored_event_id);
+        let events: BTreeSet<String> = originals.chain([event.to_owned()]).collect();
+        let accesses =
             events.iter().map(|about| DataAccess { what: "record", about, system: &first.system, dataset: &first.dataset });
-        console.audit_access(viewer, &sights.collect::<Vec<_>>(), reason).await?;
+        console.audit_access(viewer, &accesses.collect::<Vec<_>>(), reason).await?;
     }
     let schema = console.hub.registry.latest(&first.dataset.as_str().into());
     let mut page = summary(console, lang, event, &division, &steps);
     if reason.is_some() {
         page = page
-            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "In plain; that you saw it stands in the ledger."));
+            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log."));
     }
     let delivered = steps.iter().filter_map(|step| step.detail["delivery"].as_str());
-    let lying = pickup_status::unfetched(store, delivered).await.map_err(failed)?;
-    let lies =
-        |step: &TraceStep| step.what == "delivered" && step.detail["delivery"].as_str().is_some_and(|id| lying.contains_key(id));
-    let shown = steps.iter().map(|step| step_of(console, lang, step, &payloads, (reason.is_some(), lies(step)))).collect();
-    page = page.with(Part::Steps { caption: lang.t("流转记录", "Its life").to_owned(), steps: shown });
+    let unfetched = pickup_status::unfetched(store, delivered).await.map_err(failed)?;
+    let is_unfetched = |step: &TraceStep| {
+        step.what == "delivered" && step.detail["delivery"].as_str().is_some_and(|id| unfetched.contains_key(id))
+    };
+    let shown =
+        steps.iter().map(|step| step_of(console, lang, step, &payloads, (reason.is_some(), is_unfetched(step)))).collect();
+    page = page.with(Part::Steps { caption: lang.t("流转记录", "Trace").to_owned(), steps: shown });
     page = page.with_some(left_out(lang, &steps).map(|text| Part::Note { look: "", text }));
-    let stated = console.stated_names(&first.system, &first.dataset);
+    let declared = console.stated_names(&first.system, &first.dataset);
     let sent = steps.iter().any(|step| step.what == "delivered");
-    page = compare(console, lang, page, schema, &stated, &payloads, (reason.is_some(), sent));
+    page = compare(console, lang, page, schema, &declared, &payloads, (reason.is_some(), sent));
     if reason.is_none() && viewer.may(Permission::Unmask) {
         let inputs = vec![Input::hidden("object", object), Input::reason(lang)];
-        let caption = lang.t("查看完整信息", "See it in plain");
+        let caption = lang.t("查看完整信息", "Show unmasked");
         page = page.with(Form::post(caption, format!("/console/records/{event}"), inputs, caption));
     }
     if viewer.may(Permission::Unmask) {
         for key in persons(&steps) {
             page = page.with(Part::Link {
-                text: lang.t("查看服务对象档案", "The file of its person").to_owned(),
+                text: lang.t("查看服务对象档案", "Open the citizen file").to_owned(),
                 href: format!("/console/citizens?key={key}"),
             });
         }
@@ -146,26 +148,32 @@ fn summary(console: &Console, lang: Lang, event: &str, division: &str, steps: &[
     let first = steps.first();
     let subject = steps.iter().find_map(|step| step.detail["subject"].as_str()).map(shown_key).unwrap_or_default();
     let text = |of: fn(&TraceStep) -> &str| first.map(of).unwrap_or_default().to_owned();
-    let here = if division.is_empty() { "–".to_owned() } else { division_name(division) };
+    let division_label = if division.is_empty() { "–".to_owned() } else { division_name(division) };
     let system = text(|step| &step.system);
-    Page::new(lang.t("数据记录详情", "One record")).pairs(
-        lang.t("概要", "In short"),
+    Page::new(lang.t("数据记录详情", "Record details")).pairs(
+        lang.t("概要", "Summary"),
         [
-            (lang.t("业务编号", "Key of the source"), if subject.is_empty() { "–".into() } else { subject.into() }),
+            (lang.t("业务编号", "Source key"), if subject.is_empty() { "–".into() } else { subject.into() }),
             (lang.t("数据集", "Dataset"), console.dataset(lang, &text(|step| &step.dataset)).into()),
             (lang.t("来源系统", "System"), console.origin(lang, &system)),
-            (lang.t("行政区划", "Division"), here.into()),
+            (lang.t("行政区划", "Division"), division_label.into()),
             (lang.t("事件", "Event"), Cell::code(event)),
         ],
     )
 }
 
-/// Converts a trace step for display. `plain` unmasks the payloads, and `lies` marks a delivery that has not been fetched
+/// Converts a trace step for display. `plain` unmasks the payloads, and `is_unfetched` marks a delivery that has not been fetched
 /// yet.
-fn step_of(console: &Console, lang: Lang, step: &TraceStep, payloads: &[Payload], (plain, lies): (bool, bool)) -> view::Step {
+fn step_of(
+    console: &Console,
+    lang: Lang,
+    step: &TraceStep,
+    payloads: &[Payload],
+    (plain, is_unfetched): (bool, bool),
+) -> view::Step {
     let (what, state) = match step.what.strip_prefix("dead letter, ") {
         Some(state) => (format!("{}：{}", lang.t("异常数据", "dead letter"), localized_term(lang, state)), state),
-        None if lies => (localized_term(lang, AWAITING_PICKUP), AWAITING_PICKUP),
+        None if is_unfetched => (localized_term(lang, AWAITING_PICKUP), AWAITING_PICKUP),
         None => (localized_term(lang, &step.what), step.what.as_str()),
     };
     let health = match state {
@@ -174,9 +182,9 @@ fn step_of(console: &Console, lang: Lang, step: &TraceStep, payloads: &[Payload]
         "superseded" | "duplicate" | "discarded" | "seen" | AWAITING_PICKUP => Health::Idle,
         _ => Health::Well,
     };
-    let own = payloads.iter().filter(|payload| payload.step == step.proof);
-    let stated = console.stated_names(&step.system, &step.dataset);
-    let bodies = own.map(|payload| (payload.title(console, lang), payload.text(plain, &stated))).collect();
+    let step_payloads = payloads.iter().filter(|payload| payload.step == step.proof);
+    let declared = console.stated_names(&step.system, &step.dataset);
+    let bodies = step_payloads.map(|payload| (payload.title(console, lang), payload.text(plain, &declared))).collect();
     view::Step {
         at: format_timestamp(step.at),
         what,
@@ -232,10 +240,10 @@ fn lines(console: &Console, lang: Lang, step: &TraceStep) -> Vec<String> {
 /// Formats the lines about withdrawals: the receivers from which this record withdrew an earlier version, or that the record
 /// is itself a withdrawal notice.
 fn withdrawals(lang: Lang, detail: &Value, receiver: impl Fn(&str) -> String) -> Vec<String> {
-    let told = detail["withdrawn"].as_object().into_iter().flat_map(serde_json::Map::keys);
-    let told = told.map(|slug| format!("{}{}", lang.t("撤回此前推送的数据：", "withdrawn from "), receiver(slug)));
-    let notice = lang.t("本条是撤回通知：该记录已不在共享协议范围内", "a withdrawal: the record has left the agreement");
-    told.chain(detail["withdraws"].is_string().then(|| notice.to_owned())).collect()
+    let lines = detail["withdrawn"].as_object().into_iter().flat_map(serde_json::Map::keys);
+    let lines = lines.map(|slug| format!("{}{}", lang.t("撤回此前推送的数据：", "withdrawn from "), receiver(slug)));
+    let notice = lang.t("本条是撤回通知：该记录已不在共享协议范围内", "a withdrawal: the agreement no longer covers the record");
+    lines.chain(detail["withdraws"].is_string().then(|| notice.to_owned())).collect()
 }
 
 #[cfg(test)]
@@ -243,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_withdrawal_is_told_from_a_delivery() {
+    fn distinguishes_a_withdrawal_from_a_delivery() {
         let lines = |detail: Value| withdrawals(Lang::En, &detail, str::to_uppercase);
         assert_eq!(lines(serde_json::json!({ "withdrawn": { "finance": "1" } })), ["withdrawn from FINANCE"]);
         assert_eq!(lines(serde_json::json!({ "withdraws": "1" })).len(), 1);

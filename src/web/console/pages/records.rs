@@ -44,13 +44,13 @@ pub(in super::super) async fn find(State(console): State<Arc<Console>>, viewer: 
 }
 
 /// Handles `POST /console/records`: runs a search. POST keeps the search term out of URLs.
-pub(in super::super) async fn search(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
-    search_page(&console, &act.viewer, act.fields.get("q")).await
+pub(in super::super) async fn search(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
+    search_page(&console, &form.viewer, form.fields.get("q")).await
 }
 
 pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -> Response {
     let lang = viewer.lang;
-    let label = lang.t("案件编号、业务编号或其他编号", "Number of a case, key of a system, or another number");
+    let label = lang.t("案件编号、业务编号或其他编号", "Case number, source key or other number");
     let inputs = vec![Input::line("q", label, if is_personal(key) { "" } else { key })];
     let form = Form::post(lang.t("查找", "Find"), "/console/records".to_owned(), inputs, lang.t("查找", "Find"));
     let mut page = Page::new(lang.t("数据记录", "Records")).with(form);
@@ -61,15 +61,15 @@ pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -
                 true => lang.t("还没有记录。", "There are no records yet."),
                 false => lang.t(
                     "全省最近的记录中没有本区划的，请按编号查找。",
-                    "None of the province's newest is of this division: look for a number.",
+                    "None of the province's newest records is in this division. Search by number.",
                 ),
             };
-            let caption = lang.t("最近的记录（其余的请按编号查找）", "The newest; others are found by their number");
+            let caption = lang.t("最近的记录（其余的请按编号查找）", "Newest records (search by number for others)");
             page.table_or(caption, &heads(lang), rows, none)
         });
         return show(viewer, newest.map_err(|error| error.fault()));
     }
-    let (hits, is_cut) = match console.find(viewer, key).await {
+    let (hits, is_truncated) = match console.find(viewer, key).await {
         Ok(found) => found,
         Err(fault) => return view::fault(viewer, &fault),
     };
@@ -86,17 +86,17 @@ pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -
     }
     let none = lang.t(
         "没有找到。编号须完整，不按部分匹配；也可能属于其他行政区划。",
-        "Nothing was found. Numbers are matched whole, never in part; or it lies in another division.",
+        "Nothing was found. Only complete numbers match, and the item may be in another division.",
     );
     if !others.is_empty() {
         let rows = others.iter().map(|one| one.row(lang)).collect();
-        page = page.table(lang.t("此编号的事项", "What has this number"), &NumberMatch::heads(lang), rows);
+        page = page.table(lang.t("此编号的事项", "Items with this number"), &NumberMatch::heads(lang), rows);
     }
     if !hits.is_empty() || others.is_empty() {
         let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
         page = page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none);
     }
-    show(viewer, Ok(page.note_limit_if(lang, is_cut)))
+    show(viewer, Ok(page.note_limit_if(lang, is_truncated)))
 }
 
 /// Finds items other than records that have this number. No personal data is shown here, and the citizen file writes its own
@@ -110,7 +110,7 @@ async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<
     }
     let keys = keys_of(store, number).await?;
     if in_scope(console, viewer, &keys).await? {
-        let kind = viewer.lang.t("服务对象档案", "file of a person");
+        let kind = viewer.lang.t("服务对象档案", "citizen file");
         found.push(NumberMatch { kind, division: String::new(), href: format!("/console/citizens?key={number}") });
     }
     Ok(found)
@@ -138,12 +138,12 @@ fn heads(lang: Lang) -> Vec<&'static str> {
 
 fn row(console: &Console, lang: Lang, hit: &Hit) -> Vec<Cell> {
     let link = format!("/console/records/{}?object={}", hit.event_id, hit.object_id);
-    let here = if hit.division.is_empty() { String::new() } else { division_name(&hit.division) };
+    let division_label = if hit.division.is_empty() { String::new() } else { division_name(&hit.division) };
     vec![
         hit.subject.as_str().into(),
         console.dataset(lang, &hit.dataset).into(),
         console.system(lang, &hit.system).into(),
-        here.into(),
+        division_label.into(),
         localized_term(lang, &hit.last).into(),
         format_timestamp(hit.at).into(),
         Cell::link(lang.t("查看", &hit.event_id), link),
@@ -158,9 +158,9 @@ mod tests {
     use base::config::keys::Keys;
     use store::ledger::{Entry, Kind, chain};
 
-    /// The id that a partner quotes found nothing, and that of another county led to a page that is not there.
+    /// A partner quotes a delivery ID. An ID from another county must not redirect to a not-found page.
     #[tokio::test]
-    async fn a_delivery_leads_to_its_record_within_the_division() {
+    async fn delivery_id_resolves_to_its_record_within_the_division() {
         let folder = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
         let mut tx = store.begin().await.unwrap();
@@ -178,7 +178,7 @@ mod tests {
             .write("INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('d1', 'bank', 1, '')", &[])
             .await
             .unwrap();
-        let nobody = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
+        let anonymous = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
         for (division, id, event) in [
             ("", "d1", Some("e1")),
             ("220102", "d1", Some("e1")),
@@ -186,14 +186,14 @@ mod tests {
             ("220104", "e1", None),
             ("", "d", None),
         ] {
-            let viewer = Viewer { division: division.to_owned(), ..nobody.clone() };
+            let viewer = Viewer { division: division.to_owned(), ..anonymous.clone() };
             assert_eq!(by_id(&store, &viewer, id).await.unwrap().as_deref(), event, "{division} {id}");
         }
     }
 
-    /// With the key of a person every viewer of the province read who had opened that file, and why.
+    /// Otherwise any province-wide viewer could read, by person key, who had opened that file and why.
     #[tokio::test]
-    async fn what_else_the_ledger_knows_is_no_record() {
+    async fn other_ledger_entries_are_not_shown_as_records() {
         let folder = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
         let rows = [

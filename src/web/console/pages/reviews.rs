@@ -63,8 +63,8 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
         "about|who|benefits and payments|likeness|system|opened|put off",
     );
     let heads: Vec<&str> = heads.split('|').collect();
-    let none = lang.t("没有待核实的人员。", "Nothing is open.");
-    let caption = lang.t("疑似重复人员（涉及救助和发放多的在前）", "Open, those first at which most is at stake");
+    let none = lang.t("没有待核实的人员。", "There are no open review tasks.");
+    let caption = lang.t("疑似重复人员（涉及救助和发放多的在前）", "Open tasks, highest impact first");
     let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
     Ok(page.table_or(caption, &heads, items.iter().map(row).collect(), none).note_limit_at(lang, MOST))
 }
@@ -104,13 +104,13 @@ pub(in super::super) async fn review(State(console): State<Arc<Console>>, viewer
 pub(in super::super) async fn unmask_review(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
-    act: SubmittedForm,
+    form: SubmittedForm,
 ) -> Response {
-    let page = match act.viewer.need(Permission::Unmask).and_then(|()| act.fields.reason()) {
-        Ok(reason) => review_page(&console, &act.viewer, &id, Some(reason)).await,
+    let page = match form.viewer.need(Permission::Unmask).and_then(|()| form.fields.reason()) {
+        Ok(reason) => review_page(&console, &form.viewer, &id, Some(reason)).await,
         Err(fault) => Err(fault),
     };
-    show(&act.viewer, page)
+    show(&form.viewer, page)
 }
 
 /// Loads both sides of a review task, if the viewer may decide it.
@@ -128,14 +128,14 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
     if let Some(reason) = reason {
         let keys = [item.person_key.as_str(), item.other_key.as_str()];
         let people = if item.is_about_one() { &keys[..1] } else { &keys[..] };
-        let sights = people.iter().map(|about| DataAccess { what: "review", about, system: &item.system, dataset: "person" });
-        console.audit_access(viewer, &sights.collect::<Vec<_>>(), reason).await?;
+        let accesses = people.iter().map(|about| DataAccess { what: "review", about, system: &item.system, dataset: "person" });
+        console.audit_access(viewer, &accesses.collect::<Vec<_>>(), reason).await?;
     }
     let compared = sides.compare(reason.is_some());
     let ended =
         outcome::outcome_cell(&console.hub.store, lang, [item.id.as_str(), item.event_id.as_str(), item.decision.as_str()]).await;
-    let lapse = console.stewardship()?.obsolete_reason(id).await;
-    let page = page_with_lapse_warning(lang, lapse)
+    let obsolete = console.stewardship()?.obsolete_reason(id).await;
+    let page = page_with_lapse_warning(lang, obsolete)
         .with(summary(lang, item, ended.map_err(|error| error.fault())?))
         .with(Part::Sides(cards(lang, item.is_about_one(), &compared)))
         .table(
@@ -147,14 +147,14 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
         return Ok(page);
     }
     let page = match &sides.renumbered {
-        Some(word) if !item.is_about_one() => page.with(renumbered(lang, &shown(&word.said, reason.is_some()))),
+        Some(assertion) if !item.is_about_one() => page.with(renumbered(lang, &shown(&assertion.said, reason.is_some()))),
         _ => page,
     };
-    let page = page.with(decision(lang, &sides, lapse));
-    let caption = lang.t("查看完整信息", "See it in plain");
+    let page = page.with(decision(lang, &sides, obsolete));
+    let caption = lang.t("查看完整信息", "Show unmasked");
     Ok(match reason {
         Some(_) => page
-            .note("good", lang.t("以上为完整信息，本次查看已记入审计日志。", "In plain; that you saw it stands in the ledger.")),
+            .note("good", lang.t("以上为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log.")),
         None if viewer.may(Permission::Unmask) => {
             page.with(Form::post(caption, format!("/console/reviews/{}/unmask", item.id), vec![Input::reason(lang)], caption))
         }
@@ -163,17 +163,18 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
 }
 
 /// Starts a review page, with a warning if the source has since reverted or deleted the record.
-fn page_with_lapse_warning(lang: Lang, lapse: Option<ObsoleteReason>) -> Page {
+fn page_with_lapse_warning(lang: Lang, obsolete: Option<ObsoleteReason>) -> Page {
     let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
-    let (zh, en) = match lapse {
+    let (zh, en) = match obsolete {
         None => return page,
         Some(ObsoleteReason::ChangedBack) => (
             "来源系统已把这条记录改回原证件号：本事项只能否定或暂缓处理。",
-            "The source has changed the record back to its earlier number: the question can only be rejected or put off.",
+            "The source has changed the record back to its earlier number, so this task can only be rejected or postponed.",
         ),
         Some(ObsoleteReason::Withdrawn) => (
             "来源系统已删除这条记录，或记录中已没有所问的姓名、证件号。属正常终止（如停保、迁出）的，照常核实；属录入错误的，请勿据此认定或更正。",
-            "The source has deleted the record, or the name or number in it. If it has only ended, answer as ever; if it was a mistake, join nobody by it.",
+            "The source has deleted the record, or the name or number in it. If the record simply ended, decide as usual. \
+             If it was entered by mistake, do not merge anyone based on it.",
         ),
     };
     page.note("bad", lang.t(zh, en))
@@ -190,18 +191,19 @@ fn summary(lang: Lang, item: &ReviewTask, ended: Option<Cell>) -> Part {
         (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", &item.event_id), format!("/console/records/{}", item.event_id))),
     ];
     let rows = rows.into_iter().map(|(name, cell)| (name.to_owned(), cell)).collect();
-    Part::Pairs { caption: lang.t("概要", "In short").to_owned(), rows }
+    Part::Pairs { caption: lang.t("概要", "Summary").to_owned(), rows }
 }
 
-fn decision(lang: Lang, sides: &ReviewSides, lapse: Option<ObsoleteReason>) -> Part {
+fn decision(lang: Lang, sides: &ReviewSides, obsolete: Option<ObsoleteReason>) -> Part {
     let item = &sides.item;
     let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
     let later = button("later", lang.t("暂缓处理", "Later"));
-    let award = button("correct", lang.t("非同一人，证件号属于人员甲", "Two persons, and the number is the first one's"));
+    let assign_number =
+        button("correct", lang.t("非同一人，证件号属于人员甲", "Different persons, and the number belongs to the first"));
     // Enter presses the first button, so it must either change nothing or lead to a confirmation.
     let mut buttons = match item.is_about_one() {
-        _ if item.other_answer() == Some(Answer::Correct) => vec![award],
-        _ if item.other_answer().is_some() => vec![button("reject", lang.t("退回证件号", "Give the number back"))],
+        _ if item.other_answer() == Some(Answer::Correct) => vec![assign_number],
+        _ if item.other_answer().is_some() => vec![button("reject", lang.t("退回证件号", "Return the number"))],
         _ if item.is_renumbering() => vec![
             later,
             button("correct", lang.t("原证件号有误", "The earlier number was wrong")),
@@ -219,11 +221,12 @@ fn decision(lang: Lang, sides: &ReviewSides, lapse: Option<ObsoleteReason>) -> P
             button("reject", lang.t("记录有误", "The record is wrong")),
         ],
         false => {
-            let both = [button("accept", lang.t("同一人", "One person")), button("reject", lang.t("非同一人", "Two persons"))];
-            both.into_iter().chain(sides.number_may_go.then_some(award)).chain([later]).collect()
+            let both =
+                [button("accept", lang.t("同一人", "Same person")), button("reject", lang.t("非同一人", "Different persons"))];
+            both.into_iter().chain(sides.number_may_go.then_some(assign_number)).chain([later]).collect()
         }
     };
-    if lapse == Some(ObsoleteReason::ChangedBack) {
+    if obsolete == Some(ObsoleteReason::ChangedBack) {
         buttons.retain(|button| matches!(button.value, "later" | "reject"));
     }
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
@@ -240,16 +243,16 @@ fn decision(lang: Lang, sides: &ReviewSides, lapse: Option<ObsoleteReason>) -> P
 mod tests {
     use super::*;
 
-    /// An officer joined two by a record that its source had withdrawn.
+    /// An officer must not merge two persons based on a withdrawn record without a warning.
     #[test]
-    fn a_question_that_has_lost_its_ground_says_how() {
-        for (lang, lapse, expected) in [
+    fn obsolete_review_task_shows_a_warning() {
+        for (lang, obsolete, expected) in [
             (Lang::Zh, ObsoleteReason::Withdrawn, "已删除这条记录"),
             (Lang::En, ObsoleteReason::Withdrawn, "has deleted the record"),
             (Lang::Zh, ObsoleteReason::ChangedBack, "改回原证件号"),
             (Lang::En, ObsoleteReason::ChangedBack, "back to its earlier number"),
         ] {
-            let page = page_with_lapse_warning(lang, Some(lapse));
+            let page = page_with_lapse_warning(lang, Some(obsolete));
             assert!(matches!(&page.parts[..], [Part::Note { text, .. }] if text.contains(expected)), "{expected}");
         }
         assert!(page_with_lapse_warning(Lang::Zh, None).parts.is_empty());

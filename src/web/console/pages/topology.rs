@@ -35,47 +35,47 @@ pub(in super::super) async fn topology(
     viewer: Viewer,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let again = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("again").is_some();
-    let page = console.dashboard_snapshot().await.map(|glance| {
+    let auto_refresh = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("again").is_some();
+    let page = console.dashboard_snapshot().await.map(|snapshot| {
         let lang = viewer.lang;
-        let mut page = Page::new(lang.t("数据流向", "Topology")).with(plan(&console, lang, &glance));
-        (page.counted, page.renews, page.again) = (format_timestamp(glance.at), true, again.then_some(REFRESH_SECONDS));
+        let mut page = Page::new(lang.t("数据流向", "Topology")).with(plan(&console, lang, &snapshot));
+        (page.counted, page.renews, page.again) = (format_timestamp(snapshot.at), true, auto_refresh.then_some(REFRESH_SECONDS));
         let heads = lang.t("队列|每秒进入|每秒处理|排队|最久等待", "queue|in per second|out per second|messages|oldest");
-        let rows = glance.screen.queues.iter().map(|line| queue(&console, lang, line)).collect();
+        let rows = snapshot.screen.queues.iter().map(|line| queue(&console, lang, line)).collect();
         page.table(lang.t("队列", "Queues"), &heads.split('|').collect::<Vec<_>>(), rows)
     });
     show(&viewer, page.map_err(|error| error.fault()))
 }
 
 fn queue(console: &Console, lang: Lang, line: &QueueStats) -> Vec<Cell> {
-    let look = if health::queue_age(lang, line).health < Health::Idle { "number bad" } else { "number" };
+    let style = if health::queue_age(lang, line).health < Health::Idle { "number bad" } else { "number" };
     vec![
         console.queue_name(lang, &line.queue).into(),
         Cell::number(line.arriving),
         Cell::number(line.rate),
         Cell::count(line.messages),
-        duration_cell(lang, line.oldest_seconds).with_style(look),
+        duration_cell(lang, line.oldest_seconds).with_style(style),
     ]
 }
 
-fn plan(console: &Console, lang: Lang, glance: &DashboardSnapshot) -> Part {
+fn plan(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part {
     let (mut nodes, mut edges) = (Vec::new(), Vec::new());
     let systems = &console.hub.adapters;
     let partners = console.hub.agreements.partners();
-    let partitions: Vec<&QueueStats> = glance.screen.queues.iter().filter(|line| line.queue.starts_with("records.")).collect();
+    let partitions: Vec<&QueueStats> = snapshot.screen.queues.iter().filter(|line| line.queue.starts_with("records.")).collect();
     let rows = i32::try_from(systems.len().max(partners.len()).max(partitions.len())).unwrap_or(i32::MAX / ROW);
     let height = TOP + rows * ROW;
     // Every system feeds every partition, and every partition feeds every receiver, so the lines are bundled in the middle.
     let (left, right, middle) = (COLUMNS[1].0 - 40, COLUMNS[1].0 + COLUMNS[1].1 + 40, TOP + (height - TOP) / 2);
     for (row, spec) in (0..).zip(systems) {
-        let line = glance.screen.systems.iter().find(|line| line.system == spec.slug.as_str());
+        let line = snapshot.screen.systems.iter().find(|line| line.system == spec.slug.as_str());
         let line = line.cloned().unwrap_or_default();
-        let judged = health::system(lang, spec, &line, glance.turns.get(spec.slug.as_str()));
+        let status = health::system(lang, spec, &line, snapshot.turns.get(spec.slug.as_str()));
         let y = TOP + row * ROW;
         edges.push(edge((COLUMNS[0].0 + COLUMNS[0].1, y + 12), (left, middle), line.rate));
         let href = format!("/console/adapters/{}", spec.slug);
         let (name, figures) = (name(lang, &spec.name, spec.slug.as_str()), format!("{}/{}", line.rate, lang.t("秒", "s")));
-        nodes.push(Node { x: COLUMNS[0].0, y, width: COLUMNS[0].1, health: judged.health, name, figures, href });
+        nodes.push(Node { x: COLUMNS[0].0, y, width: COLUMNS[0].1, health: status.health, name, figures, href });
     }
     let first = middle - i32::try_from(partitions.len()).unwrap_or_default() * ROW / 2;
     for (row, line) in (0..).zip(partitions) {
@@ -95,11 +95,11 @@ fn plan(console: &Console, lang: Lang, glance: &DashboardSnapshot) -> Part {
         });
     }
     for (row, partner) in (0..).zip(partners) {
-        let (y, line) = (TOP + row * ROW, glance.queue(&partner.slug));
+        let (y, line) = (TOP + row * ROW, snapshot.queue(&partner.slug));
         edges.push(edge((right, middle), (COLUMNS[2].0, y + 12), line.map_or(0.0, |line| line.arriving)));
         let figures =
             line.map(|line| format!("{}/{} · {}", line.rate, lang.t("秒", "s"), thousands(line.messages))).unwrap_or_default();
-        let health = health::receiver(lang, partner, glance).health;
+        let health = health::receiver(lang, partner, snapshot).health;
         let (name, href) = (name(lang, &partner.name, &partner.slug), format!("/console/partners/{}", partner.slug));
         nodes.push(Node { x: COLUMNS[2].0, y, width: COLUMNS[2].1, health, name, figures, href });
     }
@@ -109,7 +109,7 @@ fn plan(console: &Console, lang: Lang, glance: &DashboardSnapshot) -> Part {
         lang.t("对接单位：每秒推送 · 排队", "Receivers: delivered per second · waiting"),
     ];
     let heads = COLUMNS.iter().zip(heads).map(|((x, _), head)| (*x, head.to_owned())).collect();
-    let caption = lang.t("各部分之间的实时流量", "What flows between the parts").to_owned();
+    let caption = lang.t("各部分之间的实时流量", "Live data flow").to_owned();
     Part::Flow { caption, width: COLUMNS[2].0 + COLUMNS[2].1 + 2, height, heads, edges, nodes }
 }
 

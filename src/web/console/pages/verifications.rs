@@ -55,7 +55,7 @@ struct ProviderStatus {
 impl ProviderStatus {
     fn cell(&self, lang: Lang) -> Cell {
         let (health, text) = match self {
-            Self { all: 0, .. } => (Health::Idle, lang.t("未查询", "not asked")),
+            Self { all: 0, .. } => (Health::Idle, lang.t("未查询", "not queried")),
             Self { is_cut_off: true, .. } => (Health::Away, lang.t("尚未接入", "not connected yet")),
             Self { tried: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("已逾期", "late")),
             Self { waiting: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("未发出", "not sent")),
@@ -116,15 +116,15 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
     show(&viewer, list_page(&console, &viewer).await.map_err(|error| error.fault()))
 }
 
-/// Loads the row range `places` of a division's requests, each with its total, answered and overdue query counts. A query
-/// that the hub never sent is not overdue.
-async fn households(store: &Store, division: &str, places: Range<usize>) -> Result<Vec<store::Row>, Error> {
-    let sql = list_sql(division, &places);
+/// Loads a `range` of a division's requests, each with its total, answered and overdue query counts. A query that the hub never
+/// sent is not overdue.
+async fn households(store: &Store, division: &str, range: Range<usize>) -> Result<Vec<store::Row>, Error> {
+    let sql = list_sql(division, &range);
     store.read(&sql, &[division.into(), clock::millis().into(), NOT_SENT.to_string().into()]).await
 }
 
 /// Builds the SQL for [`households`]. Its expressions must match the indexes `verification_list` and `verification_county`.
-fn list_sql(division: &str, places: &Range<usize>) -> String {
+fn list_sql(division: &str, range: &Range<usize>) -> String {
     // Open requests first, oldest first. Then the others, newest first.
     let order = "ORDER BY v.state <> 'OPEN', CASE WHEN v.state = 'OPEN' THEN v.at ELSE -v.at END, v.request_no";
     let county = if division.len() < "220101".len() { "" } else { "substr(division, 1, 6) = substr($1, 1, 6) AND" };
@@ -137,23 +137,23 @@ fn list_sql(division: &str, places: &Range<usize>) -> String {
          WHERE {county} COALESCE(substr(division, 1, length($1)) = $1, FALSE) {order} LIMIT {} OFFSET {}) v \
          LEFT JOIN verification_query q ON q.request_no = v.request_no AND {NEWEST} \
          GROUP BY v.request_no, v.members, v.division, v.state, v.at {order}",
-        places.len(),
-        places.start
+        range.len(),
+        range.start
     )
 }
 
-/// Counts a division's requests, up to `most`.
-async fn count_requests(store: &Store, division: &str, most: usize) -> Result<usize, Error> {
+/// Counts a division's requests, up to `limit`.
+async fn count_requests(store: &Store, division: &str, limit: usize) -> Result<usize, Error> {
     let sql = "SELECT COUNT(*) FROM (SELECT 1 FROM verification WHERE substr(division, 1, 6) BETWEEN substr($1, 1, 6) AND substr($2, 1, 6) \
                AND COALESCE(division BETWEEN $1 AND $2, FALSE) LIMIT $3) AS counted";
     let [first, last] = range(division);
-    let rows = store.read(sql, &[first.into(), last.into(), i64::try_from(most).unwrap_or(i64::MAX).into()]).await?;
+    let rows = store.read(sql, &[first.into(), last.into(), i64::try_from(limit).unwrap_or(i64::MAX).into()]).await?;
     Ok(rows.first().map_or(0, |row| usize::try_from(row.int(0)).unwrap_or_default()))
 }
 
 fn state(lang: Lang, state: &str) -> &'static str {
     match state {
-        "OPEN" => lang.t("核对中", "under way"),
+        "OPEN" => lang.t("核对中", "in progress"),
         "REPORTED" => lang.t("已出具报告", "reported"),
         "CLOSED" => lang.t("已出具报告，明细已销毁", "reported, details destroyed"),
         _ => lang.t("未受理", "refused"),
@@ -162,11 +162,11 @@ fn state(lang: Lang, state: &str) -> &'static str {
 
 async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let asked = viewer.wish.of(0);
-    let count = count_requests(store, &viewer.division, asked.horizon()).await?;
-    let is_arranged = asked.column.is_some() || !asked.find.is_empty();
-    let places = if is_arranged { 0..count.min(MOST) } else { asked.row_range(count) };
-    let rows = households(store, &viewer.division, places).await?;
+    let params = viewer.wish.of(0);
+    let count = count_requests(store, &viewer.division, params.horizon()).await?;
+    let is_arranged = params.column.is_some() || !params.find.is_empty();
+    let row_range = if is_arranged { 0..count.min(MOST) } else { params.row_range(count) };
+    let rows = households(store, &viewer.division, row_range).await?;
     let row = |row: &store::Row| {
         vec![
             Cell::link(household(console, &row.text(1)), format!("/console/checks/{}", row.text(0))),
@@ -183,21 +183,21 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
         "household|request|division|state|answered / asked|late|asked at",
     );
     let none = if count == 0 {
-        lang.t("还没有核对申请。", "Nothing was asked yet.")
+        lang.t("还没有核对申请。", "There are no verification requests yet.")
     } else {
-        lang.t("没有符合的申请。", "None fits.")
+        lang.t("没有符合的申请。", "No request matches.")
     };
     let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of households"));
-    let finds = lang.t("筛选和排序限前 2,000 条", "searched and sorted are the first 2,000");
+    let search_hint = lang.t("筛选和排序限前 2,000 条", "search and sorting cover the first 2,000 rows");
     if is_arranged && count > MOST {
-        page = page.note("", finds);
+        page = page.note("", search_hint);
     }
     let heads: Vec<&str> = heads.split('|').collect();
-    let page = page.table_or(lang.t("每户一行", "A row each"), &heads, rows.iter().map(row).collect(), none);
-    Ok(if is_arranged || asked.file {
+    let page = page.table_or(lang.t("每户一行", "One row per household"), &heads, rows.iter().map(row).collect(), none);
+    Ok(if is_arranged || params.file {
         page
     } else {
-        page.queried_in_database(Some(count), &[], finds).or_more(count == asked.horizon())
+        page.queried_in_database(Some(count), &[], search_hint).or_more(count == params.horizon())
     })
 }
 
@@ -205,9 +205,9 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
 mod tests {
     use super::*;
 
-    /// It was called refused, the bank that let its time run out was not late, and the one that answered an appeal had no answer.
+    /// A closed request is not refused, a bank that missed its deadline is late, and an answer to an appeal counts.
     #[tokio::test]
-    async fn a_verification_that_is_over_is_shown_as_it_went() {
+    async fn finished_verification_shows_its_actual_outcome() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, \
@@ -216,20 +216,20 @@ mod tests {
         let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
                    next_at, attempts, sent_at, answered_at, turn) VALUES ($1, 'HD1', 0, $2, $3, '', '', '', 0, 0, 1, 0, 0, $4)";
         let queries = [("1", "ABC", "EXPIRED", 0_i64), ("2", "ICBC", "EXPIRED", 0), ("3", "ICBC", "ANSWERED", 1)];
-        for (number, bank, ended, turn) in queries {
-            store.write(sql, &[number.into(), bank.into(), ended.into(), turn.into()]).await.unwrap();
+        for (number, bank, ended, round) in queries {
+            store.write(sql, &[number.into(), bank.into(), ended.into(), round.into()]).await.unwrap();
         }
-        for (division, most, count) in
+        for (division, limit, count) in
             [("", 9, 1), ("2201", 9, 1), ("220102", 9, 1), ("220102001", 9, 0), ("2202", 9, 0), ("", 0, 0)]
         {
-            assert_eq!(count_requests(&store, division, most).await.unwrap(), count, "{division}");
+            assert_eq!(count_requests(&store, division, limit).await.unwrap(), count, "{division}");
         }
         let rows = households(&store, "220102", 0..10).await.unwrap();
         assert_eq!(state(Lang::En, rows[0].str(3)), "reported, details destroyed");
         assert_eq!([5, 6, 7].map(|column| rows[0].int(column)), [2, 1, 1], "asked, answered, late");
         let banks = provider_statuses(&store, "HD1").await.unwrap();
         assert_eq!(["ABC", "ICBC"].map(|bank| banks[bank].cell(Lang::En).text), ["no answer", "answered"]);
-        // What the hub had never sent was counted against the bank, before and after it expired.
+        // A query that the hub never sent does not count against the bank, before or after it expires.
         let sql = "UPDATE verification_query SET state = $1, fault = $2, attempts = $3 WHERE provider = 'ABC'";
         for (now, fault, attempts, late, shown) in [
             ("EXPIRED", "CH-6718", 0_i64, 0, "no answer"),
@@ -241,19 +241,19 @@ mod tests {
             assert_eq!(households(&store, "220102", 0..10).await.unwrap()[0].int(7), late, "{now}");
             assert_eq!(provider_statuses(&store, "HD1").await.unwrap()["ABC"].cell(Lang::En).text, shown);
         }
-        // Until its deadline it was said to wait for an answer.
+        // Before its deadline, an unsent query is not shown as waiting for an answer.
         let open = |tried| ProviderStatus { all: 1, waiting: 1, tried, due_at: i64::MAX, ..ProviderStatus::default() };
         assert_eq!([0, 1].map(|tried| open(tried).cell(Lang::En).text), ["not sent", "waits"]);
     }
 
-    /// Each view sorted the requests of all years.
+    /// A page view must not sort the requests of all years.
     #[tokio::test]
-    async fn a_page_is_read_in_the_order_of_an_index() {
+    async fn list_page_is_read_in_index_order() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        for (division, by) in [("", "verification_list"), ("220102", "verification_county (<expr>=?)")] {
+        for (division, index) in [("", "verification_list"), ("220102", "verification_county (<expr>=?)")] {
             let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", list_sql(division, &(0..50))), &[]).await.unwrap();
-            assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{by}");
+            assert!(plan.iter().any(|step| step.str(3).ends_with(index)), "{index}");
         }
     }
 }

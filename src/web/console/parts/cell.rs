@@ -38,8 +38,8 @@ impl Cell {
         Self { rank: Some(rank), ..self }
     }
 
-    pub fn with_style(self, look: &'static str) -> Self {
-        Self { look, ..self }
+    pub fn with_style(self, style: &'static str) -> Self {
+        Self { look: style, ..self }
     }
 
     pub fn to(self, href: impl Into<String>) -> Self {
@@ -52,14 +52,14 @@ impl Cell {
     }
 
     pub fn health(lang: Lang, health: Health) -> Self {
-        let look = match health {
+        let style = match health {
             Health::Bad => "state fail",
             Health::Warn => "state warn",
             Health::Away => "state away",
             Health::Idle => "state idle",
             Health::Well => "state ok",
         };
-        Self::from(health.word(lang)).with_style(look).rank(health as i64)
+        Self::from(health.word(lang)).with_style(style).rank(health as i64)
     }
 }
 

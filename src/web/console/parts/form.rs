@@ -29,7 +29,7 @@ impl Input {
 
     /// Creates the required reason field, labelled as going to the audit log.
     pub fn reason(lang: Lang) -> Self {
-        Self::reason_with_label(lang.t("理由（记入审计日志）", "Reason (goes into the ledger)"))
+        Self::reason_with_label(lang.t("理由（记入审计日志）", "Reason (written to the audit log)"))
     }
 
     /// Creates a required reason field with a custom label, which should say where the reason is stored.

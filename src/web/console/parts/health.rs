@@ -39,7 +39,7 @@ impl Health {
     pub fn word(self, lang: Lang) -> &'static str {
         match self {
             Self::Bad => lang.t("故障", "fault"),
-            Self::Warn => lang.t("注意", "look at it"),
+            Self::Warn => lang.t("注意", "warning"),
             Self::Away => lang.t("未接入", "not connected"),
             Self::Idle => lang.t("空闲", "idle"),
             Self::Well => lang.t("正常", "well"),

@@ -56,12 +56,12 @@ impl Page {
         self
     }
 
-    pub fn width_of(&self, place: impl Borrow<usize>) -> &'static str {
-        self.widths.get(place.borrow()).copied().unwrap_or("full")
+    pub fn width_of(&self, index: impl Borrow<usize>) -> &'static str {
+        self.widths.get(index.borrow()).copied().unwrap_or("full")
     }
 
-    pub fn anchor_of(&self, place: impl Borrow<usize>) -> &str {
-        self.anchors.get(place.borrow()).map_or("", String::as_str)
+    pub fn anchor_of(&self, index: impl Borrow<usize>) -> &str {
+        self.anchors.get(index.borrow()).map_or("", String::as_str)
     }
 
     /// Returns whether the page is a printable form with signature lines.
@@ -69,8 +69,8 @@ impl Page {
         self.parts.iter().any(|part| matches!(part, Part::Signs(_)))
     }
 
-    pub fn note(self, look: &'static str, text: impl Into<String>) -> Self {
-        self.with(Part::Note { look, text: text.into() })
+    pub fn note(self, style: &'static str, text: impl Into<String>) -> Self {
+        self.with(Part::Note { look: style, text: text.into() })
     }
 
     pub fn table(self, caption: &str, heads: &[&str], rows: Vec<Vec<Cell>>) -> Self {
@@ -84,11 +84,11 @@ impl Page {
     }
 
     /// Marks the last table as already searched by the database. With `rows`, the table holds only the requested page of that
-    /// many rows. Without it, the table holds all search results. `still` lists the unsortable columns, and `finds` describes
-    /// what can be searched.
-    pub fn queried_in_database(mut self, rows: Option<usize>, still: &'static [usize], finds: &'static str) -> Self {
+    /// many rows. Without it, the table holds all search results. `unsortable` lists the unsortable columns, and `search_hint`
+    /// describes what can be searched.
+    pub fn queried_in_database(mut self, rows: Option<usize>, unsortable: &'static [usize], search_hint: &'static str) -> Self {
         if let Some(Part::Table(table)) = self.parts.last_mut() {
-            (table.of, table.found, table.still, table.finds) = (rows, true, still, finds);
+            (table.of, table.found, table.still, table.finds) = (rows, true, unsortable, search_hint);
         }
         self
     }
@@ -101,16 +101,16 @@ impl Page {
         self
     }
 
-    /// Adds a notice that the last table may be incomplete, if it has reached the query limit `most`.
-    pub fn note_limit_at(self, lang: Lang, most: i64) -> Self {
+    /// Adds a notice that the last table may be incomplete, if it has reached the query's `limit`.
+    pub fn note_limit_at(self, lang: Lang, limit: i64) -> Self {
         let rows = if let Some(Part::Table(table)) = self.parts.last() { table.rows.len() } else { 0 };
-        self.note_limit_if(lang, i64::try_from(rows).is_ok_and(|rows| rows >= most))
+        self.note_limit_if(lang, i64::try_from(rows).is_ok_and(|rows| rows >= limit))
     }
 
-    /// Adds a notice that the last table may be incomplete, if `is_cut` is true.
-    pub fn note_limit_if(self, lang: Lang, is_cut: bool) -> Self {
+    /// Adds a notice that the last table may be incomplete, if `is_truncated` is true.
+    pub fn note_limit_if(self, lang: Lang, is_truncated: bool) -> Self {
         let text = lang.t("以上列表已达条数上限，可能还有未列出的。", "The list above has reached its limit: there may be more.");
-        if is_cut { self.note("", text) } else { self }
+        if is_truncated { self.note("", text) } else { self }
     }
 
     pub fn pairs<const N: usize>(self, caption: &str, rows: [(&str, Cell); N]) -> Self {
@@ -123,13 +123,12 @@ impl Page {
 mod tests {
     use super::*;
 
-    /// Lists ended at their limit without a word, and passed for whole.
     #[test]
-    fn a_table_that_reaches_its_limit_says_so() {
-        let is_told = |most: i64| {
-            let page = Page::new("").table("", &[], vec![Vec::new(), Vec::new()]).note_limit_at(Lang::En, most);
+    fn table_at_its_limit_gets_a_notice() {
+        let has_notice = |limit: i64| {
+            let page = Page::new("").table("", &[], vec![Vec::new(), Vec::new()]).note_limit_at(Lang::En, limit);
             matches!(page.parts.last(), Some(Part::Note { .. }))
         };
-        assert_eq!([is_told(2), is_told(3)], [true, false]);
+        assert_eq!([has_notice(2), has_notice(3)], [true, false]);
     }
 }

@@ -61,25 +61,29 @@ fn specific_message(fault: &Fault) -> Option<&'static str> {
     Some(match fault.message.as_str() {
         "the two new passwords differ" => "两次输入的新密码不一致",
         "the password is too short or too long" => "密码过短或过长，至少须 12 位",
-        "the new password is the old one" => "新密码不能与原密码相同",
-        "the name cannot be used" => "用户名须为 2 至 32 位，以小写字母开头，只含小写字母、数字和 - . _",
+        "the new password is the same as the old one" => "新密码不能与原密码相同",
+        "the account name is invalid" => "用户名须为 2 至 32 位，以小写字母开头，只含小写字母、数字和 - . _",
         "there is no such division" => "没有这个行政区划：请填写 4、6、9 或 12 位代码，全省填 220000",
         "the account has no division" => "请填写行政区划代码，全省填 220000",
-        "there is an account of this name" => "已有这个用户名；如未记下验证器密钥，请重置该账号",
-        "there is no such account, or its password is elsewhere" => "请先选择账号；统一身份认证的账号不能在此重置",
-        "nobody in your divisions is found by that; give a whole identity number, or a name with its last four characters" => {
+        "an account with this name already exists" => "已有这个用户名；如未记下验证器密钥，请重置该账号",
+        "there is no such account, or its password is managed by the identity provider" => {
+            "请先选择账号；统一身份认证的账号不能在此重置"
+        }
+        "no matching person in your divisions: enter a full identity number, or a name and the number's last four characters" => {
             "在您可查看的行政区划内没有找到。请输入完整的身份证号，或姓名和证件号后四位；只输入姓名查不到"
         }
-        "no such request waits; it may have been decided" => "没有这项待审批的申请，可能已经批准或驳回，请重新打开页面查看",
+        "no such request is pending, and it may already have been decided" => {
+            "没有这项待审批的申请，可能已经批准或驳回，请重新打开页面查看"
+        }
         "the account of this name is bound to another issuer or subject" => {
             "该账号名已绑定另一个统一身份：可能是认证平台更换了地址，或另有同名人员。请联系管理员核实后重新绑定"
         }
         "no answer was chosen" => "请先选择答复结论",
-        "nobody closes the own account" => "不能停用本人的账号",
-        "this is the work of an account of the province" => "此项工作须由省级账号办理",
-        "the alert is the work of an office above yours" => "这条预警由上级民政部门办理",
+        "you cannot disable your own account" => "不能停用本人的账号",
+        "this needs a province-wide account" => "此项工作须由省级账号办理",
+        "the alert is assigned to a higher office" => "这条预警由上级民政部门办理",
         "no township was chosen" => "请先选择要转办的乡镇（街道）",
-        "no answer is awaited any more, or the authorisation has ended" => "已无待答复的查询，或授权已失效，不能催办",
+        "no answer is outstanding, or the authorisation has ended" => "已无待答复的查询，或授权已失效，不能催办",
         _ => return None,
     })
 }
@@ -107,10 +111,10 @@ pub(super) fn status(fault: &Fault) -> StatusCode {
 mod tests {
     use super::*;
 
-    /// The officer was told that somebody had changed the data, and to try again.
+    /// The generic write conflict message would wrongly tell the officer to try again.
     #[test]
-    fn a_reminder_that_cannot_be_sent_says_why() {
-        let fault = Fault::new(store::WRITE_CONFLICT, "no answer is awaited any more, or the authorisation has ended");
+    fn impossible_reminder_has_a_specific_message() {
+        let fault = Fault::new(store::WRITE_CONFLICT, "no answer is outstanding, or the authorisation has ended");
         assert!(chinese_message(Lang::Zh, &fault).is_some_and(|text| text.contains("不能催办")));
     }
 }

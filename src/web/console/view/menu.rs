@@ -26,7 +26,7 @@ pub(in super::super) const ENTRIES: [(&str, &str, &[MenuItemSpec]); 4] = [
         "工作",
         "Work",
         &[
-            ("/console", "工作台", "My desk", None),
+            ("/console", "工作台", "My work", None),
             ("/console/alerts", "监管预警", "Alerts", None),
             ("/console/reviews", "人员核实", "Identity review", Some(Permission::Decide)),
             ("/console/checks", "家庭经济状况核对", "Verification", None),
@@ -38,7 +38,7 @@ pub(in super::super) const ENTRIES: [(&str, &str, &[MenuItemSpec]); 4] = [
         "查询",
         "Look up",
         &[
-            ("/console/citizens", "服务对象档案", "File of a person", Some(Permission::Unmask)),
+            ("/console/citizens", "服务对象档案", "Citizen file", Some(Permission::Unmask)),
             ("/console/records", "数据记录", "Records", None),
             ("/console/changes", "合并与拆分", "Merges and splits", Some(Permission::Decide)),
             ("/console/ledger", "审计日志", "Audit log", Some(Permission::Audit)),
@@ -64,7 +64,7 @@ pub(in super::super) const ENTRIES: [(&str, &str, &[MenuItemSpec]); 4] = [
             ("/console/partners", "对接单位", "Partners", None),
             ("/console/catalogue", "数据目录", "Catalogue", None),
             ("/console/accounts", "账号管理", "Accounts", Some(Permission::Manage)),
-            ("/console/password", "修改密码", "My password", None),
+            ("/console/password", "修改密码", "Change password", None),
         ],
     ),
 ];
@@ -88,16 +88,19 @@ pub(super) fn is_under_entry(path: &str, entry: &str) -> bool {
 
 pub(super) fn groups(viewer: &Viewer) -> Vec<Group> {
     let page = viewer.path.split('?').next().unwrap_or_default();
-    let of = |known: &[MenuItemSpec]| {
-        let seen = known.iter().filter(|(.., right)| !viewer.name.is_empty() && right.is_none_or(|right| viewer.may(right)));
-        seen.map(|(path, zh, en, _)| Entry {
-            path,
-            label: viewer.lang.t(zh, en),
-            here: is_under_entry(page, path),
-            waits: waits(viewer, path),
-        })
-        .collect::<Vec<_>>()
+    let of = |specs: &[MenuItemSpec]| {
+        let visible = specs
+            .iter()
+            .filter(|(.., permission)| !viewer.name.is_empty() && permission.is_none_or(|permission| viewer.may(permission)));
+        visible
+            .map(|(path, zh, en, _)| Entry {
+                path,
+                label: viewer.lang.t(zh, en),
+                here: is_under_entry(page, path),
+                waits: waits(viewer, path),
+            })
+            .collect::<Vec<_>>()
     };
-    let groups = ENTRIES.iter().map(|(zh, en, known)| Group { name: viewer.lang.t(zh, en), entries: of(known) });
+    let groups = ENTRIES.iter().map(|(zh, en, specs)| Group { name: viewer.lang.t(zh, en), entries: of(specs) });
     groups.filter(|group| !group.entries.is_empty()).collect()
 }

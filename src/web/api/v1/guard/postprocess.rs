@@ -32,8 +32,8 @@ pub(super) fn trace_id(headers: &HeaderMap) -> String {
     )
 }
 
-/// Adds the trace ID, renders the error body, handles ETags and compresses the response. `asked` holds the request headers.
-pub(super) async fn finish(response: Response, trace: &str, method: &Method, asked: &HeaderMap) -> Response {
+/// Adds the trace ID, renders the error body, handles ETags and compresses the response.
+pub(super) async fn finish(response: Response, trace: &str, method: &Method, request_headers: &HeaderMap) -> Response {
     let response = match response.extensions().get::<ProblemMarker>() {
         Some(ProblemMarker(problem)) => problem.respond(trace),
         None => response,
@@ -44,8 +44,8 @@ pub(super) async fn finish(response: Response, trace: &str, method: &Method, ask
     }
     parts.headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     // Larger responses, such as the bill of a busy day, are streamed unchanged.
-    let told = parts.headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    if told.unwrap_or_else(|| body.size_hint().lower()) > MAX_BUFFERED_RESPONSE as u64 {
+    let content_length = parts.headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    if content_length.unwrap_or_else(|| body.size_hint().lower()) > MAX_BUFFERED_RESPONSE as u64 {
         return Response::from_parts(parts, body);
     }
     parts.headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
@@ -59,34 +59,34 @@ pub(super) async fn finish(response: Response, trace: &str, method: &Method, ask
     if parts.status == StatusCode::OK && *method == Method::GET {
         let content = hex::encode(&Sha256::digest(&bytes)[..16]);
         // Each encoding needs its own ETag, but either one matches in `If-None-Match`.
-        let coding = if bytes.len() >= COMPRESSED_FROM && wants_gzip(asked) { "-gzip" } else { "" };
+        let coding = if bytes.len() >= COMPRESSED_FROM && wants_gzip(request_headers) { "-gzip" } else { "" };
         if let Ok(value) = HeaderValue::from_str(&format!("\"{content}{coding}\"")) {
             parts.headers.insert(header::ETAG, value);
         }
         parts.headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("private, no-cache"));
-        let known = asked.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
-        if known.is_some_and(|tags| tags.trim() == "*" || tags.contains(&content)) {
+        let if_none_match = request_headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
+        if if_none_match.is_some_and(|tags| tags.trim() == "*" || tags.contains(&content)) {
             parts.status = StatusCode::NOT_MODIFIED;
             parts.headers.remove(header::CONTENT_TYPE);
             parts.headers.remove(header::CONTENT_LENGTH);
             return Response::from_parts(parts, Body::empty());
         }
     }
-    compress(parts, bytes, asked)
+    compress(parts, bytes, request_headers)
 }
 
 /// Returns whether `Accept-Encoding` allows gzip, by name or else by `*`, with a weight above 0 (RFC 9110, section 12.5.3).
-fn wants_gzip(asked: &HeaderMap) -> bool {
+fn wants_gzip(headers: &HeaderMap) -> bool {
     let (mut named, mut other) = (None, None);
-    for value in asked.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok()) {
+    for value in headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok()) {
         for part in value.split(',') {
-            let mut words = part.split(';').map(str::trim);
-            let coding = words.next().unwrap_or_default().to_ascii_lowercase();
-            let weight = words.find_map(|word| word.strip_prefix("q=").or_else(|| word.strip_prefix("Q=")));
-            let taken = weight.is_none_or(|weight| weight.trim().parse::<f32>().is_ok_and(|weight| weight > 0.0));
+            let mut params = part.split(';').map(str::trim);
+            let coding = params.next().unwrap_or_default().to_ascii_lowercase();
+            let weight = params.find_map(|param| param.strip_prefix("q=").or_else(|| param.strip_prefix("Q=")));
+            let accepted = weight.is_none_or(|weight| weight.trim().parse::<f32>().is_ok_and(|weight| weight > 0.0));
             match coding.as_str() {
-                "gzip" | "x-gzip" => named = Some(taken),
-                "*" => other = Some(taken),
+                "gzip" | "x-gzip" => named = Some(accepted),
+                "*" => other = Some(accepted),
                 _ => {}
             }
         }
@@ -94,8 +94,8 @@ fn wants_gzip(asked: &HeaderMap) -> bool {
     named.or(other).unwrap_or(false)
 }
 
-fn compress(mut parts: axum::http::response::Parts, bytes: Bytes, asked: &HeaderMap) -> Response {
-    if bytes.len() >= COMPRESSED_FROM && wants_gzip(asked) {
+fn compress(mut parts: axum::http::response::Parts, bytes: Bytes, request_headers: &HeaderMap) -> Response {
+    if bytes.len() >= COMPRESSED_FROM && wants_gzip(request_headers) {
         let mut encoder = GzEncoder::new(Vec::with_capacity(bytes.len() / 4), Compression::fast());
         if encoder.write_all(&bytes).is_ok()
             && let Ok(packed) = encoder.finish()
@@ -112,10 +112,9 @@ fn compress(mut parts: axum::http::response::Parts, bytes: Bytes, asked: &Header
 mod tests {
     use super::*;
 
-    /// It was a 500 without a word.
     #[tokio::test]
-    async fn an_answer_that_cannot_be_read_is_an_error_like_all_others() {
-        // A stream does not say beforehand that it is too long.
+    async fn unreadable_response_body_becomes_a_problem_response() {
+        // A stream does not announce its length in advance.
         let endless = Body::from_stream(Body::from(vec![0_u8; MAX_BUFFERED_RESPONSE + 1]).into_data_stream());
         let failed = finish(Response::new(endless), "t1", &Method::GET, &HeaderMap::new()).await;
         assert_eq!(failed.status(), StatusCode::INTERNAL_SERVER_ERROR);
@@ -125,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn gzip_is_taken_by_its_weight() {
+    fn gzip_is_accepted_by_its_weight() {
         for (text, wanted) in [
             ("gzip", true),
             ("gzip;q=0.8", true),

@@ -46,7 +46,7 @@ pub(super) async fn authenticate(api: &Api, parts: &Parts, body: &[u8]) -> Resul
                 return Ok(caller);
             }
             // If several signatures fail, prefer the error of one made with a known key.
-            Err(fault) if problem.as_ref().is_none_or(|before| before.kind.code == KEY.code) => problem = Some(fault),
+            Err(fault) if problem.as_ref().is_none_or(|previous| previous.kind.code == KEY.code) => problem = Some(fault),
             Err(_) => {}
         }
     }
@@ -56,8 +56,8 @@ pub(super) async fn authenticate(api: &Api, parts: &Parts, body: &[u8]) -> Resul
 /// Guesses the scheme that the client signed: `http` for loopback hosts, otherwise `https`. A right guess saves a second
 /// verification.
 fn likely_scheme(authority: &str) -> &'static str {
-    let near = ["127.", "localhost", "[::1]"].iter().any(|host| authority.starts_with(host));
-    if near { "http" } else { "https" }
+    let is_loopback = ["127.", "localhost", "[::1]"].iter().any(|host| authority.starts_with(host));
+    if is_loopback { "http" } else { "https" }
 }
 
 async fn check(api: &Api, candidate: &Candidate, message: &Message<'_>, body: &[u8], now: i64) -> Result<Caller, Problem> {
@@ -84,6 +84,6 @@ async fn consume_nonces(api: &Api, partner: &str, found: &[Candidate], now: i64)
     let rows = Value::Array(nonces.iter().map(|nonce| json!([nonce])).collect()).to_string();
     let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT $2, value ->> 0, CAST($3 AS BIGINT) FROM {rows} WHERE true \
                ON CONFLICT DO NOTHING";
-    let fresh = api.hub.store.write(sql, &[rows.into(), partner.into(), (now * 1000 + NONCE_KEPT).into()]).await?;
-    if fresh == nonces.len() as u64 { Ok(()) } else { Err(REPLAY.into()) }
+    let inserted = api.hub.store.write(sql, &[rows.into(), partner.into(), (now * 1000 + NONCE_KEPT).into()]).await?;
+    if inserted == nonces.len() as u64 { Ok(()) } else { Err(REPLAY.into()) }
 }

@@ -25,10 +25,10 @@ pub(super) fn page() -> String {
         let signed = if operation.signed { "" } else { " No signature needed. 无需签名。" };
         let media = if operation.answer.contains('/') { operation.answer } else { "" };
         let _ = write!(page, "<p>{en}. {}。{signed} → {} {media}</p>", operation.zh, operation.status);
-        for (what, name) in [("请求 Body", operation.body), ("应答 Answer", operation.answer)] {
+        for (label, name) in [("请求 Body", operation.body), ("应答 Answer", operation.answer)] {
             if let Some(example) = shapes.get(name).map(|shape| &shape["example"]) {
                 let example = serde_json::to_string_pretty(example).unwrap_or_default();
-                let _ = write!(page, "<p>{what}: {}</p><pre>{}</pre>", link(name), escape(example));
+                let _ = write!(page, "<p>{label}: {}</p><pre>{}</pre>", link(name), escape(example));
             }
         }
     }

@@ -44,12 +44,12 @@ mod tests {
     use crate::api::v1::openapi::document;
 
     #[test]
-    fn every_name_stands_for_one_shape_and_every_shape_is_used() {
+    fn schema_names_are_unique_and_every_schema_is_used() {
         let mut names = BTreeSet::new();
         for file in FILES {
             for (name, shape) in serde_json::from_str::<Map<String, Value>>(file).unwrap() {
                 assert!(shape.get("example").is_some(), "{name} has no example");
-                assert!(names.insert(name.clone()), "{name} is there twice");
+                assert!(names.insert(name.clone()), "{name} is defined twice");
             }
         }
         let text = document().to_string();

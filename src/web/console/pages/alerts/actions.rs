@@ -21,24 +21,24 @@ use hub::role::Permission;
 /// Loads an alert if it belongs to, or was delegated to, a division that the viewer may see.
 pub(super) async fn load_visible(console: &Console, viewer: &Viewer, id: &str) -> Result<AlertTask, Fault> {
     let task = actions::task(&console.hub.store, id).await.map_err(|_| not_found())?;
-    let handed = !task.handed.is_empty() && viewer.sees(&task.handed);
-    if viewer.sees(&task.division) || handed { Ok(task) } else { Err(not_found()) }
+    let is_delegated = !task.handed.is_empty() && viewer.sees(&task.handed);
+    if viewer.sees(&task.division) || is_delegated { Ok(task) } else { Err(not_found()) }
 }
 
 /// Returns whether the viewer may act on an alert. An alert that a rule assigns to the prefecture or province may be about
 /// the county itself, as with R10. The county can then only view it, until it is delegated there.
-pub(super) fn is_in_charge(viewer: &Viewer, owner: &str, handed: &str) -> bool {
+pub(super) fn is_in_charge(viewer: &Viewer, owner: &str, delegated_to: &str) -> bool {
     let is_above_counties = matches!(division::stem(owner).len(), 2 | 4);
-    !is_above_counties || viewer.sees(owner) || viewer.sees(handed)
+    !is_above_counties || viewer.sees(owner) || viewer.sees(delegated_to)
 }
 
-/// Returns the codes and names of the townships to which an account in division `own` may delegate an alert. These are the
+/// Returns the codes and names of the townships to which an account in `viewer_division` may delegate an alert. These are the
 /// townships of the alert's county. An account below county level gets none.
-fn townships(own: &str, of_alert: &str) -> Vec<(String, &'static str)> {
-    if own.len() > "220101".len() {
+fn townships(viewer_division: &str, alert_division: &str) -> Vec<(String, &'static str)> {
+    if viewer_division.len() > "220101".len() {
         return Vec::new();
     }
-    let county = of_alert.get(..6).unwrap_or(of_alert);
+    let county = alert_division.get(..6).unwrap_or(alert_division);
     let towns = division::all().into_iter().filter(|one| one.level == 4 && one.until.is_none());
     towns.map(|one| ((one.code / 1_000).to_string(), one.name)).filter(|(digits, _)| digits.starts_with(county)).collect()
 }
@@ -46,13 +46,13 @@ fn townships(own: &str, of_alert: &str) -> Vec<(String, &'static str)> {
 /// Builds the form with the actions that the alert's state allows.
 pub(super) fn deeds(viewer: &Viewer, task: &AlertTask) -> Part {
     let lang = viewer.lang;
-    let button = |deed: AlertAction, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
+    let button = |action: AlertAction, label: &str| Button { name: "deed", value: action.as_str(), label: label.to_owned() };
     let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
     inputs.push(Input::hidden("acts", task.acts.to_string()));
     inputs.extend(task.causes.clone().map(|causes| Input::hidden("causes", causes)));
     let buttons = match task.state.as_str() {
         "open" => {
-            let mut buttons = vec![button(AlertAction::Take, lang.t("由我办理", "I take it"))];
+            let mut buttons = vec![button(AlertAction::Take, lang.t("由我办理", "Assign to me"))];
             let towns = townships(&viewer.division, &task.division);
             if !towns.is_empty() {
                 let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
@@ -60,65 +60,66 @@ pub(super) fn deeds(viewer: &Viewer, task: &AlertTask) -> Part {
                 inputs.push(Input::Choice {
                     name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options
                 });
-                buttons.push(button(AlertAction::Hand, lang.t("转办", "Hand it on")));
+                buttons.push(button(AlertAction::Hand, lang.t("转办", "Delegate")));
             }
-            buttons.push(button(AlertAction::Close, lang.t("办结", "Close it")));
-            buttons.push(button(AlertAction::SetAside, lang.t("忽略", "Set it aside")));
+            buttons.push(button(AlertAction::Close, lang.t("办结", "Close")));
+            buttons.push(button(AlertAction::SetAside, lang.t("忽略", "Suppress")));
             buttons
         }
-        _ => vec![button(AlertAction::OpenAgain, lang.t("重新打开", "Open it again"))],
+        _ => vec![button(AlertAction::OpenAgain, lang.t("重新打开", "Reopen"))],
     };
-    let caption = lang.t("处理", "Work on it").to_owned();
+    let caption = lang.t("处理", "Handle it").to_owned();
     Part::Form(Form { caption, action: format!("/console/alerts/{}", task.id), method: "post", inputs, buttons })
 }
 
 /// Handles `POST /console/alerts/{id}`: applies an action to an alert.
-pub(in super::super) async fn act(State(console): State<Arc<Console>>, Path(id): Path<String>, act: SubmittedForm) -> Response {
-    match apply_action(&console, &act, &id).await {
+pub(in super::super) async fn act(State(console): State<Arc<Console>>, Path(id): Path<String>, form: SubmittedForm) -> Response {
+    match apply_action(&console, &form, &id).await {
         Ok(()) => Redirect::to(&format!("/console/alerts/{id}")).into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&form.viewer, &fault),
     }
 }
 
-async fn apply_action(console: &Console, act: &SubmittedForm, id: &str) -> Result<(), Fault> {
-    act.viewer.need(Permission::Decide)?;
-    let deed = AlertAction::parse(act.fields.get("deed")).ok_or_else(foreign_form_error)?;
-    let (note, to) = (act.fields.reason()?, act.fields.get("to"));
-    let mut task = load_visible(console, &act.viewer, id).await?;
-    if !is_in_charge(&act.viewer, &task.owner, &task.handed) {
-        return Err(Fault::new(FORBIDDEN, "the alert is the work of an office above yours"));
+async fn apply_action(console: &Console, form: &SubmittedForm, id: &str) -> Result<(), Fault> {
+    form.viewer.need(Permission::Decide)?;
+    let action = AlertAction::parse(form.fields.get("deed")).ok_or_else(foreign_form_error)?;
+    let (note, to) = (form.fields.reason()?, form.fields.get("to"));
+    let mut task = load_visible(console, &form.viewer, id).await?;
+    if !is_in_charge(&form.viewer, &task.owner, &task.handed) {
+        return Err(Fault::new(FORBIDDEN, "the alert is assigned to a higher office"));
     }
     // Compare the action count: an alert that was closed and reopened has the same state and assignee as on a stale page.
-    if act.fields.get("acts").parse::<i64>().is_ok_and(|shown| shown != task.acts) {
+    if form.fields.get("acts").parse::<i64>().is_ok_and(|shown| shown != task.acts) {
         return Err(actions::conflict_error());
     }
     // Use the assignee and causes that the page showed, so that a concurrent change is detected.
-    if let Some((handed, officer)) = act.fields.get("hands").split_once('/') {
+    if let Some((handed, officer)) = form.fields.get("hands").split_once('/') {
         handed.clone_into(&mut task.handed);
         officer.clone_into(&mut task.officer);
     }
-    if !act.fields.get("causes").is_empty() {
-        task.causes = Some(act.fields.get("causes").to_owned());
+    if !form.fields.get("causes").is_empty() {
+        task.causes = Some(form.fields.get("causes").to_owned());
     }
-    if deed == AlertAction::Hand && townships(&act.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
+    if action == AlertAction::Hand && townships(&form.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
         return Err(
             Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county, chosen by an office above it")
         );
     }
-    let _turn = console.writing.lock().await;
-    let doing = ActionRequest { deed, officer: &act.viewer.name, to: if deed == AlertAction::Hand { to } else { "" }, note };
-    actions::apply_action(&console.hub.store, &console.hub.keys, &task, &doing).await
+    let _guard = console.writing.lock().await;
+    let request =
+        ActionRequest { deed: action, officer: &form.viewer.name, to: if action == AlertAction::Hand { to } else { "" }, note };
+    actions::apply_action(&console.hub.store, &console.hub.keys, &task, &request).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The county that a complaint was about set aside the alert that said so.
+    /// A county must not suppress an alert about itself.
     #[test]
-    fn an_alert_of_the_prefecture_is_not_ended_by_its_county() {
+    fn county_cannot_act_on_a_prefecture_alert() {
         let (parts, ()) = axum::http::Request::new(()).into_parts();
-        for (own, owner, handed, expected) in [
+        for (division, owner, handed, expected) in [
             ("220104", "220100000000", "", false),
             ("220104001", "220100000000", "220104002", false),
             ("2201", "220000000000", "", false),
@@ -127,16 +128,16 @@ mod tests {
             ("", "220100000000", "", true),
             ("220104001", "220104000000", "", true),
         ] {
-            let viewer = Viewer { division: own.to_owned(), ..Viewer::anonymous(&parts) };
-            assert_eq!(is_in_charge(&viewer, owner, handed), expected, "{own} {owner} {handed}");
+            let viewer = Viewer { division: division.to_owned(), ..Viewer::anonymous(&parts) };
+            assert_eq!(is_in_charge(&viewer, owner, handed), expected, "{division} {owner} {handed}");
         }
     }
 
-    /// A township gave work, and with it the sight of a person, to its neighbour.
+    /// Otherwise a township could give its neighbour work, and with it access to a person's data.
     #[test]
-    fn only_an_office_above_them_hands_an_alert_to_townships() {
-        for own in ["", "2201", "220104"] {
-            let towns = townships(own, "220104000000");
+    fn only_a_county_or_higher_can_delegate_to_townships() {
+        for division in ["", "2201", "220104"] {
+            let towns = townships(division, "220104000000");
             assert!(!towns.is_empty() && towns.iter().all(|(digits, _)| digits.len() == 9 && digits.starts_with("220104")));
         }
         assert!(townships("220104001", "220104000000").is_empty());

@@ -41,9 +41,9 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
         let keys = keys_of(store, &task.person_key).await.map_err(failed)?;
         in_scope(console, viewer, &keys).await.map_err(failed)?
     };
-    let handed = if task.handed.is_empty() { String::new() } else { division_name(&task.handed) };
+    let delegated_to = if task.handed.is_empty() { String::new() } else { division_name(&task.handed) };
     let mut page = Page::new(&console.rule(lang, &task.rule)).pairs(
-        lang.t("概要", "In short"),
+        lang.t("概要", "Summary"),
         [
             (lang.t("级别", "Grave"), severity_cell(lang, &task.severity)),
             (lang.t("状态", "State"), localized_term(lang, &task.state).into()),
@@ -52,7 +52,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
             (lang.t("涉及金额（元）", "Yuan"), yuan(task.amount).into()),
             (lang.t("期限", "Until"), task.due_on.as_str().into()),
             (lang.t("经办人", "Officer"), task.officer.as_str().into()),
-            (lang.t("已转办", "Handed to"), handed.into()),
+            (lang.t("已转办", "Delegated to"), delegated_to.into()),
         ],
     );
     if let Some(note) = note_of(console.hub.policies.rules.as_deref().unwrap_or_default(), lang, &task.rule) {
@@ -64,13 +64,13 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
         page = if is_in_charge(viewer, &task.owner, &task.handed) {
             page.with(deeds(viewer, &task)).width("narrow")
         } else {
-            page.note("", lang.t("这条预警由上级民政部门办理。", "An office above yours works on this alert."))
+            page.note("", lang.t("这条预警由上级民政部门办理。", "A higher office handles this alert."))
         };
     }
-    let acts = actions::history(store, &console.hub.keys, id).await.map_err(failed)?;
+    let history = actions::history(store, &console.hub.keys, id).await.map_err(failed)?;
     let heads = [lang.t("时间", "at"), lang.t("经办人", "by"), lang.t("办理", "what"), lang.t("意见", "note")];
-    let none = lang.t("还没有人办理。", "Nobody has worked on it yet.");
-    Ok(page.table_or(lang.t("办理记录", "What was done"), &heads, acts.iter().map(|act| row(lang, act)).collect(), none))
+    let none = lang.t("还没有人办理。", "No action has been taken yet.");
+    Ok(page.table_or(lang.t("办理记录", "Actions taken"), &heads, history.iter().map(|act| row(lang, act)).collect(), none))
 }
 
 /// Returns the rule's note about its limitations, if it has one.
@@ -97,12 +97,12 @@ fn row(lang: Lang, act: &actions::AlertHistoryEntry) -> Vec<Cell> {
 fn action_label(lang: Lang, act: &str) -> &'static str {
     match act {
         "taken" => lang.t("接办", "taken"),
-        "handed" => lang.t("转办乡镇（街道）", "handed on"),
+        "handed" => lang.t("转办乡镇（街道）", "delegated"),
         "closed" => lang.t("办结", "closed"),
-        "suppressed" => lang.t("忽略", "set aside"),
-        store::facts::alert::NEW_CAUSE => lang.t("出现新线索，自动重新打开", "opened again by a new cause"),
-        affairs::supervise::removed::RETIRED => lang.t("规则已停用，预警解除", "ended with its rule"),
-        _ => lang.t("重新打开", "opened again"),
+        "suppressed" => lang.t("忽略", "suppressed"),
+        store::facts::alert::NEW_CAUSE => lang.t("出现新线索，自动重新打开", "reopened by a new cause"),
+        affairs::supervise::removed::RETIRED => lang.t("规则已停用，预警解除", "closed because its rule was retired"),
+        _ => lang.t("重新打开", "reopened"),
     }
 }
 
@@ -110,18 +110,18 @@ fn action_label(lang: Lang, act: &str) -> &'static str {
 mod tests {
     use super::*;
 
-    /// Only the manual said that the payee beside a bank's line may be a later head of the household.
+    /// The page must say that the payee shown with a bank's line may be a later head of the household.
     #[test]
-    fn an_alert_says_what_its_rule_cannot_know() {
+    fn alert_shows_the_limitations_of_its_rule() {
         let rules = affairs::supervise::rule::load("no such folder".as_ref()).unwrap();
         assert!(note_of(&rules, Lang::Zh, "R8").unwrap().contains("户主"));
         assert!(note_of(&rules, Lang::En, "R8").unwrap().contains("head of the household"));
         assert_eq!(["R6", "illegal-step"].map(|id| note_of(&rules, Lang::Zh, id)), [None, None]);
     }
 
-    /// A viewer read and exported the identity number that an officer had noted.
+    /// Every role can read and export notes.
     #[test]
-    fn a_note_is_shown_without_numbers_of_persons() {
+    fn note_is_shown_without_id_and_phone_numbers() {
         let note = "已电话13800001111核实，本人220171197001010053".to_owned();
         let act = actions::AlertHistoryEntry { at: 0, officer: "li.wei".to_owned(), act: "taken".to_owned(), note };
         assert_eq!(row(Lang::Zh, &act)[3].text, "已电话***核实，本人***");

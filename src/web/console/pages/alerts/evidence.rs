@@ -18,8 +18,8 @@ use store::{Row, facts::alert::REPLACED};
 
 const REPLACED_ZH: &str =
     "这条记录已被同一编号的新记录覆盖，不再生效。若新记录不是对它的更正，请来源系统用另一个编号重新报送这条记录。";
-const REPLACED_EN: &str = "This record counts no longer: another of its number has taken its place. Unless that was a correction, have \
-    the source send it again under a number of its own.";
+const REPLACED_EN: &str = "This record no longer applies, because another record with the same number has replaced it. Unless that was a \
+     correction, ask the source to send it again under a different number.";
 
 /// Builds the timeline of an alert's evidence records with their masked values.
 pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
@@ -28,10 +28,10 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     let found = store.read(sql, &[id.into()]).await.map_err(|error| error.fault())?;
     let Some(row) = found.first() else { return Err(not_found()) };
     let mut objects = vec![json!([row.text(0)])];
-    let shown: Value = serde_json::from_str(row.str(1)).unwrap_or_default();
-    let replaced = shown[REPLACED].as_str();
-    for one in shown.as_array().into_iter().flatten() {
-        let text = |name: &str| one[name].as_str().unwrap_or_default();
+    let references: Value = serde_json::from_str(row.str(1)).unwrap_or_default();
+    let replaced = references[REPLACED].as_str();
+    for reference in references.as_array().into_iter().flatten() {
+        let text = |name: &str| reference[name].as_str().unwrap_or_default();
         let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
         objects.extend(names.iter().map(|object| json!([object])));
     }
@@ -39,8 +39,8 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
                WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
     let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).chain(replaced).collect();
-    let places = divisions(store, &events).await.map_err(|error| error.fault())?;
-    let sees = |event: &str| viewer.sees(places.get(event).map_or("", String::as_str));
+    let event_divisions = divisions(store, &events).await.map_err(|error| error.fault())?;
+    let sees = |event: &str| viewer.sees(event_divisions.get(event).map_or("", String::as_str));
     let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
     for fact in &facts {
         let (dataset, event) = (fact.text(1), fact.text(3));
@@ -73,9 +73,7 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
         let step = Step { at: lang.t("此前", "before").to_owned(), lines, ..version(console, lang, row, event) };
         steps.insert(Default::default(), restrict_to_division(lang, step, sees(event)));
     }
-    Ok(Part::Steps {
-        caption: lang.t("为什么预警", "Why there is an alert").to_owned(), steps: steps.into_values().collect()
-    })
+    Ok(Part::Steps { caption: lang.t("为什么预警", "Evidence").to_owned(), steps: steps.into_values().collect() })
 }
 
 /// Builds a timeline step that links to one version of the alert's record and shows none of its values.
@@ -97,7 +95,7 @@ fn version(console: &Console, lang: Lang, alert: &Row, event: &str) -> Step {
 fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&str>) -> Vec<String> {
     if let Some(day) = deleted_on {
         if !day.is_empty() {
-            lines.insert(0, format!("{}{day}", lang.t("删除日期：", "Day of deletion: ")));
+            lines.insert(0, format!("{}{day}", lang.t("删除日期：", "Deleted on: ")));
         }
         lines.insert(0, lang.t("来源系统已删除该记录。", "The source has deleted this record.").to_owned());
     }
@@ -106,11 +104,13 @@ fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&
 
 /// Removes the record link from a step if the viewer may not see the record's division. A delegated alert may rest on another
 /// county's record, and its evidence is still summarized.
-fn restrict_to_division(lang: Lang, mut step: Step, is_seen: bool) -> Step {
-    if !is_seen {
+fn restrict_to_division(lang: Lang, mut step: Step, is_visible: bool) -> Step {
+    if !is_visible {
         step.href.clear();
-        let text = lang
-            .t("该记录不属于本行政区划，详情请向上级民政部门了解。", "The record is not of your division: ask the office above.");
+        let text = lang.t(
+            "该记录不属于本行政区划，详情请向上级民政部门了解。",
+            "This record is outside your division. Ask the higher office for details.",
+        );
         step.lines.push(text.to_owned());
     }
     step
@@ -143,8 +143,8 @@ fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec
     let schema = console.hub.registry.latest(&dataset.into());
     let mut lines = Vec::new();
     leaves(body, "", &mut |pointer, value| {
-        let known = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
-        if known && !pointer.contains('*') {
+        let in_schema = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
+        if in_schema && !pointer.contains('*') {
             lines.push(format!("{}：{}", name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
         }
     });
@@ -155,18 +155,18 @@ fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec
 mod tests {
     use super::*;
 
-    /// A cremation that was taken back stood there as the proof of a death.
+    /// A cancelled cremation must not look like proof of a death.
     #[test]
-    fn a_deleted_record_says_so_first() {
+    fn deletion_notice_comes_first() {
         let lines = |deleted_on: Option<&str>| with_deletion_notice(Lang::En, vec!["died".to_owned()], deleted_on);
         assert_eq!(lines(Some("")), ["The source has deleted this record.", "died"]);
-        assert_eq!(lines(Some("2018-03-01")), ["The source has deleted this record.", "Day of deletion: 2018-03-01", "died"]);
+        assert_eq!(lines(Some("2018-03-01")), ["The source has deleted this record.", "Deleted on: 2018-03-01", "died"]);
         assert_eq!(lines(None), ["died"]);
     }
 
-    /// As `201703` a month stood behind every day of its year.
+    /// Written as `201703`, a month would sort after every day of its year.
     #[test]
-    fn months_stand_among_days() {
+    fn months_sort_among_days() {
         let facts =
             [json!({"period": "201703"}), json!({"cremated_at": "2017-06-20T09:00:00+08:00"}), json!({"from_month": "201707"})];
         let mut days: Vec<String> = facts.iter().filter_map(day).collect();

@@ -72,8 +72,8 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
         return Err(not_found());
     }
     let (rule, state) = (fields.get("rule"), fields.non_empty("state").unwrap_or_else(|| "open".to_owned()));
-    let choice = AlertFilter { state: state.clone(), rule: rule.to_owned(), division: division.clone(), is_own_work: false };
-    let (tasks, count) = select_alerts(console, viewer, &choice).await.map_err(failed)?;
+    let filter = AlertFilter { state: state.clone(), rule: rule.to_owned(), division: division.clone(), is_own_work: false };
+    let (tasks, count) = select_alerts(console, viewer, &filter).await.map_err(failed)?;
     let option = |value: &str| (value.to_owned(), localized_term(lang, value), value == state);
     let states = ["open", "closed", "suppressed", "gone"].map(option).to_vec();
     let inputs = vec![
@@ -98,22 +98,22 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
     } else {
         format!("{} {}", lang.t("监管预警", "Alerts"), division_name(&division))
     };
-    let none = lang.t("没有这种状态的预警。", "There are none.");
+    let none = lang.t("没有这种状态的预警。", "There are no alerts in this state.");
     let mut page =
         Page::new(&title).with(Form::get(lang.t("筛选", "Choose"), "/console/alerts", inputs, lang.t("查看", "Show"))).table_or(
-            lang.t("监管预警（按期限）", "Alerts by their last day"),
+            lang.t("监管预警（按期限）", "Alerts by due date"),
             &heads.split('|').collect::<Vec<_>>(),
             tasks.iter().map(row).collect(),
             none,
         );
-    let finds = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "by all columns but the person");
-    page = page.queried_in_database(count, UNSORTABLE_COLUMNS, finds);
+    let search_hint = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "filter by any column except the person");
+    page = page.queried_in_database(count, UNSORTABLE_COLUMNS, search_hint);
     if !viewer.wish.of(0).find.is_empty() && count.unwrap_or(tasks.len()) == MAX_RESULTS {
         page = page.note(
             "",
             lang.t(
                 "结果较多，仅列出 1,000 条，请输入更具体的词。",
-                "There are more than these 1,000: say more of what you look for.",
+                "Only the first 1,000 results are listed. Use a more specific search term.",
             ),
         );
     }

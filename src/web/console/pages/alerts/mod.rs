@@ -13,10 +13,10 @@ use crate::console::{
 };
 
 pub(super) fn severity_cell(lang: Lang, severity: &str) -> Cell {
-    let (look, rank) = match severity {
+    let (style, rank) = match severity {
         "high" => ("state fail", 0),
         "medium" => ("state warn", 1),
         _ => ("state idle", 2),
     };
-    Cell::from(localized_term(lang, severity)).with_style(look).rank(rank)
+    Cell::from(localized_term(lang, severity)).with_style(style).rank(rank)
 }

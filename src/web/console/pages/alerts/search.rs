@@ -26,28 +26,28 @@ const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
 pub(super) async fn select_alerts(
     console: &Console,
     viewer: &Viewer,
-    choice: &AlertFilter,
+    filter: &AlertFilter,
 ) -> Result<(Vec<AlertTask>, Option<usize>), store::Error> {
-    let (lang, store, asked) = (viewer.lang, &console.hub.store, viewer.wish.of(0));
-    if !asked.find.is_empty() {
-        let ids = choice.search_ids(store, &search_filters(console, lang, asked.find).await?).await?;
-        if asked.column.is_some() {
+    let (lang, store, params) = (viewer.lang, &console.hub.store, viewer.wish.of(0));
+    if !params.find.is_empty() {
+        let ids = filter.search_ids(store, &search_filters(console, lang, params.find).await?).await?;
+        if params.column.is_some() {
             return Ok((list::tasks(store, &ids).await?, None));
         }
-        let page = ids.get(asked.row_range(ids.len())).unwrap_or_default();
+        let page = ids.get(params.row_range(ids.len())).unwrap_or_default();
         return Ok((list::tasks(store, page).await?, Some(ids.len())));
     }
-    let sums = console.sums(choice).await?;
+    let sums = console.sums(filter).await?;
     let all = sums.iter().map(|sum| sum.alerts).sum::<i64>();
-    let places = asked.row_range(usize::try_from(all).unwrap_or_default());
-    let order = match asked.column {
+    let rows = params.row_range(usize::try_from(all).unwrap_or_default());
+    let order = match params.column {
         Some(0) => SortColumn::Severity,
         Some(1) => SortColumn::Rule,
         Some(3) => SortColumn::Division,
         Some(6) => SortColumn::Officer,
         column => {
             let order = if column == Some(4) { AlertOrder::Amount } else { AlertOrder::LastDay };
-            return Ok((choice.page(store, order, asked.down, places).await?, usize::try_from(all).ok()));
+            return Ok((filter.page(store, order, params.down, rows).await?, usize::try_from(all).ok()));
         }
     };
     let mut names: BTreeMap<String, i64> = BTreeMap::new();
@@ -55,10 +55,10 @@ pub(super) async fn select_alerts(
         SortColumn::Severity => sums.iter().for_each(|sum| *names.entry(sum.severity.clone()).or_default() += sum.alerts),
         SortColumn::Rule => sums.iter().for_each(|sum| *names.entry(sum.rule.clone()).or_default() += sum.alerts),
         SortColumn::Division | SortColumn::Officer => {
-            let known = if order == SortColumn::Division { console.places(choice).await? } else { None };
-            names.extend(match known {
-                Some(known) => known,
-                None => choice.value_counts(store, order).await?,
+            let cached = if order == SortColumn::Division { console.places(filter).await? } else { None };
+            names.extend(match cached {
+                Some(cached) => cached,
+                None => filter.value_counts(store, order).await?,
             });
             // The remaining alerts are unassigned.
             let others = all - names.values().sum::<i64>();
@@ -72,12 +72,12 @@ pub(super) async fn select_alerts(
         SortColumn::Division => (None, division_name(name)),
         SortColumn::Officer => (None, name.clone()),
     });
-    Ok((choice.page(store, AlertOrder::Names(order, &names), asked.down, places).await?, usize::try_from(all).ok()))
+    Ok((filter.page(store, AlertOrder::Names(order, &names), params.down, rows).await?, usize::try_from(all).ok()))
 }
 
 /// Translates a search term into filters on the list's columns. Person names are not searched.
-async fn search_filters(console: &Console, lang: Lang, word: &str) -> Result<SearchMatches, store::Error> {
-    let lower = normalize_input(word).to_lowercase();
+async fn search_filters(console: &Console, lang: Lang, term: &str) -> Result<SearchMatches, store::Error> {
+    let lower = normalize_input(term).to_lowercase();
     let has = |text: &str| normalize_input(text).to_lowercase().contains(&lower);
     let accounts = console.hub.store.read("SELECT name FROM console_user", &[]).await?;
     let is_day = lower.len() >= "2017".len() && lower.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
@@ -85,46 +85,46 @@ async fn search_filters(console: &Console, lang: Lang, word: &str) -> Result<Sea
     Ok(SearchMatches {
         rules: console.rules_matching(lang, &has),
         severities: severities.map(|severity| (*severity).to_owned()).collect(),
-        divisions: divisions_matching(word),
+        divisions: divisions_matching(term),
         officers: accounts.iter().map(|row| row.text(0)).filter(|name| has(name)).collect(),
         due: if is_day { lower.clone() } else { String::new() },
         amount: amount(&lower),
     })
 }
 
-/// Returns the code prefixes of the divisions whose display name contains `word`.
-fn divisions_matching(word: &str) -> Vec<String> {
-    // Do not use `typed`, because division names contain full-width brackets.
-    let word: String = visible_text(word).chars().filter(|c| !c.is_whitespace()).collect();
-    let word = word.as_str();
+/// Returns the code prefixes of the divisions whose display name contains `term`.
+fn divisions_matching(term: &str) -> Vec<String> {
+    // Do not use `normalize_input`, because division names contain full-width brackets.
+    let term: String = visible_text(term).chars().filter(|c| !c.is_whitespace()).collect();
+    let term = term.as_str();
     // A display name includes the parent divisions. If a parent matches, its prefix covers the children.
-    let is_in = |code: u64| division_name(&format!("{code:012}")).contains(word);
+    let is_in = |code: u64| division_name(&format!("{code:012}")).contains(term);
     // Otherwise the term must overlap the division's own name. Checking that first avoids building ten thousand village
     // names.
-    let touches = |name: &str| name.contains(word) || name.starts_with(|first| word.contains(first));
-    let places = division::all().into_iter().filter(|one| one.level >= 2 && touches(one.name));
-    let highest = places.filter(|one| is_in(one.code) && (one.level == 2 || !is_in(one.parent)));
+    let touches = |name: &str| name.contains(term) || name.starts_with(|first| term.contains(first));
+    let candidates = division::all().into_iter().filter(|one| one.level >= 2 && touches(one.name));
+    let highest = candidates.filter(|one| is_in(one.code) && (one.level == 2 || !is_in(one.parent)));
     highest.map(|one| stem(&format!("{:012}", one.code)).to_owned()).collect()
 }
 
 /// Parses a search term as a half-open range of amounts in fen. A whole number of yuan matches any cents.
-fn amount(word: &str) -> Option<(i64, i64)> {
-    let fen: i64 = money::yuan(word).ok()?.replace('.', "").parse().ok()?;
-    Some((fen, fen + if word.contains('.') { 1 } else { 100 }))
+fn amount(term: &str) -> Option<(i64, i64)> {
+    let fen: i64 = money::yuan(term).ok()?.replace('.', "").parse().ok()?;
+    Some((fen, fen + if term.contains('.') { 1 } else { 100 }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The alerts of a village were not found by the name that the list showed for them.
+    /// A village's alerts must be found by the name that the list shows for them.
     #[test]
-    fn a_place_is_found_by_any_part_of_its_name() {
+    fn division_is_found_by_any_part_of_its_name() {
         for one in division::all().into_iter().filter(|one| one.level >= 2).step_by(211) {
             let code = format!("{:012}", one.code);
             let name: Vec<char> = division_name(&code).chars().collect();
-            for word in [&name[..], &name[1..], &name[..name.len() - 1], &name[name.len() - 2..]].map(String::from_iter) {
-                assert!(divisions_matching(&word).iter().any(|digits| code.starts_with(digits)), "{word}");
+            for term in [&name[..], &name[1..], &name[..name.len() - 1], &name[name.len() - 2..]].map(String::from_iter) {
+                assert!(divisions_matching(&term).iter().any(|digits| code.starts_with(digits)), "{term}");
             }
         }
         assert_eq!(divisions_matching("长春市南关区"), ["220102"]);

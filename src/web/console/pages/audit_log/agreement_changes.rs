@@ -22,7 +22,7 @@ pub(super) fn table(console: &Console, lang: Lang, page: Page, rows: &[AuditRow]
         "时间|对接单位|协议|变更|数据集|用途|行政区划|起始|到期|字段与形式|凭证",
         "at|partner|agreement|change|dataset|purpose|divisions|from|until|fields and their forms|proof",
     );
-    let caption = lang.t("共享协议的变更（最近的在前）", "Agreements as the hub took them up, the newest first");
+    let caption = lang.t("共享协议的变更（最近的在前）", "Agreement changes, newest first");
     page.table(caption, &heads.split('|').collect::<Vec<_>>(), rows.iter().map(|row| cells(console, lang, row)).collect())
 }
 
@@ -73,9 +73,9 @@ mod tests {
 
     use super::*;
 
-    /// All partners that were removed had one name, and a wider area could not be seen.
+    /// Removed partners must be distinguishable, and a widened area must be visible.
     #[test]
-    fn a_row_says_whose_agreement_it_was_and_for_where() {
+    fn row_identifies_the_partner_and_the_divisions() {
         assert_eq!([Some("银行"), None].map(|name| partner(Lang::Zh, "bank", name)), ["银行", "bank"]);
         assert_eq!(divisions(&json!({ "divisions": ["2201", "2202"] })), "长春市（2201）、吉林市（2202）");
         assert_eq!(divisions(&json!({ "divisions": ["22"] })), "吉林省（22）");

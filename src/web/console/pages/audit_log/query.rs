@@ -90,44 +90,44 @@ pub(super) struct AuditRow {
 pub(super) async fn rows(
     store: &Store,
     viewer: &Viewer,
-    chosen: &AuditFilter,
+    filter: &AuditFilter,
     table: usize,
 ) -> Result<(Vec<AuditRow>, Option<usize>), store::Error> {
-    let asked = viewer.wish.of(table);
-    let most = if asked.file { MAX_EXPORT_ROWS } else { MOST };
+    let params = viewer.wish.of(table);
+    let limit = if params.file { MAX_EXPORT_ROWS } else { MOST };
     // `Continued` entries describe the chain itself, and are checked by the verification.
     let all = format!("kind <> '{}'", Kind::Continued.as_str());
-    let seen = format!("kind = '{}'", Kind::Seen.as_str());
+    let is_seen = format!("kind = '{}'", Kind::Seen.as_str());
     let newest = |chain: &str, kinds: &str, (from, to): (i64, i64)| {
         format!(
             "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
-             AND seq > {from} AND seq <= {to} AND {kinds} AND {OFFICER_CONDITION} ORDER BY seq DESC LIMIT {most}) AS of_{chain}"
+             AND seq > {from} AND seq <= {to} AND {kinds} AND {OFFICER_CONDITION} ORDER BY seq DESC LIMIT {limit}) AS of_{chain}"
         )
     };
-    let is_sight = format!("chain IN ('{CHAIN}', '{}') AND {seen}", correction::CHAIN);
-    let wanted = if table == 0 { is_sight } else { format!("NOT ({is_sight})") };
+    let is_access = format!("chain IN ('{CHAIN}', '{}') AND {is_seen}", correction::CHAIN);
+    let wanted = if table == 0 { is_access } else { format!("NOT ({is_access})") };
     let parts = match table {
         // `dispute show --plain` logs its access in the dispute chain.
-        0 => [newest(CHAIN, &all, chosen.console), newest(correction::CHAIN, &seen, chosen.disputes)].join(" UNION ALL "),
-        1 => [newest(CHAIN, &all, chosen.console), newest("operator", &all, chosen.operator)].join(" UNION ALL "),
-        2 => newest(login_log::CHAIN, &all, chosen.logins),
-        _ => newest(agreement_audit::CHAIN, &all, chosen.agreements),
+        0 => [newest(CHAIN, &all, filter.console), newest(correction::CHAIN, &is_seen, filter.disputes)].join(" UNION ALL "),
+        1 => [newest(CHAIN, &all, filter.console), newest("operator", &all, filter.operator)].join(" UNION ALL "),
+        2 => newest(login_log::CHAIN, &all, filter.logins),
+        _ => newest(agreement_audit::CHAIN, &all, filter.agreements),
     };
-    let (log, by) = (format!("FROM ({parts}) AS log WHERE {wanted}"), chosen.by.each_ref().map(|text| text.as_str().into()));
+    let (log, by) = (format!("FROM ({parts}) AS log WHERE {wanted}"), filter.by.each_ref().map(|text| text.as_str().into()));
     let count = store.read(&format!("SELECT COUNT(*) {log}"), &by).await?.first().map_or(0, |row| row.int(0));
     let count = usize::try_from(count).unwrap_or_default();
-    let whole = asked.column.is_some() || !asked.find.is_empty() || asked.file;
-    let (places, of) = if whole { (0..count, None) } else { (asked.row_range(count), Some(count)) };
+    let needs_all = params.column.is_some() || !params.find.is_empty() || params.file;
+    let (range, total) = if needs_all { (0..count, None) } else { (params.row_range(count), Some(count)) };
     let sql = format!(
         "SELECT at, kind, event_id, body, chain, seq, system {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
-        places.len(),
-        places.start
+        range.len(),
+        range.start
     );
     let written = |row: &store::Row| {
         let [kind, event_id, body, chain, system] = [1, 2, 3, 4, 6].map(|column| row.text(column));
         AuditRow { at: row.int(0), kind, system, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
     };
-    Ok((store.read(&sql, &by).await?.iter().map(written).collect(), of))
+    Ok((store.read(&sql, &by).await?.iter().map(written).collect(), total))
 }
 
 #[cfg(test)]
@@ -136,9 +136,9 @@ mod tests {
     use base::config::keys::Keys;
     use store::{control::operator_entry, ledger::chain::append_shared};
 
-    /// The look of `dispute show --plain` was in no table.
+    /// The access that `dispute show --plain` logs must appear in the access table.
     #[tokio::test]
-    async fn a_look_at_a_dispute_is_among_the_looks_and_a_change_of_keys_is_no_decision() {
+    async fn lists_dispute_access_and_omits_key_rotation_entries() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (old, new) = (Keys::dry_run(), Keys::dry_run().next().unwrap());
@@ -153,15 +153,15 @@ mod tests {
         }
         tx.commit().await.unwrap();
         let viewer = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
-        let chosen = AuditFilter::read(&store, &Fields::parse(b"")).await.unwrap();
+        let filter = AuditFilter::read(&store, &Fields::parse(b"")).await.unwrap();
         for (table, expected) in [(0, "correction#2"), (1, "operator#3 operator#1")] {
-            let (found, _) = rows(&store, &viewer, &chosen, table).await.unwrap();
+            let (found, _) = rows(&store, &viewer, &filter, table).await.unwrap();
             assert_eq!(found.iter().map(|row| row.proof.as_str()).collect::<Vec<_>>().join(" "), expected);
         }
     }
 
     #[test]
-    fn a_word_that_is_nobodys_name_does_not_find_everybody() {
+    fn invalid_name_does_not_match_every_officer() {
         assert!(patterns("").iter().all(String::is_empty));
         assert_eq!(patterns("ｌｉ"), patterns("li"));
         assert_eq!(patterns("王芳")[2], r#"%"who":"王芳"%"#);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_officer_is_found_in_any_case_and_under_no_other_name() {
+    async fn officer_filter_ignores_case_and_matches_no_other_name() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(&base::config::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
         let mut tx = store.begin().await.unwrap();

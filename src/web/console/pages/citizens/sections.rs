@@ -25,15 +25,15 @@ const MOST: i64 = 200;
 const MOST_DELIVERIES: usize = 500;
 
 pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &CitizenReport) -> Page {
-    let golden = citizen.golden.iter().map(|(name, said)| {
+    let golden = citizen.golden.iter().map(|(name, attribute)| {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let value = display_value(lang, name, &text(&said["value"])).to_owned();
-        vec![field(lang, name).into(), value.into(), console.system(lang, &text(&said["system"])).into()]
+        let value = display_value(lang, name, &text(&attribute["value"])).to_owned();
+        vec![field(lang, name).into(), value.into(), console.system(lang, &text(&attribute["system"])).into()]
     });
     let heads = [lang.t("字段", "field"), lang.t("内容", "value"), lang.t("来源系统", "by")];
-    let page = page.table(lang.t("基本信息", "What we hold"), &heads, golden.collect());
+    let page = page.table(lang.t("基本信息", "Basic information"), &heads, golden.collect());
     let rows = citizen.records.iter().map(|record| {
-        let says = record
+        let attributes = record
             .says
             .iter()
             .map(|(name, value)| format!("{} {}", field(lang, name), display_value(lang, name, value)))
@@ -42,12 +42,12 @@ pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &Citiz
         vec![
             console.system(lang, &record.system).into(),
             names::reference(lang, &shown_key(&record.reference)).into(),
-            says.into(),
+            attributes.into(),
             format_timestamp(record.since).into(),
         ]
     });
     let heads = [lang.t("来源系统", "system"), lang.t("业务编号", "reference"), lang.t("内容", "says"), lang.t("自", "since")];
-    page.table(lang.t("各系统登记的信息", "From whom"), &heads, rows.collect())
+    page.table(lang.t("各系统登记的信息", "Records by source system"), &heads, rows.collect())
 }
 
 /// Loads a person's latest facts, newest first. The limit is shared evenly between datasets, so that years of payments do not
@@ -80,17 +80,18 @@ pub(super) async fn benefits(
         let schema = console.hub.registry.latest(&dataset.as_str().into());
         let body: Value =
             console.hub.keys.open(&fact.text(4)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        let mut said = Vec::new();
+        let mut lines = Vec::new();
         leaves(&body, "", &mut |pointer, value| {
-            let known = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer && field.leaf));
-            let Some(known) = known.filter(|_| !pointer.contains('*')) else { return };
-            let shown = if plain { masked::open(lang, &known.kind, value) } else { masked::value(lang, schema, pointer, value) };
-            said.push(format!("{} {shown}", name(lang, schema, pointer)));
+            let definition = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer && field.leaf));
+            let Some(definition) = definition.filter(|_| !pointer.contains('*')) else { return };
+            let shown =
+                if plain { masked::open(lang, &definition.kind, value) } else { masked::value(lang, schema, pointer, value) };
+            lines.push(format!("{} {shown}", name(lang, schema, pointer)));
         });
-        vec![console.dataset(lang, &dataset).into(), said.join("；").into(), console.system(lang, &fact.text(2)).into(), record]
+        vec![console.dataset(lang, &dataset).into(), lines.join("；").into(), console.system(lang, &fact.text(2)).into(), record]
     });
     let heads = [lang.t("业务", "what"), lang.t("内容", "says"), lang.t("来源系统", "system"), lang.t("数据记录", "record")];
-    let none = lang.t("没有救助、福利或发放记录。", "Nothing is known.");
+    let none = lang.t("没有救助、福利或发放记录。", "There are no assistance, welfare or payment records.");
     Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
 }
 
@@ -102,7 +103,7 @@ fn record_access(viewer: &Viewer, division: &str, plain: bool, href: String) -> 
         return (plain, Cell::link(lang.t("查看", "Look"), href));
     }
     let owner = if division.is_empty() { lang.t("全省", "the province").to_owned() } else { division_name(division) };
-    (false, Cell::from(format!("{}{owner}", lang.t("已脱敏，记录属于：", "masked; a record of "))))
+    (false, Cell::from(format!("{}{owner}", lang.t("已脱敏，记录属于：", "masked, belongs to "))))
 }
 
 /// Adds the table of partners that received the person's data. An unfetched delivery shows how long it has been waiting.
@@ -113,16 +114,19 @@ pub(super) async fn disclosures(
     citizen: &CitizenReport,
 ) -> Result<Page, store::Error> {
     let newest = || citizen.deliveries.iter().rev().take(MOST_DELIVERIES);
-    let lying = pickup_status::unfetched(&console.hub.store, newest().map(|delivery| delivery.delivery_id.as_str())).await?;
-    let state = |id: &str| match (lang, lying.get(id)) {
+    let unfetched = pickup_status::unfetched(&console.hub.store, newest().map(|delivery| delivery.delivery_id.as_str())).await?;
+    let state = |id: &str| match (lang, unfetched.get(id)) {
         (_, None) => lang.t("已接收", "received").to_owned(),
         (Lang::Zh, Some(at)) => format!("待领取 {}", format_duration(lang, (clock::millis() - at) / 1000)),
         (Lang::En, Some(at)) => format!("not fetched for {}", format_duration(lang, (clock::millis() - at) / 1000)),
     };
     let rows = newest().map(|delivery| {
         let kind = if delivery.withdrawal { lang.t("（撤回通知）", " (withdrawal)") } else { "" };
-        let state =
-            if delivery.unconfirmed { lang.t("可能已接收", "may have it").to_owned() } else { state(&delivery.delivery_id) };
+        let state = if delivery.unconfirmed {
+            lang.t("可能已接收", "possibly received").to_owned()
+        } else {
+            state(&delivery.delivery_id)
+        };
         vec![
             format_timestamp(delivery.at).into(),
             console.receiver(lang, &delivery.receiver).into(),
@@ -133,8 +137,9 @@ pub(super) async fn disclosures(
         ]
     });
     let heads = lang.t("时间|对接单位|用途|数据|状态|数据记录", "at|receiver|purpose|dataset|state|record");
-    let none = lang.t("没有向任何单位提供过该人员的数据记录。", "Nobody received a record.");
-    let caption = lang.t("数据共享记录（最近的在前，不含核对查询）", "Who received it, the newest first, without verifications");
+    let none = lang.t("没有向任何单位提供过该人员的数据记录。", "This person's data has not been shared with anyone.");
+    let caption =
+        lang.t("数据共享记录（最近的在前，不含核对查询）", "Data sharing, newest first (excluding verification queries)");
     let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none);
     Ok(page.note_limit_if(lang, citizen.deliveries.len() > MOST_DELIVERIES))
 }
@@ -150,8 +155,8 @@ pub(super) async fn access_history(console: &Console, lang: Lang, page: Page, ke
         super::super::audit_log::access_row(lang, row.int(0), row.str(1), &proof)
     });
     let heads = super::super::audit_log::access_headings(lang);
-    let none = lang.t("没有人查阅过该人员的信息。", "Nobody looked at it.");
-    Ok(page.table_or(lang.t("查阅记录", "Who looked"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+    let none = lang.t("没有人查阅过该人员的信息。", "Nobody has accessed this person's data.");
+    Ok(page.table_or(lang.t("查阅记录", "Access history"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
 }
 
 pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, store::Error> {
@@ -177,7 +182,7 @@ mod tests {
     use super::*;
     use store::Arg;
 
-    /// One record in a county opened those of all others in plain.
+    /// One record in the viewer's county must not unmask the records of other counties.
     #[test]
     fn a_record_of_another_division_stays_masked() {
         let (parts, ()) = axum::http::Request::new(()).into_parts();
@@ -188,15 +193,15 @@ mod tests {
         }
     }
 
-    /// Her file had payments and nothing else.
+    /// Payments must not crowd out the case.
     #[tokio::test]
-    async fn a_case_is_shown_behind_years_of_payments() {
+    async fn case_is_shown_despite_years_of_payments() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let kept = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+        let insert = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
                     SELECT value ->> 0, $2, '', '', '', '', 1, '', CAST(value ->> 0 AS BIGINT), 0, 0 FROM {rows}";
         for (dataset, times) in [("assistance-case", 0..1), ("assistance-payment", 1..541)] {
-            store.write(kept, &[Arg::rows(times.map(|at: i64| format!("{at:03}"))), dataset.into()]).await.unwrap();
+            store.write(insert, &[Arg::rows(times.map(|at: i64| format!("{at:03}"))), dataset.into()]).await.unwrap();
         }
         store
             .write("INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact", &[])
@@ -206,15 +211,15 @@ mod tests {
         assert_eq!(shown, (542 - MOST..541).rev().chain([0]).collect::<Vec<_>>());
     }
 
-    /// The facts of one batch have one time, and each database gave them in an order of its own.
+    /// The facts of one batch share a timestamp, and both databases must order them the same way.
     #[tokio::test]
-    async fn facts_of_one_moment_have_one_order() {
+    async fn facts_with_the_same_time_have_a_stable_order() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let kept = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+        let insert = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
                     SELECT value ->> 0, value ->> 1, '', '', '', '', 1, '', 1, 0, 0 FROM {rows}";
         let rows = Arg::rows([("a", "household"), ("b", "assistance-case"), ("c", "assistance-payment")]);
-        store.write(kept, &[rows]).await.unwrap();
+        store.write(insert, &[rows]).await.unwrap();
         let named = "INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact";
         store.write(named, &[]).await.unwrap();
         let shown: String = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.text(0)).collect();

@@ -40,80 +40,81 @@ pub(super) struct PendingReports<'a> {
     checks: bool,
 }
 
-pub(super) fn waiting<'a>(viewer: &Viewer, scene: &'a DisasterScope) -> PendingReports<'a> {
+pub(super) fn waiting<'a>(viewer: &Viewer, scope: &'a DisasterScope) -> PendingReports<'a> {
     let office = office(viewer);
-    let questions = plausibility::questions(&scene.reports);
-    let mine = scene.reports.iter().filter(|report| report_actions::may_act(report, ReportAction::Check, &office));
-    let asked = |report: &Report| questions.get(report.key.as_str()).filter(|_| report.is_unchecked()).map_or(0, Vec::len);
-    let mut reports: Vec<(&Report, usize)> = mine.map(|report| (report, asked(report))).collect();
+    let questions = plausibility::questions(&scope.reports);
+    let pending = scope.reports.iter().filter(|report| report_actions::may_act(report, ReportAction::Check, &office));
+    let warnings = |report: &Report| questions.get(report.key.as_str()).filter(|_| report.is_unchecked()).map_or(0, Vec::len);
+    let mut reports: Vec<(&Report, usize)> = pending.map(|report| (report, warnings(report))).collect();
     // Reports with the most warnings first, then the newest.
-    reports.sort_by_key(|(report, asked)| (Reverse(*asked), Reverse(report.as_of)));
+    reports.sort_by_key(|(report, warnings)| (Reverse(*warnings), Reverse(report.as_of)));
     PendingReports { reports, checks: level(&office) < 4 }
 }
 
 impl PendingReports<'_> {
     /// Builds the form that approves all reports without warnings at once. A confirmation page follows.
-    pub fn bulk_approve_form(&self, viewer: &Viewer, scene: &DisasterScope) -> Option<Part> {
-        let clear: Vec<&Report> = self.reports.iter().filter(|(_, asked)| *asked == 0).map(|(report, _)| *report).collect();
+    pub fn bulk_approve_form(&self, viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
+        let clear: Vec<&Report> = self.reports.iter().filter(|(_, warnings)| *warnings == 0).map(|(report, _)| *report).collect();
         if clear.len() < 2 || !viewer.may(Permission::Decide) {
             return None;
         }
-        let (all, doubtful, now) = (self.reports.len(), self.reports.len() - clear.len(), clear.len().min(MOST));
+        let (all, with_warnings, count) = (self.reports.len(), self.reports.len() - clear.len(), clear.len().min(MOST));
         let (caption, label) = match viewer.lang {
-            Lang::Zh => {
-                (format!("待本单位审核的报告 {all} 份，其中数据有疑问的 {doubtful} 份"), format!("审核通过无疑问的 {now} 份报告"))
-            }
+            Lang::Zh => (
+                format!("待本单位审核的报告 {all} 份，其中数据有疑问的 {with_warnings} 份"),
+                format!("审核通过无疑问的 {count} 份报告"),
+            ),
             Lang::En => (
-                format!("{all} reports wait for this office, {doubtful} with questions"),
-                format!("Check the {now} reports without questions"),
+                format!("{all} reports await this office's review, {with_warnings} with warnings"),
+                format!("Approve the {count} reports without warnings"),
             ),
         };
-        let inputs = vec![Input::hidden("reports", tokens(&clear[..now])), Input::hidden("division", scene.of.as_str())];
+        let inputs = vec![Input::hidden("reports", tokens(&clear[..count])), Input::hidden("division", scope.of.as_str())];
         let buttons = vec![Button { name: "deed", value: "check", label }];
-        let action = format!("/console/disasters/{}", scene.event);
+        let action = format!("/console/disasters/{}", scope.event);
         Some(Part::Form(Form { caption, action, method: "post", inputs, buttons }))
     }
 
-    pub fn table(&self, lang: Lang, page: Page, scene: &DisasterScope) -> Page {
+    pub fn table(&self, lang: Lang, page: Page, scope: &DisasterScope) -> Page {
         if !self.checks {
             return page;
         }
-        let row = |(report, asked): &(&Report, usize)| {
+        let row = |(report, warnings): &(&Report, usize)| {
             vec![
-                Cell::link(place_in(&scene.of, &report.division), format!("/console/disasters/{}/{}", scene.event, report.key)),
+                Cell::link(place_in(&scope.of, &report.division), format!("/console/disasters/{}/{}", scope.event, report.key)),
                 kind(lang, report).into(),
                 names::format_cutoff(report.as_of).into(),
                 format_timestamp(report.submitted_at).get(..16).unwrap_or_default().into(),
-                Cell::error_count(i64::try_from(*asked).unwrap_or(i64::MAX)),
+                Cell::error_count(i64::try_from(*warnings).unwrap_or(i64::MAX)),
             ]
         };
         let heads = lang.t("乡镇（街道）|报告|数据时点|上报时间|数据疑问（处）", "place|report|figures of|submitted|questions");
-        let none = lang.t("没有待本单位审核的报告。", "No report waits for this office.");
-        let caption = lang.t("待本单位审核的报告", "Reports that wait for this office");
+        let none = lang.t("没有待本单位审核的报告。", "No reports await this office's review.");
+        let caption = lang.t("待本单位审核的报告", "Reports awaiting this office's review");
         page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), self.reports.iter().map(row).collect(), none)
     }
 
     /// Adds the table of reports that are not pending at this office. It is where a township sees that a report was returned,
     /// and why.
-    pub fn rest(&self, lang: Lang, page: Page, scene: &DisasterScope) -> Page {
-        let waits: BTreeSet<&str> = self.reports.iter().map(|(report, _)| report.key.as_str()).collect();
-        let mut rest: Vec<&Report> = scene.reports.iter().filter(|report| !waits.contains(report.key.as_str())).collect();
+    pub fn rest(&self, lang: Lang, page: Page, scope: &DisasterScope) -> Page {
+        let pending: BTreeSet<&str> = self.reports.iter().map(|(report, _)| report.key.as_str()).collect();
+        let mut rest: Vec<&Report> = scope.reports.iter().filter(|report| !pending.contains(report.key.as_str())).collect();
         if rest.is_empty() {
             return page;
         }
         rest.sort_by_key(|report| (report.status != "RETURNED", Reverse(report.as_of)));
         let row = |report: &Report| {
-            let (look, why) = if report.status == "RETURNED" { ("bad", report.reason.as_str()) } else { ("", "") };
+            let (style, reason) = if report.status == "RETURNED" { ("bad", report.reason.as_str()) } else { ("", "") };
             vec![
-                Cell::link(place_in(&scene.of, &report.division), format!("/console/disasters/{}/{}", scene.event, report.key)),
+                Cell::link(place_in(&scope.of, &report.division), format!("/console/disasters/{}/{}", scope.event, report.key)),
                 kind(lang, report).into(),
                 names::format_cutoff(report.as_of).into(),
-                Cell::from(entry(lang, "disaster_status", &report.status)).with_style(look),
-                why.into(),
+                Cell::from(entry(lang, "disaster_status", &report.status)).with_style(style),
+                reason.into(),
             ]
         };
         let heads = lang.t("乡镇（街道）|报告|数据时点|审核状态|退回理由", "place|report|figures of|state|why returned");
-        let caption = lang.t("各报告的办理情况（退回的在前）", "Where reports stand, the returned ones first");
+        let caption = lang.t("各报告的办理情况（退回的在前）", "Status of other reports, returned ones first");
         page.table(caption, &heads.split('|').collect::<Vec<_>>(), rest.into_iter().map(row).collect())
     }
 }
@@ -136,12 +137,12 @@ pub(super) fn tokens(reports: &[&Report]) -> String {
 pub(in super::super::super) async fn act(
     State(console): State<Arc<Console>>,
     Path(event): Path<String>,
-    act: form::SubmittedForm,
+    submitted: form::SubmittedForm,
 ) -> Response {
-    match confirm_or_apply(&console, &act, &event).await {
-        Ok(Some(page)) => render(&act.viewer, &page, axum::http::StatusCode::OK),
+    match confirm_or_apply(&console, &submitted, &event).await {
+        Ok(Some(page)) => render(&submitted.viewer, &page, axum::http::StatusCode::OK),
         Ok(None) => Redirect::to(&format!("/console/disasters/{event}")).into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&submitted.viewer, &fault),
     }
 }
 
@@ -150,34 +151,34 @@ pub(in super::super::super) async fn act(
 async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: &str) -> Result<Option<Page>, Fault> {
     let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Decide)?;
-    let deed = match fields.get("deed") {
+    let action = match fields.get("deed") {
         "check" => ReportAction::Check,
         "return" => ReportAction::Return,
         "none" => return Ok(None),
         _ => return Err(foreign_form_error()),
     };
-    let scene = scene(console, viewer, event, fields.non_empty("division")).await?;
-    let questions = plausibility::questions(&scene.reports);
-    let seen = |token: &str| {
+    let scope = scene(console, viewer, event, fields.non_empty("division")).await?;
+    let questions = plausibility::questions(&scope.reports);
+    let find_report = |token: &str| {
         let (key, revision) = token.split_once('@')?;
-        let report = scene.reports.iter().find(|report| report.key == key)?;
+        let report = scope.reports.iter().find(|report| report.key == key)?;
         Some((report, revision.parse::<i64>().ok()?))
     };
-    let chosen: Vec<(&Report, i64)> = fields.get("reports").split(' ').filter_map(seen).take(MOST).collect();
+    let chosen: Vec<(&Report, i64)> = fields.get("reports").split(' ').filter_map(find_report).take(MOST).collect();
     if chosen.is_empty() {
         return Err(not_found());
     }
     let office = office(viewer);
-    let asked = chosen.iter().any(|(report, _)| report.is_unchecked() && questions.contains_key(report.key.as_str()));
-    let reason = if deed == ReportAction::Return || asked { fields.reason()? } else { fields.get("reason") };
+    let has_warnings = chosen.iter().any(|(report, _)| report.is_unchecked() && questions.contains_key(report.key.as_str()));
+    let reason = if action == ReportAction::Return || has_warnings { fields.reason()? } else { fields.get("reason") };
     if fields.get("confirmed") != "yes" {
-        return Ok(Some(confirm(viewer.lang, &scene, deed, &chosen, reason)));
+        return Ok(Some(confirm(viewer.lang, &scope, action, &chosen, reason)));
     }
     let mut failed = Vec::new();
-    let _turn = console.writing.lock().await;
+    let _guard = console.writing.lock().await;
     for (report, revision) in &chosen {
         let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: Some(*revision) };
-        let step = Step { act: deed, office: &office, reason, at: clock::millis(), officer: Some(officer) };
+        let step = Step { act: action, office: &office, reason, at: clock::millis(), officer: Some(officer) };
         if let Err(fault) = report_actions::apply_step(&console.hub.store, &report.key, &step).await {
             failed.push((*report, fault));
         }
@@ -187,30 +188,33 @@ async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: 
         Some((_, fault)) if chosen.len() == 1 => Err(fault),
         Some(last) => {
             failed.push(last);
-            Ok(Some(failures_page(viewer.lang, &scene, chosen.len(), &failed)))
+            Ok(Some(failures_page(viewer.lang, &scope, chosen.len(), &failed)))
         }
     }
 }
 
 /// Builds the confirmation page that lists the reports and the action.
-fn confirm(lang: Lang, scene: &DisasterScope, deed: ReportAction, chosen: &[(&Report, i64)], reason: &str) -> Page {
-    let (title, told, value, yes) = match deed {
+fn confirm(lang: Lang, scope: &DisasterScope, report_action: ReportAction, chosen: &[(&Report, i64)], reason: &str) -> Page {
+    let (title, caption, value, confirm_label) = match report_action {
         ReportAction::Return => (
             lang.t("退回重报", "Return"),
-            lang.t("以下报告将退回填报单位，由其更正后重新上报", "These go back to the place that entered them"),
+            lang.t(
+                "以下报告将退回填报单位，由其更正后重新上报",
+                "These reports will be returned to the offices that entered them",
+            ),
             "return",
             lang.t("确认退回", "Return them"),
         ),
         _ => (
             lang.t("审核通过", "Check"),
-            lang.t("以下报告将审核通过，报上一级民政部门", "These go up one level"),
+            lang.t("以下报告将审核通过，报上一级民政部门", "These reports will be approved and passed to the next level"),
             "check",
-            lang.t("确认审核通过", "Check them"),
+            lang.t("确认审核通过", "Approve them"),
         ),
     };
     let row = |(report, _): &(&Report, i64)| {
         let figures = trend::stated(report);
-        [Cell::from(place_in(&scene.of, &report.division)), kind(lang, report).into(), names::format_cutoff(report.as_of).into()]
+        [Cell::from(place_in(&scope.of, &report.division)), kind(lang, report).into(), names::format_cutoff(report.as_of).into()]
             .into_iter()
             .chain(MAIN_INDICATORS.iter().map(|code| stated(&figures, code)))
             .collect()
@@ -218,41 +222,42 @@ fn confirm(lang: Lang, scene: &DisasterScope, deed: ReportAction, chosen: &[(&Re
     let names: Vec<String> = MAIN_INDICATORS.iter().map(|code| head(lang, code)).collect();
     let heads = lang.t("乡镇（街道）|报告|数据时点", "place|report|figures of");
     let heads: Vec<&str> = heads.split('|').chain(names.iter().map(String::as_str)).collect();
-    let mut page = Page::new(title).table(told, &heads, chosen.iter().map(row).collect());
+    let mut page = Page::new(title).table(caption, &heads, chosen.iter().map(row).collect());
     if !reason.is_empty() {
         page = page.note("", format!("{}{reason}", lang.t("理由：", "Reason: ")));
     }
     let chosen: Vec<String> = chosen.iter().map(|(report, revision)| format!("{}@{revision}", report.key)).collect();
     let inputs = vec![
         Input::hidden("reports", chosen.join(" ")),
-        Input::hidden("division", scene.of.as_str()),
+        Input::hidden("division", scope.of.as_str()),
         Input::hidden("reason", reason),
         Input::hidden("confirmed", "yes"),
     ];
     let button = |value, label: &str| Button { name: "deed", value, label: label.to_owned() };
-    let buttons = vec![button(value, yes), button("none", lang.t("不处理，返回", "Back, without doing it"))];
-    let action = format!("/console/disasters/{}", scene.event);
+    let buttons = vec![button(value, confirm_label), button("none", lang.t("不处理，返回", "Cancel"))];
+    let action = format!("/console/disasters/{}", scope.event);
     page.with(Part::Form(Form { caption: lang.t("确认", "Confirm").to_owned(), action, method: "post", inputs, buttons }))
 }
 
 /// Builds the result page that lists the reports that could not be processed, with the reasons.
-pub(super) fn failures_page(lang: Lang, scene: &DisasterScope, all: usize, failed: &[(&Report, Fault)]) -> Page {
+pub(super) fn failures_page(lang: Lang, scope: &DisasterScope, all: usize, failed: &[(&Report, Fault)]) -> Page {
     let done = all - failed.len();
     let text = match lang {
         Lang::Zh => format!("已处理 {done} 份，以下 {} 份未处理", failed.len()),
-        Lang::En => format!("{done} are done, these {} are not", failed.len()),
+        Lang::En => format!("{done} were processed, these {} were not", failed.len()),
     };
     let row = |(report, fault): &(&Report, Fault)| {
-        let why = view::chinese_message(lang, fault).map_or_else(|| error_text::describe_error(lang, None, fault), str::to_owned);
-        vec![names::place_in(&scene.of, &report.division).into(), Cell::from(why)]
+        let reason =
+            view::chinese_message(lang, fault).map_or_else(|| error_text::describe_error(lang, None, fault), str::to_owned);
+        vec![names::place_in(&scope.of, &report.division).into(), Cell::from(reason)]
     };
     let heads = [lang.t("乡镇（街道）", "place"), lang.t("原因", "why")];
-    Page::new(lang.t("审核结果", "What was done"))
+    Page::new(lang.t("审核结果", "Actions taken"))
         .note("bad", text)
-        .table(lang.t("未处理的报告", "Not done"), &heads, failed.iter().map(row).collect())
+        .table(lang.t("未处理的报告", "Not processed"), &heads, failed.iter().map(row).collect())
         .with(Part::Link {
             text: lang.t("返回灾情汇总", "Back to the disaster").to_owned(),
-            href: format!("/console/disasters/{}", scene.event),
+            href: format!("/console/disasters/{}", scope.event),
         })
 }
 
@@ -261,17 +266,17 @@ mod tests {
     use super::{super::tests::Stored, *};
     use store::Store;
 
-    /// No link led to a report once it was checked or returned: the township never saw the reason.
+    /// A township must be able to find a returned report and read the reason.
     #[tokio::test]
-    async fn a_report_that_has_left_the_office_is_listed_with_why_it_was_returned() {
+    async fn lists_non_pending_reports_with_the_return_reason() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for (status, seq) in [("COUNTY_CHECKED", 1_i64), ("RETURNED", 2), ("ENTERED", 3)] {
             Stored { key: status, status, seq, ..Stored::first("e") }.put(&store).await;
         }
-        let scene = DisasterScope::of(&store, "e", "220221000000".to_owned()).await.unwrap();
-        let waiting = PendingReports { reports: vec![(&scene.reports[2], 0)], checks: true };
-        let page = waiting.rest(Lang::Zh, Page::new(""), &scene);
+        let scope = DisasterScope::of(&store, "e", "220221000000".to_owned()).await.unwrap();
+        let waiting = PendingReports { reports: vec![(&scope.reports[2], 0)], checks: true };
+        let page = waiting.rest(Lang::Zh, Page::new(""), &scope);
         let Some(Part::Table(table)) = page.parts.last() else { panic!("no table") };
         let rows: Vec<(&str, &str)> = table.rows.iter().map(|row| (row[0].href.as_str(), row[4].text.as_str())).collect();
         assert_eq!(rows, [("/console/disasters/e/RETURNED", "单位有误"), ("/console/disasters/e/COUNTY_CHECKED", "")]);

@@ -13,8 +13,8 @@ use affairs::disaster::view::{CasualtyShortfall, View};
 const NAMED: usize = 12;
 
 /// Adds the table of townships with a missing report, longest overdue first.
-pub(super) fn missing(lang: Lang, page: Page, seen: &View, at: i64) -> Page {
-    let places = &seen.places;
+pub(super) fn missing(lang: Lang, page: Page, summary: &View, at: i64) -> Page {
+    let places = &summary.places;
     let silent = places.silent.iter().map(|place| (place, lang.t("未上报，或报告未计入", "no report, or none that counts")));
     let stale = places.stale.iter().map(|place| (place, lang.t("续报未报", "the daily report is missing")));
     let mut all: Vec<(i64, &String, &str)> =
@@ -27,21 +27,21 @@ pub(super) fn missing(lang: Lang, page: Page, seen: &View, at: i64) -> Page {
             _ => (Health::Idle, lang.t("未到期", "not due yet").to_owned()),
         };
         vec![
-            Cell::from(place_in(&seen.division, place)),
+            Cell::from(place_in(&summary.division, place)),
             what.into(),
             format_timestamp(due).get(..16).unwrap_or_default().into(),
             Cell { text, ..Cell::health(lang, health) }.rank(-late),
         ]
     };
     let heads = lang.t("乡镇（街道）|情况|应报时间|已逾期", "township|what|was due|late by");
-    let none = lang.t("没有应报未报的乡镇（街道）。", "No report of a township is missing.");
+    let none = lang.t("没有应报未报的乡镇（街道）。", "No township report is missing.");
     let caption = lang.t("未报乡镇（街道）", "Townships that have not reported");
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), all.into_iter().map(row).collect(), none)
 }
 
 /// Adds the table of reports that were late, returned, not counted or possibly duplicated.
-pub(super) fn irregular_reports(lang: Lang, page: Page, seen: &View) -> Page {
-    let places = &seen.places;
+pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page {
+    let places = &summary.places;
     let named = |codes: &[String]| {
         let more = codes.len().saturating_sub(NAMED);
         let names: Vec<String> = codes.iter().take(NAMED).map(|code| place_of(code)).collect();
@@ -59,7 +59,7 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, seen: &View) -> Page {
         (Health::Bad, lang.t("已退回，待重报", "returned, to be entered again"), &places.returned),
         (
             Health::Bad,
-            lang.t("序号不连续或数据时点有误，未计入", "do not count: a number is missing or figures are older"),
+            lang.t("序号不连续或数据时点有误，未计入", "not counted: a sequence number is missing or the figures are older"),
             &refused,
         ),
     ];
@@ -70,11 +70,12 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, seen: &View) -> Page {
         })
         .collect();
     for one in &places.higher {
-        let [place, what] = excess_casualty_cells(lang, seen, one);
+        let [place, what] = excess_casualty_cells(lang, summary, one);
         rows.push(vec![Cell::health(lang, Health::Bad), what, Cell::number(1_usize), place]);
     }
     for codes in &places.twice {
-        let what = lang.t("可能是同一乡镇以新旧代码重复上报，均已计入", "both count, and may be one township under two codes");
+        let what =
+            lang.t("可能是同一乡镇以新旧代码重复上报，均已计入", "both are counted, but may be one township under two codes");
         let both = codes.join(lang.t("、", ", "));
         rows.push(vec![Cell::health(lang, Health::Bad), what.into(), Cell::number(codes.len()), both.into()]);
     }
@@ -82,29 +83,29 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, seen: &View) -> Page {
         return page;
     }
     let heads = [lang.t("状态", "state"), lang.t("情况", "what"), lang.t("份数", "reports"), lang.t("地点", "where")];
-    page.table(lang.t("迟报和未计入的报告", "Reports that are late or do not count"), &heads, rows)
+    page.table(lang.t("迟报和未计入的报告", "Late and uncounted reports"), &heads, rows)
 }
 
 /// Adds the table of divisions that reported more dead and missing than their subdivisions. It is for the submitted report,
 /// and is a table because an exported workbook has no notes.
-pub(super) fn higher(lang: Lang, page: Page, seen: &View) -> Page {
-    let rows: Vec<Vec<Cell>> = seen.places.higher.iter().map(|one| excess_casualty_cells(lang, seen, one).into()).collect();
+pub(super) fn higher(lang: Lang, page: Page, summary: &View) -> Page {
+    let rows: Vec<Vec<Cell>> = summary.places.higher.iter().map(|one| excess_casualty_cells(lang, summary, one).into()).collect();
     if rows.is_empty() {
         return page;
     }
-    let caption = lang.t("本级填报的死亡失踪多于下级合计", "More dead and missing than the places below have reported");
+    let caption = lang.t("本级填报的死亡失踪多于下级合计", "More dead and missing than the subdivisions have reported");
     page.table(caption, &[lang.t("地点", "where"), lang.t("情况", "what")], rows)
 }
 
 /// Builds the location and description cells for a division that reported more dead and missing than its subdivisions.
 fn excess_casualty_cells(
     lang: Lang,
-    seen: &View,
+    summary: &View,
     CasualtyShortfall { division, typed, counted }: &CasualtyShortfall,
 ) -> [Cell; 2] {
     let what = match lang {
         Lang::Zh => format!("本级填报死亡失踪 {typed} 人，未计入；按下级已报的 {counted} 人汇总"),
-        Lang::En => format!("itself reported {typed} dead and missing; the {counted} of the places below it count"),
+        Lang::En => format!("reported {typed} dead and missing itself, but the {counted} of its subdivisions are counted"),
     };
-    [place_in(&seen.division, division).into(), what.into()]
+    [place_in(&summary.division, division).into(), what.into()]
 }

@@ -36,19 +36,19 @@ use store::ledger::{
 const PURPOSE: &str = "national-report";
 
 /// Returns the link to the ministry page with the number of reports ready, if the viewer's office may report to the ministry.
-pub(super) fn link(viewer: &Viewer, scene: &DisasterScope) -> Option<Part> {
+pub(super) fn link(viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
     let office = office(viewer);
-    let upward = ministry_report::ministry_overview(&scene.event, &scene.reports, &office, scene.at);
-    if !upward.may || office != scene.of {
+    let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &office, scope.at);
+    if !overview.may || office != scope.of {
         return None;
     }
-    let ready = upward.ready.len();
+    let ready = overview.ready.len();
     let text = match viewer.lang {
         Lang::Zh if ready == 0 => "报送民政部（没有待报送的报告）".to_owned(),
         Lang::Zh => format!("报送民政部（待报送 {ready} 份）"),
-        Lang::En => format!("Report to the ministry ({ready} reports wait)"),
+        Lang::En => format!("Report to the ministry ({ready} reports ready)"),
     };
-    Some(Part::Link { text, href: format!("/console/disasters/{}/ministry", scene.event) })
+    Some(Part::Link { text, href: format!("/console/disasters/{}/ministry", scope.event) })
 }
 
 /// Handles `GET /console/disasters/{event}/ministry`: shows the page, or exports it as a workbook with `book=1`.
@@ -67,14 +67,14 @@ pub(in super::super::super) async fn page(
 
 async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page, Fault> {
     let (lang, office) = (viewer.lang, office(viewer));
-    let scene = scene(console, viewer, event, None).await?;
-    let event = scene.event.as_str();
-    let upward = ministry_report::ministry_overview(event, &scene.reports, &office, scene.at);
+    let scope = scene(console, viewer, event, None).await?;
+    let event = scope.event.as_str();
+    let overview = ministry_report::ministry_overview(event, &scope.reports, &office, scope.at);
     let store = &console.hub.store;
     let sent = ministry_report::sent(store, event, stem(&office)).await.map_err(|error| error.fault())?;
     let fetched = pickup_summary(console, lang, event, stem(&office)).await.map_err(|error| error.fault())?;
     let mut page = Page::new(&title(lang, &office));
-    page = match (upward.may, upward.ready.is_empty()) {
+    page = match (overview.may, overview.ready.is_empty()) {
         (false, _) if level(&office) == 3 => page.note(
             "",
             lang.t(
@@ -83,26 +83,26 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page
             ),
         ),
         (false, _) => page.note("", lang.t("由省级报送民政部。", "The province reports to the ministry.")),
-        (true, true) => page.note("", lang.t("没有待报送的报告。", "No report waits to be sent.")),
+        (true, true) => page.note("", lang.t("没有待报送的报告。", "No reports are ready to send.")),
         (true, false) => page,
     };
-    page = add_summary(lang, page, &scene, &upward, (sent.first(), fetched));
-    if !upward.ready.is_empty() && viewer.may(Permission::Decide) {
+    page = add_summary(lang, page, &scope, &overview, (sent.first(), fetched));
+    if !overview.ready.is_empty() && viewer.may(Permission::Decide) {
         let button = match lang {
-            Lang::Zh => format!("报送民政部（{} 份报告）", upward.ready.len()),
-            Lang::En => format!("Report to the ministry ({} reports)", upward.ready.len()),
+            Lang::Zh => format!("报送民政部（{} 份报告）", overview.ready.len()),
+            Lang::En => format!("Report to the ministry ({} reports)", overview.ready.len()),
         };
-        let note = Input::line("reason", lang.t("说明（可不填）", "Remark, if there is one"), "");
-        let inputs = vec![Input::hidden("seen", fingerprint(&upward.ready)), note];
+        let note = Input::line("reason", lang.t("说明（可不填）", "Remark (optional)"), "");
+        let inputs = vec![Input::hidden("seen", fingerprint(&overview.ready)), note];
         page = page.with(Form::post(lang.t("报送", "Send"), address(event), inputs, &button));
     }
-    page = gaps::higher(lang, figures(lang, page, &upward), &upward.verified);
+    page = gaps::higher(lang, figures(lang, page, &overview), &overview.verified);
     page = page.with(Part::Link {
-        text: lang.t("导出报送数据（工作簿）", "The same as a workbook").to_owned(),
+        text: lang.t("导出报送数据（工作簿）", "Export as a workbook").to_owned(),
         href: format!("{}?book=1", address(event)),
     });
     page = submission_history(lang, page, &sent);
-    Ok(left_out(lang, page, &scene, &upward))
+    Ok(left_out(lang, page, &scope, &overview))
 }
 
 pub(super) fn address(event: &str) -> String {
@@ -124,34 +124,34 @@ pub(super) fn fingerprint(ready: &[&Report]) -> String {
 fn add_summary(
     lang: Lang,
     page: Page,
-    scene: &DisasterScope,
-    upward: &MinistryOverview<'_>,
+    scope: &DisasterScope,
+    overview: &MinistryOverview<'_>,
     (last, fetched): (Option<&MinistrySubmission>, String),
 ) -> Page {
-    let newest = upward.ready.iter().map(|report| report.as_of).max();
-    let places: BTreeSet<&str> = upward.ready.iter().map(|report| report.division.as_str()).collect();
+    let newest = overview.ready.iter().map(|report| report.as_of).max();
+    let places: BTreeSet<&str> = overview.ready.iter().map(|report| report.division.as_str()).collect();
     let ready = match lang {
         _ if places.is_empty() => lang.t("没有", "none").to_owned(),
-        Lang::Zh => format!("{} 份，涉及 {} 个乡镇（街道）", upward.ready.len(), places.len()),
-        Lang::En => format!("{} of {} townships", upward.ready.len(), places.len()),
+        Lang::Zh => format!("{} 份，涉及 {} 个乡镇（街道）", overview.ready.len(), places.len()),
+        Lang::En => format!("{} of {} townships", overview.ready.len(), places.len()),
     };
     let last = last.map_or_else(|| lang.t("尚未报送", "never").to_owned(), |sent| names::format_cutoff(sent.at));
     page.pairs(
-        lang.t("概要", "In short"),
+        lang.t("概要", "Summary"),
         [
-            (lang.t("报送单位", "Bureau"), names::bureau(&scene.of).into()),
-            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &upward.verified.hazard).into()),
+            (lang.t("报送单位", "Bureau"), names::bureau(&scope.of).into()),
+            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &overview.verified.hazard).into()),
             (lang.t("待报送报告", "Reports to send"), ready.into()),
             (lang.t("最新数据时点", "Newest figures"), newest.map_or_else(String::new, names::format_cutoff).into()),
-            (lang.t("上次报送", "Sent last"), last.into()),
+            (lang.t("上次报送", "Last sent"), last.into()),
             (lang.t("民政部领取情况", "Fetched by the ministry"), fetched.into()),
         ],
     )
 }
 
 /// Adds the table that compares each verified figure with the one last reported to the ministry.
-fn figures(lang: Lang, page: Page, upward: &MinistryOverview<'_>) -> Page {
-    let (now, before) = (&upward.verified.totals, &upward.reported.totals);
+fn figures(lang: Lang, page: Page, overview: &MinistryOverview<'_>) -> Page {
+    let (now, before) = (&overview.verified.totals, &overview.reported.totals);
     let codes: BTreeSet<&str> = now.keys().chain(before.keys()).map(String::as_str).chain(MAIN_INDICATORS).collect();
     let row = |code: &&str| {
         let cell = stated(now, code);
@@ -164,23 +164,24 @@ fn figures(lang: Lang, page: Page, upward: &MinistryOverview<'_>) -> Page {
 }
 
 /// Adds the table of townships whose latest figures are not included, with the office that must act next.
-fn left_out(lang: Lang, page: Page, scene: &DisasterScope, upward: &MinistryOverview<'_>) -> Page {
+fn left_out(lang: Lang, page: Page, scope: &DisasterScope, overview: &MinistryOverview<'_>) -> Page {
     let row = |(place, report): &(String, Option<&Report>)| {
-        let is_uncounted = report.is_some_and(|report| upward.uncounted.contains(report.key.as_str()));
+        let is_uncounted = report.is_some_and(|report| overview.uncounted.contains(report.key.as_str()));
         let (what, who) = match report.map(|report| report.status.as_str()) {
             None => (lang.t("从未上报", "has never reported"), lang.t("乡镇（街道）", "township")),
             Some("RETURNED") => (lang.t("已退回，待重报", "returned"), lang.t("乡镇（街道）", "township")),
-            Some(_) if is_uncounted => {
-                (lang.t("序号不连续或数据时点有误", "a number is missing, or its time is wrong"), lang.t("填报单位", "its place"))
-            }
+            Some(_) if is_uncounted => (
+                lang.t("序号不连续或数据时点有误", "a sequence number is missing, or the cut-off time is wrong"),
+                lang.t("填报单位", "reporting office"),
+            ),
             Some("ENTERED") => (lang.t("待县级审核", "not checked"), lang.t("县级", "county")),
             Some("COUNTY_CHECKED") => (lang.t("待市级审核", "checked by the county"), lang.t("市级", "prefecture")),
             Some(_) => (lang.t("待省级审核", "checked by the prefecture"), lang.t("省级", "province")),
         };
         let of = report.map_or_else(String::new, |report| names::format_cutoff(report.as_of));
-        let name = names::place_in(&scene.of, place);
+        let name = names::place_in(&scope.of, place);
         let name = match report {
-            Some(report) => Cell::link(name, format!("/console/disasters/{}/{}", scene.event, report.key)),
+            Some(report) => Cell::link(name, format!("/console/disasters/{}/{}", scope.event, report.key)),
             None => name.into(),
         };
         vec![name, what.into(), who.into(), of.into()]
@@ -188,13 +189,13 @@ fn left_out(lang: Lang, page: Page, scene: &DisasterScope, upward: &MinistryOver
     let heads = lang.t("乡镇（街道）|情况|待办单位|数据时点", "township|what|lies with|figures of");
     let none = lang.t("各乡镇（街道）的最新数据均已审核。", "The newest figures of every township are verified.");
     let caption = lang.t("最新数据未计入的乡镇（街道）", "Townships whose newest figures are left out");
-    page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), upward.left_out.iter().map(row).collect(), none)
+    page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), overview.left_out.iter().map(row).collect(), none)
 }
 
 /// Adds the table of earlier submissions: who sent them, and how many of their reports were corrected since.
 fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Page {
     let row = |one: &MinistrySubmission| {
-        let late = if one.late == 0 { lang.t("按时", "in time").to_owned() } else { format_duration(lang, one.late) };
+        let late = if one.late == 0 { lang.t("按时", "on time").to_owned() } else { format_duration(lang, one.late) };
         let officer = if one.officer.is_empty() { lang.t("命令行", "command line") } else { &one.officer };
         vec![
             format_timestamp(one.at).into(),
@@ -211,14 +212,15 @@ fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Pa
         "at|office|officer|reports|entered again since|late by|remark",
     );
     let none = lang.t("尚未报送。", "Nothing has been sent.");
-    let caption = lang.t("报送记录", "What was sent");
+    let caption = lang.t("报送记录", "Submissions");
     let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), sent.iter().map(row).collect(), none);
     page.note(
         "",
         lang.t(
             "已报送的数据有误时，由填报单位重新填报，逐级审核后在本页再次报送。民政部的系统在填报时即收到每份报告，但收不到审核、退回和报送：请以本页的工作簿为正式报送。",
-            "Figures that were wrong are entered again by their place, checked, and sent once more from here. The ministry's system \
-             gets each report when it is entered, and hears of no check, return or sending: hand in the workbook of this page.",
+            "To correct figures, the reporting office enters them again, and after review they are sent again from here. \
+             The ministry's system receives each report when it is entered, but is not notified of approvals, returns or \
+             submissions. Submit this page's workbook as the official report.",
         ),
     )
 }
@@ -235,12 +237,12 @@ async fn pickup_summary(console: &Console, lang: Lang, event: &str, stem: &str) 
     };
     let lines = line::of(&console.hub.store, rows.iter().map(|row| row.text(0))).await?;
     let deliveries: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Delivered)).filter_map(delivery).collect();
-    let lying = pickup_status::unfetched(&console.hub.store, deliveries.iter().map(String::as_str)).await?.len();
+    let unfetched = pickup_status::unfetched(&console.hub.store, deliveries.iter().map(String::as_str)).await?.len();
     let count = |number: usize| thousands(i64::try_from(number).unwrap_or(i64::MAX));
-    let (has, waits) = (count(deliveries.len() - lying), count(lying));
+    let (fetched, waiting) = (count(deliveries.len() - unfetched), count(unfetched));
     Ok(match lang {
         _ if deliveries.is_empty() => "–".to_owned(),
-        Lang::Zh => format!("已领取 {has} 份，待领取 {waits} 份"),
-        Lang::En => format!("{has} fetched, {waits} wait"),
+        Lang::Zh => format!("已领取 {fetched} 份，待领取 {waiting} 份"),
+        Lang::En => format!("{fetched} fetched, {waiting} waiting"),
     })
 }

@@ -94,15 +94,15 @@ impl DisasterScope {
     }
 }
 
-/// Loads a disaster for the division `asked`, or for the viewer's own. Fails with not-found if the viewer may not see the
+/// Loads a disaster for the `requested` division, or for the viewer's own. Fails with not-found if the viewer may not see the
 /// division or it has no reports.
-async fn scene(console: &Console, viewer: &Viewer, event: &str, asked: Option<String>) -> Result<DisasterScope, Fault> {
-    let of = pad_division_code(&asked.unwrap_or_else(|| office(viewer)));
+async fn scene(console: &Console, viewer: &Viewer, event: &str, requested: Option<String>) -> Result<DisasterScope, Fault> {
+    let of = pad_division_code(&requested.unwrap_or_else(|| office(viewer)));
     if !viewer.sees(&of) || division::normalise(&of).is_err() {
         return Err(not_found());
     }
-    let scene = DisasterScope::of(&console.hub.store, event, of).await.map_err(|error| error.fault())?;
-    if scene.reports.is_empty() { Err(not_found()) } else { Ok(scene) }
+    let scope = DisasterScope::of(&console.hub.store, event, of).await.map_err(|error| error.fault())?;
+    if scope.reports.is_empty() { Err(not_found()) } else { Ok(scope) }
 }
 
 /// Returns the 12-digit code of the division that the viewer acts for.
@@ -121,27 +121,27 @@ pub(in super::super) async fn one(
     show(&viewer, summary_page(&console, &viewer, &event, fields.non_empty("division")).await)
 }
 
-async fn summary_page(console: &Console, viewer: &Viewer, event: &str, asked: Option<String>) -> Result<Page, Fault> {
-    let (lang, scene) = (viewer.lang, scene(console, viewer, event, asked).await?);
-    let (event, of, at) = (scene.event.as_str(), scene.of.as_str(), scene.at);
-    let seen = view::roll_up(event, &scene.reports, of, at);
+async fn summary_page(console: &Console, viewer: &Viewer, event: &str, requested: Option<String>) -> Result<Page, Fault> {
+    let (lang, scope) = (viewer.lang, scene(console, viewer, event, requested).await?);
+    let (event, of, at) = (scope.event.as_str(), scope.of.as_str(), scope.at);
+    let summary = view::roll_up(event, &scope.reports, of, at);
     let published = agency_figures::load_figures(&console.hub.store, event, at).await.map_err(|error| error.fault())?;
-    let mut page = alarms(lang, Page::new(lang.t("灾情汇总", "One disaster")), &seen);
-    page = add_summary(lang, page, &scene, &seen);
+    let mut page = alarms(lang, Page::new(lang.t("灾情汇总", "Disaster summary")), &summary);
+    page = add_summary(lang, page, &scope, &summary);
     page = page.with(Part::Link {
-        text: lang.t("灾情统计表（打印、导出）", "The report for paper").to_owned(),
+        text: lang.t("灾情统计表（打印、导出）", "Printable report").to_owned(),
         href: format!("/console/disasters/{event}/sheet?division={of}"),
     });
-    page = page.with_some(ministry::link(viewer, &scene));
-    let waiting = actions::waiting(viewer, &scene);
-    page = page.with(tabs(lang)).with_some(waiting.bulk_approve_form(viewer, &scene));
-    page = gaps::missing(lang, page.anchor("missing"), &seen, at);
-    page = curve::curves(lang, page.anchor("days"), &scene.reports, of, at);
-    page = below(lang, page.anchor("below"), event, &seen);
-    page = waiting.table(lang, page.anchor("reports"), &scene);
-    page = waiting.rest(lang, page, &scene);
-    page = gaps::irregular_reports(lang, page, &seen);
-    page = totals(lang, page.anchor("all"), &seen, &published);
+    page = page.with_some(ministry::link(viewer, &scope));
+    let waiting = actions::waiting(viewer, &scope);
+    page = page.with(tabs(lang)).with_some(waiting.bulk_approve_form(viewer, &scope));
+    page = gaps::missing(lang, page.anchor("missing"), &summary, at);
+    page = curve::curves(lang, page.anchor("days"), &scope.reports, of, at);
+    page = below(lang, page.anchor("below"), event, &summary);
+    page = waiting.table(lang, page.anchor("reports"), &scope);
+    page = waiting.rest(lang, page, &scope);
+    page = gaps::irregular_reports(lang, page, &summary);
+    page = totals(lang, page.anchor("all"), &summary, &published);
     Ok(add_parent_link(lang, page, viewer, event, of))
 }
 
@@ -156,41 +156,43 @@ fn tabs(lang: Lang) -> Part {
     Part::Tabs(tabs.map(|(zh, en, href)| (lang.t(zh, en).to_owned(), href.to_owned())).to_vec())
 }
 
-fn add_summary(lang: Lang, page: Page, scene: &DisasterScope, seen: &View) -> Page {
-    let (_, newest) = sheet::period(&scene.reports, seen, scene.at);
+fn add_summary(lang: Lang, page: Page, scope: &DisasterScope, summary: &View) -> Page {
+    let (_, newest) = sheet::period(&scope.reports, summary, scope.at);
     page.pairs(
-        lang.t("概要", "In short"),
+        lang.t("概要", "Summary"),
         [
-            (lang.t("行政区划", "Division"), division_name(stem(&scene.of)).into()),
-            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &seen.hazard).into()),
+            (lang.t("行政区划", "Division"), division_name(stem(&scope.of)).into()),
+            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &summary.hazard).into()),
             (
-                lang.t("达到的应急响应级别", "Emergency level of the figures"),
-                seen.emergency_level.map_or_else(|| lang.t("未达到", "none").into(), Cell::from),
+                lang.t("达到的应急响应级别", "Emergency level reached"),
+                summary.emergency_level.map_or_else(|| lang.t("未达到", "none").into(), Cell::from),
             ),
             (
                 lang.t("已报 / 全部乡镇（街道）", "Townships counted"),
-                format!("{} / {}", seen.places.counted, seen.places.townships).into(),
+                format!("{} / {}", summary.places.counted, summary.places.townships).into(),
             ),
             (lang.t("最新数据时点", "Newest figures"), names::format_cutoff(newest).into()),
-            (lang.t("灾害编号", "Event"), Cell::code(scene.event.as_str())),
+            (lang.t("灾害编号", "Event"), Cell::code(scope.event.as_str())),
         ],
     )
 }
 
 /// Adds a warning for each county whose dead and missing must be reported directly to the province and the ministry.
-fn alarms(lang: Lang, mut page: Page, seen: &View) -> Page {
-    for county in &seen.direct {
-        let (name, lost) = (division_name(stem(&county.county)), county.dead_and_missing);
+fn alarms(lang: Lang, mut page: Page, summary: &View) -> Page {
+    for county in &summary.direct {
+        let (name, casualties) = (division_name(stem(&county.county)), county.dead_and_missing);
         let text = match lang {
-            Lang::Zh => format!("{name}：死亡和失踪 {lost} 人，须同时直报省和部"),
-            Lang::En => format!("{name}: {lost} dead and missing, to be reported to province and ministry at once"),
+            Lang::Zh => format!("{name}：死亡和失踪 {casualties} 人，须同时直报省和部"),
+            Lang::En => {
+                format!("{name}: {casualties} dead and missing, must be reported directly to the province and the ministry")
+            }
         };
         page = page.note("bad", text);
     }
     page
 }
 
-fn below(lang: Lang, page: Page, event: &str, seen: &View) -> Page {
+fn below(lang: Lang, page: Page, event: &str, summary: &View) -> Page {
     let row = |name: Cell, counted: usize, totals: &BTreeMap<String, Value>| {
         let numbers = MAIN_INDICATORS.iter().map(|code| stated(totals, code));
         [name, Cell::number(counted)].into_iter().chain(numbers).collect::<Vec<_>>()
@@ -200,26 +202,26 @@ fn below(lang: Lang, page: Page, event: &str, seen: &View) -> Page {
         let name = if level(&line.division) < 4 { Cell::link(line.name.as_str(), href) } else { line.name.as_str().into() };
         row(name, line.counted, &line.totals)
     };
-    let mut rows: Vec<Vec<Cell>> = seen.below.iter().map(line).collect();
-    rows.push(row(lang.t("合计", "Together").into(), seen.places.counted, &seen.totals));
+    let mut rows: Vec<Vec<Cell>> = summary.below.iter().map(line).collect();
+    rows.push(row(lang.t("合计", "Together").into(), summary.places.counted, &summary.totals));
     let names: Vec<String> = MAIN_INDICATORS.iter().map(|code| head(lang, code)).collect();
     let first = [lang.t("行政区划", "division"), lang.t("已报乡镇（个）", "places")];
     let heads: Vec<&str> = first.into_iter().chain(names.iter().map(String::as_str)).collect();
     page.table(lang.t("按行政区划", "By division"), &heads, rows)
 }
 
-fn totals(lang: Lang, page: Page, seen: &View, published: &[AgencyFigures]) -> Page {
-    let conflicts = agency_figures::conflicts(&seen.totals, published);
+fn totals(lang: Lang, page: Page, summary: &View, published: &[AgencyFigures]) -> Page {
+    let conflicts = agency_figures::conflicts(&summary.totals, published);
     // Include indicators that only other agencies have, since they may learn of missing persons first. Lower-case keys are
     // not indicators.
     let of_others = published.iter().flat_map(|one| one.figures.keys()).filter(|code| code.starts_with(char::is_uppercase));
-    let codes: BTreeSet<&String> = seen.totals.keys().chain(of_others).collect();
+    let codes: BTreeSet<&String> = summary.totals.keys().chain(of_others).collect();
     let row = |code: &String| {
-        let own = stated(&seen.totals, code);
-        let own = if conflicts.contains(code) { own.with_style("number bad") } else { own };
+        let total = stated(&summary.totals, code);
+        let total = if conflicts.contains(code) { total.with_style("number bad") } else { total };
         let others = published.iter().map(|one| stated(&one.figures, code));
-        let missing = seen.not_stated.get(code).copied().unwrap_or_default();
-        [indicator(lang, code).into(), unit(lang, code).into(), own, Cell::number(missing)].into_iter().chain(others).collect()
+        let missing = summary.not_stated.get(code).copied().unwrap_or_default();
+        [indicator(lang, code).into(), unit(lang, code).into(), total, Cell::number(missing)].into_iter().chain(others).collect()
     };
     let names: Vec<String> = published.iter().map(|one| format!("{} {}", one.source, time_of(&one.as_of))).collect();
     let heads = lang.t("指标|单位|合计|未填乡镇（个）", "indicator|unit|together|places without it");
@@ -232,7 +234,7 @@ fn add_parent_link(lang: Lang, page: Page, viewer: &Viewer, event: &str, of: &st
     let above = division::parent(of).filter(|above| viewer.sees(above));
     let Some(above) = above else { return page };
     page.with(Form::get(
-        lang.t("上级行政区划", "The division above"),
+        lang.t("上级行政区划", "Parent division"),
         &format!("/console/disasters/{event}"),
         vec![Input::hidden("division", above)],
         lang.t("返回上级", "Up"),
@@ -243,7 +245,7 @@ fn add_parent_link(lang: Lang, page: Page, viewer: &Viewer, event: &str, of: &st
 mod tests {
     use super::*;
 
-    /// What tests vary of a row of `disaster_report`. Each has six dead, and a reason in case it is returned.
+    /// The fields of a `disaster_report` row that tests vary. Each row has six dead, and a reason in case it is returned.
     pub(super) struct Stored<'a> {
         pub key: &'a str,
         pub event: &'a str,
@@ -254,7 +256,7 @@ mod tests {
     }
 
     impl<'a> Stored<'a> {
-        /// The first report of a township of 220221, just entered. Its key is the number of the event.
+        /// The first report of a township in 220221, just entered. Its key is the event number.
         pub fn first(event: &'a str) -> Self {
             Self { key: event, event, place: "220221100000", status: "ENTERED", seq: 1, as_of: 0 }
         }
@@ -270,9 +272,9 @@ mod tests {
         }
     }
 
-    /// A county with six dead under each of two numbers saw six twice, and could not report to the ministry.
+    /// A county with six dead under each of two merged numbers must see all twelve, so that it can report to the ministry.
     #[tokio::test]
-    async fn a_number_that_was_merged_away_shows_the_whole_disaster() {
+    async fn merged_event_number_resolves_to_the_whole_disaster() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for (event, place) in [("a", "220221100000"), ("b", "220221101000")] {
@@ -282,8 +284,8 @@ mod tests {
                 .unwrap();
         }
         for event in ["a", "b", "c"] {
-            let scene = DisasterScope::of(&store, event, pad_division_code("220221")).await.unwrap();
-            assert_eq!((scene.event.as_str(), scene.reports.len()), ("c", 2), "{event}");
+            let scope = DisasterScope::of(&store, event, pad_division_code("220221")).await.unwrap();
+            assert_eq!((scope.event.as_str(), scope.reports.len()), ("c", 2), "{event}");
         }
     }
 }

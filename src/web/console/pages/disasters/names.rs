@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_bears_the_seal_of_its_bureau() {
+    fn names_the_bureau_of_each_division_level() {
         assert_eq!(bureau("220221000000"), "永吉县民政局");
         assert_eq!(bureau("220000000000"), "吉林省民政厅");
         assert_eq!(bureau("222404001000"), "靖和街道办事处");

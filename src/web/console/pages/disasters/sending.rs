@@ -31,12 +31,12 @@ use hub::role::Permission;
 pub(in super::super::super) async fn send(
     State(console): State<Arc<Console>>,
     Path(event): Path<String>,
-    act: form::SubmittedForm,
+    submitted: form::SubmittedForm,
 ) -> Response {
-    match confirm_or_submit(&console, &act, &event).await {
-        Ok(Some(page)) => render(&act.viewer, &page, StatusCode::OK),
+    match confirm_or_submit(&console, &submitted, &event).await {
+        Ok(Some(page)) => render(&submitted.viewer, &page, StatusCode::OK),
         Ok(None) => Redirect::to(&address(&event)).into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&submitted.viewer, &fault),
     }
 }
 
@@ -47,39 +47,39 @@ async fn confirm_or_submit(console: &Console, form: &form::SubmittedForm, event:
     if fields.get("deed") == "none" {
         return Ok(None);
     }
-    let (scene, office) = (scene(console, viewer, event, None).await?, office(viewer));
-    let _turn = console.writing.lock().await;
-    let upward = ministry_report::ministry_overview(&scene.event, &scene.reports, &office, scene.at);
+    let (scope, office) = (scene(console, viewer, event, None).await?, office(viewer));
+    let _guard = console.writing.lock().await;
+    let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &office, scope.at);
     if fields.get("seen").is_empty() {
         return Err(foreign_form_error());
     }
-    if upward.ready.is_empty() || fingerprint(&upward.ready) != fields.get("seen") {
-        return Err(Fault::new(ILLEGAL_ACT, "the reports have changed meanwhile").hint("look at them again"));
+    if overview.ready.is_empty() || fingerprint(&overview.ready) != fields.get("seen") {
+        return Err(Fault::new(ILLEGAL_ACT, "the reports have changed in the meantime").hint("review them again"));
     }
     if fields.get("confirmed") != "yes" {
-        return Ok(Some(confirm(viewer.lang, &scene, &upward, fields)));
+        return Ok(Some(confirm(viewer.lang, &scope, &overview, fields)));
     }
     let (reason, at, mut failed) = (fields.get("reason"), clock::millis(), Vec::new());
-    for report in &upward.ready {
+    for report in &overview.ready {
         let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: Some(report.revision) };
         let step = Step { act: ReportAction::Report, office: &office, reason, at, officer: Some(officer) };
         if let Err(fault) = report_actions::apply_step(&console.hub.store, &report.key, &step).await {
             failed.push((*report, fault));
         }
     }
-    Ok((!failed.is_empty()).then(|| actions::failures_page(viewer.lang, &scene, upward.ready.len(), &failed)))
+    Ok((!failed.is_empty()).then(|| actions::failures_page(viewer.lang, &scope, overview.ready.len(), &failed)))
 }
 
-fn confirm(lang: Lang, scene: &DisasterScope, upward: &MinistryOverview<'_>, fields: &Fields) -> Page {
-    let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), stated(&upward.verified.totals, code)];
-    let told = match lang {
-        Lang::Zh => format!("以下数据将由{}报送民政部，共 {} 份报告", names::bureau(&scene.of), upward.ready.len()),
-        Lang::En => format!("These figures, {} reports, go to the ministry", upward.ready.len()),
+fn confirm(lang: Lang, scope: &DisasterScope, overview: &MinistryOverview<'_>, fields: &Fields) -> Page {
+    let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), stated(&overview.verified.totals, code)];
+    let heading = match lang {
+        Lang::Zh => format!("以下数据将由{}报送民政部，共 {} 份报告", names::bureau(&scope.of), overview.ready.len()),
+        Lang::En => format!("These figures, from {} reports, will be sent to the ministry", overview.ready.len()),
     };
     let heads = [lang.t("指标", "indicator"), lang.t("单位", "unit"), lang.t("数量", "figure")];
-    let mut page = Page::new(&title(lang, &scene.of)).table(&told, &heads, MAIN_INDICATORS.iter().map(row).collect());
-    if !upward.left_out.is_empty() {
-        let count = upward.left_out.len();
+    let mut page = Page::new(&title(lang, &scope.of)).table(&heading, &heads, MAIN_INDICATORS.iter().map(row).collect());
+    if !overview.left_out.is_empty() {
+        let count = overview.left_out.len();
         page = page.note(
             "",
             match lang {
@@ -97,8 +97,7 @@ fn confirm(lang: Lang, scene: &DisasterScope, upward: &MinistryOverview<'_>, fie
         Input::hidden("confirmed", "yes"),
     ];
     let button = |value, label: &str| view::Button { name: "deed", value, label: label.to_owned() };
-    let buttons =
-        vec![button("send", lang.t("确认报送", "Send them")), button("none", lang.t("不报送，返回", "Back, without sending"))];
+    let buttons = vec![button("send", lang.t("确认报送", "Send them")), button("none", lang.t("不报送，返回", "Cancel"))];
     let caption = lang.t("确认", "Confirm").to_owned();
-    page.with(Part::Form(Form { caption, action: address(&scene.event), method: "post", inputs, buttons }))
+    page.with(Part::Form(Form { caption, action: address(&scope.event), method: "post", inputs, buttons }))
 }

@@ -39,9 +39,8 @@ mod tests {
     use super::{super::tests::Stored, *};
     use affairs::disaster::pad_division_code;
 
-    /// The desk said that nothing waits while reports lay with this very office.
     #[tokio::test]
-    async fn each_office_finds_the_recent_reports_that_lie_with_it() {
+    async fn each_office_finds_the_recent_reports_awaiting_its_review() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let (flood, hail, old) = ("0102002017071322022101", "0104002017071322022101", "0102002016071322022101");
@@ -57,7 +56,7 @@ mod tests {
             let as_of = clock::millis() - if event == old { DAYS + 1 } else { DAYS - 1 } * clock::DAY_MS;
             Stored { key, status, as_of, ..Stored::first(event) }.put(&store).await;
         }
-        for (office, waits) in [
+        for (office, expected) in [
             ("220221", vec![(flood, 2_i64), (hail, 1)]),
             ("2202", vec![(flood, 1)]),
             ("22", vec![(hail, 1)]),
@@ -66,7 +65,7 @@ mod tests {
         ] {
             let found = unchecked(&store, Lang::Zh, &pad_division_code(office)).await.unwrap();
             let found: Vec<(&str, i64)> = found.iter().map(|one| (one.event.as_str(), one.reports)).collect();
-            assert_eq!(found, waits, "{office}");
+            assert_eq!(found, expected, "{office}");
         }
     }
 }

@@ -21,33 +21,33 @@ use hub::role::Permission;
 pub(super) async fn add_claim(
     console: &Console,
     viewer: &Viewer,
-    one: &Dispute,
+    dispute: &Dispute,
     reason: Option<&str>,
     mut page: Page,
 ) -> Result<Page, Fault> {
     let lang = viewer.lang;
     if let Some(reason) = reason {
-        let sight = DataAccess { what: "claim", about: &one.event_id, system: &one.system, dataset: &one.dataset };
-        console.audit_access(viewer, &[sight], reason).await?;
+        let access = DataAccess { what: "claim", about: &dispute.event_id, system: &dispute.system, dataset: &dispute.dataset };
+        console.audit_access(viewer, &[access], reason).await?;
         page = page
-            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "In plain; that you saw it stands in the ledger."));
+            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log."));
     }
-    let said = list::claim(&books(console), one).unwrap_or_default();
-    let schema = console.hub.registry.latest(&one.dataset.as_str().into());
-    let rows = rows(lang, schema, &one.pointer, &said, reason.is_some());
-    let caption = lang.t("查看完整信息", "See it in plain");
-    let form = Form::post(caption, format!("/console/disputes/{}/unmask", one.id), vec![Input::reason(lang)], caption);
-    let page = page.with(Part::Pairs { caption: lang.t("申请内容", "What was said").to_owned(), rows });
+    let claim = list::claim(&books(console), dispute).unwrap_or_default();
+    let schema = console.hub.registry.latest(&dispute.dataset.as_str().into());
+    let rows = rows(lang, schema, &dispute.pointer, &claim, reason.is_some());
+    let caption = lang.t("查看完整信息", "Show unmasked");
+    let form = Form::post(caption, format!("/console/disputes/{}/unmask", dispute.id), vec![Input::reason(lang)], caption);
+    let page = page.with(Part::Pairs { caption: lang.t("申请内容", "Claim").to_owned(), rows });
     Ok(page.with_some((reason.is_none() && viewer.may(Permission::Unmask)).then_some(form)))
 }
 
 /// Builds the claim's rows. The proposed value is masked like the disputed field. Free text belongs to no field and is fully
 /// masked.
-fn rows(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, said: &Value, plain: bool) -> Vec<(String, Cell)> {
+fn rows(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, claim: &Value, plain: bool) -> Vec<(String, Cell)> {
     let all = [
-        (lang.t("问题", "Problem"), &said["problem"], None),
-        (lang.t("建议的值", "Proposed value"), &said["proposed"], schema),
-        (lang.t("驳回原因", "Rejected because"), &said["rejected_because"], None),
+        (lang.t("问题", "Problem"), &claim["problem"], None),
+        (lang.t("建议的值", "Proposed value"), &claim["proposed"], schema),
+        (lang.t("驳回原因", "Rejected because"), &claim["rejected_because"], None),
     ];
     let mut rows = Vec::new();
     for (name, value, schema) in all {
@@ -68,10 +68,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_said_is_masked_until_there_is_a_reason() {
-        let said = serde_json::json!({ "problem": "姓名写错", "proposed": "王芳", "rejected_because": "" });
+    fn claim_is_masked_until_a_reason_is_given() {
+        let claim = serde_json::json!({ "problem": "姓名写错", "proposed": "王芳", "rejected_because": "" });
         let texts =
-            |plain| rows(Lang::En, None, "/name", &said, plain).into_iter().map(|(_, cell)| cell.text).collect::<Vec<_>>();
+            |plain| rows(Lang::En, None, "/name", &claim, plain).into_iter().map(|(_, cell)| cell.text).collect::<Vec<_>>();
         assert_eq!(texts(false), ["*** (4 characters)", "*** (2 characters)"]);
         assert_eq!(texts(true), ["姓名写错", "王芳"]);
     }

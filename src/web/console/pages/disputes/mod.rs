@@ -63,18 +63,20 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
             ]
         };
         let heads = lang.t("更正事项|来源系统|申请单位|状态|期限|剩余工作日", "what|system|asked by|state|until|workdays left");
-        let none =
-            lang.t("没有待办理的更正。在数据记录页面可申请更正。", "None is open. A record's page has the form to ask for one.");
+        let none = lang.t(
+            "没有待办理的更正。在数据记录页面可申请更正。",
+            "There are no open corrections. Request one from a record's page.",
+        );
         Page::new(lang.t("数据更正", "Corrections"))
             .table_or(
-                lang.t("更正申请（按期限）", "By their last day"),
+                lang.t("更正申请（按期限）", "Correction requests by due date"),
                 &heads.split('|').collect::<Vec<_>>(),
                 disputes.iter().zip(list::workdays_left(&disputes)).map(row).collect(),
                 none,
             )
             .note_limit_at(lang, MOST)
             .with(Part::Link {
-                text: lang.t("查看全部（含已办结）", "All of them").to_owned(),
+                text: lang.t("查看全部（含已办结）", "Show all, including closed ones").to_owned(),
                 href: "/console/disputes?state=all".to_owned(),
             })
     });
@@ -108,50 +110,56 @@ pub(in super::super) async fn one(
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    let known = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("known").is_some();
-    show(&viewer, detail_page(&console, &viewer, &id, known, None).await)
+    let is_duplicate = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("known").is_some();
+    show(&viewer, detail_page(&console, &viewer, &id, is_duplicate, None).await)
 }
 
 /// Handles `POST /console/disputes/{id}/unmask`: shows a dispute unmasked, given a reason.
 pub(in super::super) async fn unmask(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
-    act: SubmittedForm,
+    form: SubmittedForm,
 ) -> Response {
-    let page = match act.viewer.need(Permission::Unmask).and_then(|()| act.fields.reason()) {
-        Ok(reason) => detail_page(&console, &act.viewer, &id, false, Some(reason)).await,
+    let page = match form.viewer.need(Permission::Unmask).and_then(|()| form.fields.reason()) {
+        Ok(reason) => detail_page(&console, &form.viewer, &id, false, Some(reason)).await,
         Err(fault) => Err(fault),
     };
-    show(&act.viewer, page)
+    show(&form.viewer, page)
 }
 
-/// Builds a dispute's page, unmasked if there is a `reason`. `known` adds a notice that the viewer just submitted a duplicate
-/// of this dispute.
-async fn detail_page(console: &Console, viewer: &Viewer, id: &str, known: bool, reason: Option<&str>) -> Result<Page, Fault> {
-    let (lang, one) = (viewer.lang, find(console, viewer, id).await?);
+/// Builds a dispute's page, unmasked if there is a `reason`. `is_duplicate` adds a notice that the viewer just submitted a
+/// duplicate of this dispute.
+async fn detail_page(
+    console: &Console,
+    viewer: &Viewer,
+    id: &str,
+    is_duplicate: bool,
+    reason: Option<&str>,
+) -> Result<Page, Fault> {
+    let (lang, dispute) = (viewer.lang, find(console, viewer, id).await?);
     let receivers = list::receivers(&console.hub.store, id).await.map_err(|error| error.fault())?;
-    let record = format!("/console/records/{}", one.event_id);
-    let again = lang.t(
+    let record = format!("/console/records/{}", dispute.event_id);
+    let duplicate_note = lang.t(
         "这条记录的该字段已申请过更正，本次提交未另行登记。以下是原申请。",
-        "This field of this record was disputed before: nothing new was taken. This is that dispute.",
+        "This field of this record is already disputed, so no new request was recorded. This is the existing dispute.",
     );
-    let again = known.then(|| Part::Note { look: "bad", text: again.to_owned() });
-    let page = Page::new(&field(console, lang, &one)).with_some(again).pairs(
-        lang.t("概要", "In short"),
+    let duplicate_note = is_duplicate.then(|| Part::Note { look: "bad", text: duplicate_note.to_owned() });
+    let page = Page::new(&field(console, lang, &dispute)).with_some(duplicate_note).pairs(
+        lang.t("概要", "Summary"),
         [
-            (lang.t("状态", "State"), localized_term(lang, &one.state).into()),
-            (lang.t("结果", "Outcome"), outcome(lang, &one).into()),
-            (lang.t("来源系统", "System"), console.system(lang, &one.system).into()),
-            (lang.t("申请单位", "Asked by"), asked_by(console, lang, &one.opened_by).into()),
-            (lang.t("期限", "Until"), one.due_on.as_str().into()),
+            (lang.t("状态", "State"), localized_term(lang, &dispute.state).into()),
+            (lang.t("结果", "Outcome"), outcome(lang, &dispute).into()),
+            (lang.t("来源系统", "System"), console.system(lang, &dispute.system).into()),
+            (lang.t("申请单位", "Requested by"), asked_by(console, lang, &dispute.opened_by).into()),
+            (lang.t("期限", "Until"), dispute.due_on.as_str().into()),
             (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", "Look"), record)),
         ],
     );
-    let page = claim::add_claim(console, viewer, &one, reason, page).await?;
+    let page = claim::add_claim(console, viewer, &dispute, reason, page).await?;
     let row = |receiver: &Receiver| {
         let state = match receiver.state.as_str() {
-            "received" => lang.t("已收到正确数据", "has the right one"),
-            "waived" => lang.t("不再等待", "given up"),
+            "received" => lang.t("已收到正确数据", "has the correct value"),
+            "waived" => lang.t("不再等待", "no longer awaited"),
             "sent" => lang.t("已推送", "sent"),
             _ => lang.t("等待更正数据", "waits"),
         };
@@ -163,21 +171,21 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str, known: bool, 
         ]
     };
     let heads = [lang.t("对接单位", "receiver"), lang.t("用途", "purpose"), lang.t("状态", "state"), lang.t("时间", "at")];
-    let none = lang.t("来源单位答复后，这里列出收到过错误数据的单位。", "Known from the answer on.");
+    let none = lang.t("来源单位答复后，这里列出收到过错误数据的单位。", "Listed once the owner has answered.");
     let page = page.table_or(
-        lang.t("收到过错误数据的单位", "Who had the wrong value"),
+        lang.t("收到过错误数据的单位", "Receivers of the wrong value"),
         &heads,
         receivers.iter().map(row).collect(),
         none,
     );
-    let waits = viewer.may(Permission::Decide) && matches!(one.state.as_str(), "opened" | "sent");
-    Ok(page.with_some(waits.then(|| answer_form(lang, &one))))
+    let can_answer = viewer.may(Permission::Decide) && matches!(dispute.state.as_str(), "opened" | "sent");
+    Ok(page.with_some(can_answer.then(|| answer_form(lang, &dispute))))
 }
 
 fn outcome(lang: Lang, one: &Dispute) -> &'static str {
     match one.outcome.as_str() {
         "corrected" => lang.t("已更正", "corrected"),
-        "rejected" => lang.t("原值无误", "the value is right"),
+        "rejected" => lang.t("原值无误", "the value is correct"),
         _ if one.promised_at > 0 => lang.t("确有错误，等待来源系统更正", "it is wrong, the corrected record is awaited"),
         _ => "–",
     }
@@ -189,16 +197,17 @@ fn answer_form(lang: Lang, one: &Dispute) -> Part {
     // No stored copy shows whether the newer record has a different value. By upholding, the officer confirms that it does.
     let has_newer = one.newer_record == "unknown";
     let upholds = match has_newer {
-        true => lang
-            .t("确有错误，来源系统此后发来的记录已经更正", "It was wrong: the record that its system has sent since corrects it"),
-        false => lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it"),
+        true => {
+            lang.t("确有错误，来源系统此后发来的记录已经更正", "It was wrong, and the newer record from its system corrects it")
+        }
+        false => lang.t("确有错误，由来源系统更正", "It is wrong, and its system will correct it"),
     };
-    let options = [("", lang.t("请选择", "choose")), ("uphold", upholds), ("reject", lang.t("原值无误", "It is right"))];
+    let options = [("", lang.t("请选择", "choose")), ("uphold", upholds), ("reject", lang.t("原值无误", "It is correct"))];
     let options = options.map(|(value, text)| (value.to_owned(), text.to_owned(), value.is_empty())).to_vec();
     let choice = Input::Choice { name: "answer", label: lang.t("答复结论", "Outcome").to_owned(), options };
     let label = lang.t(
         "答复理由（原值无误：告知申请单位；确有错误：记入审计日志）",
-        "Why (if it is right, who asked is told; if it is wrong, this goes into the ledger)",
+        "Reason (sent to the requester if the value is correct, or written to the audit log if it is wrong)",
     );
     let shown = |name, is_so: bool| Input::hidden(name, if is_so { "yes" } else { "" });
     let inputs = vec![shown("upheld", one.promised_at > 0), shown("newer", has_newer), choice, Input::reason_with_label(label)];

@@ -14,8 +14,8 @@ use affairs::{community::deadlines, correction::list::Dispute, supervise::action
 use base::{clock, domain::workday};
 use store::{Error, Store};
 
-/// Number of rows shown in the work list. `MOST` is the number of items loaded for it, except for alerts, which the database
-/// counts.
+/// Number of rows shown in the work list. `MAX_LOADED` is the number of items loaded for it, except for alerts, which the
+/// database counts.
 pub(super) const SHOWN: usize = 12;
 pub(super) const MOST: i64 = 500;
 
@@ -36,9 +36,9 @@ pub(super) struct ToDo {
 /// Returns the work list's caption, which mentions the total if not all items are shown.
 pub(super) fn todo_caption(lang: Lang, all: i64) -> String {
     match (lang, usize::try_from(all).is_ok_and(|all| all > SHOWN)) {
-        (_, false) => lang.t("待办事项（按期限）", "What waits, by its last day").to_owned(),
+        (_, false) => lang.t("待办事项（按期限）", "Pending work by due date").to_owned(),
         (Lang::Zh, true) => format!("待办事项（{} 件中期限最近的 {SHOWN} 件，其余见各业务页面）", thousands(all)),
-        (Lang::En, true) => format!("What waits: the first {SHOWN} of {}, the others are on their pages", thousands(all)),
+        (Lang::En, true) => format!("Pending work: the first {SHOWN} of {} (the others are on their own pages)", thousands(all)),
     }
 }
 
@@ -57,13 +57,13 @@ pub(super) fn todo_table(lang: Lang, page: Page, caption: &str, todo: Vec<ToDo>,
         ]
     });
     let heads = lang.t("级别|事项|对象|涉及金额（元）|期限|操作", "grave|what|about|yuan|until|do");
-    let none = lang.t("没有待办事项。", "Nothing waits for you.");
+    let none = lang.t("没有待办事项。", "You have no pending work.");
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none)
 }
 
 pub(super) async fn soonest(console: &Console, lang: Lang, tasks: &[AlertTask]) -> Result<Vec<ToDo>, Error> {
     let names = match console.stewardship() {
-        Ok(desk) => desk.index.masked_names(tasks.iter().map(|task| task.person_key.as_str())).await?,
+        Ok(service) => service.index.masked_names(tasks.iter().map(|task| task.person_key.as_str())).await?,
         Err(_) => BTreeMap::new(),
     };
     let todo = |task: &AlertTask| {
@@ -75,7 +75,7 @@ pub(super) async fn soonest(console: &Console, lang: Lang, tasks: &[AlertTask]) 
             about: format!("{name}{}", division_name(&task.division)),
             amount: task.amount,
             href: format!("/console/alerts/{}", task.id),
-            verb: lang.t("去处理", "Work on it"),
+            verb: lang.t("去处理", "Handle it"),
         }
     };
     Ok(tasks.iter().map(todo).collect())
@@ -96,9 +96,9 @@ pub(super) async fn reviews_due(store: &Store, division: &str, by: &str) -> Resu
 
 pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
-    let Ok(desk) = console.stewardship() else { return Ok(Vec::new()) };
-    let items = desk.index.oldest_reviews_in(&viewer.division, MOST).await?;
-    let names = desk.index.masked_names(items.iter().map(|item| item.person_key.as_str())).await?;
+    let Ok(service) = console.stewardship() else { return Ok(Vec::new()) };
+    let items = service.index.oldest_reviews_in(&viewer.division, MOST).await?;
+    let names = service.index.masked_names(items.iter().map(|item| item.person_key.as_str())).await?;
     Ok(items
         .iter()
         .map(|item| ToDo {
@@ -108,7 +108,7 @@ pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<To
             about: names.get(item.person_key.as_str()).cloned().unwrap_or_default(),
             amount: 0,
             href: format!("/console/reviews/{}", item.id),
-            verb: lang.t("去核实", "Look at it"),
+            verb: lang.t("去核实", "Review"),
         })
         .collect())
 }
@@ -121,7 +121,7 @@ pub(super) fn dispute(console: &Console, lang: Lang, one: &Dispute) -> ToDo {
         about: console.system(lang, &one.system),
         amount: 0,
         href: format!("/console/disputes/{}", one.id),
-        verb: lang.t("去处理", "Work on it"),
+        verb: lang.t("去处理", "Handle it"),
     }
 }
 
@@ -129,20 +129,20 @@ pub(super) fn dispute(console: &Console, lang: Lang, one: &Dispute) -> ToDo {
 /// always due today.
 pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
-    let waits = unchecked(store, lang, &office(viewer)).await?;
-    Ok(waits
+    let pending = unchecked(store, lang, &office(viewer)).await?;
+    Ok(pending
         .into_iter()
         .map(|one| ToDo {
             due_on: today.to_owned(),
             grave: super::super::alerts::severity_cell(lang, "high"),
             what: match lang {
                 Lang::Zh => format!("灾情报告待审核 {} 份", thousands(one.reports)),
-                Lang::En => format!("Disaster reports to check: {}", thousands(one.reports)),
+                Lang::En => format!("Disaster reports to review: {}", thousands(one.reports)),
             },
             about: one.hazard,
             amount: 0,
             href: format!("/console/disasters/{}#reports", one.event),
-            verb: lang.t("去审核", "Check them"),
+            verb: lang.t("去审核", "Review"),
         })
         .collect())
 }
@@ -151,8 +151,8 @@ pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Re
 pub(super) async fn failures(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
     let groups = console.failures(&viewer.division).await?;
-    let waits = groups.into_iter().filter(|group| matches!(group.state.as_str(), "parked" | "rejected"));
-    Ok(waits
+    let open = groups.into_iter().filter(|group| matches!(group.state.as_str(), "parked" | "rejected"));
+    Ok(open
         .map(|group| ToDo {
             due_on: clock::iso_date(workday::add_workdays(deadlines::day(group.first), 1)),
             grave: super::super::alerts::severity_cell(lang, "medium"),
@@ -163,7 +163,7 @@ pub(super) async fn failures(console: &Console, viewer: &Viewer) -> Result<Vec<T
             },
             amount: 0,
             href: super::super::failures::address(&group, Some(viewer.division.as_str()).filter(|digits| !digits.is_empty())),
-            verb: lang.t("去处理", "Work on it"),
+            verb: lang.t("去处理", "Handle it"),
         })
         .collect())
 }
@@ -173,16 +173,15 @@ mod tests {
     use super::*;
     use store::Arg;
 
-    /// Twelve rows passed for all that waits.
     #[test]
-    fn the_list_of_work_says_when_there_is_more() {
+    fn work_list_caption_says_when_there_is_more() {
         assert_eq!(todo_caption(Lang::Zh, 12), "待办事项（按期限）");
         assert!(todo_caption(Lang::Zh, 13).contains("13 件中期限最近的 12 件"));
     }
 
-    /// However many were late, the desk counted 500 at most.
+    /// The count must not stop at the number of loaded tasks.
     #[tokio::test]
-    async fn all_questions_that_are_due_are_counted() {
+    async fn counts_all_due_review_tasks() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \

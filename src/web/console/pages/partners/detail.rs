@@ -43,24 +43,24 @@ pub(in crate::console) async fn one(State(console): State<Arc<Console>>, viewer:
 
 async fn detail_page(console: &Console, viewer: &Viewer, partner: &Partner) -> Result<Page, Fault> {
     let (lang, failed) = (viewer.lang, |error: store::Error| error.fault());
-    let glance = console.dashboard_snapshot().await.map_err(failed)?;
+    let snapshot = console.dashboard_snapshot().await.map_err(failed)?;
     let found = keys::load_all(&console.hub.store, &partner.slug).await.map_err(failed)?;
-    let judged = health::receiver(lang, partner, &glance);
+    let status = health::receiver(lang, partner, &snapshot);
     let mut page = Page::new(lang.t(&partner.name, &partner.slug));
-    page.counted = format_timestamp(glance.at);
-    if judged.health < Health::Idle {
-        page = page.note("bad", judged.why.as_str());
+    page.counted = format_timestamp(snapshot.at);
+    if status.health < Health::Idle {
+        page = page.note("bad", status.why.as_str());
     }
-    if let Some(why) = &partner.unreachable {
-        page = page.note("", lang.t("尚未约定接收地址或访问凭证，数据暂存待领取", &why.to_string()));
+    if let Some(reason) = &partner.unreachable {
+        page = page.note("", lang.t("尚未约定接收地址或访问凭证，数据暂存待领取", &reason.to_string()));
     }
-    let (queue, fetch) = (glance.queue(&partner.slug), glance.fetch.get(&partner.slug));
+    let (queue, pickup) = (snapshot.queue(&partner.slug), snapshot.fetch.get(&partner.slug));
     page = page.pairs(
         lang.t("现状", "Now"),
         [
-            (lang.t("状态", "State"), Cell::health(lang, judged.health)),
+            (lang.t("状态", "State"), Cell::health(lang, status.health)),
             (lang.t("方式", "Transport"), endpoint(lang, partner.endpoint()).into()),
-            (lang.t("领取情况", "Fetched"), pickup_text(lang, partner, fetch).into()),
+            (lang.t("领取情况", "Fetched"), pickup_text(lang, partner, pickup).into()),
             (lang.t("每秒推送", "Delivered per second"), queue.map_or_else(|| "–".into(), |line| line.rate.to_string().into())),
             (lang.t("排队", "Waiting"), queue.map_or_else(|| "–".into(), |line| thousands(line.messages).into())),
             (
@@ -118,7 +118,7 @@ fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
     let heads = lang.t("状态|密钥|算法|登记|有效至|剩余天数", "state|key|algorithm|added|good until|days left");
     let none = lang.t(
         "还没有公钥：该对接单位不能调用接口。",
-        "No public key yet: it cannot call the API. `civilhub partner key add` registers one.",
+        "It has no public key yet, so it cannot call the API. Register one with `civilhub partner key add`.",
     );
     page.table_or(lang.t("密钥", "Keys"), &heads.split('|').collect::<Vec<_>>(), found.iter().rev().map(row).collect(), none)
 }
@@ -129,8 +129,8 @@ async fn certificate_table(console: &Console, lang: Lang, page: Page, partner: &
         Transport::Webhook(webhook) => webhook.ca_file.clone(),
         _ => None,
     };
-    let looked = tokio::task::spawn_blocking(move || file.as_deref().map(certificates).unwrap_or_default());
-    let mut findings = looked.await.unwrap_or_default();
+    let inspection = tokio::task::spawn_blocking(move || file.as_deref().map(certificates).unwrap_or_default());
+    let mut findings = inspection.await.unwrap_or_default();
     let last = console.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let named =
         |finding: &Finding| finding.message.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == partner.slug);
@@ -145,11 +145,11 @@ async fn certificate_table(console: &Console, lang: Lang, page: Page, partner: &
     };
     let mut rows: Vec<Vec<Cell>> = findings.iter().map(row).collect();
     if partner.conformance.is_some() {
-        let text = lang.t("新密钥需要沙箱的一致性证书", "a new key needs a certificate of the sandbox");
+        let text = lang.t("新密钥需要沙箱的一致性证书", "a new key needs a conformance certificate from the sandbox");
         rows.push(vec![Cell::health(lang, Health::Well), text.into(), "".into()]);
     }
     let heads = [lang.t("状态", "state"), lang.t("发现", "finding"), lang.t("怎么办", "what to do")];
-    let none = lang.t("没有专用证书；运行检查会检查其服务器。", "No certificate of its own; the doctor looks at its server.");
+    let none = lang.t("没有专用证书；运行检查会检查其服务器。", "It has no dedicated certificate. The doctor checks its server.");
     page.table_or(lang.t("证书", "Certificates"), &heads, rows, none)
 }
 

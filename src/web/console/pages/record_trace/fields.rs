@@ -22,7 +22,7 @@ pub(super) fn compare(
     lang: Lang,
     page: Page,
     schema: Option<&DatasetSchema>,
-    stated: &[String],
+    declared: &[String],
     payloads: &[Payload],
     (plain, sent): (bool, bool),
 ) -> Page {
@@ -33,31 +33,31 @@ pub(super) fn compare(
             PayloadSide::Before => lang.t("来源", "the source").to_owned(),
             PayloadSide::After(receiver) => format!("→ {}", console.receiver(lang, receiver)),
         };
-        if columns.iter().all(|(known, _)| *known != name) {
+        if columns.iter().all(|(existing, _)| *existing != name) {
             columns.push((name, fields(&payload.record())));
         }
     }
     let none = match sent {
         true => lang.t(
             "平台不为已推送的数据保留副本：内容在来源系统、大数据平台和对接单位。",
-            "The hub keeps no copy of what has been delivered: its source, the lake and the receivers have it.",
+            "The hub keeps no copy of delivered data. The source, the lake and the receivers have it.",
         ),
         false => lang.t(
             "没有可显示的字段，也未推送给任何单位：内容在来源系统。",
-            "It has no fields to show and went to nobody: its source has it.",
+            "There are no fields to show, and nothing was delivered. The source has the data.",
         ),
     };
     columns.sort_by_key(|(name, _)| name.starts_with('→'));
     let all: BTreeSet<&String> = columns.iter().flat_map(|(_, fields)| fields.keys()).collect();
     let before = columns.first().filter(|(name, _)| !name.starts_with('→')).map(|(_, fields)| fields);
-    let kept = payloads.first().is_some_and(|payload| payload.side == PayloadSide::Before && !payload.whole);
+    let is_partial = payloads.first().is_some_and(|payload| payload.side == PayloadSide::Before && !payload.whole);
     let row = |pointer: &&String| {
-        let said = before.and_then(|fields| fields.get(*pointer));
-        let cell = |(at, (_, fields)): (usize, &(String, BTreeMap<String, Vec<Value>>))| {
+        let source_values = before.and_then(|fields| fields.get(*pointer));
+        let cell = |(index, (_, fields)): (usize, &(String, BTreeMap<String, Vec<Value>>))| {
             let Some(values) = fields.get(*pointer) else {
-                return Cell::from(if at == 0 && kept { lang.t("未保留", "not kept") } else { "–" }).with_style("none");
+                return Cell::from(if index == 0 && is_partial { lang.t("未保留", "not kept") } else { "–" }).with_style("none");
             };
-            if at > 0 && said == Some(values) {
+            if index > 0 && source_values == Some(values) {
                 return lang.t("同来源", "the same").into();
             }
             let shown = values.iter().map(|value| match value {
@@ -67,7 +67,7 @@ pub(super) fn compare(
             });
             shown.collect::<Vec<_>>().join("; ").into()
         };
-        let label = if plain || masked::is_safe_pointer(schema, stated, pointer) {
+        let label = if plain || masked::is_safe_pointer(schema, declared, pointer) {
             name(lang, schema, pointer)
         } else {
             "***".to_owned()

@@ -42,8 +42,8 @@ impl NumberMatch {
     }
 
     pub fn row(&self, lang: Lang) -> Vec<Cell> {
-        let here = if self.division.is_empty() { String::new() } else { division_name(&self.division) };
-        vec![self.kind.into(), here.into(), Cell::link(lang.t("查看", "Open"), self.href.as_str())]
+        let division_label = if self.division.is_empty() { String::new() } else { division_name(&self.division) };
+        vec![self.kind.into(), division_label.into(), Cell::link(lang.t("查看", "Open"), self.href.as_str())]
     }
 }
 
@@ -95,17 +95,16 @@ mod tests {
          VALUES ('E1-220102001000-1', 'E1', '220102001000', 1, 'INITIAL', '', 0, 0, 0, 0, 'ENTERED', '{}', '', 0, 0, 0, 0, '')",
     ];
 
-    /// The search knew records alone: a county did not find the number of its own verification.
     #[tokio::test]
-    async fn a_number_leads_to_its_page_within_the_division() {
+    async fn number_resolves_to_its_page_within_the_division() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for sql in ROWS {
             store.write(sql, &[]).await.unwrap();
         }
-        let nobody = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
+        let anonymous = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
         let pages = async |division: &str, number: &str| {
-            let viewer = Viewer { division: division.to_owned(), ..nobody.clone() };
+            let viewer = Viewer { division: division.to_owned(), ..anonymous.clone() };
             find(&store, &viewer, number).await.unwrap().into_iter().map(|one| one.href).collect::<Vec<_>>()
         };
         for (number, page) in [
@@ -120,7 +119,7 @@ mod tests {
             assert_eq!(pages("220102", number).await, [page]);
             assert!(pages("220104", number).await.is_empty(), "{number}");
         }
-        assert_eq!(pages("220102003", "a1").await, ["/console/alerts/a1"], "handed to this township");
+        assert_eq!(pages("220102003", "a1").await, ["/console/alerts/a1"], "delegated to this township");
         for (division, number) in [("220102001", "a1"), ("", "HD"), ("", "HD-R7-R2"), ("", "")] {
             assert!(pages(division, number).await.is_empty(), "{number}");
         }

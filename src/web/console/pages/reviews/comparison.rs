@@ -13,19 +13,21 @@ pub(super) fn cards(lang: Lang, is_about_one: bool, compared: &[FieldComparison]
     let side = |title: &str, of: fn(&FieldComparison) -> &Vec<String>| {
         let row = |one: &FieldComparison| {
             let values: Vec<&str> = of(one).iter().map(|value| display_value(lang, one.field, value)).collect();
-            let said = match values.join("；") {
+            let text = match values.join("；") {
                 // The matcher compared a value that no record states: birth date and sex are derived from the ID number.
-                none if none.is_empty() && one.tenths.is_some() => lang.t("由证件号推定", "from the number").to_owned(),
+                none if none.is_empty() && one.tenths.is_some() => {
+                    lang.t("由证件号推定", "derived from the ID number").to_owned()
+                }
                 none if none.is_empty() => "–".to_owned(),
-                said => said,
+                text => text,
             };
-            (field(lang, one.field), said, one.differs)
+            (field(lang, one.field), text, one.differs)
         };
         ComparisonCard { title: title.to_owned(), rows: compared.iter().map(row).collect() }
     };
     let (one, other) = match is_about_one {
-        true => (lang.t("已登记的人员", "The person"), lang.t("新的记录", "Its new record")),
-        false => (lang.t("人员甲", "One person"), lang.t("人员乙", "The other")),
+        true => (lang.t("已登记的人员", "Registered person"), lang.t("新的记录", "New record")),
+        false => (lang.t("人员甲", "First person"), lang.t("人员乙", "Second person")),
     };
     [side(one, |one| &one.person), side(other, |one| &one.other)]
 }
@@ -35,9 +37,10 @@ pub(super) fn comparison_label(lang: Lang, one: &FieldComparison) -> String {
 }
 
 /// Shows the values of the pending record that now gives the other person's ID number.
-pub(super) fn renumbered(lang: Lang, said: &BTreeMap<&str, String>) -> Part {
-    let caption = lang.t("人员乙的一条记录改用了人员甲的证件号", "A record of the other now gives the number of the one");
-    let rows = said.iter().map(|(name, value)| (field(lang, name), Cell::from(display_value(lang, name, value)))).collect();
+pub(super) fn renumbered(lang: Lang, attributes: &BTreeMap<&str, String>) -> Part {
+    let caption =
+        lang.t("人员乙的一条记录改用了人员甲的证件号", "A record of the second person now has the first person's ID number");
+    let rows = attributes.iter().map(|(name, value)| (field(lang, name), Cell::from(display_value(lang, name, value)))).collect();
     Part::Pairs { caption: caption.to_owned(), rows }
 }
 
@@ -96,14 +99,14 @@ pub(in super::super) fn field(lang: Lang, name: &str) -> String {
 mod tests {
     use super::*;
 
-    /// 张强 beside 张国强 was said to be unreadable.
+    /// 张强 next to 张国强 is a dropped character, not an unreadable name.
     #[test]
-    fn names_that_can_be_read_are_not_called_unreadable() {
+    fn readable_names_are_not_labelled_unreadable() {
         assert_eq!(["dropped", "letters"].map(|level| compared(Lang::Zh, level)), ["多字或少字", "拼音相符"]);
     }
 
     #[test]
-    fn a_card_has_words_and_marks_what_masks_hide() {
+    fn card_translates_codes_and_marks_masked_differences() {
         let one = |field: &'static str, person: &str, other: &str| FieldComparison {
             field,
             person: vec![person.to_owned()],
@@ -113,7 +116,7 @@ mod tests {
             tenths: None,
         };
         let [_, side] = cards(Lang::Zh, false, &[one("name", "周**", "周**"), one("sex", "1", "2")]);
-        let rows: Vec<_> = side.rows.iter().map(|(_, said, differs)| (said.as_str(), *differs)).collect();
+        let rows: Vec<_> = side.rows.iter().map(|(_, text, differs)| (text.as_str(), *differs)).collect();
         assert_eq!(rows, [("周**", true), ("女", true)]);
     }
 }

@@ -32,56 +32,56 @@ enum DecisionOutcome {
 pub(in super::super::super) async fn answer(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
-    act: SubmittedForm,
+    form: SubmittedForm,
 ) -> Response {
-    match decide(&console, &act, &id).await {
-        Ok(DecisionOutcome::Asked(page)) => show(&act.viewer, Ok(page)),
+    match decide(&console, &form, &id).await {
+        Ok(DecisionOutcome::Asked(page)) => show(&form.viewer, Ok(page)),
         Ok(DecisionOutcome::Done(change)) if change.is_empty() => Redirect::to("/console/reviews").into_response(),
         // Show the merge's page, where it can be undone.
         Ok(DecisionOutcome::Done(change)) => Redirect::to(&super::super::changes::change_url(&change)).into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&form.viewer, &fault),
     }
 }
 
 /// Builds the confirmation page for a decision such as a merge. Confirmation is needed because receivers are notified within
 /// seconds, and Enter in the reason field presses the form's first button.
-fn confirm(lang: Lang, sides: &ReviewSides, answer: Answer, reason: &str, lapse: Option<ObsoleteReason>) -> Page {
-    let (value, told, button) = match answer {
+fn confirm(lang: Lang, sides: &ReviewSides, answer: Answer, reason: &str, obsolete: Option<ObsoleteReason>) -> Page {
+    let (value, caption, button) = match answer {
         Answer::Correct if sides.item.is_claim() => (
             "correct",
-            lang.t("证件号将由人员乙转归人员甲", "The number goes from the second person to the first"),
-            lang.t("确认转移证件号", "Give the number over"),
+            lang.t("证件号将由人员乙转归人员甲", "The number moves from the second person to the first"),
+            lang.t("确认转移证件号", "Reassign the number"),
         ),
         Answer::Reject => (
             "reject",
-            lang.t("证件号将由人员甲退回人员乙", "The number goes back from the first person to the second"),
-            lang.t("确认退回证件号", "Give the number back"),
+            lang.t("证件号将由人员甲退回人员乙", "The number returns from the first person to the second"),
+            lang.t("确认退回证件号", "Return the number"),
         ),
         Answer::Correct if sides.item.is_number_cleared() => (
             "correct",
-            lang.t("该记录将不再归原证件号的持有人", "The record leaves who has its earlier number"),
+            lang.t("该记录将不再归原证件号的持有人", "The record will no longer belong to the holder of its earlier number"),
             lang.t("确认原证件号有误", "The earlier number was wrong"),
         ),
         Answer::Correct => (
             "correct",
             lang.t(
                 "改用新证件号的记录将归入该号的持有人，两人可能因此合并，并通知所有接收方",
-                "The record goes to who has its new number; the two may become one, and all receivers are told",
+                "The record moves to the holder of its new number. The two persons may be merged, and all receivers are notified",
             ),
             lang.t("确认更正证件号", "Correct the number"),
         ),
         _ if sides.item.is_about_one() && sides.item.is_renumbering() => (
             "accept",
-            lang.t("两个证件号都将归此人，且无法撤销", "Both numbers become this person's; that cannot be taken back"),
+            lang.t("两个证件号都将归此人，且无法撤销", "Both numbers will belong to this person. This cannot be undone"),
             lang.t("确认两个号都属于此人", "Both are this person's"),
         ),
         _ if sides.item.is_about_one() => {
-            ("accept", lang.t("将采信这条记录", "What the record said will count"), lang.t("确认采信", "Believe the record"))
+            ("accept", lang.t("将采信这条记录", "The record's values will be accepted"), lang.t("确认采信", "Accept the record"))
         }
         _ => (
             "accept",
-            lang.t("这两人将合并为一人，并通知所有接收方", "These two become one, and all receivers are told"),
-            lang.t("确认合并为同一人", "They are one person"),
+            lang.t("这两人将合并为一人，并通知所有接收方", "These two persons will be merged, and all receivers notified"),
+            lang.t("确认合并为同一人", "Merge them"),
         ),
     };
     let item = &sides.item;
@@ -105,33 +105,33 @@ fn confirm(lang: Lang, sides: &ReviewSides, answer: Answer, reason: &str, lapse:
         buttons: vec![Button { name: "answer", value, label: button.to_owned() }],
     };
     let heads = [lang.t("人员", "person"), lang.t("姓名", "name"), lang.t("人员编号", "person key")];
-    page_with_lapse_warning(lang, lapse).table(told, &heads, rows).with(Part::Form(form))
+    page_with_lapse_warning(lang, obsolete).table(caption, &heads, rows).with(Part::Form(form))
 }
 
-async fn decide(console: &Console, act: &SubmittedForm, id: &str) -> Result<DecisionOutcome, Fault> {
-    let answer = match act.fields.get("answer") {
+async fn decide(console: &Console, form: &SubmittedForm, id: &str) -> Result<DecisionOutcome, Fault> {
+    let answer = match form.fields.get("answer") {
         "accept" => Answer::Accept,
         "reject" => Answer::Reject,
         "correct" => Answer::Correct,
         "later" => Answer::Later,
         _ => return Err(foreign_form_error()),
     };
-    let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
-    let mut sides = sides(console, &act.viewer, id).await?;
+    let reason = format!("{}: {}", form.viewer.name, form.fields.reason()?);
+    let mut sides = sides(console, &form.viewer, id).await?;
     // The decision applies to the persons that the first page compared, also after the confirmation step.
-    sides.stamp = act.fields.non_empty("shown").unwrap_or(sides.stamp);
-    let believes = matches!(answer, Answer::Accept | Answer::Correct);
-    if act.fields.get("confirmed").is_empty() {
-        let lapse = if believes { console.stewardship()?.obsolete_reason(id).await } else { None };
+    sides.stamp = form.fields.non_empty("shown").unwrap_or(sides.stamp);
+    let accepts = matches!(answer, Answer::Accept | Answer::Correct);
+    if form.fields.get("confirmed").is_empty() {
+        let obsolete = if accepts { console.stewardship()?.obsolete_reason(id).await } else { None };
         // Another person may have appeared with the new number since the task was opened, and accepting a number cannot be
         // undone.
-        let merges = believes && (!sides.item.is_about_one() || sides.item.is_renumbering());
+        let merges = accepts && (!sides.item.is_about_one() || sides.item.is_renumbering());
         let is_revised = sides.item.other_answer() == Some(answer);
-        if merges || is_revised || lapse == Some(ObsoleteReason::Withdrawn) {
-            return Ok(DecisionOutcome::Asked(confirm(act.viewer.lang, &sides, answer, act.fields.reason()?, lapse)));
+        if merges || is_revised || obsolete == Some(ObsoleteReason::Withdrawn) {
+            return Ok(DecisionOutcome::Asked(confirm(form.viewer.lang, &sides, answer, form.fields.reason()?, obsolete)));
         }
     }
-    let _turn = console.writing.lock().await;
+    let _guard = console.writing.lock().await;
     console
         .stewardship()?
         .answer_if_unchanged(id, answer, &reason, &sides.stamp)

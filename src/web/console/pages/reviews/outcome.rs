@@ -17,10 +17,10 @@ pub(super) async fn outcome_cell(store: &Store, lang: Lang, [id, event, decision
     let rows = store.read(sql, &[event.into()]).await?;
     let mut bodies = rows.iter().filter_map(|row| serde_json::from_str::<Value>(row.str(0)).ok());
     let Some(body) = bodies.find(|body| body["review"] == id && body["decision"] == decision) else { return Ok(None) };
-    let said = review_entry_label(lang, decision, &body);
+    let label = review_entry_label(lang, decision, &body);
     Ok(Some(match body["change"].as_str() {
-        Some(change) if !change.is_empty() => Cell::link(said, change_url(change)),
-        _ => Cell::from(said),
+        Some(change) if !change.is_empty() => Cell::link(label, change_url(change)),
+        _ => Cell::from(label),
     }))
 }
 
@@ -28,9 +28,9 @@ pub(super) async fn outcome_cell(store: &Store, lang: Lang, [id, event, decision
 mod tests {
     use super::*;
 
-    /// Who opened it after a merge read that a record was found right, and had no way to the merge.
+    /// After a merge the task has one key on both sides, but must still show the merge and link to it.
     #[tokio::test]
-    async fn a_question_that_merged_two_says_so() {
+    async fn outcome_of_a_merging_review_links_to_the_merge() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
@@ -40,10 +40,7 @@ mod tests {
         let cell = outcome_cell(&store, Lang::Zh, ["1", "e", "accepted"]).await.unwrap().unwrap();
         assert_eq!((cell.text.as_str(), cell.href.as_str()), ("认定为同一人", "/console/changes/m"));
         for other in [["2", "e", "accepted"], ["1", "e", ""]] {
-            assert!(
-                outcome_cell(&store, Lang::Zh, other).await.unwrap().is_none(),
-                "another question, or one that is open again"
-            );
+            assert!(outcome_cell(&store, Lang::Zh, other).await.unwrap().is_none(), "another task, or a reopened one");
         }
     }
 }

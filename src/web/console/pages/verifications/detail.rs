@@ -56,7 +56,8 @@ async fn with_foreign_money(page: Page, console: &Console, lang: Lang, request: 
             "",
             lang.t(
                 "该户有外币资产，报告未计入合计，也未作出结论：请按报告中的金额折算后判断。",
-                "The household has money in other currencies. The report gives the amounts and no verdict: convert them and judge.",
+                "The household has assets in other currencies. The report lists the amounts but gives no verdict. Convert \
+                 them before you decide.",
             ),
         ),
         _ => page,
@@ -67,8 +68,8 @@ async fn with_foreign_money(page: Page, console: &Console, lang: Lang, request: 
 /// the page.
 async fn refusal(store: &Store, lang: Lang, request: &str) -> Option<String> {
     let lines = line::of(store, [request.to_owned()]).await.ok()?;
-    let said = lines.iter().rfind(|one| one.is(Kind::Refused))?.body_json();
-    let code = said["code"].as_str()?;
+    let body = lines.iter().rfind(|one| one.is(Kind::Refused))?.body_json();
+    let code = body["code"].as_str()?;
     let title = error_text::title(lang, code);
     Some(match lang {
         Lang::Zh => format!("未受理原因：{title}（{code}）"),
@@ -98,7 +99,7 @@ async fn statuses_with_access(
 /// serves mailboxes may have it.
 fn has_no_token(partner: &Partner) -> bool {
     match &partner.unreachable {
-        Some(why) => *why == Unreachable::NoToken,
+        Some(reason) => *reason == Unreachable::NoToken,
         None => !matches!(partner.transport, Transport::Mailbox(_)),
     }
 }
@@ -106,7 +107,7 @@ fn has_no_token(partner: &Partner) -> bool {
 /// Returns the reason why a provider has not answered, or an empty string.
 fn obstacle(lang: Lang, one: &ProviderStatus) -> String {
     if one.is_cut_off {
-        lang.t("未约定地址、访问凭证或密钥，对方收不到查询", "it has no address, token or key, and cannot get the query")
+        lang.t("未约定地址、访问凭证或密钥，对方收不到查询", "it has no URL, token or key, and cannot receive the query")
             .to_owned()
     } else if one.fault.is_empty() {
         String::new()
@@ -117,45 +118,45 @@ fn obstacle(lang: Lang, one: &ProviderStatus) -> String {
 
 async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Result<Page, Fault> {
     let (lang, row) = (viewer.lang, load_visible(console, viewer, request).await?);
-    let asked = statuses_with_access(&console.hub.store, console.hub.agreements.partners(), request)
+    let statuses = statuses_with_access(&console.hub.store, console.hub.agreements.partners(), request)
         .await
         .map_err(|error| error.fault())?;
     let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of a household")).pairs(
-        lang.t("概要", "In short"),
+        lang.t("概要", "Summary"),
         [
             (lang.t("家庭", "Household"), household(console, &row.text(1)).into()),
             (lang.t("申请编号", "Request"), Cell::code(request)),
             (lang.t("状态", "State"), state(lang, row.str(4)).into()),
             (lang.t("行政区划", "Division"), division_name(&row.text(0)).into()),
             (lang.t("核对基准日", "As of"), row.text(3).into()),
-            (lang.t("申请时间", "Asked at"), format_timestamp(row.int(2)).into()),
+            (lang.t("申请时间", "Requested at"), format_timestamp(row.int(2)).into()),
         ],
     );
     let is_refused = row.str(4) == "REFUSED";
-    if is_refused && let Some(why) = refusal(&console.hub.store, lang, request).await {
-        page = page.note("bad", why);
+    if is_refused && let Some(reason) = refusal(&console.hub.store, lang, request).await {
+        page = page.note("bad", reason);
     }
     let page = with_foreign_money(page, console, lang, request).await;
     let none = ProviderStatus::default();
     let row = |source: &ProviderConfig| {
-        let one = asked.get(source.code()).unwrap_or(&none);
-        let why = obstacle(lang, one);
+        let one = statuses.get(source.code()).unwrap_or(&none);
+        let reason = obstacle(lang, one);
         let name = lang.t(&source.name, source.code()).to_owned();
         vec![
             name.into(),
             one.cell(lang),
             if one.due_at == 0 { "".into() } else { format_timestamp(one.due_at).into() },
-            why.into(),
+            reason.into(),
         ]
     };
     let rows = console.hub.books().roll.iter().map(row).collect();
     let heads = [lang.t("单位", "who"), lang.t("状态", "state"), lang.t("答复期限", "until"), lang.t("原因", "why")];
     let page = page.table(lang.t("银行和其他单位", "Banks and others"), &heads, rows);
-    if !viewer.may(Permission::Decide) || asked.values().all(|one| one.waiting == 0) {
+    if !viewer.may(Permission::Decide) || statuses.values().all(|one| one.waiting == 0) {
         return Ok(page);
     }
     let caption =
-        lang.t("催办：通过接口或文件再次发送未答复的查询", "Remind: what was not answered is sent again, by call or file");
+        lang.t("催办：通过接口或文件再次发送未答复的查询", "Remind: resend the unanswered queries, by API call or file");
     Ok(page.with(Form::post(caption, format!("/console/checks/{request}"), vec![Input::reason(lang)], lang.t("催办", "Remind"))))
 }
 
@@ -163,20 +164,20 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
 pub(in crate::console) async fn remind(
     State(console): State<Arc<Console>>,
     Path(request): Path<String>,
-    act: SubmittedForm,
+    form: SubmittedForm,
 ) -> Response {
-    match send_reminders(&console, &act, &request).await {
+    match send_reminders(&console, &form, &request).await {
         Ok(()) => Redirect::to(&format!("/console/checks/{request}")).into_response(),
-        Err(fault) => view::fault(&act.viewer, &fault),
+        Err(fault) => view::fault(&form.viewer, &fault),
     }
 }
 
-async fn send_reminders(console: &Console, act: &SubmittedForm, request: &str) -> Result<(), Fault> {
+async fn send_reminders(console: &Console, form: &SubmittedForm, request: &str) -> Result<(), Fault> {
     let failed = |error: Error| error.fault();
-    act.viewer.need(Permission::Decide)?;
-    load_visible(console, &act.viewer, request).await?;
-    let body = serde_json::json!({"decision": "reminded", "by": act.viewer.name,
-        "reason": base::telemetry::log::redact_numbers(act.fields.reason()?)});
+    form.viewer.need(Permission::Decide)?;
+    load_visible(console, &form.viewer, request).await?;
+    let body = serde_json::json!({"decision": "reminded", "by": form.viewer.name,
+        "reason": base::telemetry::log::redact_numbers(form.fields.reason()?)});
     let entry = Entry {
         kind: Kind::Decided,
         event_id: request.to_owned(),
@@ -185,11 +186,11 @@ async fn send_reminders(console: &Console, act: &SubmittedForm, request: &str) -
         dataset: "asset-query".to_owned(),
         body,
     };
-    let _turn = console.writing.lock().await;
+    let _guard = console.writing.lock().await;
     let mut tx = console.hub.store.begin().await.map_err(failed)?;
     if outstanding::remind(&mut tx, request, clock::millis()).await.map_err(failed)? == 0 {
-        let why = "no answer is awaited any more, or the authorisation has ended";
-        return Err(Fault::new(store::WRITE_CONFLICT, why).hint("open the page again"));
+        let message = "no answer is outstanding, or the authorisation has ended";
+        return Err(Fault::new(store::WRITE_CONFLICT, message).hint("reload the page"));
     }
     chain::append_shared(&console.hub.keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
@@ -204,9 +205,9 @@ mod tests {
         config::keys::Keys,
     };
 
-    /// A bank that had no way to get its query was said to be working on it, and then to be silent.
+    /// A bank that cannot receive its query must not be shown as working on it, or as silent.
     #[tokio::test]
-    async fn a_provider_that_cannot_get_its_query_is_not_waited_for() {
+    async fn provider_without_access_is_shown_as_not_connected() {
         let (folder, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let store = Store::scratch(folder.path()).await.unwrap();
         let load = |text: &str| {
@@ -219,12 +220,13 @@ mod tests {
         let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
                      next_at, attempts, sent_at, answered_at, turn, delivery_id) \
                      VALUES ('Q1', 'HD1', 0, 'tax', 'ACKED', '', '', '', 9000000000000, 0, 1, 0, 0, 0, 'd1')";
-        let lies = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('tax', 1, 'd1', 1, 'x', 0)";
+        let mailbox_entry =
+            "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('tax', 1, 'd1', 1, 'x', 0)";
         let key =
             "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ('tax', 1, '', 0, 0, '')";
         for (sql, shown) in [
             (query, ["waits", "waits"]),
-            (lies, ["not connected yet", "waits"]),
+            (mailbox_entry, ["not connected yet", "waits"]),
             ("UPDATE verification_query SET state = 'EXPIRED'", ["not connected yet", "no answer"]),
             (key, ["no answer", "no answer"]),
         ] {
@@ -236,9 +238,8 @@ mod tests {
         }
     }
 
-    /// The page said that a request was refused, and not why.
     #[tokio::test]
-    async fn a_refused_request_is_told_with_its_last_reason() {
+    async fn refused_request_shows_its_latest_reason() {
         let folder = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
         let entries = ["CH-6702", "CH-6703"].map(|code| entry(Kind::Refused, "HD1", serde_json::json!({ "code": code })));
