@@ -21,15 +21,15 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct Backpressure(Arc<Mutex<()>>);
 
 impl Backpressure {
-    /// Waits until a load may read its next batch, or until the wait times out. `waiting` returns the number of records on
-    /// the bus.
-    pub(super) async fn wait_for_capacity<F: Future<Output = u64>>(&self, waiting: impl Fn() -> F) {
-        let _turn = self.0.lock().await;
-        let room = async {
-            while waiting().await > MAX_BACKLOG {
+    /// Waits until a load may read its next batch, or until the wait times out. `backlog` returns the number of records on the
+    /// bus.
+    pub(super) async fn wait_for_capacity<F: Future<Output = u64>>(&self, backlog: impl Fn() -> F) {
+        let _guard = self.0.lock().await;
+        let has_capacity = async {
+            while backlog().await > MAX_BACKLOG {
                 tokio::time::sleep(CHECK_INTERVAL).await;
             }
         };
-        let _ = tokio::time::timeout(MAX_WAIT, room).await;
+        let _ = tokio::time::timeout(MAX_WAIT, has_capacity).await;
     }
 }

@@ -37,8 +37,8 @@ impl Default for BatchLimiter {
 impl BatchLimiter {
     /// Creates the limiter. The read size is the router's `batch` size, clamped to the range that sources read efficiently.
     pub fn with_batch_size(batch: usize) -> Self {
-        let turns = Semaphore::new(1 + machine::cores(MAX_CORES));
-        Self { turns: Arc::new(turns), rows: batch.clamp(256, 8_192), pace: Backpressure::default() }
+        let permits = Semaphore::new(1 + machine::cores(MAX_CORES));
+        Self { turns: Arc::new(permits), rows: batch.clamp(256, 8_192), pace: Backpressure::default() }
     }
 
     pub(super) async fn acquire(&self) -> BatchPermit<'_> {
@@ -48,11 +48,11 @@ impl BatchLimiter {
     /// Acquires a permit and then runs the read, so that no batch waits in memory. A read slower than [`MAX_READ_HOLD`] gives up
     /// the permit and returns without it.
     pub(super) async fn read_with_permit<T>(&self, reading: impl Future<Output = T>) -> (T, BatchPermit<'_>) {
-        let (mut reading, turn) = (pin!(reading), self.acquire().await);
+        let (mut reading, permit) = (pin!(reading), self.acquire().await);
         if let Ok(read) = tokio::time::timeout(MAX_READ_HOLD, &mut reading).await {
-            return (read, turn);
+            return (read, permit);
         }
-        drop(turn);
+        drop(permit);
         (reading.await, None)
     }
 }
@@ -71,23 +71,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_read_before_its_turn() {
-        let (hands, began) = (one(), AtomicBool::new(false));
-        let other = hands.acquire().await;
-        let mut read = pin!(hands.read_with_permit(async { began.store(true, Ordering::Relaxed) }));
+    async fn read_starts_only_after_a_permit_is_acquired() {
+        let (limiter, began) = (one(), AtomicBool::new(false));
+        let other = limiter.acquire().await;
+        let mut read = pin!(limiter.read_with_permit(async { began.store(true, Ordering::Relaxed) }));
         assert!((&mut read).now_or_never().is_none() && !began.load(Ordering::Relaxed));
         drop(other);
-        let ((), turn) = read.await;
-        assert!(turn.is_some() && began.load(Ordering::Relaxed));
+        let ((), permit) = read.await;
+        assert!(permit.is_some() && began.load(Ordering::Relaxed));
     }
 
     #[tokio::test]
-    async fn a_source_that_does_not_answer_keeps_nobody_waiting() {
-        let (hands, (answer, answered)) = (one(), oneshot::channel());
-        // It answers only after the other one has had its turn.
-        let other = async { answer.send(hands.acquire().await.is_some()) };
-        let both = async { tokio::join!(biased; hands.read_with_permit(answered), other) };
-        let ((read, turn), _) = tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
-        assert!(read.unwrap() && turn.is_none());
+    async fn slow_read_releases_its_permit() {
+        let (limiter, (sender, receiver)) = (one(), oneshot::channel());
+        // The read completes only after the other task has acquired the permit.
+        let other = async { sender.send(limiter.acquire().await.is_some()) };
+        let both = async { tokio::join!(biased; limiter.read_with_permit(receiver), other) };
+        let ((read, permit), _) = tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
+        assert!(read.unwrap() && permit.is_none());
     }
 }

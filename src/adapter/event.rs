@@ -32,23 +32,24 @@ impl EventMaker {
     /// Creates a builder from the hub's keys, which determine the hash key and whether ids have a prefix.
     pub fn from_keys(system: System, keys: &Keys) -> Self {
         let hash = KeyedHash::new(&keys.hmac);
-        let shelf = (keys.ids == IdScheme::Placed).then(|| hash.hex(&format!("place\n{system}")));
-        Self { shelf, ..Self::new(system, hash) }
+        let prefix_seed = (keys.ids == IdScheme::Placed).then(|| hash.hex(&format!("place\n{system}")));
+        Self { shelf: prefix_seed, ..Self::new(system, hash) }
     }
 
     /// Builds the event for one mapping output of `row`. `bookdate` is the day on which the row was read, as `yyyy-mm-dd`.
     pub fn make(&self, mapped: Mapped, row: &Row, bookdate: &str) -> Event {
-        let (contenthash, said) = self.hashes(&mapped);
+        let (contenthash, payload_hash) = self.hashes(&mapped);
         // Use a keyed hash. Receivers see the id, and with a plain hash they could brute-force values that are withheld from
         // them.
-        let said = ContentHash::new(self.hash.hex(said.as_str()));
+        let payload_hash = ContentHash::new(self.hash.hex(payload_hash.as_str()));
         let dataset = mapped.dataset.as_str();
-        let hidden = has_identity_number(&mapped.key).then(|| self.hash.hex(&mapped.key));
-        let place = self.shelf.as_ref().map(|shelf| IdPrefix::of_key(&[shelf, dataset], hidden.as_ref().unwrap_or(&mapped.key)));
-        let id = EventId::at(place.as_ref(), &self.system, dataset, &mapped.key, &said, mapped.sequence);
+        let masked_key = has_identity_number(&mapped.key).then(|| self.hash.hex(&mapped.key));
+        let prefix =
+            self.shelf.as_ref().map(|seed| IdPrefix::of_key(&[seed, dataset], masked_key.as_ref().unwrap_or(&mapped.key)));
+        let id = EventId::at(prefix.as_ref(), &self.system, dataset, &mapped.key, &payload_hash, mapped.sequence);
         let occurrence = self.occurrence(&id, row, mapped.index);
         let partitionkey = self.partition_key(&mapped);
-        let subject = hidden.unwrap_or(mapped.key);
+        let subject = masked_key.unwrap_or(mapped.key);
         Event {
             specversion: SpecVersion::V1,
             id,
@@ -82,7 +83,7 @@ impl EventMaker {
     pub fn occurrence(&self, id: &EventId, row: &Row, output: usize) -> Occurrence {
         let origin = [row.origin.as_str(), "/", output.to_string().as_str()].concat();
         match self.shelf.as_ref().and_then(|_| IdPrefix::of_row(&row.origin)) {
-            Some(place) => Occurrence::at(&place, id, &origin),
+            Some(prefix) => Occurrence::at(&prefix, id, &origin),
             None => Occurrence::derive(id, &origin),
         }
     }
@@ -91,8 +92,8 @@ impl EventMaker {
     /// of the same record two events.
     fn hashes(&self, mapped: &Mapped) -> (ContentHash, ContentHash) {
         let record = bytes_of(&mapped.record);
-        let said = [br#"{"op":""#, mapped.op.as_str().as_bytes(), br#"","record":"#, &record, b"}"].concat();
-        (ContentHash::new(hexed(sha256(&record))), ContentHash::new(hexed(sha256(&said))))
+        let payload = [br#"{"op":""#, mapped.op.as_str().as_bytes(), br#"","record":"#, &record, b"}"].concat();
+        (ContentHash::new(hexed(sha256(&record))), ContentHash::new(hexed(sha256(&payload))))
     }
 
     /// Derives the partition key. The hash is keyed because a plain hash of an ID number can be brute-forced.
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes() {
+    fn event_has_the_expected_attributes() {
         let event = maker().make(mapped("R1"), &row("f#1"), "2017-07-03");
         assert_eq!(
             (event.source.as_str(), event.kind.as_str(), event.subject.as_str()),
@@ -156,14 +157,14 @@ mod tests {
         assert_eq!((event.dataschema.as_str(), event.sequence, event.division.as_str()), ("person/v1", 7, "220105000000"));
         assert_eq!(event.contenthash, ContentHash::of(&event.data.record));
         assert_eq!(event.op(), Some(Op::Upsert));
-        let said = ContentHash::of(&json!({"op": "upsert", "record": event.data.record}));
-        let said = ContentHash::new(KeyedHash::new(b"test").hex(said.as_str()));
-        assert_eq!(event.id, EventId::derive(&System::from("tekun"), "person", "R1", &said, 7));
+        let payload_hash = ContentHash::of(&json!({"op": "upsert", "record": event.data.record}));
+        let payload_hash = ContentHash::new(KeyedHash::new(b"test").hex(payload_hash.as_str()));
+        assert_eq!(event.id, EventId::derive(&System::from("tekun"), "person", "R1", &payload_hash, 7));
         assert_eq!(event.occurrence, Occurrence::derive(&event.id, "f#1/0"));
     }
 
     #[test]
-    fn the_same_row_again_is_the_same_event_and_each_appearance_is_told_apart() {
+    fn repeated_row_has_the_same_id_but_a_new_occurrence() {
         let make = |origin: &str, change: fn(&mut Mapped)| {
             let mut mapped = mapped("R1");
             change(&mut mapped);
@@ -176,13 +177,13 @@ mod tests {
         assert_ne!(first.occurrence, again.occurrence);
         assert_ne!(first.occurrence, make("f#1", |mapped| mapped.index = 1).occurrence);
         assert_ne!(first.id, make("f#1", |mapped| mapped.op = Op::Delete).id);
-        assert_ne!(first.id, make("f#1", |mapped| mapped.sequence = 8).id, "a state that comes back is news");
+        assert_ne!(first.id, make("f#1", |mapped| mapped.sequence = 8).id, "a state that returns is a new event");
         assert_ne!(first.id, make("f#1", |mapped| mapped.record["b"] = json!(2)).id);
         assert_eq!(first.partitionkey, make("f#1", |mapped| mapped.record["b"] = json!(2)).partitionkey);
     }
 
     #[test]
-    fn rows_of_a_file_have_ids_side_by_side() {
+    fn rows_of_a_file_get_adjacent_ids() {
         let make = |keys: &Keys, number: u64| {
             let row = row(&format!("0123456789abcdef#{number}"));
             EventMaker::from_keys(System::from("tekun"), keys).make(mapped(&format!("R{number}")), &row, "2017-07-03")
@@ -196,7 +197,7 @@ mod tests {
         ] {
             assert!(ids.is_sorted() && ids.iter().all(|id| id[..8] == ids[0][..8]), "{ids:?}");
         }
-        // A hub from before goes on with the ids that it has.
+        // An existing hub keeps its old id scheme.
         let old = Keys { ids: IdScheme::Hashed, ..keys };
         let maker = EventMaker::new(System::from("tekun"), KeyedHash::new(&old.hmac));
         assert_eq!(make(&old, 98), maker.make(mapped("R98"), &row("0123456789abcdef#98"), "2017-07-03"));
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_with_identity_numbers_are_hidden() {
+    fn keys_with_id_numbers_are_hashed() {
         for key in [
             "220105198003150042",
             "tk-11010519491231002X-1",
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_say_nothing_and_follow_the_program() {
+    fn partition_key_is_a_keyed_hash_of_the_mapped_partition() {
         let with = |partition: Option<&str>, key: &str| {
             let mapped = Mapped { partition: partition.map(str::to_owned), ..mapped(key) };
             maker().make(mapped, &row("f#1"), "2017-07-03").partitionkey

@@ -1,7 +1,8 @@
-//! The end of a full load: nothing, deletions, or a halt until somebody decides.
+//! Finalizes a full load: does nothing, deletes the vanished keys, or holds the load for an operator.
 //!
-//! Every step can be repeated: what a load has come to stands in `full_load`, and deletions go out in batches under ids
-//! that are derived from the load and the key, before their keys are forgotten. They are [kept](gone) until a router has them.
+//! Every step is idempotent. The load's state is stored in `full_load`. Deletions are published in batches, with ids derived from
+//! the load and the key, before their keys are removed. They stay in an outbox (`tombstone_outbox`) until a router has counted
+//! them.
 
 use crate::{
     ingest::Ingestor,
@@ -21,11 +22,11 @@ use delete::delete;
 use parts::OTHERS;
 use release::released;
 
-/// So many keys may vanish from a small source whatever share they are, but never more than half of it: one death in a township
-/// of sixteen is no broken export.
+/// This many keys may vanish from a small source regardless of their share, but never more than half. One death in a township of
+/// sixteen is not a broken export.
 const FEW: i64 = 3;
 
-/// A load that has come to its end.
+/// A load that has been read to its end.
 #[derive(Clone)]
 struct Ended {
     id: String,
@@ -34,62 +35,61 @@ struct Ended {
     state: String,
     sequence: i64,
     occurred_at: String,
-    /// In the name of its file, if there is one.
+    /// The day in its file name, if any.
     day: String,
     unread: i64,
     max_drop: i64,
-    /// It has a record, or a refused row with a key.
+    /// Whether it has a record, or a rejected row with a key.
     has_rows: bool,
-    /// Its file came after a full file of a later day, whose time, limit and unread rows these are.
+    /// Whether its file arrived after a full file of a later day. The time, limit and unread rows are then those of that later
+    /// file.
     is_late: bool,
 }
 
 impl Ended {
-    /// Whether so many may not vanish unless somebody says so.
+    /// Whether too many keys vanished to delete them without an operator's approval.
     fn is_too_many(&self, vanished: i64, known: i64) -> bool {
         let few = self.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
         !few && i128::from(vanished) * 1_000_000 > i128::from(self.max_drop) * i128::from(known)
     }
 
-    /// The load that a key must have come with to vanish, and no full file may have had it since; empty for any key.
+    /// For a late file, returns its load id: only keys that it introduced, and that no full file has contained since, can vanish.
+    /// Empty if any key can vanish.
     fn only_of(&self) -> Arg {
         Arg::from(if self.is_late { self.id.as_str() } else { "" })
     }
 }
 
-/// Takes every ended or released load of an object to its end, but one that goes on in the `next`. False if cancelled before.
-pub async fn finish(hand_over: &mut Ingestor, object: &str, next: Option<&Load>) -> Result<bool, Error> {
-    let mut loads = ended(hand_over, object).await?;
+/// Finalizes every ended or released load of an object, except one that continues in `next`. Returns `false` if cancelled first.
+pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) -> Result<bool, Error> {
+    let mut loads = ended(ingestor, object).await?;
     loads.retain(|load| !next.is_some_and(|next| parts::goes_on(load, next)));
     for load in loads {
-        let deleting = if load.state == "ended" {
-            decide(hand_over, object, &load).await?
-        } else {
-            released(hand_over, object, load).await?
-        };
+        let deleting =
+            if load.state == "ended" { decide(ingestor, object, &load).await? } else { released(ingestor, object, load).await? };
         if let Some(load) = deleting
-            && !delete(hand_over, object, &load).await?
+            && !delete(ingestor, object, &load).await?
         {
             return Ok(false);
         }
     }
-    let system = hand_over.spec.slug.clone();
-    gone::sweep(&hand_over.shared.store, system.as_str()).await?;
-    record::loads_held(&system, held::count(&hand_over.shared.store, system.as_str()).await?);
+    let system = ingestor.spec.slug.clone();
+    gone::sweep(&ingestor.shared.store, system.as_str()).await?;
+    record::loads_held(&system, held::count(&ingestor.shared.store, system.as_str()).await?);
     Ok(true)
 }
 
-/// Makes the deletions that are decided, unless a load waits to know what follows it: the source may take long to answer, and they
-/// do not need it. Whether anything is left to [`finish`].
-pub async fn is_left(hand_over: &mut Ingestor, object: &str) -> Result<bool, Error> {
-    let waits = ended(hand_over, object).await?.iter().any(|load| load.state == "ended");
-    Ok(waits || !finish(hand_over, object, None).await?)
+/// Makes the deletions that are already decided, unless a load has to wait for the next batch. They do not depend on the source,
+/// which may be slow to respond. Returns whether anything is left to finalize.
+pub async fn is_left(ingestor: &mut Ingestor, object: &str) -> Result<bool, Error> {
+    let waits = ended(ingestor, object).await?.iter().any(|load| load.state == "ended");
+    Ok(waits || !finish(ingestor, object, None).await?)
 }
 
-async fn ended(hand_over: &Ingestor, object: &str) -> Result<Vec<Ended>, Error> {
+async fn ended(ingestor: &Ingestor, object: &str) -> Result<Vec<Ended>, Error> {
     let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day, refused, oldest \
                FROM full_load WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
-    let rows = hand_over.shared.store.read(sql, &[hand_over.spec.slug.as_str().into(), object.into()]).await?;
+    let rows = ingestor.shared.store.read(sql, &[ingestor.spec.slug.as_str().into(), object.into()]).await?;
     let load = |row: &store::Row| Ended {
         id: row.text(0),
         keys: row.text(1),
@@ -107,66 +107,66 @@ async fn ended(hand_over: &Ingestor, object: &str) -> Result<Vec<Ended>, Error> 
     Ok(rows.iter().map(load).collect())
 }
 
-/// Compares a load with what was known. Gives it back when its deletions may be made.
-async fn decide(hand_over: &mut Ingestor, object: &str, load: &Ended) -> Result<Option<Ended>, Error> {
-    let Some(load) = lists::whole(hand_over, object, load).await? else { return Ok(None) };
+/// Compares a load with the known keys. Returns the load if its deletions may be made.
+async fn decide(ingestor: &mut Ingestor, object: &str, load: &Ended) -> Result<Option<Ended>, Error> {
+    let Some(load) = lists::whole(ingestor, object, load).await? else { return Ok(None) };
     let is_undated = load.sequence == i64::MIN;
     let (sequence, occurred_at) = match load.sequence {
         i64::MIN => {
-            let time = time_without_rows(&load.day, newest_key(hand_over, &load).await?, clock::millis());
+            let time = time_without_rows(&load.day, newest_key(ingestor, &load).await?, clock::millis());
             (time, clock::rfc3339_of(time))
         }
         known => (known, load.occurred_at.clone()),
     };
     let mut load = Ended { sequence, occurred_at, ..load };
-    load.unread = load.unread.max(parts::unread(hand_over, &load).await?);
-    if !ahead::tell(hand_over, object, &load).await? {
+    load.unread = load.unread.max(parts::unread(ingestor, &load).await?);
+    if !ahead::tell(ingestor, object, &load).await? {
         return Ok(None);
     }
-    let [known, vanished, _] = count(hand_over, &load).await?;
+    let [known, vanished, _] = count(ingestor, &load).await?;
     let too_many = load.is_too_many(vanished, known);
-    // It has rows and no time: nobody knows which keys are newer than it.
-    let is_refused = is_undated && (load.has_rows || vanished < known);
-    let state = match (vanished, too_many || is_refused || load.unread > 0) {
+    // The load has rows but no time, so it is unknown which keys are newer than it.
+    let is_unusable = is_undated && (load.has_rows || vanished < known);
+    let state = match (vanished, too_many || is_unusable || load.unread > 0) {
         (0, _) => "done",
         (_, true) => "held",
         (_, false) => "deleting",
     };
     if state == "held" {
-        let halt = Batch { bad: vec![alert(object, &load, (known, vanished), is_refused)], ..Batch::default() };
-        if !hand_over.ingest_batch(&halt, None).await? {
+        let alert_batch = Batch { bad: vec![alert(object, &load, (known, vanished), is_unusable)], ..Batch::default() };
+        if !ingestor.ingest_batch(&alert_batch, None).await? {
             return Ok(None);
         }
-        tracing::warn!(system = %hand_over.spec.slug, object, code = %LOAD_HELD, rows = vanished, "a full load is held");
+        tracing::warn!(system = %ingestor.spec.slug, object, code = %LOAD_HELD, rows = vanished, "a full load is held");
     }
-    settle(hand_over, object, &load, state, (known, vanished)).await?;
+    settle(ingestor, object, &load, state, (known, vanished)).await?;
     Ok((state == "deleting").then_some(load))
 }
 
-/// The time of a file that has none of its own: the day in its name, but later than the `newest` key, which it does not have either.
-/// The clock alone would make it newer than the files that wait behind it.
+/// Returns the time of a file without dated rows: the day in its name, but after the `newest` key, which it also lacks. The
+/// current time would make it newer than the files queued after it.
 fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
     let day = day.get(..4).zip(day.get(4..6)).and_then(|(year, month)| {
-        let of_month = day.get(6..8).unwrap_or("01");
-        clock::beginning_of(&format!("{year}-{month}-{of_month}"))
+        let day_of_month = day.get(6..8).unwrap_or("01");
+        clock::beginning_of(&format!("{year}-{month}-{day_of_month}"))
     });
     day.map_or(now, |day| day.max(newest.saturating_add(1)).min(now))
 }
 
-async fn newest_key(hand_over: &Ingestor, load: &Ended) -> Result<i64, Error> {
+async fn newest_key(ingestor: &Ingestor, load: &Ended) -> Result<i64, Error> {
     let sql = "SELECT MAX(id), MAX(sequence) \
                FROM (SELECT id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
-    let args: [Arg; 2] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into()];
-    let (mut slices, mut newest) = (Slices::new(&hand_over.shared.store, sql, &args), None);
+    let args: [Arg; 2] = [ingestor.spec.slug.as_str().into(), load.keys.as_str().into()];
+    let (mut slices, mut newest) = (Slices::new(&ingestor.shared.store, sql, &args), None);
     while let Some(row) = slices.read().await? {
         newest = newest.max(Some(row.int(1)));
     }
     Ok(newest.unwrap_or_default())
 }
 
-/// Keys before the load; those of them that neither it nor another part had and that are older than it; and how many of these only a
-/// late file has had.
-async fn count(hand_over: &Ingestor, load: &Ended) -> Result<[i64; 3], Error> {
+/// Counts the keys known before the load, the vanished ones (older than the load and in none of its parts), and the vanished ones
+/// that only a late file contained.
+async fn count(ingestor: &Ingestor, load: &Ended) -> Result<[i64; 3], Error> {
     let vanished = format!(
         "(first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHERS}) \
          AND ($5 = '' OR (first_load = $5 AND load_id = ''))"
@@ -178,30 +178,30 @@ async fn count(hand_over: &Ingestor, load: &Ended) -> Result<[i64; 3], Error> {
          ORDER BY id LIMIT $7) AS slice"
     );
     let args = [
-        hand_over.spec.slug.as_str().into(),
+        ingestor.spec.slug.as_str().into(),
         load.keys.as_str().into(),
         load.id.as_str().into(),
         load.sequence.into(),
         load.only_of(),
     ];
-    let (mut slices, mut counts) = (Slices::new(&hand_over.shared.store, &sql, &args), [0; 3]);
+    let (mut slices, mut counts) = (Slices::new(&ingestor.shared.store, &sql, &args), [0; 3]);
     while let Some(row) = slices.read().await? {
         counts.iter_mut().zip(1..).for_each(|(count, column)| *count += row.int(column));
     }
     Ok(counts)
 }
 
-/// Stores the decision; older loads of the same keys that are still held have lost their meaning, and so have those of the other
-/// objects of its list.
+/// Stores the decision. It supersedes older held loads of the same keys, and the loads of the other objects in the same deletion
+/// scan.
 async fn settle(
-    hand_over: &Ingestor,
+    ingestor: &Ingestor,
     object: &str,
     load: &Ended,
     state: &str,
     (known, vanished): (i64, i64),
 ) -> Result<(), Error> {
-    let system = hand_over.spec.slug.as_str();
-    let mut tx = hand_over.shared.store.begin().await?;
+    let system = ingestor.spec.slug.as_str();
+    let mut tx = ingestor.shared.store.begin().await?;
     let args: [Arg; 9] = [
         system.into(),
         object.into(),
@@ -230,17 +230,17 @@ async fn settle(
     tx.commit().await
 }
 
-fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: bool) -> BadRow {
-    let why = match load.unread {
-        0 if is_refused => ", and no row could be mapped, or all are dated more than a year ahead".to_owned(),
+fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_unusable: bool) -> BadRow {
+    let cause = match load.unread {
+        0 if is_unusable => ", and no row could be mapped, or all are dated more than a year ahead".to_owned(),
         0 => String::new(),
         unread => format!(", and {unread} rows could not be read, or have a missing or damaged key"),
     };
-    let what = if load.is_late { "came with this late file and are not in a later full file" } else { "vanished" };
-    let fault = Fault::new(LOAD_HELD, format!("the full load is held: {vanished} of {known} keys {what}{why}"))
+    let outcome = if load.is_late { "came with this late file and are not in a later full file" } else { "vanished" };
+    let fault = Fault::new(LOAD_HELD, format!("the full load is held: {vanished} of {known} keys {outcome}{cause}"))
         .in_file(load.file.as_str())
-        .expected(format!("at most {} % vanished, and every row readable", load.max_drop as f64 / 10_000.0))
-        .hint(format!("nothing was deleted; see `civilhub adapter load list`, then `release` or `drop` {}", load.id));
+        .expected(format!("at most {} % of the keys vanished, and every row readable", load.max_drop as f64 / 10_000.0))
+        .hint(format!("nothing was deleted. Run `civilhub adapter load list`, then `release` or `drop` {}", load.id));
     let origin = format!("{}#load", load.id);
     BadRow { object: object.to_owned(), origin, faults: vec![fault], raw: String::new() }
 }
@@ -249,14 +249,14 @@ fn alert(object: &str, load: &Ended, (known, vanished): (i64, i64), is_refused: 
 mod tests {
     use super::*;
 
-    /// Its release deleted the keys of later deltas, and what later files changed was old news.
+    /// With the current time, releasing it would delete the keys of later deltas and make later files stale.
     #[test]
-    fn an_empty_file_is_of_the_day_in_its_name() {
+    fn empty_file_is_dated_by_the_day_in_its_name() {
         let [july, august, second, now] =
             ["2017-07-01", "2017-08-01", "2017-08-02", "2017-10-01"].map(|day| clock::beginning_of(day).unwrap());
         assert_eq!(time_without_rows("20170802", july, now), second);
         assert_eq!(time_without_rows("201708", july, now), august);
-        assert_eq!(time_without_rows("20170801", second, now), second + 1, "no known key escapes it");
+        assert_eq!(time_without_rows("20170801", second, now), second + 1, "the file is newer than every known key");
         assert_eq!(time_without_rows("20170801", i64::MAX, now), now);
         assert_eq!(["", "20170860"].map(|day| time_without_rows(day, july, now)), [now, now]);
     }

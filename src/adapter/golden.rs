@@ -103,7 +103,7 @@ fn run_case(spec: &AdapterSpec, file: &str, stem: &str, rows_of: &SampleDecoder<
     let (lower, case) = stem.split_once('.').unwrap_or((stem, ""));
     let Some(object) = spec.objects.iter().find(|object| object.name.to_lowercase() == lower) else {
         let known: Vec<String> = spec.objects.iter().map(|object| object.name.to_lowercase()).collect();
-        let fault = Fault::new(GOLDEN_UNREADABLE, format!("the sample belongs to no object `{lower}`")).in_file(file);
+        let fault = Fault::new(GOLDEN_UNREADABLE, format!("the sample is named after an unknown object `{lower}`")).in_file(file);
         return failed(spec, stem, file, vec![fault.expected(format!("a name beginning with one of {}", known.join(", ")))]);
     };
     let sample = spec.dir.join("samples").join(file);
@@ -144,9 +144,9 @@ fn lines(spec: &AdapterSpec, object: &ObjectSpec, rows: Vec<Row>, bad: Vec<BadRo
         numbered.push(((row.file, row.number), lines));
     }
     for bad in bad {
-        let place = bad.faults.first().map(|fault| fault.place.clone()).unwrap_or_default();
-        let row = place.row.unwrap_or(u64::MAX);
-        numbered.push(((place.file.unwrap_or_default(), row), bad.faults.iter().map(fault_line).collect()));
+        let location = bad.faults.first().map(|fault| fault.place.clone()).unwrap_or_default();
+        let row = location.row.unwrap_or(u64::MAX);
+        numbered.push(((location.file.unwrap_or_default(), row), bad.faults.iter().map(fault_line).collect()));
     }
     // The sort is stable, so rows without a number keep their reading order. Archive members are sorted by name.
     numbered.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -154,15 +154,15 @@ fn lines(spec: &AdapterSpec, object: &ObjectSpec, rows: Vec<Row>, bad: Vec<BadRo
 }
 
 fn fault_line(fault: &Fault) -> Json {
-    let whole = serde_json::to_value(fault).unwrap_or_default();
+    let serialized = serde_json::to_value(fault).unwrap_or_default();
     let parts: Map<String, Json> =
-        FAULT_PARTS.iter().filter_map(|part| whole.get(*part).map(|value| ((*part).to_owned(), value.clone()))).collect();
+        FAULT_PARTS.iter().filter_map(|part| serialized.get(*part).map(|value| ((*part).to_owned(), value.clone()))).collect();
     Json::Object([("fault".to_owned(), Json::Object(parts))].into_iter().collect())
 }
 
 fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json], accept: bool) -> CaseOutcome {
     let unreadable =
-        |what: String| CaseOutcome::Failed(vec![Fault::new(GOLDEN_UNREADABLE, what).in_file(file.display().to_string())]);
+        |message: String| CaseOutcome::Failed(vec![Fault::new(GOLDEN_UNREADABLE, message).in_file(file.display().to_string())]);
     let old = base::text_file::read(file);
     let differences = match &old {
         Ok(text) => match differences(spec, object, text, actual) {
@@ -171,7 +171,7 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
             Err(line) => return unreadable(format!("line {line} is not JSON")),
         },
         Err(_) if accept => vec![Difference { line: 0, expected: None, actual: None }],
-        Err(error) => return unreadable(format!("the expected file could not be read: {error}; `--accept` writes it")),
+        Err(error) => return unreadable(format!("the expected file could not be read: {error} (`--accept` creates it)")),
     };
     if differences.is_empty() || old.is_ok_and(|text| matches_without_xml_path_errors(spec, object, &text, actual)) {
         return CaseOutcome::Same;
@@ -189,21 +189,21 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
 /// Returns whether the output matches once [`xml::PATH`] errors at row 1 are ignored. Expected files from released versions
 /// have no line for an XML document that contains a different list in place of its rows.
 fn matches_without_xml_path_errors(spec: &AdapterSpec, object: &ObjectSpec, text: &str, actual: &[Json]) -> bool {
-    let told = fault_line(&Fault::new(xml::PATH, "").at_row(1));
-    let rest: Vec<Json> = actual.iter().filter(|line| **line != told).cloned().collect();
+    let path_error = fault_line(&Fault::new(xml::PATH, "").at_row(1));
+    let rest: Vec<Json> = actual.iter().filter(|line| **line != path_error).cloned().collect();
     differences(spec, object, text, &rest).is_ok_and(|found| found.is_empty())
 }
 
 /// Returns the lines that differ. The error is the number of an expected line that is not JSON.
 fn differences(spec: &AdapterSpec, object: &ObjectSpec, text: &str, actual: &[Json]) -> Result<Vec<Difference>, usize> {
     let mut expected = Vec::new();
-    for (place, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-        expected.push((place + 1, serde_json::from_str::<Json>(line).map_err(|_| place + 1)?));
+    for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
+        expected.push((index + 1, serde_json::from_str::<Json>(line).map_err(|_| index + 1)?));
     }
     let context = MapContext { system: spec.slug.to_string(), datasets: object.datasets.clone(), ..MapContext::default() };
     let mut differences = Vec::new();
-    for place in 0..expected.len().max(actual.len()) {
-        let (expected, actual) = (expected.get(place), actual.get(place));
+    for index in 0..expected.len().max(actual.len()) {
+        let (expected, actual) = (expected.get(index), actual.get(index));
         let same = expected.zip(actual).is_some_and(|((_, expected), actual)| matches_line(expected, actual, &context));
         if !same {
             let line = expected.map_or_else(|| text.lines().count() + 1, |(line, _)| *line);
@@ -237,8 +237,8 @@ fn files(dir: &Path) -> Result<Vec<String>, Vec<Fault>> {
         .filter(|entry| entry.path().is_file())
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .collect();
-    let second = |name: &str| SIDECAR_EXTENSIONS.iter().any(|ending| name.to_lowercase().ends_with(&format!(".{ending}")));
-    names.retain(|name| !name.starts_with('.') && !name.eq_ignore_ascii_case("README.md") && !second(name));
+    let is_sidecar = |name: &str| SIDECAR_EXTENSIONS.iter().any(|ending| name.to_lowercase().ends_with(&format!(".{ending}")));
+    names.retain(|name| !name.starts_with('.') && !name.eq_ignore_ascii_case("README.md") && !is_sidecar(name));
     names.sort();
     Ok(names)
 }
@@ -271,8 +271,8 @@ mod tests {
     /// A decoder of JSON lines.
     fn ndjson(_: &AdapterSpec, object: &ObjectSpec, sample: &Path) -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
         let (mut rows, mut bad) = (vec![], vec![]);
-        for (place, line) in fs::read_to_string(sample).unwrap().lines().enumerate() {
-            let number = place as u64 + 1;
+        for (index, line) in fs::read_to_string(sample).unwrap().lines().enumerate() {
+            let number = index as u64 + 1;
             match serde_json::from_str(line) {
                 Ok(data) => rows.push(Row {
                     object: object.name.clone(),
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_that_agrees() {
+    fn matching_expected_file_passes() {
         let spelled_out = GOOD.replace("\"op\"", "\"sequence\":1499043600000,\"quality\":[],\"op\"");
         for good in [GOOD, &spelled_out] {
             let expected = format!("{good}\n{FAULT}\n{{\"fault\":{{\"code\":\"CH-3030\"}}}}\n");
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn differences_are_told_line_by_line() {
+    fn differences_are_reported_per_line() {
         let expected = format!("{}\n{FAULT}\n", GOOD.replace("李明", "李四"));
         let CaseOutcome::Differs(found) = outcome(&[("ry.a.ndjson", SAMPLE), ("ry.a.expected.ndjson", &expected)], false) else {
             panic!()
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn accept_writes_what_came_and_then_it_is_the_same() {
+    fn accept_overwrites_the_expected_file() {
         let (_root, dir) = adapter(&[("ry.a.ndjson", SAMPLE), ("ry.b.ndjson", ""), ("ry.b.expected.ndjson", "not json")]);
         assert!(run_golden(&dir, &ndjson, false).unwrap().iter().all(|result| matches!(result.outcome, CaseOutcome::Failed(_))));
         assert!(run_golden(&dir, &ndjson, true).unwrap().iter().all(|result| result.outcome == CaseOutcome::Accepted));
@@ -350,9 +350,9 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_that_gives_only_faults_is_told_from_a_mixed_and_an_empty_one() {
-        let refused = SAMPLE.replace("220105", "999999");
-        let (_root, dir) = adapter(&[("ry.a.ndjson", SAMPLE), ("ry.b.ndjson", ""), ("ry.c.ndjson", &refused)]);
+    fn only_faults_is_false_for_mixed_and_empty_samples() {
+        let rejected = SAMPLE.replace("220105", "999999");
+        let (_root, dir) = adapter(&[("ry.a.ndjson", SAMPLE), ("ry.b.ndjson", ""), ("ry.c.ndjson", &rejected)]);
         let results = run_golden(&dir, &ndjson, true).unwrap();
         assert_eq!(results.iter().map(|result| result.only_faults).collect::<Vec<_>>(), [false, false, true]);
     }
@@ -364,9 +364,9 @@ mod tests {
         }
     }
 
-    /// It showed the beginning of the day, where the hub publishes the number of the file.
+    /// The sample must show the time that the hub publishes, which includes the file's number.
     #[test]
-    fn a_sample_under_a_name_that_counts_is_dated_as_that_file() {
+    fn sample_named_like_a_counted_file_gets_its_counter_time() {
         let (_root, dir) = adapter(&[]);
         let counter = "[counter]\nnames = [\"ry_{day}_{number}.csv\"]\nfrom = \"2017-07-03\"\n";
         fs::write(dir.join("adapter.toml"), format!("{TOML}{counter}")).unwrap();
@@ -390,14 +390,14 @@ mod tests {
     }
 
     #[test]
-    fn an_expected_file_need_not_tell_of_a_list_of_another_name() {
+    fn expected_file_may_omit_the_renamed_list_error() {
         let (_root, dir) = adapter(&[("ry.a.xml", ""), ("ry.a.expected.ndjson", "")]);
         for (code, passes) in [(xml::PATH, true), (xml::SYNTAX, false)] {
-            let refuse = |_: &AdapterSpec, _: &ObjectSpec, _: &Path| -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
+            let reject = |_: &AdapterSpec, _: &ObjectSpec, _: &Path| -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
                 let faults = vec![Fault::new(code, "x").at_row(1)];
                 Ok((Vec::new(), vec![BadRow { object: "RY".into(), origin: String::new(), faults, raw: String::new() }]))
             };
-            assert_eq!(run_golden(&dir, &refuse, false).unwrap()[0].passed(), passes);
+            assert_eq!(run_golden(&dir, &reject, false).unwrap()[0].passed(), passes);
         }
     }
 }

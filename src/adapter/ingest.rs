@@ -88,7 +88,7 @@ struct MappedBatch {
     messages: Vec<Ordered>,
     rounds: Rounds,
     letters: Vec<DeadLetter>,
-    /// The row indexes of the first entries of `letters`, which are the rows that the mapping script rejected.
+    /// The row indexes of the first entries of `dead_letters`, which are the rows that the mapping script rejected.
     refused: Vec<usize>,
     /// Keys of a full load or a delta.
     notes: book::Notes,
@@ -97,12 +97,12 @@ struct MappedBatch {
 impl MappedBatch {
     /// Adds an event, serializes it at once and drops its record. A JSON tree takes several times the memory of its bytes,
     /// and the next record can reuse the freed memory while it is still in the CPU cache.
-    fn add(&mut self, place: Place, mut event: Event) {
+    fn add(&mut self, position: Place, mut event: Event) {
         self.trace.stamp(&mut event);
         self.messages.push(to_ordered_message(&event, &mut self.rounds));
         event.data.record = Value::Null;
         self.events.push(event);
-        self.places.push(place);
+        self.places.push(position);
     }
 
     /// Assigns ordering keys to the events and dead letters in row order, and returns the keys of the events.
@@ -111,11 +111,11 @@ impl MappedBatch {
     /// may receive the other version before or after the dead letter is stored.
     fn assign_order_keys(&mut self) -> Vec<i64> {
         let first = store::dead::next_ordinal();
-        let turn = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
-        for (letter, row) in self.letters.iter_mut().zip(&self.refused) {
-            letter.place = Some(turn(*row));
+        let order_key = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
+        for (dead_letter, row) in self.letters.iter_mut().zip(&self.refused) {
+            dead_letter.place = Some(order_key(*row));
         }
-        self.places.iter().map(|(row, _)| turn(*row)).collect()
+        self.places.iter().map(|(row, _)| order_key(*row)).collect()
     }
 
     fn records(&self) -> Vec<(Place, &Event)> {
@@ -196,17 +196,17 @@ impl Ingestor {
         let (spec, hash, store, now) = (Arc::clone(&self.spec), self.hash.clone(), self.shared.store.clone(), clock::now());
         let read = Read { spec: &spec, hash: &hash, batch, now };
         let step = || StageSpan::new(Stage::Map).system(&spec.slug).records(batch.rows.len());
-        read.lifted(&store, |lifts| step().scope(|| self.map(batch, now, lifts)), MappedBatch::records).await
+        read.lifted(&store, |overrides| step().scope(|| self.map(batch, now, overrides)), MappedBatch::records).await
     }
 
-    fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> MappedBatch {
+    fn map(&mut self, batch: &Batch, now: OffsetDateTime, overrides: &Lifts) -> MappedBatch {
         let bookdate = clock::iso_date(now.date());
         let rounds = Rounds::on(self.shared.bus.as_ref(), batch.rows.len());
         let mut mapped = MappedBatch { bookdate: bookdate.clone(), rounds, ..MappedBatch::default() };
         self.runtime.set_clock(now);
         let mut name = FileNameCache::default();
         for (number, row) in batch.rows.iter().enumerate() {
-            let outputs = lifts.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row);
+            let outputs = overrides.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row);
             if batch.load.is_some() {
                 let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
                 match &outputs {
@@ -215,10 +215,10 @@ impl Ingestor {
                 }
             }
             match outputs {
-                Ok((outputs, before)) => {
+                Ok((outputs, original_ids)) => {
                     for output in outputs {
                         let (index, mut event) = (output.index, self.maker.make(output, row, &bookdate));
-                        if let Some(id) = before.id(index) {
+                        if let Some(id) = original_ids.id(index) {
                             event.occurrence = self.maker.occurrence(id, row, index);
                         }
                         mapped.add((number, index), event);
@@ -240,8 +240,8 @@ impl Ingestor {
         let bad = BadRow { object: row.object.clone(), origin: row.origin.clone(), faults, raw: String::new() };
         let body = match self.spec.object(&row.object) {
             Some(object) if self.spec.kind != SourceKind::File => {
-                let then = object.mapper.reads_clock().then(|| clock::millis_of(now));
-                row_dead_letters::dead_letter_body(row, object.mapper.used_header_values(row), then)
+                let mapped_at = object.mapper.reads_clock().then(|| clock::millis_of(now));
+                row_dead_letters::dead_letter_body(row, object.mapper.used_header_values(row), mapped_at)
             }
             _ => row.data.to_string().into_bytes(),
         };
@@ -251,15 +251,15 @@ impl Ingestor {
     /// Builds the dead letter for a row that could not be decoded. Its id is derived from the row's origin, so reading the
     /// row again creates no duplicate.
     pub(super) fn decode_dead_letter(&self, bad: &BadRow, bookdate: &str) -> DeadLetter {
-        let place = row_dead_letters::dead_letter_id(&self.spec.slug, &bad.object, &bad.origin);
+        let id = row_dead_letters::dead_letter_id(&self.spec.slug, &bad.object, &bad.origin);
         DeadLetter {
-            id: place.clone(),
+            id: id.clone(),
             state: State::Rejected,
             stage: "decode".to_owned(),
             subscription: String::new(),
-            partition_key: place.clone(),
-            event_id: place.clone(),
-            occurrence: place,
+            partition_key: id.clone(),
+            event_id: id.clone(),
+            occurrence: id,
             system: self.spec.slug.as_str().to_owned(),
             bookdate: bookdate.to_owned(),
             dataset: bad.object.clone(),

@@ -79,9 +79,9 @@ impl PushIntake {
     pub async fn start(specs: &[Arc<AdapterSpec>], shared: &AdapterContext, tasks: &mut JoinSet<()>) -> Result<Self, Error> {
         let mut systems = BTreeMap::new();
         for spec in specs {
-            let hand_over = Ingestor::new(Arc::clone(spec), "push", shared.clone()).await?;
+            let ingestor = Ingestor::new(Arc::clone(spec), "push", shared.clone()).await?;
             let (sender, receiver) = mpsc::channel(MAX_GROUP_SIZE);
-            tasks.spawn(serve(hand_over, receiver));
+            tasks.spawn(serve(ingestor, receiver));
             systems.insert(spec.slug.clone(), sender);
         }
         Ok(Self { systems, orders: shared.orders.clone() })
@@ -91,61 +91,64 @@ impl PushIntake {
 #[async_trait]
 impl Intake for PushIntake {
     async fn accept(&self, system: &System, batch: Batch) -> Result<Accepted, IntakeError> {
-        let unavailable = |text: &str| IntakeError::Unavailable(Fault::new(NOT_TAKEN, text).hint("send it again after a pause"));
+        let unavailable = |text: &str| IntakeError::Unavailable(Fault::new(NOT_TAKEN, text).hint("retry later"));
         if self.orders.is_paused(PauseTarget::Adapter, system.as_str()) {
             return Err(unavailable("the system is paused"));
         }
-        let Some(queue) = self.systems.get(system) else { return Err(unavailable("the system is not served here")) };
+        let Some(queue) = self.systems.get(system) else { return Err(unavailable("this process does not serve the system")) };
         let rows = batch.rows.len();
-        let (answer, answered) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let batch = Arc::new(Mutex::new(batch));
-        queue.send(QueuedPush { batch: Arc::downgrade(&batch), answer }).await.map_err(|_| unavailable("the hub is stopping"))?;
-        match answered.await {
+        queue
+            .send(QueuedPush { batch: Arc::downgrade(&batch), answer: reply })
+            .await
+            .map_err(|_| unavailable("the hub is stopping"))?;
+        match response.await {
             Ok(Ok(())) => Ok(Accepted { rows }),
             Ok(Err(reason)) => Err(unavailable(&reason)),
-            Err(_) => Err(unavailable("taking the delivery ended early")),
+            Err(_) => Err(unavailable("processing of the push was interrupted")),
         }
     }
 }
 
-async fn serve(mut hand_over: Ingestor, mut queue: mpsc::Receiver<QueuedPush>) {
+async fn serve(mut ingestor: Ingestor, mut queue: mpsc::Receiver<QueuedPush>) {
     let mut queued = Vec::new();
     while queue.recv_many(&mut queued, MAX_GROUP_SIZE).await > 0 {
         let waiting: Vec<PendingPush> = queued.drain(..).filter_map(QueuedPush::take).collect();
         if !waiting.is_empty() {
-            take(&mut hand_over, waiting).await;
+            take(&mut ingestor, waiting).await;
         }
     }
 }
 
 /// Ingests the requests as one batch and responds to each. If one of them may have caused a failure, retries them separately.
-async fn take(hand_over: &mut Ingestor, mut waiting: Vec<PendingPush>) {
-    let sizes: Vec<usize> = waiting.iter().map(|one| one.batch.rows.len()).collect();
-    let rows = waiting.iter_mut().flat_map(|one| one.batch.rows.drain(..)).collect();
-    let bad = waiting.iter().flat_map(|one| one.batch.bad.iter().cloned()).collect();
-    let mut together = Batch { rows, bad, ..Batch::default() };
-    match try_ingest(hand_over, &together).await {
+async fn take(ingestor: &mut Ingestor, mut waiting: Vec<PendingPush>) {
+    let sizes: Vec<usize> = waiting.iter().map(|push| push.batch.rows.len()).collect();
+    let rows = waiting.iter_mut().flat_map(|push| push.batch.rows.drain(..)).collect();
+    let bad = waiting.iter().flat_map(|push| push.batch.bad.iter().cloned()).collect();
+    let mut group = Batch { rows, bad, ..Batch::default() };
+    match try_ingest(ingestor, &group).await {
         Err(PushFailure { of_one: true, .. }) if waiting.len() > 1 => {
-            for (one, size) in waiting.into_iter().zip(sizes) {
-                let alone = Batch { rows: together.rows.drain(..size).collect(), bad: one.batch.bad.clone(), ..Batch::default() };
-                answer(one, &try_ingest(hand_over, &alone).await);
+            for (push, size) in waiting.into_iter().zip(sizes) {
+                let single = Batch { rows: group.rows.drain(..size).collect(), bad: push.batch.bad.clone(), ..Batch::default() };
+                answer(push, &try_ingest(ingestor, &single).await);
             }
         }
-        done => waiting.into_iter().for_each(|one| answer(one, &done)),
+        result => waiting.into_iter().for_each(|push| answer(push, &result)),
     }
 }
 
 /// Sends the result to a waiting request. A sender that has disconnected will retry, and the retry is deduplicated.
-fn answer(waiting: PendingPush, done: &Result<(), PushFailure>) {
-    let _ = waiting.answer.send(done.as_ref().copied().map_err(|not| not.reason.clone()));
+fn answer(waiting: PendingPush, result: &Result<(), PushFailure>) {
+    let _ = waiting.answer.send(result.as_ref().copied().map_err(|failure| failure.reason.clone()));
 }
 
-async fn try_ingest(hand_over: &mut Ingestor, batch: &Batch) -> Result<(), PushFailure> {
-    let not = |reason: &str, of_one| Err(PushFailure { reason: reason.to_owned(), of_one });
-    match AssertUnwindSafe(hand_over.ingest_batch(batch, None)).catch_unwind().await {
+async fn try_ingest(ingestor: &mut Ingestor, batch: &Batch) -> Result<(), PushFailure> {
+    let fail = |reason: &str, retry_separately| Err(PushFailure { reason: reason.to_owned(), of_one: retry_separately });
+    match AssertUnwindSafe(ingestor.ingest_batch(batch, None)).catch_unwind().await {
         Ok(Ok(true)) => Ok(()),
-        Ok(Ok(false)) => not("the hub is stopping", false),
-        Ok(Err(error)) => not(&error.to_string(), !matches!(error, Error::Unreachable(_))),
-        Err(_) => not("taking the delivery ended early", true),
+        Ok(Ok(false)) => fail("the hub is stopping", false),
+        Ok(Err(error)) => fail(&error.to_string(), !matches!(error, Error::Unreachable(_))),
+        Err(_) => fail("processing of the push was interrupted", true),
     }
 }

@@ -1,9 +1,11 @@
-//! Records that are newer than the last word of their object, although their time is older.
+//! Raises the sequence of records that are newer than their object's latest version although their time is older.
 //!
-//! Router, lake and partners go by the sequence, so such a record gets the one that it needs. Its time stays as it is.
+//! The router, the lake and partners order by sequence, so such a record gets the sequence that it needs. Its time is unchanged.
+//! There are two cases:
 //!
-//! - One that has its time from the hub's clock says what holds now. The last word was read while that clock was ahead.
-//! - One in a full file whose key an earlier full file did not have is [back](crate::load::back), with its old time.
+//! - The record takes its time from the hub's clock and describes the current state, and the latest version was read while that
+//!   clock was ahead.
+//! - The record is in a full file and has reappeared with its old time, after an earlier full file lacked its key.
 
 use std::collections::BTreeSet;
 
@@ -25,36 +27,36 @@ use base::{
 use map::{MapRuntime, Mapped, Row};
 use store::{Arg, Error, Store};
 
-/// A row of an object that the adapter does not know.
+/// A row belongs to an object that the adapter does not have.
 const NO_PROGRAM: Code = Code::new(3040);
 
-/// So far lifts may have taken a word beyond the beginning of its day, a millisecond each.
+/// How far overrides may have moved a version past the start of its day, at one millisecond each.
 const LIFTED_MS: i64 = 60_000;
 
-/// The place of a row in its batch, and of an output among those of the row.
+/// The index of a row in its batch, and of an output among that row's outputs.
 pub(crate) type Place = (usize, usize);
 
-/// The last word of an object.
+/// The latest version of an object.
 struct Last {
     sequence: i64,
     is_deletion: bool,
 }
 
-/// A batch that has been read.
+/// A batch to map, with its adapter and clock.
 pub(crate) struct Read<'a> {
     pub spec: &'a AdapterSpec,
     pub hash: &'a KeyedHash,
     pub batch: &'a Batch,
-    /// What the clock of its programs said.
+    /// The time that its mapping scripts see.
     pub now: OffsetDateTime,
 }
 
-/// The sequences that records get in place of their own; nearly always none.
+/// The sequences that replace the records' own. Nearly always empty.
 #[derive(Default)]
 pub(crate) struct Lifts(FxHashMap<Place, i64>);
 
-/// The ids that the lifted outputs of a row had before. Occurrences are derived from these: they are the same after a crash, whatever
-/// the router has heard since.
+/// The ids that a row's outputs had before their sequences were overridden. Occurrences are derived from these, so that they are
+/// the same after a crash, whatever the router has received since.
 #[derive(Default)]
 pub(crate) struct Before(Vec<(usize, EventId)>);
 
@@ -65,7 +67,7 @@ impl Before {
 }
 
 impl Lifts {
-    /// What its program makes of the row at place `number`, with the sequences that the outputs need.
+    /// Maps the row at index `number`, and applies the sequence overrides to its outputs.
     pub fn map(
         &self,
         spec: &AdapterSpec,
@@ -80,22 +82,22 @@ impl Lifts {
             return Err(vec![fault.hint("add it to adapter.toml")]);
         };
         let mut outputs = spec.apply_counter(name, row, mapper.run(runtime, row)?)?;
-        let mut before = Before::default();
+        let mut original_ids = Before::default();
         for output in &mut outputs {
             if let Some(sequence) = self.0.get(&(number, output.index)) {
-                before.0.push((output.index, maker.make(output.clone(), row, "").id));
+                original_ids.0.push((output.index, maker.make(output.clone(), row, "").id));
                 output.sequence = *sequence;
             }
         }
-        Ok((outputs, before))
+        Ok((outputs, original_ids))
     }
 }
 
 impl Read<'_> {
-    /// Maps the batch, a second time if any of its `records` needs another sequence.
+    /// Maps the batch, and maps it again if any of its `records` needs a sequence override.
     ///
     /// # Errors
-    /// The store failed, or a program does not compile. That is no fault of the rows, which stay with their source.
+    /// The database failed, or a mapping script does not compile. The rows are not rejected for that, and stay in their source.
     pub async fn lifted<T>(
         &self,
         store: &Store,
@@ -108,65 +110,68 @@ impl Read<'_> {
             return Err(Error::Unfit(Box::new(fault)));
         }
         let mapped = map(&Lifts::default());
-        let lifts = self.lifts(store, &records(&mapped)).await?;
-        Ok(if lifts.0.is_empty() { mapped } else { map(&lifts) })
+        let overrides = self.lifts(store, &records(&mapped)).await?;
+        Ok(if overrides.0.is_empty() { mapped } else { map(&overrides) })
     }
 
-    /// Holds the records of the batch against the last words of their objects, where any of them may need it.
+    /// Compares the records that may need an override with the latest versions of their objects.
     async fn lifts(&self, store: &Store, records: &[(Place, &Event)]) -> Result<Lifts, Error> {
         let deletions = back::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
         let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
-        // Most programs that read the clock do so only where a file has no day.
-        let lately = self.millis() - 2 * clock::DAY_MS;
-        let mut asked = Vec::new();
-        for (place, event) in records {
-            if (reads_clock && event.sequence > lately) || deletions.last().is_some_and(|newest| event.sequence <= *newest) {
-                asked.push((event.object_id(), *place, event.sequence));
+        // Most scripts that read the clock do so only for files without a day.
+        let recent = self.millis() - 2 * clock::DAY_MS;
+        let mut candidates = Vec::new();
+        for (position, event) in records {
+            if (reads_clock && event.sequence > recent) || deletions.last().is_some_and(|newest| event.sequence <= *newest) {
+                candidates.push((event.object_id(), *position, event.sequence));
             }
         }
-        if asked.is_empty() {
+        if candidates.is_empty() {
             return Ok(Lifts::default());
         }
-        let objects: BTreeSet<&str> = asked.iter().map(|(object, ..)| object.as_str()).collect();
-        let words = last_words(store, Arg::rows(&objects)).await?;
-        Ok(self.judge(&asked, &words, &deletions))
+        let objects: BTreeSet<&str> = candidates.iter().map(|(object, ..)| object.as_str()).collect();
+        let versions = last_words(store, Arg::rows(&objects)).await?;
+        Ok(self.judge(&candidates, &versions, &deletions))
     }
 
     fn millis(&self) -> i64 {
         self.now.unix_timestamp() * 1_000
     }
 
-    /// Whether a word is of the time since a file that is read again was read first: it is later by right.
+    /// Whether a version dates from after the first read of a file that is being reread. If so, it really is later.
     fn came_since(&self, sequence: i64) -> bool {
         self.batch.first_read.is_some_and(|first| first.at < sequence && sequence <= clock::millis())
     }
 
-    fn judge(&self, asked: &[(String, Place, i64)], words: &FxHashMap<String, Last>, deletions: &BTreeSet<i64>) -> Lifts {
-        // A file may have several versions of a key: of one moment the later holds, and may be a deletion.
+    fn judge(&self, candidates: &[(String, Place, i64)], versions: &FxHashMap<String, Last>, deletions: &BTreeSet<i64>) -> Lifts {
+        // A file may have several versions of a key. Of two with the same sequence the later wins, and it may be a deletion.
         let mut newest: FxHashMap<&str, (i64, Place)> = FxHashMap::default();
-        for (object, place, sequence) in asked {
-            let known = newest.entry(object.as_str()).or_insert((*sequence, *place));
-            *known = (*known).max((*sequence, *place));
+        for (object, position, sequence) in candidates {
+            let known = newest.entry(object.as_str()).or_insert((*sequence, *position));
+            *known = (*known).max((*sequence, *position));
         }
-        // No program says where a time comes from. One that is a day later on the next day is the clock's.
+        // Scripts do not declare where a time comes from. If it is a day later when mapped a day later, it comes from the clock.
         let mut tomorrow = MapRuntime::new(self.hash, self.now + Duration::DAY);
-        let mut lifts = Lifts::default();
-        for (object, place, sequence) in asked {
-            let Some(last) = words.get(object).filter(|last| last.sequence > *sequence) else { continue };
-            let is_missed = last.is_deletion && deletions.contains(&last.sequence);
+        let mut overrides = Lifts::default();
+        for (object, position, sequence) in candidates {
+            let Some(last) = versions.get(object).filter(|last| last.sequence > *sequence) else { continue };
+            let is_load_deletion = last.is_deletion && deletions.contains(&last.sequence);
             let is_ahead = was_ahead(last.sequence, *sequence, self.millis()) && !self.came_since(last.sequence);
-            if !is_missed && !is_ahead {
+            if !is_load_deletion && !is_ahead {
                 continue;
             }
-            let Some(output) = self.output(&mut tomorrow, *place) else { continue };
+            let Some(output) = self.output(&mut tomorrow, *position) else { continue };
             if is_ahead && output.sequence.checked_sub(*sequence) == Some(clock::DAY_MS) {
-                lifts.0.insert(*place, last.sequence.saturating_add(1));
-            } else if is_missed && newest.get(object.as_str()) == Some(&(*sequence, *place)) && self.may_be_back(&output) {
-                // Of two words with one sequence the later holds; and whatever is newer than the deletion stays newer.
-                lifts.0.insert(*place, last.sequence);
+                overrides.0.insert(*position, last.sequence.saturating_add(1));
+            } else if is_load_deletion
+                && newest.get(object.as_str()) == Some(&(*sequence, *position))
+                && self.may_be_back(&output)
+            {
+                // Of two versions with the same sequence the later wins, and anything newer than the deletion stays newer.
+                overrides.0.insert(*position, last.sequence);
             }
         }
-        lifts
+        overrides
     }
 
     fn output(&self, runtime: &mut MapRuntime, (row, index): Place) -> Option<Mapped> {
@@ -175,17 +180,18 @@ impl Read<'_> {
         outputs.into_iter().find(|output| output.index == index)
     }
 
-    /// Not where an object without loads speaks of the dataset too, whose own deletion it may have been.
+    /// Whether the record may be a reappeared key. Not if an object without loads also feeds the dataset, because the deletion
+    /// may come from that object.
     fn may_be_back(&self, output: &Mapped) -> bool {
-        let mut speakers = self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset));
-        output.op == Op::Upsert && output.is_ordered_by_time() && speakers.all(|object| load::has_options(&object.options))
+        let mut producers = self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset));
+        output.op == Op::Upsert && output.is_ordered_by_time() && producers.all(|object| load::has_options(&object.options))
     }
 }
 
-/// Whether only a clock that was ahead makes the `last` word newer than a record of the clock. One of this morning is rightly newer
-/// than `%today`: the list that is read at noon may have been written in the night.
-fn was_ahead(last: i64, own: i64, now: i64) -> bool {
-    last > now || last.saturating_sub(own) < LIFTED_MS
+/// Whether the `last` sequence is newer than a clock-dated record only because the clock was ahead. A version from this morning
+/// really is newer than `%today`, because a file read at noon may have been written at night.
+fn was_ahead(last: i64, sequence: i64, now: i64) -> bool {
+    last > now || last.saturating_sub(sequence) < LIFTED_MS
 }
 
 async fn last_words(store: &Store, objects: Arg) -> Result<FxHashMap<String, Last>, Error> {
@@ -201,9 +207,9 @@ async fn last_words(store: &Store, objects: Arg) -> Result<FxHashMap<String, Las
 mod tests {
     use super::*;
 
-    /// A list that is dated `%today` undid a deletion of that morning.
+    /// A file dated `%today` must not undo a deletion from that morning.
     #[test]
-    fn only_a_word_of_the_future_is_overtaken() {
+    fn only_a_future_dated_version_is_overridden() {
         let (today, noon) = (clock::DAY_MS, clock::DAY_MS + clock::DAY_MS / 2);
         let lasts = [today + clock::DAY_MS, today + 2, today + clock::DAY_MS / 3];
         assert_eq!(lasts.map(|last| was_ahead(last, today, noon)), [true, true, false]);

@@ -28,32 +28,32 @@ pub async fn publish_records(
 ) -> Result<bool, Error> {
     // The router would not parse an oversized message. Its dead letter would name no system, and that system's reconciliation
     // would miss it permanently.
-    let most = Limits::default().bytes;
-    let unread = messages.iter().filter(|one| !one.fits(most)).map(|one| &one.message.body[..]);
-    let unread: Vec<_> = unread.map(|body| (body, too_large_error(body.len(), most))).collect();
-    if !unread.is_empty() {
-        dead::unsent::reject(store, keys, unread).await?;
-        messages.retain(|one| one.fits(most));
+    let max_bytes = Limits::default().bytes;
+    let oversized = messages.iter().filter(|one| !one.fits(max_bytes)).map(|one| &one.message.body[..]);
+    let oversized: Vec<_> = oversized.map(|body| (body, too_large_error(body.len(), max_bytes))).collect();
+    if !oversized.is_empty() {
+        dead::unsent::reject(store, keys, oversized).await?;
+        messages.retain(|one| one.fits(max_bytes));
     }
     loop {
-        let (limit, left) = match send::publish(bus, messages, cancel).await {
+        let (limit, remaining) = match send::publish(bus, messages, cancel).await {
             PublishOutcome::All => return Ok(true),
             PublishOutcome::Stopped => return Ok(false),
-            PublishOutcome::TooLarge { limit, left } => (limit, left),
+            PublishOutcome::TooLarge { limit, left: remaining } => (limit, remaining),
         };
         // Dead-letter these before publishing the rest. The router tracks which versions follow a dead letter, so that a
         // replay overwrites none of them.
-        let large = left.iter().filter(|one| !one.fits(limit)).map(|one| &one.message.body[..]);
+        let large = remaining.iter().filter(|one| !one.fits(limit)).map(|one| &one.message.body[..]);
         let large: Vec<_> = large.map(|body| (body, bus::too_large(body.len(), limit))).collect();
         dead::unsent::reject(store, keys, large).await?;
-        messages = left.into_iter().filter(|one| one.fits(limit)).collect();
+        messages = remaining.into_iter().filter(|one| one.fits(limit)).collect();
     }
 }
 
-fn too_large_error(size: usize, most: usize) -> Fault {
-    Fault::new(TOO_LARGE, format!("the event of the record has {size} bytes"))
-        .expected(format!("at most {most} bytes"))
-        .hint("have the source send a smaller record, and discard this one")
+fn too_large_error(size: usize, max_bytes: usize) -> Fault {
+    Fault::new(TOO_LARGE, format!("the record's event is {size} bytes"))
+        .expected(format!("at most {max_bytes} bytes"))
+        .hint("ask the source to send a smaller record, and discard this one")
 }
 
 /// Converts a batch of events into ordered bus messages.

@@ -21,22 +21,22 @@ const CONTEXT_MEMBER: &str = "civilhub.beside";
 /// Serializes a row as a dead letter body that can be replayed. It includes the header values that the mapping script reads
 /// and, if the script reads the clock, the time in Unix milliseconds.
 pub(crate) fn dead_letter_body(row: &Row, header: Map<String, Value>, clock: Option<i64>) -> Vec<u8> {
-    let mut beside = Map::new();
+    let mut context = Map::new();
     if !header.is_empty() {
-        beside.insert("header".to_owned(), Value::Object(header));
+        context.insert("header".to_owned(), Value::Object(header));
     }
-    beside.extend(clock.map(|clock| ("clock".to_owned(), Value::from(clock))));
+    context.extend(clock.map(|clock| ("clock".to_owned(), Value::from(clock))));
     let mut body = Value::clone(&row.data);
-    if let Some(members) = body.as_object_mut().filter(|_| !beside.is_empty()) {
-        members.insert(CONTEXT_MEMBER.to_owned(), Value::Object(beside));
+    if let Some(members) = body.as_object_mut().filter(|_| !context.is_empty()) {
+        members.insert(CONTEXT_MEMBER.to_owned(), Value::Object(context));
     }
     body.to_string().into_bytes()
 }
 
 /// Removes the mapping context from a dead letter body, leaving the row. Returns the header and the clock.
 pub(crate) fn take_mapping_context(body: &mut Value) -> (Option<Value>, Option<i64>) {
-    let beside = body.as_object_mut().and_then(|members| members.remove(CONTEXT_MEMBER)).unwrap_or_default();
-    (beside.get("header").cloned(), beside.get("clock").and_then(Value::as_i64))
+    let context = body.as_object_mut().and_then(|members| members.remove(CONTEXT_MEMBER)).unwrap_or_default();
+    (context.get("header").cloned(), context.get("clock").and_then(Value::as_i64))
 }
 
 /// Returns the dead letter id for a row. It is derived from the row's origin, so reading the row again creates no duplicate.
@@ -57,41 +57,40 @@ pub fn file_origin(origin: &str) -> &str {
 pub fn file_level_origins(origin: &str) -> Vec<String> {
     let part = file_origin(origin);
     let file = part.split('/').next().unwrap_or_default();
-    let mut wholes = vec![format!("{file}#0")];
+    let mut origins = vec![format!("{file}#0")];
     if part != file {
-        wholes.push(format!("{part}#0"));
+        origins.push(format!("{part}#0"));
     }
-    wholes
+    origins
 }
 
-/// Returns the origins that this row had in earlier deliveries of the same file content. See `State::turn` in the file
-/// source.
+/// Returns the origins that this row had in earlier deliveries of the same file content, which the file source numbers with `~N`.
 pub fn earlier_origins(origin: &str) -> Vec<String> {
     let Some((digest, rest)) = origin.split_once('~') else { return Vec::new() };
-    let (turn, place) = rest.split_at(rest.find(['#', '/']).unwrap_or(rest.len()));
-    let turns = 0..turn.parse::<u32>().unwrap_or_default();
-    turns.map(|turn| if turn == 0 { format!("{digest}{place}") } else { format!("{digest}~{turn}{place}") }).collect()
+    let (repeat, suffix) = rest.split_at(rest.find(['#', '/']).unwrap_or(rest.len()));
+    let repeats = 0..repeat.parse::<u32>().unwrap_or_default();
+    repeats.map(|repeat| if repeat == 0 { format!("{digest}{suffix}") } else { format!("{digest}~{repeat}{suffix}") }).collect()
 }
 
 /// Closes the dead letters of rows that are now valid, and subtracts them from the count of rejected rows. Returns the ledger
 /// entries to append.
-pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, why: &str) -> Result<Vec<Entry>, Error> {
+pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, reason: &str) -> Result<Vec<Entry>, Error> {
     let ids: Vec<&str> = ids.collect();
-    let closed = replayed::close(tx, &ids, CloseReason::Mended(why)).await?;
+    let closed = replayed::close(tx, &ids, CloseReason::Mended(reason)).await?;
     let mut days: BTreeMap<String, i64> = BTreeMap::new();
-    for letter in &closed {
-        *days.entry(letter.bookdate.clone()).or_default() += 1;
+    for dead_letter in &closed {
+        *days.entry(dead_letter.bookdate.clone()).or_default() += 1;
     }
     for (day, rows) in days {
         source_counts::add(tx, system.as_str(), &day, (0, -rows)).await?;
     }
-    let entry = |letter: ClosedDeadLetter| Entry {
+    let entry = |dead_letter: ClosedDeadLetter| Entry {
         kind: Kind::Replayed,
-        body: json!({ "occurrence": letter.id, "stage": letter.stage, "reason": why }),
-        event_id: letter.id,
+        body: json!({ "occurrence": dead_letter.id, "stage": dead_letter.stage, "reason": reason }),
+        event_id: dead_letter.id,
         system: system.as_str().to_owned(),
-        bookdate: letter.bookdate,
-        dataset: letter.dataset,
+        bookdate: dead_letter.bookdate,
+        dataset: dead_letter.dataset,
     };
     Ok(closed.into_iter().map(entry).collect())
 }
@@ -101,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_letter_is_known_by_the_place_of_its_row() {
+    fn dead_letter_id_is_derived_from_the_row_origin() {
         let system = System::from("funeral");
         let id = dead_letter_id(&system, "HH", "0123#7");
         assert_eq!(id, dead_letter_id(&system, "HH", "0123#7"));

@@ -55,49 +55,49 @@ pub struct Poller {
 impl Poller {
     /// Polls until cancelled. A failing system is retried with exponential backoff and does not affect other systems.
     pub async fn run(self) {
-        let book = login_backoff::RejectionStore::new(&self.shared.store, &self.shared.keys, self.spec.slug.as_str());
-        book.scope(Box::pin(self.poll_loop())).await;
+        let rejections = login_backoff::RejectionStore::new(&self.shared.store, &self.shared.keys, self.spec.slug.as_str());
+        rejections.scope(Box::pin(self.poll_loop())).await;
     }
 
     async fn poll_loop(mut self) {
         for (_, source) in &mut self.objects {
             source.stop_with(&self.shared.cancel);
         }
-        let (mut pause, mut turns) = (BACKOFF_RANGE.0, PollStatusWriter::default());
-        let mut heard = self.shared.orders.poll_requested_at(self.spec.slug.as_str());
+        let (mut pause, mut status) = (BACKOFF_RANGE.0, PollStatusWriter::default());
+        let mut last_request = self.shared.orders.poll_requested_at(self.spec.slug.as_str());
         while !self.shared.cancel.is_cancelled() {
             if self.is_paused() {
                 self.idle.store(true, Ordering::Release);
                 clock::pause(COMMAND_CHECK_INTERVAL, &self.shared.cancel).await;
                 continue;
             }
-            if let Some(again) = &mut self.again {
-                again.before_turn(&self.spec, &self.shared).await;
+            if let Some(rereader) = &mut self.again {
+                rereader.before_turn(&self.spec, &self.shared).await;
             }
-            let asked = self.shared.orders.poll_requested_at(self.spec.slug.as_str());
-            let asked_at = (std::mem::replace(&mut heard, asked) != asked).then(Instant::now);
+            let request = self.shared.orders.poll_requested_at(self.spec.slug.as_str());
+            let requested_at = (std::mem::replace(&mut last_request, request) != request).then(Instant::now);
             let began = Instant::now();
-            let failed = AssertUnwindSafe(login_backoff::in_poll_scope(asked_at, self.poll_once()))
+            let failed = AssertUnwindSafe(login_backoff::in_poll_scope(requested_at, self.poll_once()))
                 .catch_unwind()
                 .await
-                .unwrap_or_else(|_| Some("the turn panicked".to_owned()));
+                .unwrap_or_else(|_| Some("the poll panicked".to_owned()));
             // A panic skips the release after each object.
             self.objects.iter_mut().for_each(|(_, source)| source.release_memory());
             pause = if failed.is_some() { next_backoff(pause, began.elapsed(), self.every) } else { BACKOFF_RANGE.0 };
-            self.record_poll_result(&mut turns, failed.clone()).await;
+            self.record_poll_result(&mut status, failed.clone()).await;
             let wait = if failed.is_some() { pause } else { self.every };
-            self.wait_for_next_poll(wait, asked, failed.is_none()).await;
+            self.wait_for_next_poll(wait, request, failed.is_none()).await;
             self.again.iter_mut().for_each(Again::release_memory);
         }
     }
 
     /// Records the result of a poll in the metrics and the source status. Data that a source skipped is reported as a
     /// failure, but triggers no backoff and does not delay a one-off run.
-    async fn record_poll_result(&mut self, turns: &mut PollStatusWriter, mut failed: Option<String>) {
+    async fn record_poll_result(&mut self, status: &mut PollStatusWriter, mut failed: Option<String>) {
         let system = &self.spec.slug;
         for (object, source) in &mut self.objects {
             let Some(fault) = source.passed_over() else { continue };
-            tracing::warn!(%system, object = object.as_str(), reason = %fault, "the source is not read to its end");
+            tracing::warn!(%system, object = object.as_str(), reason = %fault, "some of the source's data was skipped");
             record::source_failed(system);
             failed.get_or_insert_with(|| format!("{object}: {fault}"));
         }
@@ -107,7 +107,7 @@ impl Poller {
         if failed.is_none() {
             record::source_read(system);
         }
-        turns.persist(&self.shared.store, system, failed.as_deref()).await;
+        status.persist(&self.shared.store, system, failed.as_deref()).await;
     }
 
     fn is_paused(&self) -> bool {
@@ -115,24 +115,24 @@ impl Poller {
     }
 
     fn is_stalled(&self) -> bool {
-        self.again.as_ref().is_some_and(|again| again.stall.is_lasting())
+        self.again.as_ref().is_some_and(|rereader| rereader.stall.is_lasting())
     }
 
     /// Waits until the next poll is due or an operator requests one. Pending rereads run during the wait, and resume after
     /// the next regular poll.
-    async fn wait_for_next_poll(&mut self, wait: Duration, asked: i64, drained: bool) {
+    async fn wait_for_next_poll(&mut self, wait: Duration, last_request: i64, drained: bool) {
         let (until, cancel) = (Instant::now() + wait, self.shared.cancel.clone());
         let slug = self.spec.slug.clone();
-        while !cancel.is_cancelled() && !self.is_paused() && self.shared.orders.poll_requested_at(slug.as_str()) == asked {
+        while !cancel.is_cancelled() && !self.is_paused() && self.shared.orders.poll_requested_at(slug.as_str()) == last_request {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return;
             }
             let was_stalled = self.is_stalled();
             let step = self.reread_step().await;
-            if let Some(again) = &self.again {
+            if let Some(rereader) = &self.again {
                 // If the source itself is unavailable, the failure does not count against the reread.
-                again.stall.note((drained && step.is_err()).then(Instant::now));
+                rereader.stall.note((drained && step.is_err()).then(Instant::now));
             }
             if !matches!(step, Ok(Reread::More)) {
                 self.again.iter_mut().for_each(Again::release_memory);
@@ -153,7 +153,7 @@ impl Poller {
                     return;
                 }
                 Err(InVain { reason, .. }) => {
-                    tracing::warn!(system = %slug, reason, "the source is read again later");
+                    tracing::warn!(system = %slug, reason, "the reread failed and will be retried");
                     // The last poll may be an hour old. Poll again to see whether the source has become unavailable.
                     if self.is_stalled() && !was_stalled {
                         return;
@@ -167,19 +167,21 @@ impl Poller {
 
     /// Runs one step of a pending reread, if there is one.
     async fn reread_step(&mut self) -> Result<Reread, InVain> {
-        let Some(again) = self.again.as_mut().filter(|_| self.shared.orders.has_open_reread(self.spec.slug.as_str())) else {
+        let Some(rereader) = self.again.as_mut().filter(|_| self.shared.orders.has_open_reread(self.spec.slug.as_str())) else {
             return Ok(Reread::Nothing);
         };
-        if !again.stall.is_lasting() {
+        if !rereader.stall.is_lasting() {
             self.idle.store(false, Ordering::Release);
         }
         // An operator who just changed the adapter wants the change applied to those files too, but the regular poll has not
         // reloaded it yet.
-        if again.sends_back(&self.spec) && folder_fingerprint(&self.spec.dir) != self.spec.print {
-            return Err("the changed adapter is taken up first; `civilhub check` says what keeps it from that".to_owned().into());
+        if rereader.sends_back(&self.spec) && folder_fingerprint(&self.spec.dir) != self.spec.print {
+            return Err("waiting for the changed adapter to be reloaded (run `civilhub check` to see what prevents that)"
+                .to_owned()
+                .into());
         }
-        let step = AssertUnwindSafe(again.step(&self.spec.dir, &self.shared)).catch_unwind().await;
-        step.unwrap_or_else(|_| Err("a row made it panic".to_owned().into()))
+        let step = AssertUnwindSafe(rereader.step(&self.spec.dir, &self.shared)).catch_unwind().await;
+        step.unwrap_or_else(|_| Err("the reread panicked on a row".to_owned().into()))
     }
 
     /// Runs one poll: reads every object to its end. Returns the reason of the last failure, if any.
@@ -188,28 +190,28 @@ impl Poller {
     /// skipped. Otherwise they would overtake its records, which would then be stale and never delivered. A bus outage is
     /// waited out.
     async fn poll_once(&mut self) -> Option<String> {
-        let (mut failed, mut behind) = (None, Vec::<Dataset>::new());
+        let (mut failed, mut blocked) = (None, Vec::<Dataset>::new());
         for next in 0..self.objects.len() {
             // An object that yields to another resumes right after it, before any later object.
             let mut due = vec![next];
             while let Some(at) = due.pop() {
                 let (object, source) = &mut self.objects[at];
                 let datasets = self.spec.object(object).map_or(&[][..], |object| &object.datasets);
-                if datasets.iter().any(|dataset| behind.contains(dataset)) {
-                    behind.extend_from_slice(datasets);
+                if datasets.iter().any(|dataset| blocked.contains(dataset)) {
+                    blocked.extend_from_slice(datasets);
                     continue;
                 }
                 let drained = drain(object, source.as_mut(), &self.spec, &self.shared, &self.idle).await;
                 source.release_memory();
                 if let Err(failure) = drained {
-                    let (reason, keeps_turn) = match failure {
+                    let (reason, blocks_others) = match failure {
                         PollFailure::Store(reason) => (reason, true),
                         PollFailure::Source(error) => (error.to_string(), source.keeps_turn(&error)),
                     };
-                    if keeps_turn {
-                        behind.extend_from_slice(datasets);
+                    if blocks_others {
+                        blocked.extend_from_slice(datasets);
                     }
-                    tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the source is tried again");
+                    tracing::warn!(system = %self.spec.slug, object = object.as_str(), reason, "the poll failed and will be retried");
                     record::source_failed(&self.spec.slug);
                     failed = Some(format!("{object}: {reason}"));
                 }
@@ -219,8 +221,9 @@ impl Poller {
                 due.extend([at, first]);
             }
         }
-        let asked = self.again.is_some() && self.shared.orders.has_open_reread(self.spec.slug.as_str()) && !self.is_stalled();
-        self.idle.store(failed.is_none() && !asked, Ordering::Release);
+        let has_reread =
+            self.again.is_some() && self.shared.orders.has_open_reread(self.spec.slug.as_str()) && !self.is_stalled();
+        self.idle.store(failed.is_none() && !has_reread, Ordering::Release);
         failed
     }
 }
@@ -252,43 +255,43 @@ async fn drain(
     idle: &AtomicBool,
 ) -> Result<(), PollFailure> {
     let mut position = known(&shared.store, spec.slug.as_str(), object).await?;
-    let mut hand_over = Ingestor::new(Arc::clone(spec), object, shared.clone()).await?;
+    let mut ingestor = Ingestor::new(Arc::clone(spec), object, shared.clone()).await?;
     // Finalize an ended load once the next batch is known, but before that batch marks the same keys.
     let with_loads = spec.object(object).is_some_and(|object| load::has_options(&object.options));
-    let mut undecided = with_loads && finish::is_left(&mut hand_over, object).await?;
+    let mut undecided = with_loads && finish::is_left(&mut ingestor, object).await?;
     let (mut has_more, mut unpaced) = (false, 0);
     while !shared.cancel.is_cancelled() && !shared.orders.is_paused(PauseTarget::Adapter, spec.slug.as_str()) {
         let reading = async {
-            let (step, lap) = (StageSpan::new(Stage::Read).system(&spec.slug), SpanTiming::begin());
-            step.run(source.read(&position, shared.hands.rows)).await.map(|batch| (batch, lap.end()))
+            let (step, timing) = (StageSpan::new(Stage::Read).system(&spec.slug), SpanTiming::begin());
+            step.run(source.read(&position, shared.hands.rows)).await.map(|batch| (batch, timing.end()))
         };
         // The first read needs no permit, because it usually finds nothing.
-        let (read, turn) = if has_more { shared.hands.read_with_permit(reading).await } else { (reading.await, None) };
+        let (read, permit) = if has_more { shared.hands.read_with_permit(reading).await } else { (reading.await, None) };
         // A cancelled read does not show what follows the load.
         if undecided && shared.cancel.is_cancelled() {
             return Ok(());
         }
         // Deletions may take long and need no permit.
-        let turn = turn.filter(|_| !undecided);
+        let permit = permit.filter(|_| !undecided);
         // Ignore a next load without rows. It will be held, and would block the deletions of the previous load.
         let next = read.as_ref().ok().and_then(|(batch, _)| batch.load.as_ref().filter(|_| !batch.rows.is_empty()));
-        if std::mem::take(&mut undecided) && !finish::finish(&mut hand_over, object, next).await? {
+        if std::mem::take(&mut undecided) && !finish::finish(&mut ingestor, object, next).await? {
             return Ok(());
         }
-        let (batch, lap) = read?;
-        hand_over.reading = Some(lap);
-        let nothing = batch.rows.is_empty() && batch.bad.is_empty();
-        if !nothing {
+        let (batch, timing) = read?;
+        ingestor.reading = Some(timing);
+        let is_empty = batch.rows.is_empty() && batch.bad.is_empty();
+        if !is_empty {
             idle.store(false, Ordering::Release);
         }
         // Do this before the position is committed, which discards these flags.
         batch_flags::persist_flags(shared, spec, object, source, &batch).await?;
-        if !(nothing && batch.next == position) {
-            let turn = if turn.is_some() { turn } else { shared.hands.acquire().await };
-            if !hand_over.ingest_batch(&batch, Some((object, &position))).await? {
+        if !(is_empty && batch.next == position) {
+            let permit = if permit.is_some() { permit } else { shared.hands.acquire().await };
+            if !ingestor.ingest_batch(&batch, Some((object, &position))).await? {
                 return Ok(());
             }
-            drop(turn);
+            drop(permit);
             source.stored(&batch.next).await?;
             undecided = batch.load.as_ref().is_some_and(|load| load.ended);
         }
@@ -300,8 +303,8 @@ async fn drain(
         if unpaced >= shared.hands.rows {
             drop((batch.rows, batch.bad));
             unpaced = 0;
-            let waiting = || async { books::waiting(&shared.store).await.unwrap_or_default() };
-            shared.cancel.run_until_cancelled(shared.hands.pace.wait_for_capacity(waiting)).await;
+            let backlog = || async { books::waiting(&shared.store).await.unwrap_or_default() };
+            shared.cancel.run_until_cancelled(shared.hands.pace.wait_for_capacity(backlog)).await;
         }
     }
     Ok(())

@@ -90,7 +90,7 @@ pub fn rows_in(
     let (mut rows, mut bad) = (Vec::new(), Vec::new());
     read_from(spec, object, path, input, &mut |row| match row {
         Ok(row) => rows.push(row),
-        Err(refused) => bad.push(refused),
+        Err(rejected) => bad.push(rejected),
     })?;
     Ok((rows, bad))
 }
@@ -113,11 +113,12 @@ fn read_from(
     each: &mut dyn FnMut(Result<Row, BadRow>),
 ) -> Result<RowCounts, Vec<Fault>> {
     let file = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let here = |faults: Vec<Fault>| -> Vec<Fault> { faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect() };
-    let mut rows = rows(spec, object, path, input).map_err(here)?;
+    let with_file = |faults: Vec<Fault>| -> Vec<Fault> { faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect() };
+    let mut rows = rows(spec, object, path, input).map_err(with_file)?;
     while let Some(decoded) = rows.next() {
         let file = rows.member().map_or_else(|| file.clone(), |(_, name)| format!("{file}/{name}"));
-        let here = |faults: Vec<Fault>| -> Vec<Fault> { faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect() };
+        let with_file =
+            |faults: Vec<Fault>| -> Vec<Fault> { faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect() };
         let origin = |number: u64| format!("{file}#{number}");
         each(match decoded {
             Ok(row) => Ok(Row {
@@ -131,7 +132,7 @@ fn read_from(
             Err(bad) => Err(BadRow {
                 object: object.name.clone(),
                 origin: origin(bad.number),
-                faults: here(bad.faults),
+                faults: with_file(bad.faults),
                 raw: String::new(),
             }),
         });
@@ -152,8 +153,8 @@ fn rows(spec: &AdapterSpec, object: &ObjectSpec, path: &Path, input: &Opener<'_>
     format.rows(input()?)
 }
 
-fn has_extension(path: &Path, ending: &str) -> bool {
-    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(ending))
+fn has_extension(path: &Path, expected: &str) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
 }
 
 /// A row reader over the already decoded rows of a SOAP response.
@@ -199,9 +200,9 @@ mod tests {
 
     use super::*;
 
-    /// A damaged row of another object had the whole file refused, and a renamed list passed for an empty one. The hub did neither.
+    /// As in the hub, a damaged row of another object does not reject the file, and a renamed list is not an empty one.
     #[test]
-    fn a_file_of_xml_is_read_as_in_the_drop_folder() {
+    fn xml_sample_is_read_as_in_the_drop_folder() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("s");
         fs::create_dir(&dir).unwrap();

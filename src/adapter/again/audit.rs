@@ -1,7 +1,8 @@
-//! Holding a source against what arrived from it: by a command, and once a night for every source.
+//! Audits a source against the records that arrived from it, on demand and once a night.
 //!
-//! The books begin with what was read. Here the source is looked through from its start, and every row must have left something
-//! in the hub: a record, another version of its object, or a dead letter. Of a table it must be the version that its row has now.
+//! Reconciliation only covers rows that were read. The audit scans the source from the start, and every row must have left a
+//! trace in the hub: a record, another version of its object, or a dead letter. For a table, the hub must have the row's current
+//! version.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -26,14 +27,14 @@ use base::{
 };
 use store::{Error, Store, control::PauseTarget};
 
-/// What is missing may be on its way: it is looked for so often, with pauses.
+/// How many times to check for missing records, which may still be in transit.
 const LOOKS: usize = 4;
 const BETWEEN: Duration = Duration::from_secs(3);
-/// The night's work begins at one o'clock, spread over three hours.
+/// Nightly audits start at 01:00 and are spread over three hours.
 const FIRST: u64 = 3600;
 const SPREAD: u64 = 3 * 3600;
 
-/// One object as it was found last.
+/// The latest audit result of one object.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Found {
     pub system: String,
@@ -45,16 +46,16 @@ pub struct Found {
 }
 
 impl Found {
-    /// Whether the source counts rows that its pages do not show, so that nobody can look for them.
+    /// Whether the source reports a total that includes rows its pages do not return. Such rows cannot be audited.
     pub fn is_below_total(&self) -> bool {
         self.reason == BELOW_TOTAL.to_string()
     }
 }
 
-/// Looks through a source, and notes what of it never arrived.
+/// Scans a source and stores how many of its rows never arrived.
 ///
 /// # Errors
-/// Source or store could not be read.
+/// The source or the database could not be read.
 pub async fn audit(
     spec: &Arc<AdapterSpec>,
     object: Option<String>,
@@ -62,29 +63,30 @@ pub async fn audit(
     keys: &Keys,
     context: &SourceContext,
 ) -> Result<Vec<Sight>, Vec<Fault>> {
-    let asked = Asked { object, ..Asked::default() };
-    let mut sights = look(spec, &asked, store, keys, context).await?;
+    let request = Asked { object, ..Asked::default() };
+    let mut reports = look(spec, &request, store, keys, context).await?;
     for _ in 1..LOOKS {
-        if sights.iter().all(|sight| sight.missing == 0) {
+        if reports.iter().all(|report| report.missing == 0) {
             break;
         }
         tokio::time::sleep(BETWEEN).await;
-        for sight in &mut sights {
-            sight.look_again(store).await.map_err(|error| vec![error.fault()])?;
+        for report in &mut reports {
+            report.look_again(store).await.map_err(|error| vec![error.fault()])?;
         }
     }
-    let reason = |sight: &Sight| if sight.is_below_total { BELOW_TOTAL.to_string() } else { String::new() };
-    let rows = sights.iter().map(|sight| json!([sight.object, sight.rows, sight.missing, reason(sight)])).collect();
+    let reason = |report: &Sight| if report.is_below_total { BELOW_TOTAL.to_string() } else { String::new() };
+    let rows = reports.iter().map(|report| json!([report.object, report.rows, report.missing, reason(report)])).collect();
     note(store, spec.slug.as_str(), rows).await.map_err(|error| vec![error.fault()])?;
-    if asked.object.is_none() {
-        forget_others(store, spec.slug.as_str(), &sights).await.map_err(|error| vec![error.fault()])?;
+    if request.object.is_none() {
+        forget_others(store, spec.slug.as_str(), &reports).await.map_err(|error| vec![error.fault()])?;
     }
-    Ok(sights)
+    Ok(reports)
 }
 
-/// After a look through all objects: the failure of a night, which is noted without an object, and objects that are no more.
-async fn forget_others(store: &Store, system: &str, sights: &[Sight]) -> Result<(), Error> {
-    let objects: Vec<Value> = sights.iter().map(|sight| json!([sight.object])).collect();
+/// After a full audit, deletes the results of objects that no longer exist, and any failed nightly audit (stored with an empty
+/// object name).
+async fn forget_others(store: &Store, system: &str, reports: &[Sight]) -> Result<(), Error> {
+    let objects: Vec<Value> = reports.iter().map(|report| json!([report.object])).collect();
     let sql = "DELETE FROM audit WHERE system = $2 AND object NOT IN (SELECT value ->> 0 FROM {rows})";
     store.write(sql, &[Value::Array(objects).to_string().into(), system.into()]).await.map(drop)
 }
@@ -96,20 +98,20 @@ async fn note(store: &Store, system: &str, rows: Vec<Value>) -> Result<(), Error
     store.write(sql, &[Value::Array(rows).to_string().into(), system.into(), clock::millis().into()]).await.map(drop)
 }
 
-/// Notes that a poll has ended below the total of its server. It stands until an audit of the object finds otherwise.
+/// Records that a poll returned fewer rows than the server's total. The finding stays until an audit of the object clears it.
 pub(crate) async fn note_below_total(store: &Store, system: &str, object: &str) -> Result<(), Error> {
     let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) VALUES ($1, $2, $3, 0, 0, $4) \
                ON CONFLICT (system, object) DO UPDATE SET reason = excluded.reason";
     store.write(sql, &[system.into(), object.into(), clock::millis().into(), BELOW_TOTAL.to_string().into()]).await.map(drop)
 }
 
-/// What was found last of every source.
+/// Returns the latest audit results of all sources.
 ///
 /// # Errors
-/// The store failed.
+/// The database failed.
 pub async fn found(store: &Store) -> Result<Vec<Found>, Error> {
     let rows = store.read("SELECT system, object, at, seen, missing, reason FROM audit ORDER BY system, object", &[]).await?;
-    let found = |row: &store::Row| Found {
+    let to_result = |row: &store::Row| Found {
         system: row.text(0),
         object: row.text(1),
         at: row.int(2),
@@ -117,10 +119,10 @@ pub async fn found(store: &Store) -> Result<Vec<Found>, Error> {
         missing: row.int(4),
         reason: row.text(5),
     };
-    Ok(rows.iter().map(found).collect())
+    Ok(rows.iter().map(to_result).collect())
 }
 
-/// Looks through a system every night until cancelled. It reads beside the normal reading and changes nothing.
+/// Audits a system every night until cancelled. The audit runs alongside normal polling and changes no records.
 pub async fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContext) {
     let Some(slug) = dir.file_name().map(|name| name.to_string_lossy().into_owned()) else { return };
     loop {
@@ -132,9 +134,9 @@ pub async fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContex
         let spec = tokio::task::spawn_blocking(move || AdapterSpec::load(&folder)).await;
         let Ok(Ok(spec)) = spec else { continue };
         let spec = Arc::new(spec);
-        let lists = has_lists(&spec);
+        let has_loads = has_lists(&spec);
         let paused = shared.orders.is_paused(PauseTarget::Adapter, &slug);
-        if spec.kind == SourceKind::HttpPush || paused || !(spec.audited || lists) {
+        if spec.kind == SourceKind::HttpPush || paused || !(spec.audited || has_loads) {
             continue;
         }
         let audited = tokio::select! {
@@ -143,20 +145,20 @@ pub async fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContex
         };
         if let Err(faults) = audited {
             let reason = Faults(faults).to_string();
-            tracing::warn!(system = %slug, reason, "the source could not be held against what arrived");
+            tracing::warn!(system = %slug, reason, "the nightly source audit failed");
             let rows = vec![json!(["", 0, 0, redact_numbers(&reason)])];
             if let Err(error) = note(&shared.store, &slug, rows).await {
-                tracing::debug!(%error, "the audit could not be noted");
+                tracing::debug!(%error, "cannot save the audit result");
             }
         }
-        if lists {
+        if has_loads {
             list(&shared.store, &shared.keys, &spec).await;
         }
     }
 }
 
-/// Asks for the list of last night, if nobody has. A hub that does not run at that hour would never delete anything.
-/// The audit is not made up for: it changes nothing, and would begin anew with every start.
+/// Requests last night's deletion scan if it was missed. Otherwise a hub that is off at night would never delete anything. The
+/// audit is not caught up, because it changes nothing and would restart on every startup.
 pub async fn missed_list(spec: &AdapterSpec, shared: &AdapterContext) {
     let slug = spec.slug.as_str();
     if !has_lists(spec) || shared.orders.is_paused(PauseTarget::Adapter, slug) {
@@ -165,11 +167,13 @@ pub async fn missed_list(spec: &AdapterSpec, shared: &AdapterContext) {
     match is_list_missed(&shared.store, slug, clock::millis()).await {
         Ok(true) => list(&shared.store, &shared.keys, spec).await,
         Ok(false) => {}
-        Err(error) => tracing::warn!(system = slug, %error, "what vanished from the source is looked for later"),
+        Err(error) => {
+            tracing::warn!(system = slug, %error, "cannot check for a missed deletion scan, deleted rows will be detected later")
+        }
     }
 }
 
-/// Not of a system that was first read after its time in the night: that waits for the next one.
+/// Whether last night's deletion scan was missed. A system that was first read after its nightly slot waits for the next night.
 async fn is_list_missed(store: &Store, slug: &str, now: i64) -> Result<bool, Error> {
     let today = clock::midnight(clock::second_of(now).date()) + i64::try_from(second_of_night(slug)).unwrap_or_default() * 1000;
     let last = if today <= now { today } else { today - clock::DAY_MS };
@@ -183,15 +187,15 @@ fn has_lists(spec: &AdapterSpec) -> bool {
         && spec.objects.iter().any(|object| load::has_options(&object.options))
 }
 
-/// What vanished is found by a reading that notes all keys.
+/// Requests a reread that records all keys, in order to detect deleted rows.
 async fn list(store: &Store, keys: &Keys, spec: &AdapterSpec) {
-    let asked = Asked { deletions: true, ..Asked::default() };
-    if let Err(fault) = ask(store, keys, spec, &asked, "the hub").await {
-        tracing::warn!(system = %spec.slug, code = %fault.code, "what vanished from the source is looked for tomorrow");
+    let request = Asked { deletions: true, ..Asked::default() };
+    if let Err(fault) = ask(store, keys, spec, &request, "the hub").await {
+        tracing::warn!(system = %spec.slug, code = %fault.code, "cannot start the deletion scan, retrying tomorrow");
     }
 }
 
-/// Each system has a time of its own in the night, in seconds after midnight.
+/// Returns the system's nightly slot, in seconds after midnight.
 fn second_of_night(slug: &str) -> u64 {
     use std::hash::{Hash, Hasher};
     let mut hasher = FxHasher::default();
@@ -199,7 +203,7 @@ fn second_of_night(slug: &str) -> u64 {
     FIRST + hasher.finish() % SPREAD
 }
 
-/// Time until the next look.
+/// Returns the time until the next nightly audit.
 fn until_next(slug: &str) -> Duration {
     let (now, day) = (clock::in_china(clock::now()), 86_400);
     let second = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
@@ -211,9 +215,9 @@ fn until_next(slug: &str) -> Duration {
 mod tests {
     use super::*;
 
-    /// A hub that was switched off at night, or ran as a job, never deleted what had left its sources.
+    /// A hub that is off at night, or runs as a job, must still detect deleted rows.
     #[tokio::test]
-    async fn the_list_of_a_night_without_a_hub_is_made_up_for_once() {
+    async fn missed_nightly_deletion_scan_is_caught_up_once() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let at = |hour: i64| clock::beginning_of("2017-07-03").unwrap() + hour * 3_600_000;

@@ -1,98 +1,102 @@
-//! Whether a record that is read again is news.
+//! Decides whether a reread record is a change that must be published.
 
 use std::cmp::Ordering;
 
 use base::envelope::Event;
 
-/// The last word of an object.
+/// The latest version of an object.
 #[derive(Debug, Clone, Default)]
 pub struct Word {
     pub sequence: i64,
-    /// Operation and content.
+    /// The operation and content hash.
     pub said: String,
-    /// When the router heard it, or its file was first read, in milliseconds since 1970; 0 if unknown.
+    /// When the router received it, or its file was first read, in milliseconds since 1970. 0 if unknown.
     pub at: i64,
-    /// This reading said it.
+    /// This reread produced the version.
     pub own: bool,
-    /// The hub has a hash of it only.
+    /// The hub stores only its hash.
     pub bare: bool,
     /// Its area; 0 if unknown.
     pub area: i64,
 }
 
 impl Word {
-    /// Whether a record says nothing else.
+    /// Whether the event has the same content and area.
     pub fn is_repeated_by(&self, event: &Event) -> bool {
         self.said == event.content_key() && !event.moves_from(self.area)
     }
 }
 
-/// What is to be done with a record.
+/// What to do with a reread record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It is as it was, or older than what is known.
+    /// The record is unchanged, or older than the latest version.
     Quiet,
-    /// It goes on and is the last word of its object.
+    /// The record is published and becomes the latest version of its object.
     News,
-    /// It goes on to be counted on the day of its row, to be kept, or for its time; the router will tell whether it is news.
+    /// The record is published so that it is counted on its row's day, stored, or its time is recorded. The router decides
+    /// whether it is a change.
     Late,
-    /// It went on before, and the process died before it was counted.
+    /// The record was already published, but the process died before counting it.
     Counted,
-    /// Another word of the same moment, which may be the earlier one: news if no later one follows until the end of the reading.
+    /// The record ties with the latest version and may be the earlier of the two. It is published at the end of the reread unless
+    /// a later version follows.
     Doubt,
 }
 
-/// What is known beside the last word.
+/// The inputs of the decision other than the latest version.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Beside {
-    /// The very record came from the very place before.
+    /// The same record has already arrived from the same origin.
     pub heard: bool,
-    /// It takes the place of a dead letter.
+    /// The record replaces a dead letter.
     pub mended: bool,
-    /// When its file was first read; 0 where it is known to have come before the last word.
+    /// When its file was first read. 0 if it is known to precede the latest version.
     pub filed: Option<i64>,
-    /// All files that came after its own are read behind it.
+    /// All later files are reread after this one.
     pub followed: bool,
-    /// What has not changed is delivered again too.
+    /// Also redeliver unchanged records.
     pub deliver: bool,
-    /// It lies in another area than the last word.
+    /// The record is in a different area than the latest version.
     pub moved: bool,
-    /// The hub has nothing but a hash of its last word.
+    /// The hub stores only a hash of the latest version.
     pub bare: bool,
-    /// It is a bank's answer, which may follow a word of a later time.
+    /// The record is a bank answer, which may follow a version with a later time.
     pub answers: bool,
-    /// The only word of its object is the line that it answers.
+    /// The object's only version is the payment line that this record answers.
     pub awaited: bool,
 }
 
-/// Judges a word of an object by its last one.
-pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside) -> Fate {
-    let old = if beside.mended { Fate::Late } else { Fate::Quiet };
-    let fresh = if beside.heard && !beside.mended { Fate::Quiet } else { Fate::News };
-    let Some(last) = last else { return fresh };
+/// Chooses the action for a record by comparing it with the latest version of its object.
+pub fn judge(last: Option<&Word>, (sequence, content_key): (i64, &str), context: Beside) -> Fate {
+    let if_stale = if context.mended { Fate::Late } else { Fate::Quiet };
+    let if_newer = if context.heard && !context.mended { Fate::Quiet } else { Fate::News };
+    let Some(last) = last else { return if_newer };
     match last.sequence.cmp(&sequence) {
-        Ordering::Greater if beside.awaited => Fate::News,
-        Ordering::Greater if beside.answers && !beside.heard => Fate::Late,
-        Ordering::Greater => old,
-        _ if last.said == said && !beside.moved => match (beside.deliver, beside.bare) {
+        Ordering::Greater if context.awaited => Fate::News,
+        Ordering::Greater if context.answers && !context.heard => Fate::Late,
+        Ordering::Greater => if_stale,
+        _ if last.said == content_key && !context.moved => match (context.deliver, context.bare) {
             (true, _) if !last.own => Fate::News,
-            // A later file that no router has had: without its time, a late file in between would be the last word.
-            // The time of its first reading, or a later one, is that of the clock: the router has had the one that counts.
-            _ if last.sequence < sequence && beside.filed.is_some_and(|filed| sequence < filed) && !beside.heard => Fate::Late,
-            (false, true) if !last.own => Fate::Late,
-            _ => old,
-        },
-        Ordering::Less => fresh,
-        // Read, or set aside, before the last word came. That may be of an earlier file all the same, heard late or sent again:
-        // where the later ones follow, they will tell.
-        Ordering::Equal if beside.filed.is_some_and(|filed| last.at > filed) => {
-            if beside.followed && !last.own {
-                Fate::Doubt
-            } else {
-                old
+            // A later file that no router has seen. Its time must be recorded, or a late file dated in between would become the
+            // latest version. A sequence at or after the first read comes from the clock, and the router already has the
+            // relevant one.
+            _ if last.sequence < sequence
+                && context.filed.is_some_and(|first_read_at| sequence < first_read_at)
+                && !context.heard =>
+            {
+                Fate::Late
             }
+            (false, true) if !last.own => Fate::Late,
+            _ => if_stale,
+        },
+        Ordering::Less => if_newer,
+        // The row was read or dead-lettered before the latest version arrived. That version may still come from an earlier file
+        // that arrived late or was resent. If later files follow, they settle the tie.
+        Ordering::Equal if context.filed.is_some_and(|first_read_at| last.at > first_read_at) => {
+            if context.followed && !last.own { Fate::Doubt } else { if_stale }
         }
-        Ordering::Equal if beside.heard => Fate::Doubt,
+        Ordering::Equal if context.heard => Fate::Doubt,
         Ordering::Equal => Fate::News,
     }
 }
@@ -102,45 +106,45 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_changed_is_news() {
-        let word = |sequence, said: &str| Word { sequence, said: said.to_owned(), at: 100, ..Word::default() };
-        let (none, heard) = (Beside::default(), Beside { heard: true, ..Beside::default() });
-        let (mended, deliver) = (Beside { mended: true, ..none }, Beside { deliver: true, ..heard });
-        for (last, beside, expected) in [
+    fn publishes_only_changed_records() {
+        let version = |sequence, content_key: &str| Word { sequence, said: content_key.to_owned(), at: 100, ..Word::default() };
+        let (none, arrived) = (Beside::default(), Beside { heard: true, ..Beside::default() });
+        let (replacing, deliver) = (Beside { mended: true, ..none }, Beside { deliver: true, ..arrived });
+        for (last, context, expected) in [
             (None, none, Fate::News),
-            // It was set aside, and waits for somebody's decision.
-            (None, heard, Fate::Quiet),
-            (Some(word(5, "a")), heard, Fate::Quiet),
-            (Some(word(5, "a")), none, Fate::Quiet),
-            (Some(word(5, "a")), Beside { moved: true, ..heard }, Fate::Doubt),
-            (Some(word(5, "b")), none, Fate::News),
-            (Some(word(5, "b")), heard, Fate::Doubt),
-            (Some(word(6, "b")), none, Fate::Quiet),
-            (Some(word(6, "b")), Beside { answers: true, awaited: true, ..heard }, Fate::News),
-            (Some(word(6, "b")), Beside { answers: true, ..heard }, Fate::Quiet),
-            (Some(word(6, "b")), Beside { answers: true, ..none }, Fate::Late),
-            (Some(word(4, "b")), none, Fate::News),
-            (Some(word(6, "b")), mended, Fate::Late),
-            (Some(word(5, "a")), mended, Fate::Late),
-            (Some(word(5, "b")), mended, Fate::News),
-            (Some(word(5, "a")), deliver, Fate::News),
-            (Some(word(6, "a")), deliver, Fate::Quiet),
-            (Some(Word { own: true, ..word(5, "a") }), deliver, Fate::Quiet),
-            (Some(word(4, "a")), Beside { filed: Some(99), ..none }, Fate::Late),
-            (Some(Word { own: true, ..word(4, "a") }), Beside { filed: Some(99), ..none }, Fate::Late),
-            (Some(word(4, "a")), Beside { filed: Some(99), ..heard }, Fate::Quiet),
-            (Some(word(4, "a")), none, Fate::Quiet),
-            (Some(word(3, "a")), Beside { filed: Some(5), ..none }, Fate::Quiet),
-            (Some(word(3, "a")), Beside { filed: Some(4), ..none }, Fate::Quiet),
-            (Some(word(5, "a")), Beside { bare: true, ..heard }, Fate::Late),
-            (Some(word(6, "a")), Beside { bare: true, ..heard }, Fate::Quiet),
-            (Some(word(5, "b")), Beside { filed: Some(99), ..mended }, Fate::Late),
-            (Some(word(5, "b")), Beside { filed: Some(101), ..mended }, Fate::News),
-            (Some(word(5, "b")), Beside { filed: Some(99), followed: true, ..mended }, Fate::Doubt),
-            (Some(word(5, "b")), Beside { filed: Some(101), followed: true, ..mended }, Fate::News),
-            (Some(Word { own: true, ..word(5, "b") }), Beside { filed: Some(99), followed: true, ..none }, Fate::Quiet),
+            // The record was dead-lettered and waits for an operator.
+            (None, arrived, Fate::Quiet),
+            (Some(version(5, "a")), arrived, Fate::Quiet),
+            (Some(version(5, "a")), none, Fate::Quiet),
+            (Some(version(5, "a")), Beside { moved: true, ..arrived }, Fate::Doubt),
+            (Some(version(5, "b")), none, Fate::News),
+            (Some(version(5, "b")), arrived, Fate::Doubt),
+            (Some(version(6, "b")), none, Fate::Quiet),
+            (Some(version(6, "b")), Beside { answers: true, awaited: true, ..arrived }, Fate::News),
+            (Some(version(6, "b")), Beside { answers: true, ..arrived }, Fate::Quiet),
+            (Some(version(6, "b")), Beside { answers: true, ..none }, Fate::Late),
+            (Some(version(4, "b")), none, Fate::News),
+            (Some(version(6, "b")), replacing, Fate::Late),
+            (Some(version(5, "a")), replacing, Fate::Late),
+            (Some(version(5, "b")), replacing, Fate::News),
+            (Some(version(5, "a")), deliver, Fate::News),
+            (Some(version(6, "a")), deliver, Fate::Quiet),
+            (Some(Word { own: true, ..version(5, "a") }), deliver, Fate::Quiet),
+            (Some(version(4, "a")), Beside { filed: Some(99), ..none }, Fate::Late),
+            (Some(Word { own: true, ..version(4, "a") }), Beside { filed: Some(99), ..none }, Fate::Late),
+            (Some(version(4, "a")), Beside { filed: Some(99), ..arrived }, Fate::Quiet),
+            (Some(version(4, "a")), none, Fate::Quiet),
+            (Some(version(3, "a")), Beside { filed: Some(5), ..none }, Fate::Quiet),
+            (Some(version(3, "a")), Beside { filed: Some(4), ..none }, Fate::Quiet),
+            (Some(version(5, "a")), Beside { bare: true, ..arrived }, Fate::Late),
+            (Some(version(6, "a")), Beside { bare: true, ..arrived }, Fate::Quiet),
+            (Some(version(5, "b")), Beside { filed: Some(99), ..replacing }, Fate::Late),
+            (Some(version(5, "b")), Beside { filed: Some(101), ..replacing }, Fate::News),
+            (Some(version(5, "b")), Beside { filed: Some(99), followed: true, ..replacing }, Fate::Doubt),
+            (Some(version(5, "b")), Beside { filed: Some(101), followed: true, ..replacing }, Fate::News),
+            (Some(Word { own: true, ..version(5, "b") }), Beside { filed: Some(99), followed: true, ..none }, Fate::Quiet),
         ] {
-            assert_eq!(judge(last.as_ref(), (5, "a"), beside), expected, "{last:?} {beside:?}");
+            assert_eq!(judge(last.as_ref(), (5, "a"), context), expected, "{last:?} {context:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The rows that a program refused, out of their dead letters: all that the hub has of what was pushed, and of rows that their
-//! table has changed since.
+//! A source that reads rejected rows from their dead letters. These are the hub's only copy of pushed rows, and of table rows
+//! that have changed since.
 
 use std::collections::BTreeSet;
 
@@ -15,19 +15,19 @@ use base::{clock, config::keys::Keys, envelope::System, error::Fault};
 use map::{Row, required::Column};
 use store::Store;
 
-/// The letters of one object.
+/// The dead letters of one object.
 pub struct Letters {
     pub store: Store,
     pub keys: Keys,
     pub system: System,
     pub object: String,
-    /// Those filed since, in milliseconds since 1970.
+    /// Only dead letters created at or after this time, in milliseconds since 1970.
     pub since: i64,
-    /// Of a table: the columns that its program reads.
+    /// For a table, the columns that its mapping script reads.
     pub required: BTreeSet<Column>,
 }
 
-/// The content of a position: the last letter.
+/// The position: the last dead letter read.
 #[derive(Default, Serialize, Deserialize)]
 struct Place {
     place: i64,
@@ -48,47 +48,49 @@ impl Source for Letters {
             last.id.as_str().into(),
             i64::try_from(max).unwrap_or(i64::MAX).into(),
         ];
-        let letters = self.store.read(sql, &args).await.map_err(|error| {
-            Error::Unreachable(Fault::new(UNREACHABLE, "the store of the hub does not answer").hint(error.fault().to_string()))
+        let dead_letters = self.store.read(sql, &args).await.map_err(|error| {
+            Error::Unreachable(Fault::new(UNREACHABLE, "the hub's database is unavailable").hint(error.fault().to_string()))
         })?;
-        let mut batch = Batch { more: letters.len() >= max, ..Batch::default() };
-        for letter in &letters {
-            last = Place { place: letter.int(1), id: letter.text(0) };
-            batch.rows.extend(self.row(letter).map_err(|error| Error::Unreachable(error.fault()))?);
+        let mut batch = Batch { more: dead_letters.len() >= max, ..Batch::default() };
+        for dead_letter in &dead_letters {
+            last = Place { place: dead_letter.int(1), id: dead_letter.text(0) };
+            batch.rows.extend(self.row(dead_letter).map_err(|error| Error::Unreachable(error.fault()))?);
         }
         batch.next = Position(serde_json::to_value(&last).unwrap_or_default());
         Ok(batch)
     }
 
-    /// They are chosen by when they were filed.
+    /// Always starts at the beginning, because the query filters by creation time.
     fn since(&self, _: &str, _: &Position) -> Option<Position> {
         Some(Position::default())
     }
 }
 
 impl Letters {
-    /// The row as it came, with its header and the clock of that time; none if the letter has less than that.
-    fn row(&self, letter: &store::Row) -> Result<Option<Row>, store::Error> {
-        let body = store::sealed::open(&self.keys, letter.str(2))?;
+    /// Rebuilds the original row with its header and original clock. Returns `None` if the dead letter does not hold a complete
+    /// row.
+    fn row(&self, dead_letter: &store::Row) -> Result<Option<Row>, store::Error> {
+        let body = store::sealed::open(&self.keys, dead_letter.str(2))?;
         let Ok(mut data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };
         let (header, at) = take_mapping_context(&mut data);
-        // A row from before a column was renamed would be mapped with a null in its place. The table has the row in its new form.
+        // A row from before a column rename would be mapped with a null for that column. Skip it: the table has the row in its
+        // new form.
         if !self.required.iter().all(|column| has_column(&data, column)) {
             return Ok(None);
         }
-        let then = FirstRead { at: at.unwrap_or_else(|| letter.int(4)), is_overtaken: true }.clock();
-        let mut facts = json!({ "read_at": clock::rfc3339(then), "today": clock::iso_date(then.date()) });
+        let read_at = FirstRead { at: at.unwrap_or_else(|| dead_letter.int(4)), is_overtaken: true }.clock();
+        let mut metadata = json!({ "read_at": clock::rfc3339(read_at), "today": clock::iso_date(read_at.date()) });
         if let Some(header) = header {
-            facts["header"] = header;
+            metadata["header"] = header;
         }
-        let faults: Vec<Fault> = serde_json::from_str(&letter.text(3)).unwrap_or_default();
+        let faults: Vec<Fault> = serde_json::from_str(&dead_letter.text(3)).unwrap_or_default();
         Ok(Some(Row {
             object: self.object.clone(),
-            origin: format!("{DEAD_LETTER_ORIGIN_PREFIX}{}", letter.text(0)),
+            origin: format!("{DEAD_LETTER_ORIGIN_PREFIX}{}", dead_letter.text(0)),
             file: faults.into_iter().find_map(|fault| fault.place.file).unwrap_or_else(|| self.object.clone()),
             number: 0,
             data: data.into(),
-            meta: facts.into(),
+            meta: metadata.into(),
         }))
     }
 }
@@ -102,26 +104,27 @@ fn has_column(row: &serde_json::Value, column: &[String]) -> bool {
 mod tests {
     use super::*;
 
-    /// It was passed over, and the reading was done.
+    /// The reread must not skip the dead letter and finish.
     #[tokio::test]
-    async fn a_letter_under_newer_keys_holds_the_reading_up() {
+    async fn dead_letter_encrypted_with_newer_keys_blocks_the_reread() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (keys, newer) = (Keys::dry_run(), Keys::dry_run().next().unwrap());
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place) VALUES ('l', 'rejected', 'map', '', '', '', '', 'toy', '', 'PAY', '', '[]', $1, 1, '', 1)";
         store.write(sql, &[newer.seal(br#"{"NO":"1"}"#).into()]).await.unwrap();
-        let mut letters =
+        let mut source =
             Letters { store, keys, system: "toy".into(), object: "PAY".to_owned(), since: 0, required: BTreeSet::new() };
-        let held = letters.read(&Position::default(), 10).await;
-        std::assert_matches!(held, Err(Error::Unreachable(fault)) if fault.code == store::sealed::UNDECRYPTABLE);
-        letters.keys = newer;
-        assert_eq!(letters.read(&Position::default(), 10).await.unwrap().rows.len(), 1);
+        let result = source.read(&Position::default(), 10).await;
+        std::assert_matches!(result, Err(Error::Unreachable(fault)) if fault.code == store::sealed::UNDECRYPTABLE);
+        source.keys = newer;
+        assert_eq!(source.read(&Position::default(), 10).await.unwrap().rows.len(), 1);
     }
 
-    /// A deletion that the head of its message told came out as an upsert, and dated today it undid all that was pushed since.
+    /// Without its header, a deletion would be mapped as an upsert. With today's date, a row would override everything pushed
+    /// since.
     #[tokio::test]
-    async fn a_row_has_the_header_and_the_clock_that_it_had() {
+    async fn row_keeps_its_original_header_and_clock() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let row = Row {
@@ -133,18 +136,19 @@ mod tests {
             meta: map::data::empty_metadata(),
         };
         let header = json!({ "op": "delete" });
-        let kept = crate::row_dead_letters::dead_letter_body(&row, header.as_object().unwrap().clone(), Some(1_499_043_600_000));
+        let with_context =
+            crate::row_dead_letters::dead_letter_body(&row, header.as_object().unwrap().clone(), Some(1_499_043_600_000));
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place) \
                    VALUES ($1, 'rejected', 'map', '', '', '', '', 'toy', '', 'PAY', '', '[]', $2, 1499130000000, '', 1)";
-        for (id, body) in [("a", kept), ("b", br#"{"NO":"1"}"#.to_vec())] {
+        for (id, body) in [("a", with_context), ("b", br#"{"NO":"1"}"#.to_vec())] {
             store.write(sql, &[id.into(), keys.seal(&body).into()]).await.unwrap();
         }
-        let mut letters =
+        let mut source =
             Letters { store, keys, system: "toy".into(), object: "PAY".to_owned(), since: 0, required: BTreeSet::new() };
-        let rows = letters.read(&Position::default(), 10).await.unwrap().rows;
+        let rows = source.read(&Position::default(), 10).await.unwrap().rows;
         assert!(rows.iter().all(|read| read.data == row.data));
         assert_eq!(*rows[0].meta, json!({ "header": header, "read_at": "2017-07-03T09:00:00+08:00", "today": "2017-07-03" }));
-        assert_eq!(rows[1].meta["today"], "2017-07-04", "a letter that has no clock has the time when it was filed");
+        assert_eq!(rows[1].meta["today"], "2017-07-04", "a dead letter without a clock uses its creation time");
     }
 }

@@ -1,4 +1,4 @@
-//! What reading a source again would find. Nothing is sent, moved or noted: only the source and the store are read.
+//! Reports what a reread would find. It only reads the source and the database, and publishes, moves and stores nothing.
 
 use std::{hash::BuildHasher, sync::Arc};
 
@@ -26,59 +26,62 @@ use base::{
 };
 use store::{Error, Store};
 
-/// A source could not be read to its end while it was looked through.
+/// A source could not be scanned to the end.
 pub const NOT_LOOKED_THROUGH: Code = Code::new(3581);
 
-/// Rows of one read.
+/// Rows per read.
 const BATCH: usize = 1024;
-/// Missing records that are looked for once more, since they may have been on their way.
+/// The most missing records to check again, in case they were in transit.
 const SUSPECTS: usize = 10_000;
 
-/// What one object of a source has, beside what the hub has of it.
+/// How one object of a source compares with what the hub has stored.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Sight {
     pub object: String,
     pub rows: u64,
-    /// Records that say something else than the hub knows, or nothing that it knows.
+    /// Records that are new or differ from the hub's version.
     pub changed: u64,
-    /// Dead letters of rows that are good now.
+    /// Dead letters whose rows now map successfully.
     pub mended: u64,
-    /// Rows that are refused.
+    /// Rejected rows.
     pub refused: u64,
-    /// Records and refused rows that never arrived, and changes that were passed over.
+    /// Records and rejected rows that never arrived, and updates that polling missed.
     pub missing: u64,
-    /// Its pages have ended well below what their server counts.
+    /// The pages returned far fewer rows than the server's total.
     #[serde(skip)]
     pub is_below_total: bool,
     #[serde(skip)]
     suspects: Vec<Missing>,
 }
 
-/// Looks through a source.
+/// Scans a source and reports what a reread would do.
 ///
 /// # Errors
-/// What is asked for does not fit the system, or source or store could not be read.
+/// The request is not valid for this system, or the source or the database could not be read.
 pub async fn look(
     spec: &Arc<AdapterSpec>,
-    asked: &Asked,
+    request: &Asked,
     store: &Store,
     keys: &Keys,
     context: &SourceContext,
 ) -> Result<Vec<Sight>, Vec<Fault>> {
-    let objects = objects(spec, asked).map_err(|fault| vec![fault])?;
-    let again =
-        source::RereadScope { since: asked.since.as_deref().and_then(parse_time_millis), file: asked.file.clone(), look: true };
-    let sources = source::open_for_reread(&spec.slug, &spec.source, &options_of(spec), context, &again)?;
-    let mut reader = Reader::new(Arc::clone(spec), store.clone(), keys.clone(), "look", asked.deliver);
-    let mut sights = Vec::new();
+    let objects = objects(spec, request).map_err(|fault| vec![fault])?;
+    let scope = source::RereadScope {
+        since: request.since.as_deref().and_then(parse_time_millis),
+        file: request.file.clone(),
+        look: true,
+    };
+    let sources = source::open_for_reread(&spec.slug, &spec.source, &options_of(spec), context, &scope)?;
+    let mut reader = Reader::new(Arc::clone(spec), store.clone(), keys.clone(), "look", request.deliver);
+    let mut reports = Vec::new();
     for (object, mut source) in sources.into_iter().filter(|(object, _)| objects.contains(object)) {
-        let known = known(store, spec.slug.as_str(), &object).await.map_err(|error| vec![error.fault()])?;
-        let start = start(Some(source.as_ref()), asked.since.as_deref().unwrap_or_default(), &known);
+        let poll_position = known(store, spec.slug.as_str(), &object).await.map_err(|error| vec![error.fault()])?;
+        let start = start(Some(source.as_ref()), request.since.as_deref().unwrap_or_default(), &poll_position);
         let position = start.map_err(|reason| vec![Fault::new(NOT_ASKED_RIGHT, reason)])?;
-        let sight = through(&mut reader, object, source.as_mut(), position, &known).await;
-        sights.push(sight.map_err(|fault| vec![fault])?);
+        let report = through(&mut reader, object, source.as_mut(), position, &poll_position).await;
+        reports.push(report.map_err(|fault| vec![fault])?);
     }
-    Ok(sights)
+    Ok(reports)
 }
 
 async fn through(
@@ -86,12 +89,12 @@ async fn through(
     object: String,
     source: &mut dyn Source,
     mut position: Position,
-    known: &Position,
+    poll_position: &Position,
 ) -> Result<Sight, Fault> {
-    let failed = |text: String| Fault::new(NOT_LOOKED_THROUGH, format!("`{object}` could not be looked through")).hint(text);
-    let (mut sight, mut doubts) = (Sight::default(), FxHashSet::default());
-    let (mut passed, mut reached) = (Passed::default(), None);
-    // Several rows may close one letter: the versions of an object, or the rows of a file that was refused whole.
+    let failed = |text: String| Fault::new(NOT_LOOKED_THROUGH, format!("cannot scan `{object}`")).hint(text);
+    let (mut report, mut deferred) = (Sight::default(), FxHashSet::default());
+    let (mut missed_updates, mut reached) = (Passed::default(), None);
+    // Several rows may resolve one dead letter: the versions of an object, or the rows of a file that was rejected as a whole.
     let mut closed: FxHashSet<u64> = FxHashSet::default();
     loop {
         let batch = source.read(&position, BATCH).await.map_err(|error| failed(error.to_string()))?;
@@ -99,59 +102,59 @@ async fn through(
             return Err(failed(fault.message));
         }
         let mut parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
-        // Not before the first read, at which a table finds out what its watermark is.
-        let reached = *reached.get_or_insert_with(|| source.reached(known).unwrap_or(i64::MIN));
+        // Only available after the first read, when a table detects the type of its watermark.
+        let reached = *reached.get_or_insert_with(|| source.reached(poll_position).unwrap_or(i64::MIN));
         let missed = |item: &Item| {
             let row = &batch.rows[item.row];
-            passed.take(&reader.spec, item, row, source.place(row)?, reached)
+            missed_updates.take(&reader.spec, item, row, source.place(row)?, reached)
         };
         parts.missing.extend(parts.items.iter().filter_map(missed));
-        sight.rows += (batch.rows.len() + batch.bad.len()) as u64;
-        sight.is_below_total |= batch.is_below_total;
-        sight.refused += (parts.refused.len() + batch.bad.len()) as u64;
-        closed.extend(parts.over.iter().chain(&parts.replaced).map(|letter| print(letter)));
-        sight.missing += parts.missing.len() as u64;
-        let room = SUSPECTS.saturating_sub(sight.suspects.len());
-        sight.suspects.extend(parts.missing.into_iter().take(room));
+        report.rows += (batch.rows.len() + batch.bad.len()) as u64;
+        report.is_below_total |= batch.is_below_total;
+        report.refused += (parts.refused.len() + batch.bad.len()) as u64;
+        closed.extend(parts.over.iter().chain(&parts.replaced).map(|id| print(id)));
+        report.missing += parts.missing.len() as u64;
+        let room = SUSPECTS.saturating_sub(report.suspects.len());
+        report.suspects.extend(parts.missing.into_iter().take(room));
         for item in &parts.items {
             match item.fate {
                 Fate::News => {
-                    sight.changed += 1;
-                    doubts.remove(&print(&item.object));
+                    report.changed += 1;
+                    deferred.remove(&print(&item.object));
                 }
-                Fate::Doubt => drop(doubts.insert(print(&item.object))),
-                _ if item.repeats => drop(doubts.remove(&print(&item.object))),
+                Fate::Doubt => drop(deferred.insert(print(&item.object))),
+                _ if item.repeats => drop(deferred.remove(&print(&item.object))),
                 _ => {}
             }
         }
         position = batch.next;
         if !batch.more {
-            sight.changed += doubts.len() as u64;
-            sight.missing += passed.behind();
-            return Ok(Sight { object, mended: closed.len() as u64, ..sight });
+            report.changed += deferred.len() as u64;
+            report.missing += missed_updates.behind();
+            return Ok(Sight { object, mended: closed.len() as u64, ..report });
         }
     }
 }
 
-/// A hash of an id is enough to count it. A part of the id is not: neighbours begin alike.
+/// A hash is enough to count distinct ids. A prefix is not, because ids share prefixes.
 fn print(id: &str) -> u64 {
     FxBuildHasher.hash_one(id)
 }
 
 impl Sight {
-    /// Looks once more for what was missing: it may have been on its way.
+    /// Checks again for the missing records, which may have been in transit.
     ///
     /// # Errors
-    /// The store failed.
+    /// The database failed.
     pub async fn look_again(&mut self, store: &Store) -> Result<(), Error> {
-        let rows: Vec<Value> = self.suspects.iter().map(|one| json!([one.place, one.object])).collect();
+        let rows: Vec<Value> = self.suspects.iter().map(|suspect| json!([suspect.place, suspect.object])).collect();
         let sql = "SELECT value ->> 0 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM arrival WHERE occurrence = value ->> 0 \
                    AND state <> 'early') AND NOT EXISTS (SELECT 1 FROM fence WHERE object_id = value ->> 1) \
                    AND NOT EXISTS (SELECT 1 FROM dead WHERE id = value ->> 0)";
-        let left = store.read(sql, &[Value::Array(rows).to_string().into()]).await?;
-        let left: FxHashSet<String> = left.iter().map(|row| row.text(0)).collect();
-        let found = self.suspects.iter().filter(|one| !left.contains(&one.place)).count();
-        self.suspects.retain(|one| left.contains(&one.place));
+        let still_missing = store.read(sql, &[Value::Array(rows).to_string().into()]).await?;
+        let still_missing: FxHashSet<String> = still_missing.iter().map(|row| row.text(0)).collect();
+        let found = self.suspects.iter().filter(|suspect| !still_missing.contains(&suspect.place)).count();
+        self.suspects.retain(|suspect| still_missing.contains(&suspect.place));
         self.missing -= found as u64;
         Ok(())
     }
@@ -162,9 +165,8 @@ mod tests {
     use super::*;
     use base::envelope::objects_of;
 
-    /// All objects whose ids begin with a place were counted as one.
     #[test]
-    fn objects_are_told_apart_however_their_ids_are_made() {
+    fn ids_with_a_common_prefix_have_distinct_hashes() {
         let objects = (0..5_000).flat_map(|key| objects_of("/systems/tekun", "person/v1", &key.to_string()));
         assert_eq!(objects.map(|object| print(&object)).collect::<FxHashSet<_>>().len(), 10_000);
     }

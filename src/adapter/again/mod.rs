@@ -1,12 +1,12 @@
-//! Reading a source again, beside its normal reading.
+//! Rereads a source alongside normal polling (`civilhub reread`).
 //!
-//! What a faulty program refused or dropped is gone for the normal reading: its position has moved on. Here a source is read from
-//! its start, or from a moment, with a position of its own. Of every record the store is asked what the hub has heard of it
-//! ([`heard`]): what is as it was goes nowhere, what has changed goes the way of all records, and a row that was refused takes the
-//! place of its dead letter in the books of its day.
+//! Normal polling never returns to rows that a faulty mapping script rejected or dropped, because its position has moved on. A
+//! reread starts from the beginning, or from a given time, with its own position. Each record is compared with the stored state
+//! (`prior_state`). Unchanged records are not sent again, and changed records are delivered as usual. A row that was rejected
+//! earlier replaces its dead letter in the reconciliation of the original day.
 //!
-//! [`order`] keeps what somebody asked for; [`run`] does it batch by batch, between the turns of the normal reading: the two never
-//! read at the same time, so the later word of an object is the newer one. [`look`] only says what would happen.
+//! `job` stores the request, and `run` executes it batch by batch between normal polls. The two never read at the same time, so
+//! the version of an object that is read later is the newer one. `dry_run` only reports what would happen.
 
 mod asked;
 pub mod audit;

@@ -1,4 +1,4 @@
-//! What is to be read again: one row for each object, with its position and its counts. Said twice it is there once.
+//! Reread jobs: one row per object, with its position and counts. A duplicate request adds no row.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ pub use super::{
 use base::{clock, telemetry::log::redact_numbers};
 use store::{Error, Row, Store, Tx, control::Actor};
 
-/// One object that is read again.
+/// The reread of one object.
 #[derive(Debug, Clone, Serialize)]
 pub struct Order {
     pub id: String,
@@ -23,12 +23,12 @@ pub struct Order {
     pub deletions: bool,
     /// open, done, stopped
     pub state: String,
-    /// Rows read, records sent on, dead letters closed, rows refused.
+    /// Rows read, records published, dead letters resolved and rows rejected.
     pub seen: i64,
     pub sent: i64,
     pub mended: i64,
     pub refused: i64,
-    /// Why it does not get on.
+    /// Why the job is not making progress.
     pub reason: String,
     pub asked_at: i64,
     pub at: i64,
@@ -60,20 +60,21 @@ fn order(row: &Row) -> Order {
     }
 }
 
-/// Readings of a system, or of all, the newest first.
+/// Lists the reread jobs of one system, or of all systems, newest first.
 ///
 /// # Errors
-/// The store failed.
+/// The database failed.
 pub async fn list(store: &Store, system: Option<&str>, limit: i64) -> Result<Vec<Order>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM reread WHERE $1 = '' OR system = $1 ORDER BY asked_at DESC, id, turn LIMIT $2");
     let rows = store.read(&sql, &[system.unwrap_or_default().into(), limit.into()]).await?;
     Ok(rows.iter().map(order).collect())
 }
 
-/// System and object of the readings that have passed over files, unless a later one has read at least as much to its end.
+/// Returns the system and object of rereads that skipped files, unless a later reread covered at least the same scope and
+/// completed.
 ///
 /// # Errors
-/// The store failed.
+/// The database failed.
 pub async fn incomplete(store: &Store) -> Result<Vec<(String, String)>, Error> {
     let sql = "SELECT DISTINCT system, object FROM reread earlier WHERE state = 'stopped' AND reason LIKE $1 AND NOT EXISTS \
                (SELECT 1 FROM reread later WHERE later.state = 'done' AND later.system = earlier.system AND later.object = earlier.object \
@@ -82,10 +83,10 @@ pub async fn incomplete(store: &Store) -> Result<Vec<(String, String)>, Error> {
     Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
-/// Ends the readings of a system where they are; how many objects were still to be read. What was sent on stays sent.
+/// Stops a system's rereads and returns the number of unfinished objects. Records that were already published are not recalled.
 ///
 /// # Errors
-/// The store failed.
+/// The database failed.
 pub async fn stop(store: &Store, system: &str, by: Actor<'_>) -> Result<u64, Error> {
     let sql = "UPDATE reread SET state = 'stopped', at = $2 WHERE system = $1 AND state = 'open'";
     let mut tx = store.begin().await?;
@@ -96,16 +97,16 @@ pub async fn stop(store: &Store, system: &str, by: Actor<'_>) -> Result<u64, Err
     tx.commit().await.map(|()| stopped)
 }
 
-/// Removes a portion of what a reading has kept, unless an object of it is still open.
+/// Deletes one chunk of a reread's stored versions, unless one of its jobs is still open.
 pub(super) const SOME_WORDS: &str = "DELETE FROM reread_word WHERE id = $1 \
      AND NOT EXISTS (SELECT 1 FROM reread WHERE id = $1 AND state = 'open') \
      AND object_id IN (SELECT object_id FROM reread_word WHERE id = $1 ORDER BY object_id LIMIT 1000)";
 
-/// Removes what is left of readings that have ended, were stopped, or given up. In portions and apart from their end and from
-/// [`stop`], for there is a row for each record that was sent on.
+/// Deletes the stored versions of finished, stopped and failed rereads. There is one row per published record, so this runs in
+/// chunks, separately from completion and [`stop`].
 ///
 /// # Errors
-/// The store failed.
+/// The database failed.
 pub async fn forget_words(store: &Store, cancel: &CancellationToken) -> Result<(), Error> {
     let next = "SELECT id FROM reread_word WHERE id > $1 ORDER BY id LIMIT 1";
     let mut id = String::new();
@@ -117,28 +118,28 @@ pub async fn forget_words(store: &Store, cancel: &CancellationToken) -> Result<(
     }
 }
 
-/// Has the plain reading of a whole object begin anew, if one is under way: it takes the place of any that is asked for now, and may
-/// have passed the source already.
+/// Restarts a running plain reread of a whole object. A new request would be deduplicated against it, and it may already be past
+/// the rows in question.
 pub(crate) async fn rewind(store: &Store, system: &str, object: &str) -> Result<(), Error> {
     let sql = "UPDATE reread SET position = 'null' WHERE system = $1 AND object = $2 AND state = 'open' AND since = '' \
                AND deliver = 0 AND listing = 0";
     store.write(sql, &[system.into(), object.into()]).await.map(drop)
 }
 
-/// The object of a system that is to be read next, or on.
+/// Returns the system's next job to start or resume.
 pub(super) async fn next(store: &Store, system: &str) -> Result<Option<Order>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM reread WHERE system = $1 AND state = 'open' ORDER BY asked_at, id, turn LIMIT 1");
     Ok(store.read(&sql, &[system.into()]).await?.first().map(order))
 }
 
 impl Order {
-    /// Whether other objects of the same reading are still to come.
+    /// Whether other objects of the same reread are still open.
     pub(super) async fn others(&self, store: &Store) -> Result<bool, Error> {
         let sql = "SELECT 1 FROM reread WHERE id = $1 AND object <> $2 AND state = 'open' LIMIT 1";
         Ok(!store.read(sql, &[self.id.as_str().into(), self.object.as_str().into()]).await?.is_empty())
     }
 
-    /// Moves the position and adds to the counts, if nobody else has moved it or stopped the reading meanwhile.
+    /// Advances the position and adds to the counts. Fails if another process has advanced or stopped the job.
     pub(super) async fn advance(
         &self,
         tx: &mut Tx,
@@ -161,22 +162,22 @@ impl Order {
             (&self.position).into(),
         ];
         if tx.execute(sql, &args).await? == 0 {
-            return Err(Error::Taken(format!("the reading of `{}` was stopped, or goes on elsewhere", self.object)));
+            return Err(Error::Taken(format!("the reread of `{}` was stopped or is running in another process", self.object)));
         }
         Ok(())
     }
 
-    /// It has come to its end, and has not read all.
+    /// Marks a job that reached the end but skipped some input.
     pub(super) async fn fall_short(&self, tx: &mut Tx, reason: &str) -> Result<(), Error> {
         let sql = "UPDATE reread SET reason = $3, state = 'stopped' WHERE id = $1 AND object = $2";
         let args = [self.id.as_str().into(), self.object.as_str().into(), redact_numbers(reason).into()];
         tx.execute(sql, &args).await.map(drop)
     }
 
-    /// Notes why it does not get on; `end` if it never will.
-    pub(super) async fn fail(&self, store: &Store, reason: &str, end: bool) -> Result<(), Error> {
+    /// Records why the job is not making progress. `is_fatal` also stops it.
+    pub(super) async fn fail(&self, store: &Store, reason: &str, is_fatal: bool) -> Result<(), Error> {
         let sql = "UPDATE reread SET reason = $3, state = $4, at = $5 WHERE id = $1 AND object = $2 AND state = 'open'";
-        let state = if end { "stopped" } else { "open" };
+        let state = if is_fatal { "stopped" } else { "open" };
         let args = [
             self.id.as_str().into(),
             self.object.as_str().into(),
@@ -192,27 +193,27 @@ impl Order {
 mod tests {
     use super::*;
 
-    /// They stayed for ever, with sealed records among them.
+    /// The stored versions include encrypted records, so they must not be kept forever.
     #[tokio::test]
-    async fn words_are_kept_only_while_an_object_of_their_reading_is_open() {
+    async fn versions_are_purged_once_no_job_of_the_reread_is_open() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let order = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
+        let insert_job = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
                      refused, reason, asked_at, at) VALUES ($1, $1, $2, 0, '', '', 0, 0, $3, 'null', 0, 0, 0, 0, '', 0, 0)";
         for (id, object, state) in [("a", "A", "open"), ("b", "A", "stopped"), ("b", "B", "open"), ("c", "A", "stopped")] {
-            store.write(order, &[id.into(), object.into(), state.into()]).await.unwrap();
+            store.write(insert_job, &[id.into(), object.into(), state.into()]).await.unwrap();
         }
-        let words = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt) SELECT $2, value ->> 0, 0, '', 0, 'x' FROM {rows}";
+        let insert_versions = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt) SELECT $2, value ->> 0, 0, '', 0, 'x' FROM {rows}";
         let objects: Value = (0..1001).map(|number| serde_json::json!([number.to_string()])).collect();
         for id in ["a", "b", "c"] {
-            store.write(words, &[objects.to_string().into(), id.into()]).await.unwrap();
+            store.write(insert_versions, &[objects.to_string().into(), id.into()]).await.unwrap();
         }
         let keys = base::config::keys::Keys::dry_run();
         for stopped in [1, 0] {
             assert_eq!(stop(&store, "a", Actor::new("li", &keys)).await.unwrap(), stopped);
         }
-        let noted = store.read("SELECT body ->> 'who' FROM ledger WHERE system = 'a'", &[]).await.unwrap();
-        assert_eq!(noted.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["li"], "the ledger says who stopped it");
+        let entries = store.read("SELECT body ->> 'who' FROM ledger WHERE system = 'a'", &[]).await.unwrap();
+        assert_eq!(entries.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["li"], "the ledger says who stopped it");
         forget_words(&store, &CancellationToken::new()).await.unwrap();
         let left = store.read("SELECT id FROM reread_word", &[]).await.unwrap();
         assert!(left.len() == 1001 && left.iter().all(|row| row.str(0) == "b"));

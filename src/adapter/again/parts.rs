@@ -1,4 +1,4 @@
-//! What a batch that is read again consists of: records with their fates, refused rows, letters that are over.
+//! A classified reread batch: records with their actions, rejected rows and resolved dead letters.
 
 use base::{
     envelope::{Event, Occurrence},
@@ -8,15 +8,15 @@ use base::{
 use super::judge::Fate;
 use crate::load::book::Notes;
 
-/// How a record that says something else than the last word of its object stands to it in time.
+/// How a record that differs from its object's latest version relates to it in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Differs {
     No,
-    /// And the hub has never heard of it.
+    /// The record is newer and never arrived.
     Newer,
-    /// And the last word is no deletion.
+    /// The record is older, and the latest version is not a deletion.
     Older,
-    /// It is there, and the last word is a deletion of a later time that no list will take back.
+    /// The row exists, but the latest version is a later deletion that no full load will undo.
     Back,
 }
 
@@ -25,57 +25,59 @@ pub struct Item {
     pub event: Event,
     pub object: String,
     pub fate: Fate,
-    /// It says the last word of its object once more.
+    /// The record repeats the latest version of its object.
     pub repeats: bool,
-    /// An older word of its object waits for the end of the reading.
+    /// An older version of its object is deferred until the end of the reread.
     pub doubted: bool,
     pub differs: Differs,
-    /// Its occurrence as the normal reading has it.
+    /// The occurrence that normal polling gives this record.
     pub first: Occurrence,
-    /// Of a row that comes out of its letter: the turn that it had.
+    /// The original order key of a row that comes from a dead letter.
     pub turn: Option<i64>,
     pub row: usize,
-    /// Its place among the outputs of that row.
+    /// The record's index among the outputs of its row.
     pub output: usize,
 }
 
 impl Item {
-    /// It goes on as the occurrence that it was, and so completes what a router has begun. Receivers that have it know the repeat.
+    /// Republishes the record under its original occurrence, to complete what a router started. Receivers that already have it
+    /// recognise the duplicate.
     pub fn resume(&mut self, bookdate: &str) {
         self.event.occurrence.clone_from(&self.first);
         bookdate.clone_into(&mut self.event.bookdate);
         self.fate = match self.fate {
             Fate::Quiet => Fate::Late,
-            // A router took it for the later word. Kept back, it might never go; a later word of its moment follows it.
+            // A router treated it as the later version. If deferred, it might never be published. Any later version with the
+            // same sequence follows it.
             Fate::Doubt => Fate::News,
-            fate => fate,
+            action => action,
         };
     }
 
-    /// The normal reading counts it then.
+    /// Whether the record uses its original occurrence, in which case normal polling counts it.
     pub fn is_resumed(&self) -> bool {
         self.event.occurrence == self.first
     }
 }
 
-/// What had not arrived when it was looked for: the occurrence of a record and its object, or the letter of a row.
+/// Something that had not arrived when checked: a record's occurrence and object, or the dead letter id of a row.
 #[derive(Debug, Clone)]
 pub struct Missing {
     pub place: String,
     pub object: String,
 }
 
-/// A batch that has been judged.
+/// A batch whose records have been classified.
 #[derive(Default)]
 pub struct Parts {
     pub items: Vec<Item>,
-    /// Rows that the program refuses, by their place in the batch.
+    /// Rows that the mapping script rejects, by index in the batch.
     pub refused: Vec<(usize, Vec<Fault>)>,
-    /// Letters of rows that are good now, and of records that the router rejected.
+    /// Dead letters of rows that now map successfully. `replaced` holds those of records that the router rejected.
     pub over: Vec<String>,
     pub replaced: Vec<String>,
-    /// Keys of what goes on, for full loads.
+    /// The keys of published records, for full loads.
     pub notes: Notes,
-    /// Records and refused rows that the hub has never heard of.
+    /// Records and rejected rows that never arrived.
     pub missing: Vec<Missing>,
 }

@@ -1,4 +1,4 @@
-//! Maps a batch that is read again and gives each of its records a fate, by what the hub has heard.
+//! Maps a reread batch and classifies each record against the stored state.
 
 use std::sync::Arc;
 
@@ -32,26 +32,26 @@ mod answers;
 mod back;
 mod missed;
 
-/// Orders of earlier readings whose words are known as those of their rows.
+/// How many earlier reread jobs to consider when matching a version to its row.
 const READINGS: i64 = 64;
 
-/// The occurrence of what a reading sends on of a row.
-fn again(event: &EventId, reading: &str, row: &Row) -> Occurrence {
-    Occurrence::derive(event, &format!("again/{reading}/{}", row.origin))
+/// Returns the occurrence under which a reread publishes a row's event.
+fn again(event: &EventId, reread_id: &str, row: &Row) -> Occurrence {
+    Occurrence::derive(event, &format!("again/{reread_id}/{}", row.origin))
 }
 
 fn records((parts, _): &(Parts, Vec<Vec<map::Mapped>>)) -> Vec<(Place, &Event)> {
     parts.items.iter().map(|item| ((item.row, item.output), &item.event)).collect()
 }
 
-/// Maps rows and judges what comes out, without any effect.
+/// Maps rows and classifies the results, without side effects.
 pub struct Reader {
     pub spec: Arc<AdapterSpec>,
     pub store: Store,
     pub keys: Keys,
-    /// Id of the reading: what it sends on has occurrences of its own, the same after a crash.
+    /// The reread's id. Its occurrences are derived from it, so they are the same after a crash.
     id: String,
-    /// Ids of the readings of the system so far.
+    /// The ids of the system's rereads so far.
     readings: Vec<String>,
     deliver: bool,
     maker: EventMaker,
@@ -69,13 +69,13 @@ impl Reader {
     pub async fn read(&mut self, batch: &Batch) -> Result<Parts, Error> {
         let (mut parts, outputs) = self.lifted(batch).await?;
         if batch.first_read.is_some() && self.readings.is_empty() {
-            let orders = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
-            self.readings = orders.into_iter().map(|order| order.id).collect();
+            let jobs = order::list(&self.store, Some(self.spec.slug.as_str()), READINGS).await?;
+            self.readings = jobs.into_iter().map(|order| order.id).collect();
             self.readings.dedup();
         }
         let is_overtaken = batch.first_read.is_some_and(|first| first.is_overtaken);
-        let letters: Vec<Vec<String>> = batch.rows.iter().map(|row| self.letters_of(row)).collect();
-        let questions: Vec<Question<'_>> = parts
+        let dead_letter_ids: Vec<Vec<String>> = batch.rows.iter().map(|row| self.letters_of(row)).collect();
+        let lookups: Vec<Question<'_>> = parts
             .items
             .iter()
             .map(|item| Question {
@@ -85,34 +85,35 @@ impl Reader {
                 is_out_of_turn: is_overtaken || batch.rows[item.row].origin.starts_with(DEAD_LETTER_ORIGIN_PREFIX),
             })
             .collect();
-        let ids = letters.iter().flatten().map(String::as_str);
-        let mut heard = Heard::look_up(&self.store, &self.keys, &self.id, &questions, ids).await?;
+        let ids = dead_letter_ids.iter().flatten().map(String::as_str);
+        let mut prior = Heard::look_up(&self.store, &self.keys, &self.id, &lookups, ids).await?;
         match batch.first_read {
-            Some(first) if is_overtaken => heard.yield_to_later(first.at),
+            Some(first) if is_overtaken => prior.yield_to_later(first.at),
             Some(_) => {
-                let ties = heard.unheard_ties(&self.store, &questions).await?;
-                let rivals = self.rivals(ties, &parts.items, batch);
-                heard.date(&self.store, rivals).await?;
+                let ties = prior.unheard_ties(&self.store, &lookups).await?;
+                let tied = self.rivals(ties, &parts.items, batch);
+                prior.date(&self.store, tied).await?;
             }
             None => {}
         }
-        heard.awaited = answers::awaited(&self.store, &mut parts.items, &heard).await?;
-        let lists = self.lists(batch, &parts.items, &outputs, &heard).await?;
+        prior.awaited = answers::awaited(&self.store, &mut parts.items, &prior).await?;
+        let history = self.lists(batch, &parts.items, &outputs, &prior).await?;
         for item in &mut parts.items {
-            self.bring_back(item, &outputs, &batch.rows[item.row], &heard, &lists);
-            let replaced = self.judge(item, batch, &letters[item.row][0], &mut heard, &mut parts.missing);
+            self.bring_back(item, &outputs, &batch.rows[item.row], &prior, &history);
+            let replaced = self.judge(item, batch, &dead_letter_ids[item.row][0], &mut prior, &mut parts.missing);
             parts.replaced.extend(replaced);
-            // What a list has deleted, the next one brings back.
-            if item.differs == Differs::Back && heard.last(&item.object).is_some_and(|last| lists.missed.has(&item.object, last))
+            // The next full load restores what a full load deleted.
+            if item.differs == Differs::Back
+                && prior.last(&item.object).is_some_and(|last| history.missed.has(&item.object, last))
             {
                 item.differs = Differs::No;
             }
         }
         let refused: FxHashSet<usize> = parts.refused.iter().map(|(row, _)| *row).collect();
-        let good = letters.iter().enumerate().filter(|(row, _)| !refused.contains(row)).flat_map(|(_, ids)| ids);
-        parts.over = good.filter(|id| heard.letters.contains_key(*id)).cloned().collect();
-        let strange = refused.iter().map(|row| &letters[*row][0]).filter(|id| !heard.letters.contains_key(*id));
-        parts.missing.extend(strange.map(|id| Missing { place: id.clone(), object: String::new() }));
+        let good = dead_letter_ids.iter().enumerate().filter(|(row, _)| !refused.contains(row)).flat_map(|(_, ids)| ids);
+        parts.over = good.filter(|id| prior.letters.contains_key(*id)).cloned().collect();
+        let unrecorded = refused.iter().map(|row| &dead_letter_ids[*row][0]).filter(|id| !prior.letters.contains_key(*id));
+        parts.missing.extend(unrecorded.map(|id| Missing { place: id.clone(), object: String::new() }));
         if batch.load.is_some() {
             self.note(batch, &mut parts, &outputs);
         }
@@ -123,19 +124,19 @@ impl Reader {
         let now = batch.first_read.map_or_else(clock::now, FirstRead::clock);
         let (spec, hash, store) = (Arc::clone(&self.spec), self.hash.clone(), self.store.clone());
         let read = Read { spec: &spec, hash: &hash, batch, now };
-        read.lifted(&store, |lifts| self.map(batch, now, lifts), records).await
+        read.lifted(&store, |overrides| self.map(batch, now, overrides), records).await
     }
 
-    fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> (Parts, Vec<Vec<map::Mapped>>) {
+    fn map(&mut self, batch: &Batch, now: OffsetDateTime, overrides: &Lifts) -> (Parts, Vec<Vec<map::Mapped>>) {
         let today = clock::iso_date(clock::today());
         self.runtime.set_clock(now);
         let (mut parts, mut all) = (Parts::default(), Vec::new());
         let mut name = FileNameCache::default();
         for (number, row) in batch.rows.iter().enumerate() {
-            match lifts.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row) {
-                Ok((outputs, before)) => {
+            match overrides.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row) {
+                Ok((outputs, original_ids)) => {
                     all.push(if batch.load.is_some() { outputs.clone() } else { Vec::new() });
-                    parts.items.extend(outputs.into_iter().map(|output| self.item(output, row, number, &today, &before)));
+                    parts.items.extend(outputs.into_iter().map(|output| self.item(output, row, number, &today, &original_ids)));
                 }
                 Err(faults) => {
                     all.push(Vec::new());
@@ -146,9 +147,9 @@ impl Reader {
         (parts, all)
     }
 
-    fn item(&self, output: map::Mapped, row: &Row, number: usize, today: &str, before: &Before) -> Item {
+    fn item(&self, output: map::Mapped, row: &Row, number: usize, today: &str, original_ids: &Before) -> Item {
         let (index, mut event) = (output.index, self.maker.make(output, row, today));
-        let occurrence = again(before.id(index).unwrap_or(&event.id), &self.id, row);
+        let occurrence = again(original_ids.id(index).unwrap_or(&event.id), &self.id, row);
         let first = std::mem::replace(&mut event.occurrence, occurrence);
         Item {
             object: event.object_id(),
@@ -164,25 +165,25 @@ impl Reader {
         }
     }
 
-    /// The occurrences that the row of a record would have given an event, at its first reading and at the later ones.
+    /// Returns the occurrences that a row would have given an event, at the original read and in each reread.
     fn occurrences(&self, event: &EventId, row: &Row, output: usize) -> Vec<Occurrence> {
         self.readings
             .iter()
-            .map(|reading| again(event, reading, row))
+            .map(|reread_id| again(event, reread_id, row))
             .chain([self.maker.occurrence(event, row, output)])
             .collect()
     }
 
     fn rivals(&self, ties: Vec<(usize, EventId)>, items: &[Item], batch: &Batch) -> Vec<Rival> {
-        let rival = |(place, event): (usize, EventId)| {
-            let item = &items[place];
-            let of_row = self.occurrences(&event, &batch.rows[item.row], item.output);
-            Rival { object: item.object.clone(), event, of_row }
+        let to_tied = |(index, event): (usize, EventId)| {
+            let item = &items[index];
+            let row_occurrences = self.occurrences(&event, &batch.rows[item.row], item.output);
+            Rival { object: item.object.clone(), event, of_row: row_occurrences }
         };
-        ties.into_iter().map(rival).collect()
+        ties.into_iter().map(to_tied).collect()
     }
 
-    /// The letters that a row may have: its own first, then those of its file.
+    /// Returns the ids of the dead letters that a row may have: its own first, then those of its file.
     fn letters_of(&self, row: &Row) -> Vec<String> {
         let mut origins = vec![row.origin.clone()];
         if self.spec.kind == SourceKind::File {
@@ -192,38 +193,46 @@ impl Reader {
         origins.iter().map(|origin| dead_letter_id(&self.spec.slug, &row.object, origin)).collect()
     }
 
-    /// Decides the fate of a record; the letters of rejected records whose place it takes.
-    fn judge(&self, item: &mut Item, batch: &Batch, letter: &str, heard: &mut Heard, missing: &mut Vec<Missing>) -> Vec<String> {
+    /// Sets the record's action. Returns the dead letter ids of the rejected records that it replaces.
+    fn judge(
+        &self,
+        item: &mut Item,
+        batch: &Batch,
+        dead_letter: &str,
+        prior: &mut Heard,
+        missing: &mut Vec<Missing>,
+    ) -> Vec<String> {
         let (event, row, read_at) = (&item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
-        let letter = heard.letters.get(letter);
-        let rejected = heard.rejected.day_before(&item.object, event).cloned();
-        let replaced = heard.rejected.replace(&item.object, event);
-        item.turn = letter.filter(|_| row.origin.starts_with(DEAD_LETTER_ORIGIN_PREFIX)).map(|letter| letter.place);
-        let filed = item.turn.filter(|turn| heard.came_after(&item.object, *turn)).map(|_| 0);
-        // A row may take back what it said itself, whenever the router heard that.
-        let of_row = |id: &EventId| self.occurrences(id, row, item.output);
-        let (last, has_arrived) = (heard.last(&item.object), heard.has_arrived(item.first.as_str()));
-        // What was heard and is not the last word came before that, though its file may have been noted later.
+        let dead_letter = prior.letters.get(dead_letter);
+        let rejected = prior.rejected.day_before(&item.object, event).cloned();
+        let replaced = prior.rejected.replace(&item.object, event);
+        item.turn =
+            dead_letter.filter(|_| row.origin.starts_with(DEAD_LETTER_ORIGIN_PREFIX)).map(|dead_letter| dead_letter.place);
+        let first_read_at = item.turn.filter(|order_key| prior.came_after(&item.object, *order_key)).map(|_| 0);
+        // A row may override a version that it produced itself, regardless of when the router received that.
+        let row_occurrences = |id: &EventId| self.occurrences(id, row, item.output);
+        let (last, has_arrived) = (prior.last(&item.object), prior.has_arrived(item.first.as_str()));
+        // A record that arrived and is not the latest version preceded it, even if its file was recorded later.
         let read = read_at.map(|at| if has_arrived && last.is_some_and(|last| !last.own) { 0 } else { at });
-        let filed = filed.or_else(|| read.filter(|_| !heard.came_as(&item.object, of_row)));
-        let beside = Beside {
+        let first_read_at = first_read_at.or_else(|| read.filter(|_| !prior.came_as(&item.object, row_occurrences)));
+        let context = Beside {
             heard: has_arrived,
-            mended: letter.is_some() || rejected.is_some(),
-            filed,
+            mended: dead_letter.is_some() || rejected.is_some(),
+            filed: first_read_at,
             followed: batch.first_read.is_some_and(|first| !first.is_overtaken),
             deliver: self.deliver,
             moved: last.is_some_and(|last| event.moves_from(last.area)),
             answers: event.is_bank_answer(),
-            awaited: event.is_bank_answer() && heard.awaited.contains(&item.object),
+            awaited: event.is_bank_answer() && prior.awaited.contains(&item.object),
             bare: last.is_some_and(|last| last.bare) && latest::keeps(event),
         };
-        item.fate = match heard.has_arrived(event.occurrence.as_str()) {
+        item.fate = match prior.has_arrived(event.occurrence.as_str()) {
             true => Fate::Counted,
-            false => judge(last, (event.sequence, &event.content_key()), beside),
+            false => judge(last, (event.sequence, &event.content_key()), context),
         };
         item.repeats = last.is_some_and(|last| last.is_repeated_by(event) && last.sequence <= event.sequence);
         item.differs = match last.filter(|last| !last.is_repeated_by(event)) {
-            Some(last) if last.sequence < event.sequence && !beside.heard && !beside.mended => Differs::Newer,
+            Some(last) if last.sequence < event.sequence && !context.heard && !context.mended => Differs::Newer,
             Some(last) if last.sequence > event.sequence && last.said.starts_with("upsert:") => Differs::Older,
             Some(last)
                 if last.sequence > event.sequence && last.said.starts_with("delete:") && event.op() == Some(Op::Upsert) =>
@@ -232,27 +241,27 @@ impl Reader {
             }
             _ => Differs::No,
         };
-        if let Some(day) = heard.half_routed(item.first.as_str()).filter(|_| item.fate != Fate::Counted) {
+        if let Some(day) = prior.half_routed(item.first.as_str()).filter(|_| item.fate != Fate::Counted) {
             item.resume(day);
         }
         let event = &mut item.event;
         if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event)) {
-            // To the router the later of two words of one moment is news.
+            // The router treats the later of two versions with the same sequence as a change.
             event.sequence = event.sequence.saturating_sub(1);
         }
-        item.doubted = heard.is_doubted(&item.object);
-        if last.is_none() && !beside.heard && !beside.mended {
+        item.doubted = prior.is_doubted(&item.object);
+        if last.is_none() && !context.heard && !context.mended {
             missing.push(Missing { place: item.first.as_str().to_owned(), object: item.object.clone() });
         }
-        // It takes the place of what was refused in the books of that day.
-        if let Some(day) = letter.map(|letter| &letter.bookdate).or(rejected.as_ref()) {
+        // The record replaces the rejected one in the reconciliation of that day.
+        if let Some(day) = dead_letter.map(|dead_letter| &dead_letter.bookdate).or(rejected.as_ref()) {
             event.bookdate.clone_from(day);
         }
-        heard.goes_on(&item.object, event, item.fate, read_at.unwrap_or_default());
+        prior.goes_on(&item.object, event, item.fate, read_at.unwrap_or_default());
         replaced
     }
 
-    /// A row that is there and is not read counts as one that is refused: what it became before is not gone.
+    /// Treats rows that exist but were not read like rejected rows, so that their earlier records are not deleted.
     pub(super) fn note_present(&self, object: &str, batch: &Batch, parts: &mut Parts) {
         let key = self.spec.object(object).map_or(&[][..], |object| &object.key);
         for data in &batch.present {
@@ -260,19 +269,21 @@ impl Reader {
         }
     }
 
-    /// A full list marks all that it has; else only what goes on, and is or repeats the last word, is known from now on.
+    /// Collects the batch's keys. A full load records all of them. Otherwise only published records that are or repeat the latest
+    /// version are recorded.
     fn note(&self, batch: &Batch, parts: &mut Parts, outputs: &[Vec<map::Mapped>]) {
-        let refused: FxHashMap<usize, _> = parts.refused.iter().map(|(row, faults)| (*row, faults)).collect();
+        let rejected: FxHashMap<usize, _> = parts.refused.iter().map(|(row, faults)| (*row, faults)).collect();
         let full = batch.load.as_ref().is_some_and(|load| load.full.is_some());
-        let news: FxHashSet<usize> = parts.items.iter().filter(|item| item.fate == Fate::News).map(|item| item.row).collect();
-        // Without the time of its repeat a key would vanish from the list that has it; what went on before a crash has no key yet.
+        let changed: FxHashSet<usize> = parts.items.iter().filter(|item| item.fate == Fate::News).map(|item| item.row).collect();
+        // Without the time of its repeat, a key would count as absent from the full load that contains it. A record published
+        // before a crash has no stored key yet.
         let repeats = parts.items.iter().filter(|item| item.repeats && matches!(item.fate, Fate::Late | Fate::Counted));
         let repeats: FxHashSet<(usize, usize)> = repeats.map(|item| (item.row, item.output)).collect();
         for (number, row) in batch.rows.iter().enumerate() {
             let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
-            if let Some(faults) = refused.get(&number) {
+            if let Some(faults) = rejected.get(&number) {
                 parts.notes.rejected(&self.hash, key, &row.data, faults);
-            } else if full || news.contains(&number) {
+            } else if full || changed.contains(&number) {
                 parts.notes.mapped(&self.hash, key, row, &outputs[number]);
             } else {
                 // Another record of the row may have been deleted since.

@@ -1,8 +1,8 @@
-//! After a restore, files that were put away since the copy go back into the drop folder before the first turn, and are read in one
-//! order with those that wait there. Read behind them they would be old news: a record that was deleted since the copy and is back
-//! unchanged would be a duplicate, and stay deleted at its receivers.
+//! After a restore, moves files that were archived since the backup into the drop folder before the first poll, so that they are
+//! read in order with the files waiting there. If read after those, they would be stale: a record that was deleted since the
+//! backup and has returned unchanged would count as a duplicate, and stay deleted at its receivers.
 //!
-//! Nothing is noted of it. Each file moves in one step, and every start does it again until the reading for the restore has ended.
+//! No progress is stored. Each file moves atomically, and every startup repeats the step until the restore's reread has finished.
 
 use std::time::Duration;
 
@@ -14,18 +14,18 @@ use crate::{
 };
 use base::{clock, error::Faults};
 
-/// New files wait for so many tries, with a pause behind each. What is left then, the reading sends back.
+/// How many attempts new files wait for, with a pause after each. The reread requeues any files that remain.
 const TRIES: usize = 6;
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Does so if the system has files, and its reading for a restore is open.
+/// Requeues the archived files if the system is a file source and its reread for a restore is open.
 pub(super) async fn put_back(spec: &AdapterSpec, shared: &AdapterContext, context: &SourceContext) {
     if spec.kind != SourceKind::File || !shared.orders.has_open_reread(spec.slug.as_str()) {
         return;
     }
     for _ in 0..TRIES {
         let Some(Err(reason)) = shared.cancel.run_until_cancelled(Box::pin(once(spec, context))).await else { return };
-        tracing::warn!(system = %spec.slug, reason, "files since the copy could not be put back before the new ones");
+        tracing::warn!(system = %spec.slug, reason, "cannot requeue the files archived since the backup ahead of the new files");
         clock::pause(PAUSE, &shared.cancel).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The reading itself: one object after another, one batch at a time, from the stored position.
+//! Executes a reread: one object after another, one batch at a time, from the stored position.
 
 use std::{path::Path, sync::Arc};
 
@@ -21,13 +21,13 @@ use crate::{
 use base::error::{Code, Fault, Faults};
 use store::{Error, Store};
 
-/// Pages shifted while they were read again.
+/// The pages shifted during a reread.
 const PAGES_SHIFTED: Code = Code::new(3587);
 
-/// Rows of one read.
+/// Rows per read.
 const BATCH: usize = 1024;
 
-/// The content of a position: which of the sources of an object is read, and how far it is.
+/// The stored position: which of an object's sources is being read, and how far.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Place {
@@ -37,35 +37,35 @@ struct Place {
     has_shifted: bool,
 }
 
-/// One object being read.
+/// The running reread of one object.
 struct Reading {
     order: Order,
     place: Place,
-    /// Read one after the other: what the letters have, then the source itself.
+    /// The sources, read in order: the dead letters, then the source itself.
     parts: Vec<Box<dyn Source>>,
     work: Work,
-    /// The system sends by itself.
+    /// The system pushes its data.
     pushed: bool,
-    /// Where the normal reading stood when this one began.
+    /// The position of normal polling when this reread started.
     known: Position,
 }
 
-/// What became of one step.
+/// The outcome of one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing is asked for.
+    /// No reread is pending.
     Nothing,
-    /// There is more.
+    /// There is more to read.
     More,
-    /// An object has been read to its end; files may have gone back to where the normal reading finds them.
+    /// An object has been read to the end. Files may have been requeued for normal polling.
     Ended,
 }
 
-/// Why a step was in vain.
+/// Why a step failed.
 #[derive(Debug)]
 pub struct InVain {
     pub reason: String,
-    /// Only a turn of the normal reading helps.
+    /// The step can only succeed after a normal poll.
     pub awaits_turn: bool,
 }
 
@@ -81,16 +81,16 @@ impl From<source::Error> for InVain {
     }
 }
 
-/// Why a reading did not begin, and whether it never will.
+/// Why a reread could not start, and whether the failure is permanent.
 type Failure = (String, bool);
 
-/// Reads one system again, as often as somebody asks for it.
+/// Runs the rereads of one system.
 pub struct Again {
     context: SourceContext,
     reading: Option<Reading>,
-    /// The normal reading has had a turn.
+    /// Normal polling has run at least once.
     has_begun: bool,
-    /// Whether it keeps failing; noted by who takes its steps.
+    /// Tracks consecutive failures. Updated by the caller that runs the steps.
     pub stall: Stall,
 }
 
@@ -99,100 +99,100 @@ impl Again {
         Self { context, reading: None, has_begun: false, stall: Stall::default() }
     }
 
-    /// Before a turn of the normal reading. After a restore, its first one is to find the files that came since the copy.
+    /// Call before each normal poll. After a restore, the first poll must find the files that arrived since the backup.
     pub async fn before_turn(&mut self, spec: &AdapterSpec, shared: &AdapterContext) {
         if !std::mem::replace(&mut self.has_begun, true) {
             restored::put_back(spec, shared, &self.context).await;
         }
     }
 
-    /// Returns the memory of a reading that is interrupted. The normal reading of the same system may need it.
+    /// Frees the memory of an interrupted reread, which normal polling of the same system may need.
     pub fn release_memory(&mut self) {
         self.reading.iter_mut().flat_map(|reading| &mut reading.parts).for_each(|part| part.release_memory());
     }
 
-    /// Whether files of a system were refused whole: they go back to the normal reading.
+    /// Whether the system has quarantined files, which a reread requeues for normal polling.
     pub fn sends_back(&self, spec: &AdapterSpec) -> bool {
-        let refused = self.context.inbox.join(spec.slug.as_str()).join(QUARANTINE);
-        spec.kind == SourceKind::File && std::fs::read_dir(refused).is_ok_and(|mut files| files.next().is_some())
+        let quarantine = self.context.inbox.join(spec.slug.as_str()).join(QUARANTINE);
+        spec.kind == SourceKind::File && std::fs::read_dir(quarantine).is_ok_and(|mut files| files.next().is_some())
     }
 
-    /// One batch of what is asked for. The program is that of the folder: whoever has mended it need not wait until the normal
-    /// reading has taken it up.
+    /// Processes one batch of the next job. The mapping script is loaded from the folder, so a fix applies without waiting for
+    /// normal polling to reload it.
     ///
     /// # Errors
-    /// Why it does not get on; also noted with the order.
+    /// Why the job is not making progress. The reason is also stored with the job.
     pub async fn step(&mut self, dir: &Path, shared: &AdapterContext) -> Result<Step, InVain> {
         let failed = |error: Error| error.to_string();
-        let (under_way, system) = (self.reading.take(), dir.file_name().unwrap_or_default().to_string_lossy());
+        let (previous, system) = (self.reading.take(), dir.file_name().unwrap_or_default().to_string_lossy());
         let Some(order) = order::next(&shared.store, &system).await.map_err(failed)? else { return Ok(Step::Nothing) };
-        // One that was stopped between two steps takes no further one.
-        let mut reading = match under_way.filter(|one| (&one.order.id, &one.order.object) == (&order.id, &order.object)) {
-            Some(reading) => reading,
+        // A job that was stopped between two steps is not continued.
+        let mut active = match previous.filter(|active| (&active.order.id, &active.order.object) == (&order.id, &order.object)) {
+            Some(active) => active,
             None => match begin(dir, &order, shared, &self.context).await {
-                Ok(reading) => reading,
-                Err((reason, end)) => {
-                    order.fail(&shared.store, &reason, end).await.map_err(failed)?;
-                    if !end {
+                Ok(active) => active,
+                Err((reason, is_fatal)) => {
+                    order.fail(&shared.store, &reason, is_fatal).await.map_err(failed)?;
+                    if !is_fatal {
                         return Err(reason.into());
                     }
                     let (system, object) = (order.system.as_str(), order.object.as_str());
-                    tracing::warn!(system, object, reason, "the source is not read again");
+                    tracing::warn!(system, object, reason, "the reread was cancelled because it cannot start");
                     return Ok(Step::Ended);
                 }
             },
         };
-        match reading.step(&shared.store).await {
+        match active.step(&shared.store).await {
             Ok(Step::More) => {
-                self.reading = Some(reading);
+                self.reading = Some(active);
                 Ok(Step::More)
             }
             Ok(step) => Ok(step),
-            Err(in_vain) => {
-                // It begins anew from the stored position.
-                reading.order.fail(&shared.store, &in_vain.reason, false).await.map_err(failed)?;
-                Err(in_vain)
+            Err(failure) => {
+                // The next step restarts from the stored position.
+                active.order.fail(&shared.store, &failure.reason, false).await.map_err(failed)?;
+                Err(failure)
             }
         }
     }
 }
 
-async fn begin(dir: &Path, order: &Order, shared: &AdapterContext, context: &SourceContext) -> Result<Reading, Failure> {
+async fn begin(dir: &Path, job: &Order, shared: &AdapterContext, context: &SourceContext) -> Result<Reading, Failure> {
     let folder = dir.to_owned();
     let loaded = tokio::task::spawn_blocking(move || AdapterSpec::load(&folder)).await;
-    let spec = loaded.map_err(|_| ("the adapter could not be read".to_owned(), false))?;
+    let spec = loaded.map_err(|_| ("the adapter could not be loaded".to_owned(), false))?;
     let spec = Arc::new(spec.map_err(|faults| (Faults(faults).to_string(), false))?);
-    if spec.object(&order.object).is_none() {
-        return Err(("the adapter has no such object any more".to_owned(), true));
+    if spec.object(&job.object).is_none() {
+        return Err(("the adapter no longer has this object".to_owned(), true));
     }
-    let known = known(&shared.store, &order.system, &order.object).await.map_err(|error| (error.to_string(), false))?;
-    let parts = parts(&spec, order, shared, context).map_err(|reason| (reason, false))?;
-    let mut place: Place = serde_json::from_value(order.position.clone()).unwrap_or_default();
-    if order.position.is_null() {
-        place.position = start(parts.first().map(AsRef::as_ref), &order.since, &known).map_err(|reason| (reason, true))?;
+    let poll_position = known(&shared.store, &job.system, &job.object).await.map_err(|error| (error.to_string(), false))?;
+    let parts = parts(&spec, job, shared, context).map_err(|reason| (reason, false))?;
+    let mut cursor: Place = serde_json::from_value(job.position.clone()).unwrap_or_default();
+    if job.position.is_null() {
+        cursor.position = start(parts.first().map(AsRef::as_ref), &job.since, &poll_position).map_err(|reason| (reason, true))?;
     }
-    // What a later part cannot begin with would hold up every reading that is asked for after this one.
-    for part in parts.iter().skip(place.part + 1) {
-        start(Some(part.as_ref()), &order.since, &known).map_err(|reason| (reason, true))?;
+    // Check the later sources now. An invalid start value would otherwise block every reread queued after this one.
+    for part in parts.iter().skip(cursor.part + 1) {
+        start(Some(part.as_ref()), &job.since, &poll_position).map_err(|reason| (reason, true))?;
     }
     let pushed = spec.kind == SourceKind::HttpPush;
-    let work = Work::new(spec, order, shared.clone()).await.map_err(|error| (error.to_string(), false))?;
-    Ok(Reading { order: order.clone(), place, parts, work, pushed, known })
+    let work = Work::new(spec, job, shared.clone()).await.map_err(|error| (error.to_string(), false))?;
+    Ok(Reading { order: job.clone(), place: cursor, parts, work, pushed, known: poll_position })
 }
 
-/// A poll asks for the same again; a reading has no next one.
+/// A poll would request the same rows again next time, but a reread runs only once.
 fn shifted() -> Fault {
-    Fault::new(PAGES_SHIFTED, "the pages changed while they were read again, and rows may have been passed over")
-        .hint("`civilhub adapter reread` once more, when the system is quiet")
+    Fault::new(PAGES_SHIFTED, "the pages changed during the reread, so rows may have been skipped")
+        .hint("run `civilhub adapter reread` again when the system is idle")
 }
 
-/// Where a source begins; `known` is where its normal reading stands.
-pub(super) fn start(source: Option<&dyn Source>, since: &str, known: &Position) -> Result<Position, String> {
+/// Returns the start position of a source. `poll_position` is the position of normal polling.
+pub(super) fn start(source: Option<&dyn Source>, since: &str, poll_position: &Position) -> Result<Position, String> {
     let Some(source) = source.filter(|_| !since.is_empty()) else { return Ok(Position::default()) };
-    source.since(since, known).ok_or_else(|| format!("`{since}` is nothing that the source could begin with"))
+    source.since(since, poll_position).ok_or_else(|| format!("`{since}` is not a valid starting point for this source"))
 }
 
-/// Where the normal reading of an object stands.
+/// Loads the position of an object's normal polling.
 pub async fn known(store: &Store, system: &str, object: &str) -> Result<Position, Error> {
     let sql = "SELECT position FROM position WHERE system = $1 AND object = $2";
     let rows = store.read(sql, &[system.into(), object.into()]).await?;
@@ -206,11 +206,12 @@ impl Reading {
             return Ok(self.end(store).await?);
         };
         let mut batch = source.read(&self.place.position, BATCH).await?;
-        // The adapter was changed under this reading, and the source has passed over its rows.
+        // The adapter was changed during this reread, and the source has skipped its rows.
         if batch.requests_full_reread() {
-            // Its beginning is a value of the former column or list; from the start it would deliver what nobody has asked for.
+            // The start value belongs to the previous column or list. Restarting from the beginning would deliver records that
+            // were not requested.
             if !self.order.since.is_empty() {
-                let reason = "the adapter polls in another way now: ask for this reading once more";
+                let reason = "the adapter's polling configuration has changed: request the reread again";
                 self.order.fail(store, reason, true).await.map_err(|error| failed(&error))?;
                 return Ok(Step::Ended);
             }
@@ -235,31 +236,31 @@ impl Reading {
         Ok(Step::More)
     }
 
-    /// All has been read: what is still in doubt is decided when the last object of the reading is through.
+    /// Finishes the object. Deferred versions are resolved after the last object of the reread.
     async fn end(&mut self, store: &Store) -> Result<Step, String> {
         let failed = |error: Error| error.to_string();
-        let last = !self.order.others(store).await.map_err(failed)?;
-        if last && self.work.doubts(&self.order).await.map_err(failed)? {
+        let is_last = !self.order.others(store).await.map_err(failed)?;
+        if is_last && self.work.doubts(&self.order).await.map_err(failed)? {
             return Ok(Step::More);
         }
-        self.close(store, last).await.map_err(failed)?;
+        self.close(store, is_last).await.map_err(failed)?;
         Ok(Step::Ended)
     }
 
-    async fn close(&mut self, store: &Store, last: bool) -> Result<(), Error> {
+    async fn close(&mut self, store: &Store, is_last: bool) -> Result<(), Error> {
         let mut tx = store.begin().await?;
         self.order.advance(&mut tx, &Value::Null, true, [0; 4]).await?;
         if let Some(fault) = self.place.unread.fault().or_else(|| self.place.has_shifted.then(shifted)) {
             self.order.fall_short(&mut tx, &fault.to_string()).await?;
             let (system, object) = (self.order.system.as_str(), self.order.object.as_str());
-            tracing::warn!(system, object, code = %fault.code, "not all could be read again");
+            tracing::warn!(system, object, code = %fault.code, "the reread finished but skipped some data");
         }
-        if last {
-            // Millions would not go within the time of a statement: the rest is left to `forget_words`.
+        if is_last {
+            // Deleting millions of rows would exceed the statement timeout. `purge_versions` deletes the rest.
             tx.execute(super::order::SOME_WORDS, &[self.order.id.as_str().into()]).await?;
         }
         if self.pushed {
-            // What else there was only the sender has: it may send it again, under the same ids.
+            // Only the sender has the other pushed rows. Allow it to resend them under the same ids.
             let sql = "DELETE FROM push_seen WHERE system = $1 AND object = $2 AND at >= $3";
             let since = parse_time_millis(&self.order.since).unwrap_or_default();
             tx.execute(sql, &[self.order.system.as_str().into(), self.order.object.as_str().into(), since.into()]).await?;

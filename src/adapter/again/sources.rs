@@ -1,4 +1,4 @@
-//! What an object is read again from: its dead letters and its source, or its source as a list of all that there is.
+//! The sources of a reread: an object's dead letters and its source, or its source read as a full load.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{
 };
 use base::error::Faults;
 
-/// The objects of an adapter, as far as their source is concerned.
+/// Returns the source options of an adapter's objects.
 pub fn options_of(spec: &AdapterSpec) -> Vec<ObjectOptions> {
     spec.objects.iter().map(ObjectOptions::from).collect()
 }
@@ -23,52 +23,52 @@ impl From<&ObjectSpec> for ObjectOptions {
     }
 }
 
-/// What an object is read from.
+/// Opens the sources that a job reads, in order.
 pub(super) fn parts(
     spec: &Arc<AdapterSpec>,
-    order: &Order,
+    job: &Order,
     shared: &AdapterContext,
     context: &SourceContext,
 ) -> Result<Vec<Box<dyn Source>>, String> {
-    let since = parse_time_millis(&order.since);
-    let mut parts: Vec<Box<dyn Source>> = Vec::new();
-    if order.deletions {
-        // A letter says nothing of what its source has today.
-        if let Some(mut source) = sources(spec, order, context, since)? {
+    let since = parse_time_millis(&job.since);
+    let mut opened: Vec<Box<dyn Source>> = Vec::new();
+    if job.deletions {
+        // Skip the dead letters: they do not show what the source contains today.
+        if let Some(mut source) = sources(spec, job, context, since)? {
             source.begin_list();
-            parts.push(Box::new(Listed { source, id: order.id.clone() }));
+            opened.push(Box::new(Listed { source, id: job.id.clone() }));
         }
-        return Ok(parts);
+        return Ok(opened);
     }
-    // The letter of a row of a file lacks what stands beside it; the files are there.
+    // The dead letter of a file row lacks the file's context, and the files themselves are still available.
     if spec.kind != SourceKind::File {
-        parts.push(Box::new(Letters {
+        opened.push(Box::new(Letters {
             store: shared.store.clone(),
             keys: shared.keys.clone(),
             system: spec.slug.clone(),
-            object: order.object.clone(),
+            object: job.object.clone(),
             since: since.unwrap_or_default(),
-            required: spec.object(&order.object).map(ObjectSpec::required_of_table).unwrap_or_default(),
+            required: spec.object(&job.object).map(ObjectSpec::required_of_table).unwrap_or_default(),
         }));
     }
-    parts.extend(sources(spec, order, context, since)?);
-    Ok(parts)
+    opened.extend(sources(spec, job, context, since)?);
+    Ok(opened)
 }
 
-/// The source of an object, if it has one.
+/// Opens the object's own source, if it has one.
 fn sources(
     spec: &AdapterSpec,
-    order: &Order,
+    job: &Order,
     context: &SourceContext,
     since: Option<i64>,
 ) -> Result<Option<Box<dyn Source>>, String> {
-    let again = source::RereadScope { since, file: Some(order.file.clone()).filter(|file| !file.is_empty()), look: false };
-    let sources = source::open_for_reread(&spec.slug, &spec.source, &options_of(spec), context, &again);
+    let scope = source::RereadScope { since, file: Some(job.file.clone()).filter(|file| !file.is_empty()), look: false };
+    let sources = source::open_for_reread(&spec.slug, &spec.source, &options_of(spec), context, &scope);
     let sources = sources.map_err(|faults| Faults(faults).to_string())?;
-    Ok(sources.into_iter().find(|(object, _)| *object == order.object).map(|(_, source)| source))
+    Ok(sources.into_iter().find(|(object, _)| *object == job.object).map(|(_, source)| source))
 }
 
-/// A source whose rows, from the first to the last, are all that there is.
+/// Wraps a source so that its rows, from first to last, count as a full load.
 struct Listed {
     source: Box<dyn Source>,
     id: String,

@@ -1,16 +1,16 @@
-//! [`Unread`]: files that a reading had to pass over. It goes on with the others, and does not end as done.
+//! [`Unread`] tracks the files that a reread had to skip. The reread continues with the others, but does not end as `done`.
 
 use serde::{Deserialize, Serialize};
 
 use base::error::{Code, Fault};
 
-/// Files that were put away could not be read again.
+/// Archived files could not be reread.
 pub const NOT_READ_AGAIN: Code = Code::new(3589);
 
-/// Files that are named; the rest is counted.
+/// How many file names are listed. The rest are only counted.
 const NAMED: usize = 10;
 
-/// Part of the position, so that it outlasts the process.
+/// Stored in the position, so that it survives a restart.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Unread {
     names: Vec<String>,
@@ -18,17 +18,17 @@ pub(super) struct Unread {
 }
 
 impl Unread {
-    /// These, and the file that a batch has passed over, if it has.
+    /// Returns a copy that includes the file that a batch skipped, if any.
     pub fn with(&self, file: Option<&str>) -> Self {
         let names = self.names.iter().map(String::as_str).chain(file).take(NAMED).map(str::to_owned).collect();
         Self { names, files: self.files + u64::from(file.is_some()) }
     }
 
-    /// None if all were read.
+    /// Returns `None` if all files were read.
     pub fn fault(&self) -> Option<Fault> {
         (self.files > 0).then(|| {
-            Fault::new(NOT_READ_AGAIN, format!("{} files could not be read again: `{}`", self.files, self.names.join("`, `")))
-                .hint("put readable copies in their place, then `civilhub adapter reread` once more")
+            Fault::new(NOT_READ_AGAIN, format!("{} files could not be reread: `{}`", self.files, self.names.join("`, `")))
+                .hint("replace them with readable copies, then run `civilhub adapter reread` again")
         })
     }
 }

@@ -130,10 +130,10 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_says_of_itself_holds() {
+    fn bom_overrides_the_declared_charset() {
         let text = "姓名\t编号\r\n𠀀三\t1\r\n".repeat(4000);
         let wide =
-            |mark: &[u8], bytes: fn(u16) -> [u8; 2]| [mark, &text.encode_utf16().flat_map(bytes).collect::<Vec<_>>()].concat();
+            |bom: &[u8], bytes: fn(u16) -> [u8; 2]| [bom, &text.encode_utf16().flat_map(bytes).collect::<Vec<_>>()].concat();
         let expected = (text.clone().into_bytes(), Some(Charset::Utf8));
         assert!(read(&wide(b"\xff\xfe", u16::to_le_bytes), false) == expected);
         assert!(read(&wide(b"\xfe\xff", u16::to_be_bytes), false) == expected);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_pair_is_no_text() {
+    fn malformed_utf16_becomes_an_invalid_byte() {
         assert_eq!(read(b"\xff\xfe\x00\xd8a\x00", false).0, b"\xffa");
         assert_eq!(read(b"\xff\xfea\x00b", false).0, b"a\xff");
     }

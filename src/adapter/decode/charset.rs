@@ -48,11 +48,11 @@ impl Charset {
 
     fn invalid_bytes_error(self, bytes: &[u8]) -> Fault {
         let other = if self == Self::Utf8 { Self::Gb18030 } else { Self::Utf8 };
-        let fault = Fault::new(ENCODING, format!("the bytes are not {}", self.name())).expected(self.name());
+        let fault = Fault::new(ENCODING, format!("the bytes are not valid {}", self.name())).expected(self.name());
         if other.can_decode(bytes) {
             return fault.hint(format!("they are valid {}: check `encoding`", other.name()));
         }
-        fault.hint("the row is damaged; ask the sender for it again")
+        fault.hint("the row is damaged, ask the sender to resend it")
     }
 
     fn can_decode(self, bytes: &[u8]) -> bool {
@@ -82,24 +82,25 @@ impl Charset {
 
 /// Builds the error for a row that contains U+0000.
 pub(super) fn nul_error() -> Fault {
-    Fault::new(NUL, "the row holds the character U+0000").hint("the file may be damaged, binary, or UTF-16 without a mark")
+    Fault::new(NUL, "the row contains the character U+0000")
+        .hint("the file may be damaged, binary, or UTF-16 without a byte order mark")
 }
 
-/// Decodes a chunk of a stream and appends it to `out` as UTF-8. Each malformed sequence is replaced with `misfit`.
-pub fn decode_piece(decoder: &mut Decoder, bytes: &[u8], last: bool, misfit: &[u8], out: &mut Vec<u8>) {
+/// Decodes a chunk of a stream and appends it to `out` as UTF-8. Each malformed sequence is replaced with `replacement`.
+pub fn decode_piece(decoder: &mut Decoder, bytes: &[u8], last: bool, replacement: &[u8], out: &mut Vec<u8>) {
     let mut from = 0;
     loop {
         let rest = &bytes[from..];
-        let room = decoder.max_utf8_buffer_length_without_replacement(rest.len()).unwrap_or(3 * rest.len()) + 8;
+        let capacity = decoder.max_utf8_buffer_length_without_replacement(rest.len()).unwrap_or(3 * rest.len()) + 8;
         let start = out.len();
-        out.resize(start + room, 0);
+        out.resize(start + capacity, 0);
         let (result, read, written) = decoder.decode_to_utf8_without_replacement(rest, &mut out[start..], last);
         out.truncate(start + written);
         from += read;
         match result {
             DecoderResult::InputEmpty => return,
             DecoderResult::OutputFull => {}
-            DecoderResult::Malformed(..) => out.extend_from_slice(misfit),
+            DecoderResult::Malformed(..) => out.extend_from_slice(replacement),
         }
     }
 }
@@ -142,12 +143,12 @@ impl CharsetDetector {
         if self.foreign < self.beyond_ascii || bytes.is_ascii() {
             return;
         }
-        let foreign = match charset {
+        let is_mismatch = match charset {
             Charset::Utf8 => !Charset::Utf8.can_decode(bytes) && Charset::Gb18030.can_decode(bytes),
             Charset::Gb18030 => is_chinese_utf8(bytes),
         };
-        self.beyond_ascii += u64::from(foreign || charset == Charset::Utf8 || !is_ambiguous_utf8(bytes));
-        if foreign {
+        self.beyond_ascii += u64::from(is_mismatch || charset == Charset::Utf8 || !is_ambiguous_utf8(bytes));
+        if is_mismatch {
             self.foreign += 1;
             if self.first == 0 {
                 self.first = number;
@@ -195,40 +196,40 @@ mod tests {
     }
 
     #[test]
-    fn wrong_declarations_are_coded() {
+    fn wrong_declared_charset_is_detected() {
         let (gb, ..) = GB18030.encode("张三丰");
         let fault = Charset::Utf8.decode(&gb).unwrap_err();
         assert_eq!(fault.code, ENCODING);
         assert!(fault.hint.unwrap().contains("GB18030"));
-        let mut watch = CharsetDetector::default();
-        watch.observe_row(Charset::Gb18030, 1, b"a,b");
-        watch.observe_row(Charset::Gb18030, 2, "李四,吉林".as_bytes());
+        let mut detector = CharsetDetector::default();
+        detector.observe_row(Charset::Gb18030, 1, b"a,b");
+        detector.observe_row(Charset::Gb18030, 2, "李四,吉林".as_bytes());
         for row in ["“五保”户".as_bytes(), "刘䶮".as_bytes(), "—".as_bytes(), &"长春市".as_bytes()[..8], &"男".as_bytes()[..2]]
         {
-            watch.observe_row(Charset::Gb18030, 3, row);
+            detector.observe_row(Charset::Gb18030, 3, row);
         }
-        assert_eq!(watch.mismatch_error(Charset::Gb18030).unwrap().place.row, Some(2));
-        watch.observe_row(Charset::Gb18030, 3, &gb);
-        watch.observe_row(Charset::Gb18030, 4, "李四,吉林".as_bytes());
-        assert_eq!(watch.mismatch_error(Charset::Gb18030), None);
+        assert_eq!(detector.mismatch_error(Charset::Gb18030).unwrap().place.row, Some(2));
+        detector.observe_row(Charset::Gb18030, 3, &gb);
+        detector.observe_row(Charset::Gb18030, 4, "李四,吉林".as_bytes());
+        assert_eq!(detector.mismatch_error(Charset::Gb18030), None);
     }
 
     #[test]
-    fn common_characters_are_not_taken_for_utf8() {
+    fn common_gb18030_text_is_not_detected_as_utf8() {
         for text in ["路", "张", "吉林省长春市", "联通", "一"] {
-            let mut watch = CharsetDetector::default();
-            watch.observe_row(Charset::Gb18030, 1, &GB18030.encode(text).0);
-            assert_eq!(watch.mismatch_error(Charset::Gb18030), None, "{text}");
+            let mut detector = CharsetDetector::default();
+            detector.observe_row(Charset::Gb18030, 1, &GB18030.encode(text).0);
+            assert_eq!(detector.mismatch_error(Charset::Gb18030), None, "{text}");
         }
     }
 
     #[test]
-    fn nul_is_refused() {
+    fn nul_is_rejected() {
         assert_eq!(Charset::Gb18030.decode(b"a\0b").unwrap_err().code, NUL);
     }
 
     #[test]
-    fn the_torso_of_a_character_is_cut() {
+    fn partial_character_is_trimmed() {
         for (text, keep) in [("张三", 3), ("张三", 1), ("a㐀", 2), ("a㐀", 3), ("a㐀", 4)] {
             let (bytes, ..) = GB18030.encode(text);
             let (whole, cut) = Charset::Gb18030.trim_partial_char(&bytes[..keep]);

@@ -75,26 +75,29 @@ impl InflateBudget {
             return Err(broken("an entry is encrypted").hint("send it without a password"));
         }
         if !matches!(entry.compression(), CompressionMethod::Stored | CompressionMethod::Deflated) {
-            return Err(broken("an entry is compressed in a way that is not read").expected("stored or deflated entries"));
+            return Err(broken("an entry uses an unsupported compression method").expected("stored or deflated entries"));
         }
-        let packed = entry.compressed_size().max(1);
-        let (declared, most) = (entry.size(), packed.saturating_mul(self.limits.ratio).max(RATIO_EXEMPT_BYTES));
+        let compressed = entry.compressed_size().max(1);
+        let (declared, max_inflated) = (entry.size(), compressed.saturating_mul(self.limits.ratio).max(RATIO_EXEMPT_BYTES));
         // Reject early if the declared size already exceeds a limit.
-        self.check(declared, 0, most)?;
-        Ok(Inflater { budget: self, entry, declared, most, inflated: 0 })
+        self.check(declared, 0, max_inflated)?;
+        Ok(Inflater { budget: self, entry, declared, most: max_inflated, inflated: 0 })
     }
 
-    fn check(&mut self, entry: u64, read: u64, most: u64) -> Result<(), Fault> {
+    fn check(&mut self, entry: u64, read: u64, max_inflated: u64) -> Result<(), Fault> {
         if entry > self.limits.entry {
-            return Err(limit_error("an entry inflates to more", self.limits.entry, "bytes"));
+            return Err(limit_error("an entry is too large when decompressed", self.limits.entry, "bytes"));
         }
-        if entry > most {
-            return Err(limit_error("an entry inflates to more than", self.limits.ratio, "times its size"));
+        if entry > max_inflated {
+            return Err(limit_error(
+                "the compression ratio of an entry is too high",
+                self.limits.ratio,
+                "times its compressed size",
+            ));
         }
-        self.left = self
-            .left
-            .checked_sub(read)
-            .ok_or_else(|| limit_error("the entries inflate to more", self.limits.total, "bytes in all"))?;
+        self.left = self.left.checked_sub(read).ok_or_else(|| {
+            limit_error("the entries are too large in total when decompressed", self.limits.total, "bytes in total")
+        })?;
         Ok(())
     }
 }
@@ -103,7 +106,7 @@ impl InflateBudget {
 pub struct Inflater<'a> {
     budget: &'a mut InflateBudget,
     entry: &'a mut dyn Read,
-    /// The size declared in the entry's header. `most` is the size that the ratio limit allows.
+    /// The size declared in the entry's header. `max_inflated` is the size that the ratio limit allows.
     declared: u64,
     most: u64,
     inflated: u64,
@@ -119,7 +122,7 @@ impl Inflater<'_> {
         self.inflated += read;
         self.budget.check(self.inflated, read, self.most)?;
         if read < count && self.inflated != self.declared {
-            let fault = broken("an entry has another length than its header says");
+            let fault = broken("the length of an entry does not match its header");
             return Err(fault.hint("the archive is damaged or was tampered with"));
         }
         Ok(read == count)
@@ -139,31 +142,33 @@ pub fn open<R: Read + Seek>(mut input: R, limits: &Limits) -> Result<ZipArchive<
     input.by_ref().take(TAIL).read_to_end(&mut tail).map_err(unreadable)?;
     let ends: Vec<usize> = find(&tail, END_RECORD).collect();
     if ends.is_empty() {
-        return Err(broken("there is no end record").expected("a zip archive").hint("the file is cut off or has the wrong name"));
+        return Err(broken("the ZIP end-of-central-directory record is missing")
+            .expected("a zip archive")
+            .hint("the file is truncated or has the wrong extension"));
     }
     let entries: Option<Vec<u64>> = ends.iter().map(|at| entries(&tail, *at, size.saturating_sub(TAIL))).collect();
     let Some(entries) = entries else {
-        return Err(broken("the end record for more than 4 GiB is not in its place").expected("an archive of the plain form"));
+        return Err(broken("the Zip64 end record is not at the expected position").expected("a standard ZIP archive"));
     };
     // One end record may belong to a stored workbook inside. So always load a small directory, and check its real count
     // below.
     if entries.into_iter().max().unwrap_or(0) > limits.entries.max(SMALL_TABLE) as u64 {
-        return Err(limit_error("there are more entries", limits.entries as u64, "entries"));
+        return Err(limit_error("the archive has too many entries", limits.entries as u64, "entries"));
     }
     input.seek(SeekFrom::Start(0)).map_err(unreadable)?;
     let archive = ZipArchive::new(input).map_err(|_| damaged())?;
     if archive.has_duplicate_names() {
-        return Err(broken("two entries have the same name").hint("it cannot be told which of them is meant"));
+        return Err(broken("two entries have the same name").hint("recreate the archive with a unique name for each entry"));
     }
     if archive.len() > limits.entries {
-        return Err(limit_error("there are more entries", limits.entries as u64, "entries"));
+        return Err(limit_error("the archive has too many entries", limits.entries as u64, "entries"));
     }
     Ok(archive)
 }
 
-/// Returns the entry count declared by the end record at offset `at` of `tail`, which starts at file offset `before`. Returns
-/// `None` if it needs a Zip64 record that is not directly before it.
-fn entries(tail: &[u8], at: usize, before: u64) -> Option<u64> {
+/// Returns the entry count declared by the end record at offset `at` of `tail`, which starts at file offset `tail_offset`.
+/// Returns `None` if it needs a Zip64 record that is not directly before it.
+fn entries(tail: &[u8], at: usize, tail_offset: u64) -> Option<u64> {
     let number = |from: usize, bytes: usize| {
         tail.get(from..from + bytes).unwrap_or_default().iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
     };
@@ -174,7 +179,7 @@ fn entries(tail: &[u8], at: usize, before: u64) -> Option<u64> {
     let (record, locator) = (at.checked_sub(76)?, at - 20);
     let is_in_place = tail[record..].starts_with(b"PK\x06\x06")
         && tail[locator..].starts_with(b"PK\x06\x07")
-        && number(locator + 8, 8) == before + record as u64;
+        && number(locator + 8, 8) == tail_offset + record as u64;
     is_in_place.then(|| number(record + 24, 8).max(number(record + 32, 8)))
 }
 
@@ -185,8 +190,8 @@ fn needs_zip64(end: &[u8]) -> bool {
     [10..12, 12..16, 16..20].into_iter().any(|field| end.get(field).is_some_and(full))
 }
 
-fn find<'a>(bytes: &'a [u8], mark: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
-    bytes.windows(mark.len()).enumerate().filter(move |(_, window)| *window == mark).map(|(at, _)| at)
+fn find<'a>(bytes: &'a [u8], signature: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
+    bytes.windows(signature.len()).enumerate().filter(move |(_, window)| *window == signature).map(|(at, _)| at)
 }
 
 /// Reads a whole file of at most `limit` bytes into memory.
@@ -199,23 +204,23 @@ pub fn read_to_memory(input: &mut dyn Input, limit: u64) -> Result<Cursor<Vec<u8
     let mut bytes = Vec::new();
     input.take(limit + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > limit {
-        return Err(limit_error("the file is larger", limit, "bytes"));
+        return Err(limit_error("the file is too large", limit, "bytes"));
     }
     Ok(Cursor::new(bytes))
 }
 
-pub fn broken(what: &str) -> Fault {
-    Fault::new(BROKEN, what)
+pub fn broken(message: &str) -> Fault {
+    Fault::new(BROKEN, message)
 }
 
 fn damaged() -> Fault {
     broken("the archive is damaged")
-        .expected("a whole zip archive")
-        .hint("the transfer was cut off or not binary; ask for it again")
+        .expected("a complete zip archive")
+        .hint("the transfer was interrupted or not in binary mode, ask the sender to resend the file")
 }
 
-pub fn limit_error(what: &str, limit: u64, unit: &str) -> Fault {
-    Fault::new(LIMIT, what)
+pub fn limit_error(message: &str, limit: u64, unit: &str) -> Fault {
+    Fault::new(LIMIT, message)
         .expected(format!("at most {limit} {unit}"))
-        .hint("an honest file of this kind is far smaller; raise the limit in adapter.toml if this one is")
+        .hint("files of this kind are normally far smaller. If this one is legitimate, raise the limit in adapter.toml")
 }

@@ -36,8 +36,10 @@ pub fn items(mut document: Value, pointer: &str) -> Result<Vec<Value>, Fault> {
         Some(row @ Value::Object(_)) => Ok(vec![row]),
         // For example `{"d": "[…]"}` from an ASP.NET web method that returns a string.
         Some(Value::String(text)) if text.starts_with(['[', '{']) => {
-            let fault = Fault::new(SHAPE, "the rows are JSON within a text").at_pointer(pointer).expected("an array of objects");
-            Err(fault.hint("the sender serialises twice: have it send the list itself"))
+            let fault = Fault::new(SHAPE, "the rows are JSON encoded inside a string")
+                .at_pointer(pointer)
+                .expected("an array of objects");
+            Err(fault.hint("the sender serialises twice: ask it to send the array directly"))
         }
         _ => Err(Fault::new(SHAPE, "there is no array of rows here")
             .at_pointer(pointer)
@@ -80,7 +82,7 @@ impl Json {
         let (mut faults, mut outside) = (BTreeMap::<u64, Vec<Fault>>::new(), Vec::new());
         for fault in found {
             match row_of(&fault, &self.items).filter(|_| is_list) {
-                Some(place) => faults.entry(place as u64 + 1).or_default().push(fault),
+                Some(index) => faults.entry(index as u64 + 1).or_default().push(fault),
                 None => outside.push(fault),
             }
         }
@@ -146,7 +148,7 @@ impl NdJson {
     pub fn new(table: &toml::Table) -> Result<Self, Vec<Fault>> {
         let given: Options = options::read(table)?;
         if given.items.is_some() {
-            return Err(vec![options::invalid_option("items", "a line of `ndjson` is one row; use the format `json`")]);
+            return Err(vec![options::invalid_option("items", "`ndjson` has one row per line, use the format `json` instead")]);
         }
         let defaults = Limits::default();
         Ok(Self { limits: Limits { bytes: given.limit.unwrap_or(defaults.bytes), ..defaults } })
@@ -234,15 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_row_under_a_chinese_name_stops_only_itself() {
+    fn bad_row_under_a_chinese_key_does_not_affect_other_rows() {
         let format = Json::new(&"items = '/数据'".parse().unwrap()).unwrap();
         let rows = read(&format, r#"{"数据": [{"a": 1, "a": 2}, {"b": 2}]}"#.as_bytes());
         assert_eq!(rows, [Err((1, json::DUPLICATE_KEY)), Ok(json!({"b": 2}))]);
     }
 
-    /// A file of half the limit was refused, however high that was set.
     #[test]
-    fn a_limit_that_is_set_makes_room_for_the_values_too() {
+    fn configured_limit_also_raises_the_memory_limit() {
         let row = format!("{{{}}}", (0..20).map(|field| format!(r#""f{field}":"12345""#)).collect::<Vec<_>>().join(","));
         let text = format!("[{}]", vec![row; 30_000].join(","));
         let rows = |options: &str| Json::new(&options.parse().unwrap()).unwrap().verify(&mut Cursor::new(text.as_bytes())).ok();
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hostile_line_stops_only_itself() {
+    fn malicious_line_does_not_affect_other_lines() {
         let format = NdJson::new(&"limit = 1000".parse().unwrap()).unwrap();
         let text = [
             "{\"a\":1}".to_owned(),
@@ -273,7 +274,7 @@ mod tests {
         let rows = read(&format, br#"{"data":{"list":[{"a":1},2]}}"#);
         assert_eq!(rows, [Ok(json!({"a": 1})), Err((2, SHAPE))]);
         let rows = read(&format, br#"{"data":{"list":[{"a":"\ud842"},{"a":2}]}}"#);
-        std::assert_matches!(&rows[..], [Err((1, _)), Ok(_)], "one bad value refused the file: {rows:?}");
+        std::assert_matches!(&rows[..], [Err((1, _)), Ok(_)], "one bad value must not reject the file: {rows:?}");
         assert!(format.verify(&mut Cursor::new(r#"{"x":"\ud842","data":{"list":[]}}"#)).is_err());
         let faults = format.verify(&mut Cursor::new(r#"{"data":{}}"#)).unwrap_err();
         assert_eq!(faults[0].code, SHAPE);

@@ -116,9 +116,9 @@ impl<'a> Lines<'a> {
             }
             let newline = memchr::memchr(self.end, buffer);
             let end = newline.unwrap_or(buffer.len());
-            let room = self.limit.saturating_sub(line.bytes.len()).min(end);
-            line.bytes.extend_from_slice(&buffer[..room]);
-            line.too_long |= room < end;
+            let keep = self.limit.saturating_sub(line.bytes.len()).min(end);
+            line.bytes.extend_from_slice(&buffer[..keep]);
+            line.too_long |= keep < end;
             let used = newline.map_or(end, |newline| newline + 1);
             self.input.consume(used);
             self.offset += used as u64;
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn line_ends_are_told_apart() {
+    fn line_endings_are_distinguished() {
         let expected = [(b"a".to_vec(), 2, false), (b"".to_vec(), 1, false), (b"b".to_vec(), 0, false)];
         assert_eq!(read(b"a\r\n\nb", 10), expected);
         assert_eq!(read(b"a\r\n\x1a", 10), [(b"a".to_vec(), 2, false)]);
@@ -205,9 +205,8 @@ mod tests {
         assert_eq!(read(b"a\r\rb", 10), expected);
     }
 
-    /// One LF made a single line of them all: the rows were names of columns, and none was read.
     #[test]
-    fn an_lf_does_not_hide_that_lines_end_with_cr() {
+    fn cr_line_endings_are_detected_despite_a_stray_lf() {
         let lines = |text: &str| {
             let lines = read(text.as_bytes(), 20).into_iter().map(|(bytes, ..)| String::from_utf8(bytes).unwrap());
             lines.collect::<Vec<_>>().join("|")
@@ -225,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn blank_lines_are_counted_and_passed_over() {
+    fn blank_lines_are_counted_and_skipped() {
         let text = ["\u{feff}\n\r\n\na\r\n", &"\r\n".repeat(100_000), "b\n\r\n"].concat();
         let mut lines = Lines::new(Cursor::new(text.clone()), 10);
         let mut found = Vec::new();
@@ -236,21 +235,21 @@ mod tests {
     }
 
     #[test]
-    fn a_line_in_the_buffer_is_read_like_any_other() {
+    fn fast_and_slow_paths_return_the_same_lines() {
         let pieces = ["\n", "\r\n", "\r", "a", "bcd", "\x1a", "\u{feff}"];
         for number in 0..pieces.len().pow(5) {
-            let text: String = (0..5).map(|place| pieces[number / pieces.len().pow(place) % pieces.len()]).collect();
-            let [mut quick, mut plain] = [&text; 2].map(|text| Lines::new(Cursor::new(text), 3));
-            while let Some(line) = quick.read_nonempty().unwrap() {
-                assert_eq!(Some(&line), plain.read_after_empty_lines().unwrap().as_ref(), "{text:?}");
-                quick.reuse(line.bytes);
+            let text: String = (0..5).map(|index| pieces[number / pieces.len().pow(index) % pieces.len()]).collect();
+            let [mut fast, mut slow] = [&text; 2].map(|text| Lines::new(Cursor::new(text), 3));
+            while let Some(line) = fast.read_nonempty().unwrap() {
+                assert_eq!(Some(&line), slow.read_after_empty_lines().unwrap().as_ref(), "{text:?}");
+                fast.reuse(line.bytes);
             }
-            assert_eq!(plain.read_after_empty_lines().unwrap(), None, "{text:?}");
+            assert_eq!(slow.read_after_empty_lines().unwrap(), None, "{text:?}");
         }
     }
 
     #[test]
-    fn an_endless_line_is_cut_and_the_next_one_still_comes() {
+    fn overlong_line_is_truncated_and_reading_continues() {
         let mut text = vec![b'x'; 1 << 20];
         text.extend_from_slice(b"\nok\n");
         let lines = read(&text, 16);

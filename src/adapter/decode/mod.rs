@@ -55,12 +55,12 @@ pub const FORMATS: [&str; 7] = ["csv", "fixed", "dbf", "json", "ndjson", "xlsx",
 
 /// The seekable input of a decoder: a file, or bytes in memory.
 pub trait Input: Read + Seek + Send {
-    /// Opens the sidecar file with the same name and the extension `ending`, such as the memo file of a DBF.
+    /// Opens the sidecar file with the same name and the given extension, such as the memo file of a DBF.
     ///
     /// # Errors
     /// It exists but cannot be opened.
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        let _ = ending;
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        let _ = extension;
         Ok(None)
     }
 }
@@ -69,20 +69,20 @@ impl Input for File {}
 impl<T: AsRef<[u8]> + Send> Input for Cursor<T> {}
 
 impl<T: Input> Input for BufReader<T> {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        self.get_ref().beside(ending)
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        self.get_ref().beside(extension)
     }
 }
 
 impl<T: Input + ?Sized> Input for &mut T {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        (**self).beside(ending)
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        (**self).beside(extension)
     }
 }
 
 impl<T: Input + ?Sized> Input for Box<T> {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        (**self).beside(ending)
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        (**self).beside(extension)
     }
 }
 
@@ -168,7 +168,7 @@ pub trait Format: Send + Sync {
         false
     }
 
-    /// Returns the extension of the format's sidecar file, if it has one. See [`Input::sidecar`].
+    /// Returns the extension of the format's sidecar file, if it has one. See [`Input::beside`].
     fn companion(&self) -> Option<&'static str> {
         None
     }

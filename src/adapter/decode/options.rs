@@ -48,8 +48,8 @@ pub fn invalid_option(option: &str, message: impl AsRef<str>) -> Fault {
 }
 
 /// Builds the error for an unknown name, suggesting the closest of the `known` ones.
-pub fn unknown_name(code: Code, what: &str, name: &str, known: &[&str]) -> Fault {
-    let fault = Fault::new(code, format!("unknown {what} `{name}`")).expected(format!("one of `{}`", known.join("`, `")));
+pub fn unknown_name(code: Code, kind: &str, name: &str, known: &[&str]) -> Fault {
+    let fault = Fault::new(code, format!("unknown {kind} `{name}`")).expected(format!("one of `{}`", known.join("`, `")));
     match nearest(name, known) {
         Some(near) => fault.hint(format!("did you mean `{near}`?")),
         None => fault,
@@ -102,28 +102,32 @@ mod tests {
     }
 
     #[test]
-    fn missing_and_wrong_values_are_refused() {
+    fn missing_and_invalid_values_are_rejected() {
         assert_eq!(read::<Sample>(&toml::Table::new()).unwrap_err()[0].code, BAD_OPTION);
         assert_eq!(read::<Sample>(&"encoding = 1".parse().unwrap()).unwrap_err()[0].code, BAD_OPTION);
     }
 
-    /// A token of digits without quotes was printed, and a text for a list with the secrets that had been filled in.
+    /// The value may be a secret, so the error must not contain it.
     #[test]
-    fn a_value_of_the_wrong_type_is_named_by_its_option_and_not_quoted() {
-        for (text, told) in [
+    fn type_error_names_the_option_but_not_its_value() {
+        for (text, expected) in [
             ("parameters = [88776655]", "invalid type: integer, expected a string in `parameters`"),
             ("parameters = 'a, expected password=s3cret'", "invalid type: string, expected a sequence in `parameters`"),
         ] {
             let faults = read::<std::collections::BTreeMap<String, Vec<String>>>(&text.parse().unwrap()).unwrap_err();
-            assert_eq!(faults[0].message, told);
+            assert_eq!(faults[0].message, expected);
         }
     }
 
     #[test]
-    fn lengths_of_time_have_units() {
+    fn durations_are_parsed_with_units() {
         let read = ["300", "2s", "5m", "1h", "500ms", "1d"].map(|text| parse_duration_millis(text).unwrap());
         assert_eq!(read, [300_000, 2_000, 300_000, 3_600_000, 500, 86_400_000]);
         assert_eq!((parse_duration_millis("5x"), parse_duration_millis("m"), parse_duration_millis("")), (None, None, None));
-        assert_eq!(parse_duration_millis("9999999d"), Some(365_000 * clock::DAY_MS), "for ever can be taken from today");
+        assert_eq!(
+            parse_duration_millis("9999999d"),
+            Some(365_000 * clock::DAY_MS),
+            "huge durations are capped, so subtracting them from today cannot overflow"
+        );
     }
 }

@@ -7,7 +7,7 @@ use base::error::{Code, Fault, nearest};
 
 /// The hint for a column that the mapping script reads and the source lacks.
 pub(crate) const MISSING_COLUMN_HINT: &str =
-    "restore the column or correct the mapping program; test a column that is optional with `exists(.NAME)`";
+    "restore the column or correct the mapping script. Test for an optional column with `exists(.NAME)`";
 
 /// The columns that a file must have. Each item lists alternatives, of which one is enough.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -24,7 +24,7 @@ impl RequiredColumns {
         // A first line with none of the columns may be a person's row, and must not be quoted.
         let may_quote = self.0.iter().any(|alternatives| is_present(&alternatives));
         let fault = |alternatives: &Vec<String>| {
-            let message = format!("the file has no column `{}`, which the mapping program reads", alternatives.join("` or `"));
+            let message = format!("the file has no column `{}`, which the mapping script reads", alternatives.join("` or `"));
             let column = alternatives.first().cloned().unwrap_or_default();
             let similar = nearest(&column, header.iter().filter(|name| may_quote && is_name(name)));
             let hint = similar.map_or_else(

@@ -25,7 +25,7 @@ pub(crate) fn as_exhaustion_error(error: &io::Error) -> Option<Fault> {
 /// Builds the resource exhaustion error.
 pub(crate) fn exhaustion_error() -> Fault {
     Fault::new(RESOURCES_EXHAUSTED, "the process has run out of open files or threads")
-        .hint("raise its limits; `civilhub doctor` shows that of open files")
+        .hint("raise its limits (`civilhub doctor` shows the open file limit)")
 }
 
 /// Returns an I/O error if a decoder's errors include resource exhaustion.

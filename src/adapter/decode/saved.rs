@@ -65,7 +65,7 @@ const SAME: Result<(), Code> = Ok(());
 const TABLE: &str = "BH,XM,JE,RQ\r\n001,张伟,12.50,2017-07-03\r\n002,欧阳芳,3.00,2017-07-04\r\n";
 
 #[test]
-fn csv_as_it_is_saved() {
+fn resaved_csv_is_read_identically_or_rejected() {
     let with = |from: &str, to: &str| gbk(&TABLE.replace(from, to));
     let rows = |change: &dyn Fn(&str) -> String| gbk(&TABLE.lines().map(|line| change(line) + "\r\n").collect::<String>());
     let forms = [
@@ -96,7 +96,7 @@ fn csv_as_it_is_saved() {
 }
 
 #[test]
-fn json_as_it_is_saved() {
+fn resaved_json_is_read_identically_or_rejected() {
     let rows = json!([
         { "BH": "001", "XM": "张伟", "JE": "12.50", "RQ": "2017-07-03" },
         { "BH": "002", "XM": "欧阳芳", "JE": "3.00", "RQ": "2017-07-04" },
@@ -127,7 +127,7 @@ fn json_as_it_is_saved() {
 }
 
 #[test]
-fn xml_as_it_is_saved() {
+fn resaved_xml_is_read_identically_or_rejected() {
     let row = |id, name, amount, day| format!("<row><BH>{id}</BH><XM>{name}</XM><JE>{amount}</JE><RQ>{day}</RQ></row>");
     let list =
         format!("<list>{}{}</list>", row("001", "张伟", "12.50", "2017-07-03"), row("002", "欧阳芳", "3.00", "2017-07-04"));
@@ -156,7 +156,7 @@ fn xml_as_it_is_saved() {
 }
 
 #[test]
-fn tables_of_foxpro_as_they_are_saved() {
+fn resaved_dbf_is_read_identically_or_rejected() {
     const FIELDS: [dbf::Field; 4] = [
         dbf::Field { name: "BH", kind: b'C', length: 6, decimals: 0 },
         dbf::Field { name: "XM", kind: b'C', length: 20, decimals: 0 },
@@ -205,7 +205,7 @@ fn tables_of_foxpro_as_they_are_saved() {
 }
 
 #[test]
-fn records_of_fixed_width_as_they_are_saved() {
+fn resaved_fixed_width_is_read_identically_or_rejected() {
     let record = |id: &str, name: &str, amount: &str, day: &str| {
         let pad = |text: &str, width: usize| [gbk(text), vec![b' '; width - gbk(text).len()]].concat();
         [pad(id, 4), pad(name, 12), pad(amount, 8), pad(day, 12)].concat()
@@ -237,7 +237,7 @@ fn records_of_fixed_width_as_they_are_saved() {
 }
 
 #[test]
-fn workbooks_as_they_are_saved() {
+fn resaved_workbook_is_read_identically_or_rejected() {
     const COLUMNS: [&str; 4] = ["BH", "XM", "JE", "RQ"];
     let text = |text: &str| Cell::text(text);
     let sheet = |titles: &[&str], columns: &[&str], rows: [[Cell; 4]; 2], below: Vec<Vec<Cell>>| {

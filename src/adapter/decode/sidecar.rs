@@ -64,19 +64,19 @@ impl FolderFile {
         self.disk.clone()
     }
 
-    fn open_sidecar(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
+    fn open_sidecar(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
         let Some((folder, name)) = self.path.parent().zip(self.path.file_name().and_then(|name| name.to_str())) else {
             return Ok(None);
         };
         // A bare name has an empty parent, which cannot be listed.
         let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-        let Some(found) = find_sidecar(folder, name, ending)? else { return Ok(None) };
+        let Some(found) = find_sidecar(folder, name, extension)? else { return Ok(None) };
         let path = folder.join(found);
-        let looked = fs::symlink_metadata(&path)?;
+        let link_metadata = fs::symlink_metadata(&path)?;
         let file = File::open(&path)?;
         let opened = file.metadata()?;
         // Do not follow a symlink planted by someone with write access to the folder.
-        if !looked.is_file() || !is_same_file(&looked, &opened) {
+        if !link_metadata.is_file() || !is_same_file(&link_metadata, &opened) {
             return Err(io::Error::from(io::ErrorKind::InvalidInput));
         }
         Ok(Some(Box::new(Self { file, path, disk: self.disk() })))
@@ -96,26 +96,26 @@ impl Seek for FolderFile {
 }
 
 impl Input for FolderFile {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        self.open_sidecar(ending).inspect_err(|error| self.disk.record_error(error))
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        self.open_sidecar(extension).inspect_err(|error| self.disk.record_error(error))
     }
 }
 
-/// Finds the file in `folder` that has the stem of `name` and the extension `ending`. The match ignores case, because DOS
-/// programs use it inconsistently.
+/// Finds the file in `folder` that has the stem of `name` and the given extension. The match ignores case, because DOS programs
+/// use it inconsistently.
 ///
 /// # Errors
 /// The folder cannot be listed.
-pub fn find_sidecar(folder: &Path, name: &str, ending: &str) -> io::Result<Option<String>> {
+pub fn find_sidecar(folder: &Path, name: &str, extension: &str) -> io::Result<Option<String>> {
     // Try the likely names first. Listing the folder for every file would take quadratic time.
-    let is_there = |other: &String| fs::symlink_metadata(folder.join(other)).is_ok_and(|file| file.is_file());
-    if let Some(other) = likely_sidecar_names(name, ending).into_iter().find(is_there) {
+    let exists = |other: &String| fs::symlink_metadata(folder.join(other)).is_ok_and(|file| file.is_file());
+    if let Some(other) = likely_sidecar_names(name, extension).into_iter().find(exists) {
         return Ok(Some(other));
     }
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if let Ok(other) = entry.file_name().into_string()
-            && is_sidecar_of(&other, name, ending)
+            && is_sidecar_of(&other, name, extension)
             && entry.file_type()?.is_file()
         {
             return Ok(Some(other));
@@ -125,16 +125,16 @@ pub fn find_sidecar(folder: &Path, name: &str, ending: &str) -> io::Result<Optio
 }
 
 /// Returns the most likely names of the sidecar file of `name`.
-fn likely_sidecar_names(name: &str, ending: &str) -> Vec<String> {
-    let own = split_digest_suffix(name).map_or(name, |(own, _)| own);
-    let Some((stem, end)) = own.rsplit_once('.') else { return Vec::new() };
-    let mut endings = [ending.to_owned(), ending.to_ascii_uppercase()];
+fn likely_sidecar_names(name: &str, extension: &str) -> Vec<String> {
+    let original = split_digest_suffix(name).map_or(name, |(original, _)| original);
+    let Some((stem, end)) = original.rsplit_once('.') else { return Vec::new() };
+    let mut extensions = [extension.to_owned(), extension.to_ascii_uppercase()];
     // On a case-insensitive share both names exist, so try the case of the main file first.
     if end == end.to_ascii_uppercase() {
-        endings.reverse();
+        extensions.reverse();
     }
-    let named = |ending: &String| format!("{stem}.{ending}{}", &name[own.len()..]);
-    endings.iter().map(named).filter(|other| is_sidecar_of(other, name, ending)).collect()
+    let named = |extension: &String| format!("{stem}.{extension}{}", &name[original.len()..]);
+    extensions.iter().map(named).filter(|other| is_sidecar_of(other, name, extension)).collect()
 }
 
 /// Length in characters of the digest suffix of an archived file's name.
@@ -147,14 +147,14 @@ pub fn split_digest_suffix(name: &str) -> Option<(&str, &str)> {
 
 /// Returns the key shared by a file and its sidecar (lowercase stem and digest), and the extension of this file.
 fn pair_key(name: &str) -> Option<((String, &str), &str)> {
-    exact_pair_key(name).map(|((stem, digest), ending)| ((stem.to_lowercase(), digest), ending))
+    exact_pair_key(name).map(|((stem, digest), extension)| ((stem.to_lowercase(), digest), extension))
 }
 
 /// Like [`pair_key`], but keeps the case of the stem.
 fn exact_pair_key(name: &str) -> Option<((String, &str), &str)> {
-    let (own, digest) = split_digest_suffix(name).unwrap_or((name, ""));
-    let (stem, ending) = own.rsplit_once('.')?;
-    Some(((stem.to_owned(), digest), ending))
+    let (original, digest) = split_digest_suffix(name).unwrap_or((name, ""));
+    let (stem, extension) = original.rsplit_once('.')?;
+    Some(((stem.to_owned(), digest), extension))
 }
 
 /// An index of sidecar files by stem and digest, for folders with thousands of file pairs.
@@ -162,23 +162,23 @@ fn exact_pair_key(name: &str) -> Option<((String, &str), &str)> {
 pub struct SidecarIndex<'a>(HashMap<(String, &'a str), &'a str>);
 
 impl<'a> SidecarIndex<'a> {
-    /// Indexes the files in `names` that have the extension `ending`.
-    pub fn with_extension(names: &'a [String], ending: &str) -> Self {
+    /// Indexes the files in `names` that have the given extension.
+    pub fn with_extension(names: &'a [String], extension: &str) -> Self {
         let loose = names.iter().filter_map(|name| Some((pair_key(name)?, name)));
         // Exact-case keys are inserted last so that they win: `TK.FPT` and `tk.fpt` may belong to two tables.
         let exact = names.iter().filter_map(|name| Some((exact_pair_key(name)?, name)));
-        let seconds = loose.chain(exact).filter(|((_, end), _)| end.eq_ignore_ascii_case(ending));
-        Self(seconds.map(|((pair, _), name)| (pair, name.as_str())).collect())
+        let sidecars = loose.chain(exact).filter(|((_, end), _)| end.eq_ignore_ascii_case(extension));
+        Self(sidecars.map(|((pair, _), name)| (pair, name.as_str())).collect())
     }
 
-    /// Returns the sorted names in `all` that have the extension `ending` and belong to a file in `firsts`. Other names are
-    /// not kept in memory.
-    pub fn select_sidecars(all: impl Iterator<Item = String>, firsts: &[String], ending: &str) -> Vec<String> {
+    /// Returns the sorted names in `all` that have the given extension and belong to a file in `main_files`. Other names are not
+    /// kept in memory.
+    pub fn select_sidecars(all: impl Iterator<Item = String>, main_files: &[String], extension: &str) -> Vec<String> {
         let owned = |(stem, digest): (String, &str)| (stem, digest.to_owned());
-        let pairs: HashSet<_> = firsts.iter().filter_map(|name| pair_key(name)).map(|(pair, _)| owned(pair)).collect();
+        let pairs: HashSet<_> = main_files.iter().filter_map(|name| pair_key(name)).map(|(pair, _)| owned(pair)).collect();
         let mut found: Vec<String> = all
             .filter(|name| {
-                pair_key(name).is_some_and(|(pair, end)| end.eq_ignore_ascii_case(ending) && pairs.contains(&owned(pair)))
+                pair_key(name).is_some_and(|(pair, end)| end.eq_ignore_ascii_case(extension) && pairs.contains(&owned(pair)))
             })
             .collect();
         found.sort();
@@ -188,35 +188,35 @@ impl<'a> SidecarIndex<'a> {
     /// Returns the sidecar of the file `name`, preferring an exact match of case.
     pub fn find(&self, name: &'a str) -> Option<&'a str> {
         let found = [exact_pair_key(name)?, pair_key(name)?].into_iter().find_map(|(pair, _)| self.0.get(&pair).copied());
-        found.filter(|second| *second != name)
+        found.filter(|sidecar| *sidecar != name)
     }
 }
 
-/// Returns whether `other` is the sidecar of `name` with the extension `ending`. Files that were archived together have the
-/// same digest suffix.
-pub fn is_sidecar_of(other: &str, name: &str, ending: &str) -> bool {
+/// Returns whether `other` is the sidecar of `name` with the given extension. Files that were archived together have the same
+/// digest suffix.
+pub fn is_sidecar_of(other: &str, name: &str, extension: &str) -> bool {
     let (other, name) = match (split_digest_suffix(other), split_digest_suffix(name)) {
         (Some(other), Some(name)) if other.1 == name.1 => (other.0, name.0),
         _ => (other, name),
     };
-    let split = |name: &str| name.rsplit_once('.').map(|(stem, ending)| (stem.to_lowercase(), ending.to_lowercase()));
-    split(other).zip(split(name)).is_some_and(|(other, name)| other.0 == name.0 && other.1 == ending && name.1 != ending)
+    let split = |name: &str| name.rsplit_once('.').map(|(stem, extension)| (stem.to_lowercase(), extension.to_lowercase()));
+    split(other).zip(split(name)).is_some_and(|(other, name)| other.0 == name.0 && other.1 == extension && name.1 != extension)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// `adapter run --input T.DBF` said "entity not found" of a file that was there.
+    /// As in `adapter run --input T.DBF`.
     #[test]
-    fn a_bare_name_lies_in_the_working_folder() {
+    fn bare_file_name_resolves_to_the_working_directory() {
         let file = FolderFile::new(File::open("/dev/null").unwrap(), PathBuf::from("T.DBF"));
         assert!(file.beside("fpt").unwrap().is_none());
     }
 
-    /// The archive was listed three times for each table in it, every night.
+    /// Listing a large archive folder for each of its tables would be slow.
     #[test]
-    fn a_companion_is_tried_by_its_name_before_the_folder_is_listed() {
+    fn likely_sidecar_names_are_tried_before_listing_the_folder() {
         assert_eq!(likely_sidecar_names("TK1.DBF", "fpt"), ["TK1.FPT", "TK1.fpt"]);
         assert_eq!(
             likely_sidecar_names("a.b.dbf.0123456789abcdef", "fpt"),
@@ -232,20 +232,20 @@ mod tests {
         assert_eq!(found, [Some("a.fpt".to_owned()), Some("B.Fpt".to_owned()), None]);
     }
 
-    /// Both tables got the memos of one, and with them the texts about other people.
+    /// Sharing one memo file would attach texts about other people to a table's records.
     #[test]
-    fn names_that_differ_in_case_keep_their_own_companions() {
+    fn names_that_differ_in_case_keep_their_own_sidecars() {
         for names in [["TK.FPT", "tk.fpt", "B.FPT"], ["tk.fpt", "TK.FPT", "B.FPT"]] {
             let names = names.map(str::to_owned);
-            let seconds = SidecarIndex::with_extension(&names, "fpt");
-            let found = ["TK.DBF", "tk.dbf", "b.dbf", "c.dbf"].map(|name| seconds.find(name));
+            let sidecars = SidecarIndex::with_extension(&names, "fpt");
+            let found = ["TK.DBF", "tk.dbf", "b.dbf", "c.dbf"].map(|name| sidecars.find(name));
             assert_eq!(found, [Some("TK.FPT"), Some("tk.fpt"), Some("B.FPT"), None]);
         }
     }
 
-    /// `adapter reread` passed such a file over, and was done.
+    /// Otherwise `adapter reread` would skip the file and finish.
     #[test]
-    fn a_file_is_not_gone_when_its_disk_fails() {
+    fn disk_failure_is_not_treated_as_a_missing_file() {
         // ENOENT, EACCES; EIO, EMFILE, ESTALE.
         let fails = [2, 13, 5, 24, 116].map(|number| unless_gone::<()>(Err(io::Error::from_raw_os_error(number))).is_err());
         assert_eq!(fails, [false, false, true, true, true]);

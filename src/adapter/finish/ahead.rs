@@ -1,7 +1,8 @@
-//! Keys whose record is dated far ahead: every later version is old news, and no file is new enough to delete them.
+//! Reports keys whose record is dated far in the future. Every later version of them is stale, and no file is new enough to
+//! delete them.
 //!
-//! Receivers go by the sequence, so a deletion would need one beyond that day, and the key could never come back. Only the program
-//! can put later versions above it. Each full file says so until it does.
+//! Receivers order by sequence, so a deletion would need a sequence beyond that date, and the key could then never return. Only
+//! the mapping script can give later versions a higher sequence. Every full file reports the keys until it does.
 
 use super::Ended;
 use crate::{
@@ -12,39 +13,42 @@ use crate::{
 use base::error::{Code, Fault};
 use store::{Arg, Error, Slices};
 
-/// Keys are dated more than a year ahead.
+/// Keys are dated more than a year in the future.
 const KEYS_AHEAD: Code = Code::new(3511);
 
-/// Files a dead letter that counts them, if there are any. False if cancelled before.
-pub(super) async fn tell(hand_over: &mut Ingestor, object: &str, load: &Ended) -> Result<bool, Error> {
+/// Creates a dead letter with the number of future-dated keys, if there are any. Returns `false` if cancelled first.
+pub(super) async fn tell(ingestor: &mut Ingestor, object: &str, load: &Ended) -> Result<bool, Error> {
     let horizon = horizon();
-    // A list deletes whatever it lacks, and a counter has any size.
+    // A deletion scan deletes whatever it lacks, and a counter may have any value.
     if load.is_late || load.sequence > horizon {
         return Ok(true);
     }
     let sql = "SELECT MAX(id), COUNT(CASE WHEN sequence > $3 THEN 1 END), MIN(CASE WHEN sequence > $3 THEN sealed END) \
                FROM (SELECT id, sequence, sealed FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
-    let args: [Arg; 3] = [hand_over.spec.slug.as_str().into(), load.keys.as_str().into(), horizon.into()];
-    let (mut slices, mut keys, mut one) = (Slices::new(&hand_over.shared.store, sql, &args), 0_i64, None);
+    let args: [Arg; 3] = [ingestor.spec.slug.as_str().into(), load.keys.as_str().into(), horizon.into()];
+    let (mut slices, mut keys, mut sample) = (Slices::new(&ingestor.shared.store, sql, &args), 0_i64, None);
     while let Some(row) = slices.read().await? {
         keys += row.int(1);
-        one = one.or_else(|| row.optional_text(2));
+        sample = sample.or_else(|| row.optional_text(2));
     }
-    let Some(one) = one else { return Ok(true) };
-    // A file without rows has a time also where the keys have a counter.
-    let one = hand_over.shared.keys.open(&one).and_then(|plain| serde_json::from_slice::<Gone>(&plain).ok());
-    if one.is_some_and(|gone| gone.is_counted) {
+    let Some(sample) = sample else { return Ok(true) };
+    // A file without rows is dated by time even if its keys use a counter.
+    let sample = ingestor.shared.keys.open(&sample).and_then(|plain| serde_json::from_slice::<Gone>(&plain).ok());
+    if sample.is_some_and(|tombstone| tombstone.is_counted) {
         return Ok(true);
     }
-    tracing::warn!(system = %hand_over.spec.slug, object, code = %KEYS_AHEAD, rows = keys, "keys are dated more than a year ahead");
+    tracing::warn!(system = %ingestor.spec.slug, object, code = %KEYS_AHEAD, rows = keys, "keys are dated more than a year in the future");
     let fault = Fault::new(
         KEYS_AHEAD,
-        format!("{keys} keys are dated more than a year ahead: no receiver hears of their changes or deletion"),
+        format!("{keys} keys are dated more than a year in the future: their changes and deletions are not delivered"),
     )
     .in_file(load.file.as_str())
-    .expected("records that are dated at most a year ahead")
-    .hint("have the dates corrected, and change the program as docs/full-loads.md#records-dated-far-ahead says");
+    .expected("records that are dated at most a year in the future")
+    .hint(
+        "ask the sender to correct the dates, and change the mapping script as described in \
+         docs/full-loads.md#records-dated-far-ahead",
+    );
     let row = BadRow { object: object.to_owned(), origin: format!("{}#ahead", load.id), faults: vec![fault], raw: String::new() };
-    let told = Batch { bad: vec![row], ..Batch::default() };
-    hand_over.ingest_batch(&told, None).await
+    let alert_batch = Batch { bad: vec![row], ..Batch::default() };
+    ingestor.ingest_batch(&alert_batch, None).await
 }

@@ -31,12 +31,12 @@ impl Ingestor {
         from: Option<(&str, &Position)>,
     ) -> Result<(), Error> {
         let mut tx = self.shared.store.begin().await?;
-        if let Some((object, before)) = from {
-            save_position(&mut tx, &self.spec.slug, object, (before, &batch.next)).await?;
+        if let Some((object, previous)) = from {
+            save_position(&mut tx, &self.spec.slug, object, (previous, &batch.next)).await?;
         }
         if let (Some(load), Some((object, _))) = (&batch.load, from) {
-            let book = book::Book { system: &self.spec.slug, object, load, keys: &self.shared.keys };
-            book.note(&mut tx, &mapped.notes, batch.bad.len()).await?;
+            let key_store = book::Book { system: &self.spec.slug, object, load, keys: &self.shared.keys };
+            key_store.note(&mut tx, &mapped.notes, batch.bad.len()).await?;
         }
         // Rows can repeat in three cases: a push is retried after a lost response, a polled page has too many rows to
         // remember, or a parent is read again for a child change that it already included.
@@ -44,8 +44,8 @@ impl Ingestor {
         let repeats = from.is_none_or(|(object, _)| is_touched(object))
             || matches!(self.spec.kind, SourceKind::HttpPull | SourceKind::Soap);
         let records = if repeats {
-            let turns = mapped.assign_order_keys();
-            let records: Vec<(&Event, i64)> = mapped.events.iter().zip(turns).collect();
+            let order_keys = mapped.assign_order_keys();
+            let records: Vec<(&Event, i64)> = mapped.events.iter().zip(order_keys).collect();
             insert_new_occurrences(&mut tx, &records).await?.len()
         } else if from.is_some_and(|(object, _)| has_overlapping_object(&self.spec, object)) {
             count_new_occurrences(&mut tx, &mapped.events).await?
@@ -53,13 +53,13 @@ impl Ingestor {
             count_occurrences(&mapped.events)
         };
         // A rejected row that is read again from the same origin has the same dead letter, and counts once.
-        let refused_rows = dead::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
-        self.count(&mut tx, &mapped.bookdate, records, refused_rows).await?;
+        let rejected_rows = dead::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
+        self.count(&mut tx, &mapped.bookdate, records, rejected_rows).await?;
         self.columns.persist(&mut tx, &self.spec.slug).await?;
         let mut entries: Vec<Entry> = mapped.letters.iter().map(rejection_entry).collect();
-        if let Some((_, before)) = from
+        if let Some((_, previous)) = from
             && self.spec.kind == SourceKind::File
-            && (before.0["digest"] != batch.next.0["digest"] || before.0["stage"] != "open")
+            && (previous.0["digest"] != batch.next.0["digest"] || previous.0["stage"] != "open")
         {
             entries.extend(self.close_file_dead_letters(&mut tx, batch).await?);
         }
@@ -72,32 +72,32 @@ impl Ingestor {
     async fn close_file_dead_letters(&self, tx: &mut Tx, batch: &Batch) -> Result<Vec<Entry>, Error> {
         let mut firsts: Vec<&Row> = batch.rows.iter().collect();
         firsts.dedup_by(|one, other| row_dead_letters::file_origin(&one.origin) == row_dead_letters::file_origin(&other.origin));
-        let letters = |row: &Row| {
+        let ids_of = |row: &Row| {
             row_dead_letters::file_level_origins(&row.origin)
                 .into_iter()
-                .map(|whole| row_dead_letters::dead_letter_id(&self.spec.slug, &row.object, &whole))
+                .map(|origin| row_dead_letters::dead_letter_id(&self.spec.slug, &row.object, &origin))
                 .collect::<Vec<_>>()
         };
-        let ids: BTreeSet<String> = firsts.into_iter().flat_map(letters).collect();
+        let ids: BTreeSet<String> = firsts.into_iter().flat_map(ids_of).collect();
         row_dead_letters::close(tx, &self.spec.slug, ids.iter().map(String::as_str), "the file is read now").await
     }
 
-    pub(crate) async fn count(&self, tx: &mut Tx, bookdate: &str, records: usize, refused: usize) -> Result<(), Error> {
+    pub(crate) async fn count(&self, tx: &mut Tx, bookdate: &str, records: usize, rejected: usize) -> Result<(), Error> {
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        source_counts::add(tx, self.spec.slug.as_str(), bookdate, (number(records), number(refused))).await
+        source_counts::add(tx, self.spec.slug.as_str(), bookdate, (number(records), number(rejected))).await
     }
 }
 
 /// Builds the ledger entry for a rejected row.
-pub(crate) fn rejection_entry(letter: &DeadLetter) -> Entry {
-    let codes: Vec<String> = letter.faults.iter().map(|fault| fault.code.to_string()).collect();
+pub(crate) fn rejection_entry(dead_letter: &DeadLetter) -> Entry {
+    let codes: Vec<String> = dead_letter.faults.iter().map(|fault| fault.code.to_string()).collect();
     Entry {
         kind: Kind::Rejected,
-        event_id: letter.event_id.clone(),
-        system: letter.system.clone(),
-        bookdate: letter.bookdate.clone(),
-        dataset: letter.dataset.clone(),
-        body: json!({ "occurrence": letter.occurrence, "stage": letter.stage, "codes": codes }),
+        event_id: dead_letter.event_id.clone(),
+        system: dead_letter.system.clone(),
+        bookdate: dead_letter.bookdate.clone(),
+        dataset: dead_letter.dataset.clone(),
+        body: json!({ "occurrence": dead_letter.occurrence, "stage": dead_letter.stage, "codes": codes }),
     }
 }
 
@@ -111,12 +111,12 @@ fn count_occurrences(events: &[Event]) -> usize {
 /// An occurrence depends on the file content and the row, not on the object or sheet. Objects with their own `files`, such as
 /// a full file and its deltas, avoid the cost of recording every occurrence.
 pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
-    let Some(own) = spec.object(object).filter(|_| spec.kind == SourceKind::File) else { return false };
-    let is_twin = |other: &ObjectSpec| {
-        let shares = other.datasets.iter().any(|dataset| own.datasets.contains(dataset));
-        other.name != own.name && shares && other.options.get("files") == own.options.get("files")
+    let Some(this) = spec.object(object).filter(|_| spec.kind == SourceKind::File) else { return false };
+    let overlaps = |other: &ObjectSpec| {
+        let shares = other.datasets.iter().any(|dataset| this.datasets.contains(dataset));
+        other.name != this.name && shares && other.options.get("files") == this.options.get("files")
     };
-    spec.objects.iter().any(is_twin)
+    spec.objects.iter().any(overlaps)
 }
 
 /// Records the events' occurrences and returns how many were not yet counted by another object. They get no ordering key,
@@ -135,15 +135,20 @@ pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Resu
 pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
                ON CONFLICT DO NOTHING RETURNING occurrence";
-    let rows = Arg::rows(records.iter().map(|(event, turn)| (&event.occurrence, *turn)));
-    let fresh = tx.read(sql, &[rows]).await?;
-    Ok(fresh.iter().map(|row| row.text(0)).collect())
+    let rows = Arg::rows(records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)));
+    let inserted = tx.read(sql, &[rows]).await?;
+    Ok(inserted.iter().map(|row| row.text(0)).collect())
 }
 
-/// Advances the position with a compare-and-swap against `before`. This fails if another reader, such as a previous process
+/// Advances the position with a compare-and-swap against `previous`. This fails if another reader, such as a previous process
 /// that is still running, has moved it. The records would otherwise be counted twice.
-async fn save_position(tx: &mut Tx, system: &System, object: &str, (before, next): (&Position, &Position)) -> Result<(), Error> {
-    let args = [system.as_str().into(), object.into(), (&next.0).into(), clock::millis().into(), (&before.0).into()];
+async fn save_position(
+    tx: &mut Tx,
+    system: &System,
+    object: &str,
+    (previous, next): (&Position, &Position),
+) -> Result<(), Error> {
+    let args = [system.as_str().into(), object.into(), (&next.0).into(), clock::millis().into(), (&previous.0).into()];
     let sql = "INSERT INTO position (system, object, position, updated_at) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (system, object) DO UPDATE SET position = excluded.position, updated_at = excluded.updated_at \
                WHERE position.position = $5";

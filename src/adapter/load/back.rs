@@ -1,6 +1,7 @@
-//! Keys that one full file did not have and a later one has again: the source was restored, or a deletion was taken back.
+//! Handles keys that one full file lacked and a later one contains again, because the source was restored or a deletion was
+//! undone.
 //!
-//! Such a row has its old time. Only the names of the files show that it is newer than its deletion.
+//! Such a row still has its old time. Only the file names show that it is newer than its deletion.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +9,10 @@ use super::{Load, late};
 use base::envelope::System;
 use store::{Arg, Error, Row, Store};
 
-/// The sequences of the deletions that earlier full files have made; none unless this is the latest full file by its name.
+/// Returns the sequences of the deletions made by earlier full files. Empty unless this is the latest full file by name.
 ///
-/// A file that was read before under the same name is an earlier one, whatever its day: it was corrected, or its upload went on.
+/// A file that was read before under the same name counts as earlier whatever its day, because it was corrected or its upload
+/// continued.
 pub(crate) async fn deletions(store: &Store, system: &System, load: Option<&Load>) -> Result<BTreeSet<i64>, Error> {
     let Some(load) = load else { return Ok(BTreeSet::new()) };
     let day = late::day(load);
@@ -28,7 +30,7 @@ pub(crate) async fn deletions(store: &Store, system: &System, load: Option<&Load
         }
         made.extend(made_by(&others));
     }
-    // A file without a day, or of the month of this day, may be the later one.
+    // A file without a day, or named only by this day's month, may be the later one.
     for unsure in others.iter().filter(|other| day.starts_with(other.str(1))) {
         made.remove(&unsure.int(0));
     }

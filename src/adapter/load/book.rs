@@ -1,4 +1,4 @@
-//! The keys of loads in the store: noted with the position of the batch that had them, by statements for whole batches.
+//! Stores the keys of loads, with one statement per batch, in the same transaction as the position.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +7,21 @@ use super::{Load, late};
 use base::{clock, config::keys::Keys, envelope::System};
 use store::{Arg, Error, Rows, Store, Tx};
 
-/// The highest sequence that the source itself has given each of these keys, if it is known.
+/// Returns the highest sequence that the source itself has given each of these keys, where known.
 pub async fn sequences(store: &Store, system: &System, load: &Load, ids: &[String]) -> Result<BTreeMap<String, i64>, Error> {
     if ids.is_empty() {
         return Ok(BTreeMap::new());
     }
-    // Not of a key that this very list has brought: its later rows may be still to come.
+    // Exclude keys that this scan introduced, because their later rows may still follow.
     let sql = "SELECT k.id, k.sequence FROM {rows} CROSS JOIN load_key k \
                WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND k.first_load <> $4";
     let rows: Rows = ids.iter().collect();
-    let list = load.full.as_deref().unwrap_or_default();
-    let found = store.read(sql, &[rows.into(), system.as_str().into(), load.keys.as_str().into(), list.into()]).await?;
+    let load_id = load.full.as_deref().unwrap_or_default();
+    let found = store.read(sql, &[rows.into(), system.as_str().into(), load.keys.as_str().into(), load_id.into()]).await?;
     Ok(found.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Whose keys are written.
+/// Writes the keys of one object's load.
 pub struct Book<'a> {
     pub system: &'a System,
     pub object: &'a str,
@@ -30,44 +30,45 @@ pub struct Book<'a> {
 }
 
 impl Book<'_> {
-    /// Notes a batch: its keys, the rows nobody could read, and whether the load has come to its end.
-    pub async fn note(&self, tx: &mut Tx, notes: &Notes, unread: usize) -> Result<(), Error> {
-        let late = self.late(tx, notes.newest.as_ref()).await?;
+    /// Stores a batch's keys, its number of unreadable rows, and whether the load has ended.
+    pub async fn note(&self, tx: &mut Tx, batch_keys: &Notes, unread: usize) -> Result<(), Error> {
+        let late = self.late(tx, batch_keys.newest.as_ref()).await?;
         let full = self.load.full.as_deref().filter(|_| late.is_none());
         let damaged = match full {
-            Some(full) => self.damaged(tx, notes, full).await?,
+            Some(full) => self.damaged(tx, batch_keys, full).await?,
             None => 0,
         };
-        self.upserts(tx, notes, full, late.as_deref()).await?;
-        self.deletes(tx, notes).await?;
+        self.upserts(tx, batch_keys, full, late.as_deref()).await?;
+        self.deletes(tx, batch_keys).await?;
         if let Some(full) = full {
-            self.unmapped(tx, notes, full).await?;
-            // Nobody knows how many rows a gap has; one is enough to hold the deletions.
-            let unread = (unread + notes.keyless + damaged).max(usize::from(self.load.ended && self.load.has_gaps));
-            self.progress(tx, notes, full, unread).await?;
-        } else if late.is_none() && self.load.was.is_none() && !notes.unmapped.is_empty() {
-            // A later row says that its key is there, mapped or not: deletions that are still to come leave it to the next full file.
+            self.unmapped(tx, batch_keys, full).await?;
+            // The number of rows in a gap is unknown. One is enough to hold the deletions.
+            let unread = (unread + batch_keys.keyless + damaged).max(usize::from(self.load.ended && self.load.has_gaps));
+            self.progress(tx, batch_keys, full, unread).await?;
+        } else if late.is_none() && self.load.was.is_none() && !batch_keys.unmapped.is_empty() {
+            // A later row proves that its key exists, even if it was not mapped. Pending deletions leave that key to the next
+            // full file.
             let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND state IN ('ended', 'held', 'deleting') AND behind = 0 \
                        ORDER BY at DESC LIMIT 1";
             let waiting = tx.read(sql, &[self.system.as_str().into(), self.keys_name()]).await?;
             if let Some(id) = waiting.first().map(|row| row.text(0)) {
-                self.unmapped(tx, notes, &id).await?;
+                self.unmapped(tx, batch_keys, &id).await?;
             }
         }
         Ok(())
     }
 
-    async fn upserts(&self, tx: &mut Tx, notes: &Notes, full: Option<&str>, late: Option<&str>) -> Result<(), Error> {
-        let sealed = |gone: &Gone| self.keys.seal(&serde_json::to_vec(gone).unwrap_or_default());
-        let rows: Rows = notes
+    async fn upserts(&self, tx: &mut Tx, batch_keys: &Notes, full: Option<&str>, late: Option<&str>) -> Result<(), Error> {
+        let sealed = |tombstone: &Gone| self.keys.seal(&serde_json::to_vec(tombstone).unwrap_or_default());
+        let rows: Rows = batch_keys
             .said
             .iter()
-            .filter_map(|(id, said)| Some((id, &said.row, said.sequence, sealed(said.gone.as_ref()?))))
+            .filter_map(|(id, state)| Some((id, &state.row, state.sequence, sealed(state.gone.as_ref()?))))
             .collect();
         if rows.is_empty() {
             return Ok(());
         }
-        // A delta leaves the mark of the full load, and older news leave what is known.
+        // A delta keeps the full load's mark, and a stale version changes nothing.
         let sql = "INSERT INTO load_key (system, keys, id, row_id, load_id, first_load, sequence, sealed) \
              SELECT $2, $3, value ->> 0, value ->> 1, $4, $5, CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
              ON CONFLICT (system, keys, id) DO UPDATE SET \
@@ -82,21 +83,21 @@ impl Book<'_> {
         tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into(), first.into()]).await.map(drop)
     }
 
-    /// The load that must not miss these keys, though it does not read them now. A list, until its deletions are made: what comes
-    /// meanwhile is there, and no key is too new for it. Or that of the file which is read again, if its deletions
-    /// are still to come: it had refused these rows.
+    /// Returns the load that must count these keys as present although it is not reading them now. That is a deletion scan whose
+    /// deletions are pending, since no key is too new for it to delete. It may also be the pending load of a file being reread,
+    /// which had rejected these rows.
     async fn listing(&self, tx: &mut Tx) -> Result<String, Error> {
         let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 \
              AND (state = 'reading' AND sequence = $3 OR state IN ('ended', 'held', 'deleting') AND behind = 0 AND (sequence = $3 OR id = $4)) \
              ORDER BY at DESC LIMIT 1";
-        let was = self.load.was.as_deref().unwrap_or_default();
-        let rows = tx.read(sql, &[self.system.as_str().into(), self.keys_name(), i64::MAX.into(), was.into()]).await?;
+        let original_id = self.load.was.as_deref().unwrap_or_default();
+        let rows = tx.read(sql, &[self.system.as_str().into(), self.keys_name(), i64::MAX.into(), original_id.into()]).await?;
         Ok(rows.first().map(|row| row.text(0)).unwrap_or_default())
     }
 
-    async fn deletes(&self, tx: &mut Tx, notes: &Notes) -> Result<(), Error> {
-        let gone = notes.said.iter().filter(|(_, said)| said.gone.is_none());
-        let rows: Rows = gone.map(|(id, said)| (id, said.sequence)).collect();
+    async fn deletes(&self, tx: &mut Tx, batch_keys: &Notes) -> Result<(), Error> {
+        let deleted = batch_keys.said.iter().filter(|(_, state)| state.gone.is_none());
+        let rows: Rows = deleted.map(|(id, state)| (id, state.sequence)).collect();
         if rows.is_empty() {
             return Ok(());
         }
@@ -105,20 +106,20 @@ impl Book<'_> {
         tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name()]).await.map(drop)
     }
 
-    async fn unmapped(&self, tx: &mut Tx, notes: &Notes, full: &str) -> Result<(), Error> {
-        if notes.unmapped.is_empty() {
+    async fn unmapped(&self, tx: &mut Tx, batch_keys: &Notes, full: &str) -> Result<(), Error> {
+        if batch_keys.unmapped.is_empty() {
             return Ok(());
         }
-        let rows: Rows = notes.unmapped.iter().collect();
+        let rows: Rows = batch_keys.unmapped.iter().collect();
         let sql =
             "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
         tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into()]).await.map(drop)
     }
 
-    async fn progress(&self, tx: &mut Tx, notes: &Notes, full: &str, unread: usize) -> Result<(), Error> {
+    async fn progress(&self, tx: &mut Tx, batch_keys: &Notes, full: &str, unread: usize) -> Result<(), Error> {
         let (sequence, occurred_at) = match self.load.listed {
             true => (i64::MAX, clock::rfc3339(clock::in_china(clock::now()))),
-            false => notes.newest.clone().unwrap_or((i64::MIN, String::new())),
+            false => batch_keys.newest.clone().unwrap_or((i64::MIN, String::new())),
         };
         let args: [Arg; 14] = [
             self.system.as_str().into(),
@@ -133,8 +134,8 @@ impl Book<'_> {
             self.load.max_drop.into(),
             clock::millis().into(),
             late::day(self.load).into(),
-            notes.refused.into(),
-            notes.oldest.unwrap_or(i64::MAX).into(),
+            batch_keys.refused.into(),
+            batch_keys.oldest.unwrap_or(i64::MAX).into(),
         ];
         let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused, oldest) \
              VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13, $14) \
@@ -145,7 +146,7 @@ impl Book<'_> {
              sequence = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.sequence ELSE full_load.sequence END \
              WHERE full_load.state = 'reading'";
         tx.execute(sql, &args).await?;
-        // The keys bear the mark of this load now: an older one cannot tell any more which of them it did not have.
+        // The keys now carry this load's mark, so an older load can no longer tell which of them it lacked.
         let older = "UPDATE full_load SET state = 'superseded' \
                      WHERE system = $1 AND keys = $2 AND id <> $3 AND (state IN ('held', 'deleting') OR state = 'ended' AND behind = 0)";
         tx.execute(older, &[self.system.as_str().into(), self.keys_name(), full.into()]).await.map(drop)

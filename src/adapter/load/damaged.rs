@@ -1,8 +1,8 @@
-//! Rows of a full load whose key may be damaged.
+//! Handles rows of a full load whose key may be damaged.
 //!
-//! Such a row may stand for any record that seems to have vanished, so it holds the deletions of its load. It does not if its key
-//! matches a known key, or if an earlier load with the same row has made its deletions: a row that is rejected every month needs only
-//! one release.
+//! Such a row may be any of the records that seem to have vanished, so it holds the deletions of its load. It does not if its key
+//! matches a known key, or if an earlier load with the same row has made its deletions. A row that is rejected every month
+//! therefore needs only one release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,14 +21,14 @@ pub(super) struct Suspect {
 
 /// A key with every digit replaced by `0`. A key that was truncated, padded or garbled has another shape than its neighbours.
 pub(super) fn shape(parts: &[String]) -> String {
-    parts.join("\n").chars().map(|sign| if sign.is_ascii_digit() { '0' } else { sign }).collect()
+    parts.join("\n").chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect()
 }
 
 /// Whether a spreadsheet has rounded a long number, as in `2.20171E+17`. Many different keys become the same text.
 pub(super) fn is_rounded(text: &str) -> bool {
     let Some((mantissa, exponent)) = text.trim().split_once(['E', 'e']) else { return false };
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let is_number = whole.len() == 1 && whole.chars().chain(fraction.chars()).all(|sign| sign.is_ascii_digit());
+    let is_number = whole.len() == 1 && whole.chars().chain(fraction.chars()).all(|c| c.is_ascii_digit());
     // `1E45` may be a code.
     let is_notation = is_number && (mantissa.contains('.') || exponent.starts_with('+'));
     is_notation && exponent.parse::<usize>().is_ok_and(|digits| digits > fraction.len())
@@ -36,10 +36,10 @@ pub(super) fn is_rounded(text: &str) -> bool {
 
 impl Book<'_> {
     /// Counts the suspect keys of a batch that hold the load `full`. Call it before the keys of the batch are stored.
-    pub(super) async fn damaged(&self, tx: &mut Tx, notes: &Notes, full: &str) -> Result<usize, Error> {
+    pub(super) async fn damaged(&self, tx: &mut Tx, batch_keys: &Notes, full: &str) -> Result<usize, Error> {
         // A row that is rejected for another column, and whose key looks like those of valid rows, is a new row.
-        let looks_valid = |suspect: &&Suspect| suspect.shape.as_ref().is_some_and(|shape| notes.shapes.contains(shape));
-        let suspects: Vec<&Suspect> = notes.suspects.iter().filter(|suspect| !looks_valid(suspect)).collect();
+        let looks_valid = |suspect: &&Suspect| suspect.shape.as_ref().is_some_and(|shape| batch_keys.shapes.contains(shape));
+        let suspects: Vec<&Suspect> = batch_keys.suspects.iter().filter(|suspect| !looks_valid(suspect)).collect();
         if suspects.is_empty() {
             return Ok(0);
         }

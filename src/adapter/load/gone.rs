@@ -1,7 +1,7 @@
-//! Deletions of full loads, from the bus until a router has counted them.
+//! An outbox for the deletions of full loads, from publishing until a router has counted them.
 //!
-//! No source has them, and their keys are forgotten. So the store keeps the events themselves: after a restore or a purge they go
-//! once more under the same occurrences, which is no news to a router that has had them.
+//! No source can supply them again, and their keys are already removed, so the database keeps the events. After a restore or a
+//! purge they are republished under the same occurrences, which a router that already has them deduplicates.
 
 use serde_json::{Map, Value};
 
@@ -9,10 +9,10 @@ use base::{config::keys::Keys, envelope::Event};
 use map::{Row, data::empty_metadata};
 use store::{Arg, Error, Rows, Store, Tx};
 
-/// Deletions of one statement.
+/// Deletions per statement.
 const BATCH: i64 = 512;
 
-/// What stands for the row in the deletion that a load makes of the key with this id.
+/// Builds the placeholder row for a load's deletion of the key `id`.
 pub(crate) fn row(object: &str, load: &str, file: &str, id: &str) -> Row {
     Row {
         object: object.to_owned(),
@@ -24,25 +24,25 @@ pub(crate) fn row(object: &str, load: &str, file: &str, id: &str) -> Row {
     }
 }
 
-/// Keeps deletions, each with the id of its key among `keys`, in the transaction in which that is forgotten.
+/// Stores deletions with the ids of their keys, in the transaction that removes those keys.
 pub(crate) async fn keep(
     tx: &mut Tx,
     secrets: &Keys,
     (system, keys): (&str, &str),
-    gone: &[(&str, &Event)],
+    deletions: &[(&str, &Event)],
 ) -> Result<(), Error> {
     let rows: Rows =
-        gone.iter().map(|(id, event)| (&event.occurrence, id, event.sequence, secrets.seal(&event.to_bytes()))).collect();
+        deletions.iter().map(|(id, event)| (&event.occurrence, id, event.sequence, secrets.seal(&event.to_bytes()))).collect();
     let sql = "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) \
                SELECT value ->> 0, $2, $3, value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
                ON CONFLICT DO NOTHING";
     tx.execute(sql, &[rows.into(), system.into(), keys.into()]).await.map(drop)
 }
 
-/// Forgets those that a router has counted, and those whose key is back: sent late, a deletion would undo that. A key that an older
-/// file has brought when it was read again is not back. Of one that was replayed only its letter shows that it was counted.
+/// Removes the deletions that a router has counted, and those whose key has returned, because sending them late would undo that.
+/// A key from a reread older file has not returned. For a replayed deletion, only its dead letter shows that it was counted.
 pub(crate) async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
-    let over = "SELECT g.occurrence FROM load_gone g WHERE g.system = $1 AND g.occurrence > $2 \
+    let select_obsolete = "SELECT g.occurrence FROM load_gone g WHERE g.system = $1 AND g.occurrence > $2 \
                 AND (EXISTS (SELECT 1 FROM arrival a WHERE a.occurrence = g.occurrence AND a.state <> 'early') \
                 OR EXISTS (SELECT 1 FROM dead d WHERE d.occurrence = g.occurrence \
                 AND COALESCE(d.stage = 'route' AND d.state = 'replayed', FALSE)) \
@@ -50,7 +50,7 @@ pub(crate) async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
                 AND (k.load_id <> '' OR k.sequence >= g.sequence))) ORDER BY g.occurrence LIMIT $3";
     let mut after = String::new();
     loop {
-        let rows = store.read(over, &[system.into(), after.as_str().into(), BATCH.into()]).await?;
+        let rows = store.read(select_obsolete, &[system.into(), after.as_str().into(), BATCH.into()]).await?;
         let Some(last) = rows.last() else { return Ok(()) };
         after = last.text(0);
         let occurrences = Arg::rows(rows.iter().map(|row| row.str(0)));
@@ -58,7 +58,8 @@ pub(crate) async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
     }
 }
 
-/// The next of those that are kept, each behind its occurrence and in their order. One that cannot be opened has no event, and stays.
+/// Returns the next stored deletions with their occurrences, in occurrence order. One that cannot be decrypted has no event and
+/// stays in the outbox.
 pub(crate) async fn kept(
     store: &Store,
     secrets: &Keys,
@@ -75,9 +76,9 @@ pub(crate) async fn kept(
 mod tests {
     use super::*;
 
-    /// Replayed before the next poll, it stayed, and the next reading sent it: also one that had been discarded since.
+    /// Otherwise the next reread would send it again, even if it was discarded since.
     #[tokio::test]
-    async fn a_deletion_that_was_replayed_has_been_counted() {
+    async fn sweep_removes_a_replayed_deletion() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for sql in [

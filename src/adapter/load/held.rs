@@ -1,4 +1,4 @@
-//! Loads as the command line shows and decides them.
+//! Lists, releases and drops full loads for the CLI.
 
 use serde::Serialize;
 use serde_json::json;
@@ -11,25 +11,25 @@ use store::{Error, Row, Store, control::Actor};
 pub struct Summary {
     pub system: String,
     pub object: String,
-    /// Digest of the file, or id of the reading: other objects, also of other systems, may have the same.
+    /// The file's digest, or the reread's id. Other objects, even of other systems, may have the same id.
     pub id: String,
-    /// Its name, without numbers of persons.
+    /// The file name, with personal numbers redacted.
     pub file: String,
     pub state: String,
-    /// Keys before it, and how many of them it did not have.
+    /// The number of keys before the load, and how many of them it lacked.
     pub known: i64,
     pub vanished: i64,
     /// Deletions made so far.
     pub deleted: i64,
-    /// Rows nobody could read, and refused ones without a key.
+    /// Unreadable rows, and rejected rows without a key.
     pub unread: i64,
-    /// The set share, in millionths.
+    /// The configured `max_drop`, in millionths.
     pub max_drop: i64,
     pub at: i64,
     pub note: String,
 }
 
-/// Loads by their time, the newest first; all or those in one state.
+/// Lists all loads or those in one state, newest first.
 pub async fn list(store: &Store, state: Option<&str>, limit: i64) -> Result<Vec<Summary>, Error> {
     let sql = "SELECT system, object, id, file, state, known, vanished, deleted, unread, max_drop, at, note FROM full_load \
                WHERE state = COALESCE($1, state) ORDER BY at DESC, id LIMIT $2";
@@ -54,12 +54,13 @@ fn summary(row: &Row) -> Summary {
     }
 }
 
-/// Lets a held load make its deletions: a running hub makes them at its next look. False if it is held no more.
+/// Allows a held load's deletions, which a running hub makes at its next poll. Returns `false` if the load is no longer held.
 pub async fn release(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, ("deleting", "load-release"), by).await
 }
 
-/// Gives a held load's deletions up: what vanished stays until a later full load decides. False if it is held no more.
+/// Drops a held load's deletions. The vanished keys stay until a later full load decides. Returns `false` if the load is no
+/// longer held.
 pub async fn give_up(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, ("dropped", "load-drop"), by).await
 }
@@ -78,14 +79,14 @@ async fn decide(
     let args = [system.into(), object.into(), id.into(), state.into(), reason.as_str().into(), clock::millis().into()];
     let rows = tx.read(sql, &args).await?;
     if let Some(row) = rows.first() {
-        let said = json!({ "decision": decision, "load": id, "object": object, "vanished": row.int(0), "reason": reason });
-        by.record_decision(&mut tx, system, said).await?;
+        let body = json!({ "decision": decision, "load": id, "object": object, "vanished": row.int(0), "reason": reason });
+        by.record_decision(&mut tx, system, body).await?;
     }
     tx.commit().await?;
     Ok(!rows.is_empty())
 }
 
-/// How many loads of a system are held.
+/// Counts the held loads of a system.
 pub async fn count(store: &Store, system: &str) -> Result<u64, Error> {
     let sql = "SELECT CAST(COUNT(*) AS BIGINT) FROM full_load WHERE system = $1 AND state = 'held'";
     let rows = store.read(sql, &[system.into()]).await?;
@@ -96,9 +97,9 @@ pub async fn count(store: &Store, system: &str) -> Result<u64, Error> {
 mod tests {
     use super::*;
 
-    /// The release of one sheet of a workbook freed the deletions of the others.
+    /// Releasing one sheet of a workbook must not release the others.
     #[tokio::test]
-    async fn a_decision_is_about_one_load_of_those_that_share_an_id() {
+    async fn release_affects_only_one_of_the_loads_that_share_an_id() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \

@@ -1,26 +1,28 @@
-//! Files that come after a full file of a later day: they say nothing of what is there today.
+//! Handles late files, which arrive after a full file of a later day and so do not show the current state.
 //!
-//! Full or not, such a file marks no keys and supersedes no load. It is a load of its own, in which only the keys that it brought can
-//! vanish: the later file did not have them. They go as they would have gone in the right order, under that file's time and limit.
+//! A late file, full or not, marks no keys and supersedes no load. It is a load of its own, in which only the keys that it
+//! introduced can vanish, because the later file lacked them. They are deleted as they would have been in the right order, with
+//! the later file's time and limit.
 //!
-//! A name alone deletes nothing: its number may be a counter, a slip, or the first of two days. The records must bear it out.
-//! Nor is anything deleted where the records of the later file have times of their own: a row that comes back with its old time would
-//! be older than its deletion for good, and the file that brings it back may be on its way, too.
+//! A file name alone never causes a deletion: its number may be a counter, a typo, or the first of two days. The records must
+//! confirm it. Nothing is deleted either if the later file's records have their own times. A row that returned with its old time
+//! would then stay older than its deletion forever, and the file that returns it may also be in transit.
 
 use super::{Dated, Load, book::Book};
 use base::clock;
 use store::{Arg, Error, Tx};
 
-/// A sequence that nothing is older than; the smallest of all stands for a load without a time.
+/// A sequence that nothing is older than. `i64::MIN` itself means a load without a time.
 const NEVER: i64 = i64::MIN + 1;
 
-/// The day in the name of a file, for those that come after it. One that has not come yet is a slip, and would make all others late.
+/// Returns the day in a file's name, for comparison with later arrivals. A future day is ignored as a typo, because it would make
+/// all other files late.
 pub(super) fn day(load: &Load) -> &str {
     let today = clock::today_in_digits();
     load.dated.as_ref().map(|dated| dated.day.as_str()).filter(|day| *day <= today.as_str()).unwrap_or_default()
 }
 
-/// The sequence of the newest record of a batch; the greatest of all if that is of a day after the one in the name.
+/// Returns the sequence of a batch's newest record, or `i64::MAX` if that record is dated after the day in the file name.
 fn borne_out(dated: &Dated, newest: Option<&(i64, String)>) -> i64 {
     let Some((sequence, time)) = newest else { return i64::MIN };
     let day: String = time.chars().filter(char::is_ascii_digit).take(dated.day.len()).collect();
@@ -28,15 +30,16 @@ fn borne_out(dated: &Dated, newest: Option<&(i64, String)>) -> i64 {
 }
 
 impl Book<'_> {
-    /// The id of the file's load, if it is late. That holds to its end, whatever is decided about the later load meanwhile: with half
-    /// of its keys marked it would delete the other half.
+    /// Returns the id of the file's load if the file is late. It stays late to its end, whatever is decided about the later load
+    /// meanwhile. With half of its keys marked, it would delete the other half.
     pub(super) async fn late(&self, tx: &mut Tx, newest: Option<&(i64, String)>) -> Result<Option<String>, Error> {
         let Some(dated) = &self.load.dated else { return Ok(None) };
         let newest = borne_out(dated, newest);
-        // A full file that belies its name at once is one like any other. A delta has only this load to remember that by.
+        // A full file whose first batch contradicts its name is an ordinary full file. A delta needs this load to record the
+        // contradiction.
         let first = if self.load.full.is_some() { newest } else { i64::MIN };
-        // A load that is held deletes these keys itself when it is released. One with refused rows may have had them.
-        // `sequence` stays `NEVER`: an earlier version, which takes this for a full load, deletes nothing.
+        // A held load deletes these keys itself when it is released, and a load with rejected rows may have contained them.
+        // `sequence` stays `NEVER`, so that an earlier release of the hub, which takes this for a full load, deletes nothing.
         let begin = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, behind) \
              SELECT $1, $2, $3, b.keys, $5, 'reading', $6, b.occurred_at, b.unread + b.refused, b.max_drop, 0, 0, 0, $7, '', \
              CASE WHEN b.state = 'done' AND b.sequence <> 0 AND b.oldest = b.sequence THEN b.sequence ELSE $6 END FROM full_load b \
@@ -50,7 +53,7 @@ impl Book<'_> {
             self.load.file.as_str().into(),
             NEVER.into(),
             clock::millis().into(),
-            // No day of a month is later than that month.
+            // Append 99, so that no day of a month sorts after that month.
             format!("{}99", dated.day).into(),
             first.into(),
         ];

@@ -1,9 +1,9 @@
-//! Full loads: a file with every row of a system, after which rows that vanished are deleted.
+//! Full loads: a file with every row of a system, after which the rows that vanished are deleted.
 //!
-//! While rows are handed over, the keys of what they became are noted beside the position, in the same transaction
-//! ([`book`]). When a full file has been read to its end, [`finish`](crate::finish) compares: keys that the file did not have and that are
-//! older than it have vanished. Few of them become deletions; many, or a file with rows nobody could read, are held
-//! until somebody releases or drops the load. A file that fails on its way marks keys and deletes none.
+//! During ingestion, the keys of the records are stored in the same transaction as the position (`key_store`). When a full file
+//! has been read to its end, `finalize_load` compares: a key has vanished if it is older than the file and not in it. A few
+//! vanished keys become deletions. If there are many, or the file has unreadable rows, the load is held until an operator
+//! releases or drops it. A file that fails midway marks keys but deletes none.
 
 use serde::Deserialize;
 
@@ -27,40 +27,41 @@ mod notes;
 /// A full load is held: too many rows vanished, or some could not be read.
 pub const LOAD_HELD: Code = Code::new(3510);
 
-/// Largest share of rows that may vanish when the adapter does not say, in millionths.
+/// The default for the largest share of rows that may vanish, in millionths.
 const MAX_DROP: i64 = 50_000;
 
-/// Options of an object that belong here.
+/// The object options that configure loads.
 const OPTIONS: [&str; 4] = ["load", "full", "keys", "max_drop"];
 
-/// A list may be written for the month or year to come. A time beyond this one is a slip, or stands for "no end".
+/// Returns the latest plausible record time. A file may be written for the coming month or year, but anything later is a typo or
+/// means "no end".
 pub(crate) fn horizon() -> i64 {
     clock::millis() + 366 * clock::DAY_MS
 }
 
-/// Whether an object says anything about loads.
+/// Whether an object has any load options.
 pub fn has_options(object: &toml::Table) -> bool {
     OPTIONS.iter().any(|name| object.contains_key(*name))
 }
 
-/// The name under which an object keeps its keys, if it has loads.
+/// Returns the name under which an object stores its keys, if it has loads.
 pub(crate) fn keys_of(object: &str, options: &toml::Table) -> Option<String> {
     Loads::take(object, &mut options.clone()).ok().flatten().map(|loads| loads.keys)
 }
 
-/// Takes the options out of a table whose other owners would not know them.
+/// Removes the load options from a table, for parsers that would reject them as unknown.
 pub fn strip(object: &mut toml::Table) {
     for name in OPTIONS {
         object.remove(name);
     }
 }
 
-/// What an object says about its loads.
+/// The load configuration of an object.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Loads {
-    /// Objects with the same name share their keys: the full and the delta files of one system.
+    /// Objects with the same value share their keys, such as the full and delta files of one system.
     pub keys: String,
-    /// Share in millionths.
+    /// The largest share of rows that may vanish, in millionths.
     pub max_drop: i64,
     full: Full,
 }
@@ -89,54 +90,57 @@ struct Options {
 }
 
 impl Loads {
-    /// Takes the options out of an object's table; none when it has none of them.
+    /// Removes the load options from an object's table and parses them. Returns `None` if it has none.
     ///
     /// # Errors
-    /// Every wrong value.
+    /// Returns an error for each invalid value.
     pub fn take(object: &str, table: &mut toml::Table) -> Result<Option<Self>, Vec<Fault>> {
-        let own: toml::Table = OPTIONS.iter().filter_map(|name| Some(((*name).to_owned(), table.remove(*name)?))).collect();
-        if own.is_empty() {
+        let extracted: toml::Table = OPTIONS.iter().filter_map(|name| Some(((*name).to_owned(), table.remove(*name)?))).collect();
+        if extracted.is_empty() {
             return Ok(None);
         }
-        let given: Options = options::read(&own)?;
+        let given: Options = options::read(&extracted)?;
         let full = match (given.load, given.full.map(OneOrMany::into_vec)) {
             (Some(Kind::Full), None) => Full::All,
             (Some(Kind::Delta), None) => Full::None,
             (None, Some(globs)) if !globs.is_empty() && globs.iter().all(|glob| glob::valid_glob(glob)) => Full::Named(globs),
             _ => {
-                let fault = options::invalid_option("load", "says which files hold every row of the system");
-                let known = "`load = \"full\"`, `load = \"delta\"`, or `full = \"<name of full files with * and ?>\"`";
-                return Err(vec![fault.expected(known)]);
+                let fault = options::invalid_option("load", "must specify which files contain every row of the system");
+                let expected = "`load = \"full\"`, `load = \"delta\"`, or `full = \"<name of full files with * and ?>\"`";
+                return Err(vec![fault.expected(expected)]);
             }
         };
         let share = given.max_drop.map_or(Some(MAX_DROP), millionths);
         let Some(max_drop) = share else {
-            return Err(vec![options::invalid_option("max_drop", "is no share").expected("a number from 0 to 1, such as 0.05")]);
+            return Err(vec![
+                options::invalid_option("max_drop", "is not a valid fraction").expected("a number from 0 to 1, such as 0.05"),
+            ]);
         };
         Ok(Some(Self { keys: given.keys.unwrap_or_else(|| object.to_owned()), max_drop, full }))
     }
 
-    /// As options of a source without files.
+    /// Like [`Self::take`], for a source without files.
     ///
     /// # Errors
-    /// Every wrong value.
+    /// Returns an error for each invalid value.
     pub fn of_table(object: &str, table: &mut toml::Table) -> Result<Option<Self>, Vec<Fault>> {
         let loads = Self::take(object, table)?;
         if loads.as_ref().is_some_and(|loads| loads.full != Full::All) {
             return Err(vec![
-                options::invalid_option("load", "only files come as changes or by their names").expected("`load = \"full\"`"),
+                options::invalid_option("load", "`load = \"delta\"` and `full` apply only to file sources")
+                    .expected("`load = \"full\"`"),
             ]);
         }
         Ok(loads)
     }
 
-    /// What is read of a table or polled source day by day.
+    /// Returns the load for the regular polls of a table or polled source, which read only changes.
     pub fn changes(&self) -> Load {
         let (keys, max_drop, file) = (self.keys.clone(), self.max_drop, self.keys.clone());
         Load { keys, max_drop, full: None, was: None, file, dated: None, ended: false, listed: false, has_gaps: false }
     }
 
-    /// Whether a file holds every row.
+    /// Whether a file contains every row.
     pub fn is_full(&self, file: &str) -> bool {
         match &self.full {
             Full::All => true,
@@ -145,12 +149,12 @@ impl Loads {
         }
     }
 
-    /// Whether some of its files hold changes only.
+    /// Whether some of the object's files contain only changes.
     pub fn has_deltas(&self) -> bool {
         self.full != Full::All
     }
 
-    /// The load that a file belongs to; `day` is that of its name.
+    /// Returns the load that a file belongs to. `day` is the day in its name.
     pub fn of_file(&self, file: &str, digest: &str, day: Option<String>) -> Load {
         let id = &digest[..32.min(digest.len())];
         Load {
@@ -171,32 +175,32 @@ fn millionths(share: f64) -> Option<i64> {
     (0.0..=1.0).contains(&share).then_some((share * 1e6).round() as i64)
 }
 
-/// What a batch of rows is part of.
+/// The full load or delta that a batch belongs to.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Load {
     pub keys: String,
     pub max_drop: i64,
-    /// The id of a full load; none for a delta.
+    /// The id of a full load, or `None` for a delta.
     pub full: Option<String>,
-    /// Of a full file that is read again: the id that its load had.
+    /// For a full file that is being reread, the id of its original load.
     pub was: Option<String>,
     pub file: String,
-    /// Of a file with a day in its name, at its first reading.
+    /// Set on the first read of a file with a day in its name.
     pub dated: Option<Dated>,
-    /// The batch holds the last row of the file.
+    /// Whether the batch has the last row of the file.
     pub ended: bool,
-    /// A whole source was gone through and no file of some day: what it does not have is gone, however new it is.
+    /// Whether this is a deletion scan of a whole source, and not a dated file. Any key that it lacks is deleted, however new.
     pub listed: bool,
-    /// The source may have more than it gave: its pages broke off or did not come to rest.
+    /// Whether the source may have more rows than it returned, because paging was interrupted or the pages kept changing.
     pub has_gaps: bool,
 }
 
-/// What is needed to tell that a file comes after a later one.
+/// The data needed to detect that a file arrived after a later one.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Dated {
-    /// The id that its load has then.
+    /// The id of its load if it is late.
     pub id: String,
-    /// As `20170701` or `201707`.
+    /// The day or month, as `20170701` or `201707`.
     pub day: String,
 }
 
@@ -209,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn options_say_which_files_are_full() {
+    fn options_select_which_files_are_full() {
         assert_eq!(take("format = 'csv'").unwrap(), None);
         let full = |text: &str, file: &str| take(text).unwrap().unwrap().of_file(file, "d", None).full.is_some();
         assert!(full("load = 'full'", "x") && !full("load = 'delta'", "x"));
@@ -220,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_options_are_named() {
+    fn invalid_options_are_rejected() {
         for text in
             ["load = 'both'", "max_drop = 0.1", "load = 'full'\nmax_drop = 5.0", "load = 'full'\nfull = 'x'", "full = '../x'"]
         {

@@ -1,4 +1,4 @@
-//! The keys of one batch before they are stored: under which ids records and rows are known, and what their deletions would say.
+//! The keys of one batch before they are stored: the ids of its records and rows, and the content of their deletions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use crate::decode::jsonfile::{field, text_of};
 use base::{domain::keyed_hash::KeyedHash, envelope::Op, error::Fault};
 use map::{Mapped, Row, data::RowData};
 
-/// What a transmission leaves in the place of a character that it has lost.
+/// The characters that replace one that was lost in transmission.
 const LOST: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
 
-/// What a deletion must say; sealed in the store.
+/// The content of a key's future deletion. Stored encrypted.
 #[derive(Serialize, Deserialize)]
 pub struct Gone {
     pub dataset: String,
@@ -22,9 +22,9 @@ pub struct Gone {
     pub partition: Option<String>,
     pub purpose: Option<String>,
     pub authorization: Option<String>,
-    /// The fields of the record that hold its key: receivers find their copy by them.
+    /// The record's fields that contain its key. Receivers use them to find their copy.
     pub record: Value,
-    /// Its sequence is a counter of the source, beside which a time says nothing.
+    /// Whether its sequence is a counter of the source, which cannot be compared with a time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_counted: bool,
 }
@@ -32,13 +32,13 @@ pub struct Gone {
 /// The keys of one batch.
 #[derive(Default)]
 pub struct Notes {
-    /// The last word about each key of the batch, by its id: the store must not be told twice in one statement.
+    /// The latest state of each key in the batch, by key id. One statement must not update a row twice.
     pub(super) said: BTreeMap<String, Said>,
-    /// Rows that are there but could not be mapped, by their id.
+    /// The ids of rows that exist but could not be mapped.
     pub(super) unmapped: Vec<String>,
     /// How many of them have a key.
     pub(super) refused: i64,
-    /// How many have none: like a row that nobody can read, each may be any of those that vanished.
+    /// How many have no key. Like an unreadable row, each may be any of the vanished keys.
     pub(super) keyless: usize,
     /// Rows whose key may be damaged.
     pub(super) suspects: Vec<Suspect>,
@@ -51,12 +51,12 @@ pub struct Notes {
 pub(super) struct Said {
     pub(super) row: String,
     pub(super) sequence: i64,
-    /// None when the source deleted it.
+    /// `None` if the source deleted the record.
     pub(super) gone: Option<Gone>,
 }
 
 impl Notes {
-    /// A row that was mapped.
+    /// Records a row that was mapped.
     pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
         let (data, row) = (&row.data, id_of_data(hash, key, &row.data));
         if !outputs.is_empty() {
@@ -65,9 +65,9 @@ impl Notes {
         for output in outputs.iter().filter(|output| output.op != Op::Event) {
             let id = key_id(hash, output);
             let gone = (output.op == Op::Upsert).then(|| gone(output));
-            let said = Said { row: row.clone(), sequence: output.sequence, gone };
-            if self.said.get(&id).is_none_or(|before| before.sequence <= said.sequence) {
-                self.said.insert(id, said);
+            let state = Said { row: row.clone(), sequence: output.sequence, gone };
+            if self.said.get(&id).is_none_or(|previous| previous.sequence <= state.sequence) {
+                self.said.insert(id, state);
             }
             self.oldest = Some(self.oldest.unwrap_or(i64::MAX).min(output.sequence));
             if self.newest.as_ref().is_none_or(|(newest, _)| *newest < output.sequence) && !is_far_ahead(output) {
@@ -76,7 +76,7 @@ impl Notes {
         }
     }
 
-    /// A mapping script may accept a key that is visibly damaged. The record under the correct key must stay all the same.
+    /// A mapping script may accept a visibly damaged key. The record under the correct key must still not be deleted.
     fn check_key(&mut self, hash: &KeyedHash, key: &[String], data: &RowData, id: &str) {
         let parts = match data.cells() {
             Some(_) => key.iter().map(|column| data.text(column).unwrap_or_default().trim().to_owned()).collect(),
@@ -93,7 +93,7 @@ impl Notes {
         }
     }
 
-    /// A row that the mapping script rejected with these errors. If its key is unknown, it is either new or damaged.
+    /// Records a row that the mapping script rejected with these errors. If its key is unknown, it is either new or damaged.
     pub fn rejected(&mut self, hash: &KeyedHash, key: &[String], data: &Value, faults: &[Fault]) {
         let first = self.unmapped.len();
         self.unmapped(hash, key, data);
@@ -107,9 +107,10 @@ impl Notes {
         self.suspects.push(Suspect { id: row_id(hash, key, data), candidates: self.unmapped[first..].to_vec(), shape });
     }
 
-    /// A row that could not be mapped: what it became before is not gone.
+    /// Records a row that could not be mapped, so that its earlier records are not deleted.
     pub fn unmapped(&mut self, hash: &KeyedHash, key: &[String], data: &Value) {
-        // Earlier versions took a key as it was spelled, and saw no field within another: what they noted is found by their ids.
+        // Earlier releases used a key as it was spelled, and did not resolve nested fields. Include their ids to find the keys
+        // that they stored.
         let mut ids = vec![
             id_of(hash, key.iter().map(|column| data.get(column).cloned())),
             id_of(hash, key.iter().map(|column| field(data, column).cloned())),
@@ -126,12 +127,13 @@ impl Notes {
     }
 }
 
-/// Such a record does not date its file: keys of later deltas would vanish, and none that the file deletes could ever come back.
+/// Whether a record is dated too far in the future to date its file. Otherwise the keys of later deltas would vanish, and no
+/// deleted key could ever return.
 fn is_far_ahead(output: &Mapped) -> bool {
     output.sequence > super::horizon() && output.is_ordered_by_time()
 }
 
-/// What the key of a record is kept under.
+/// Returns the id under which a record's key is stored.
 pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
     hash.hex(&format!("load\n{}\n{}", output.dataset, output.key))
 }
@@ -140,7 +142,8 @@ fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
     id_of(hash, key.iter().map(|column| part(data, column).map(plain)))
 }
 
-/// One column of a key. Of an element of XML with attributes it is the text: a server may tell its type today and not tomorrow.
+/// Returns one column of a key. For an XML element with attributes it is the text, because a server may not always send the type
+/// attribute.
 fn part<'a>(data: &'a Value, column: &str) -> Option<&'a Value> {
     field(data, column).map(text_of)
 }
@@ -151,7 +154,7 @@ fn texts(key: &[String], data: &Value) -> Vec<String> {
     key.iter().map(|column| part(data, column).filter(|value| !value.is_null()).map(text).unwrap_or_default()).collect()
 }
 
-/// The [`row_id`], without making JSON of a whole flat row for the sake of its key.
+/// Returns the [`row_id`] without converting a whole flat row to JSON.
 fn id_of_data(hash: &KeyedHash, key: &[String], data: &RowData) -> String {
     match data.cells() {
         Some(_) => id_of(hash, key.iter().map(|column| data.text(column).map(|text| plain(&Value::from(text))))),
@@ -159,7 +162,7 @@ fn id_of_data(hash: &KeyedHash, key: &[String], data: &RowData) -> String {
     }
 }
 
-/// Whether a key is empty, rounded, or has lost too many characters to be [tried](undamaged).
+/// Whether a key is empty, rounded, or has lost too many characters to try all candidates.
 fn is_keyless(key: &[String], data: &Value) -> bool {
     let is_blank = |value: &Value| match value {
         Value::String(text) => text.trim().is_empty(),
@@ -170,27 +173,28 @@ fn is_keyless(key: &[String], data: &Value) -> bool {
     has_rounded || lost(key, data) > 1 || key.iter().all(|column| part(data, column).is_none_or(is_blank))
 }
 
-/// How many characters a key has lost.
+/// Counts the characters that a key has lost.
 fn lost(key: &[String], data: &Value) -> usize {
     key.iter().filter_map(|column| part(data, column)?.as_str()).map(|text| text.matches(LOST).count()).sum()
 }
 
-/// The ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only their deletions wait while the row
-/// is refused. Keys are kept as hashes, so they must be tried, and more damage would make too many.
+/// Returns the ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only their deletions wait
+/// while the row is rejected. Keys are stored as hashes, so each candidate must be tried, and more lost characters would give too
+/// many.
 fn undamaged(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> {
     if lost(key, data) != 1 {
         return Vec::new();
     }
-    let with = |value: &Value, sign: char| match value {
-        Value::String(text) => plain(&Value::String(text.replace(LOST, &sign.to_string()))),
+    let with = |value: &Value, c: char| match value {
+        Value::String(text) => plain(&Value::String(text.replace(LOST, &c.to_string()))),
         other => plain(other),
     };
-    let id = |sign: char| id_of(hash, key.iter().map(|column| part(data, column).map(|value| with(value, sign))));
+    let id = |c: char| id_of(hash, key.iter().map(|column| part(data, column).map(|value| with(value, c))));
     ('0'..='9').chain('A'..='Z').map(id).collect()
 }
 
-/// A key without what exports and spreadsheets change: blanks around it, zeros before it, its case, whether it is a number.
-/// Where that makes two keys one, a deletion waits while the other row is refused.
+/// Normalizes what exports and spreadsheets change in a key: surrounding blanks, leading zeros, case and number type. If two keys
+/// become equal, the deletion of one waits while the other row is rejected.
 fn plain(value: &Value) -> Value {
     match value {
         Value::String(text) => Value::String(text.trim().trim_start_matches('0').to_ascii_uppercase()),
@@ -199,16 +203,16 @@ fn plain(value: &Value) -> Value {
     }
 }
 
-/// A value that is missing counts as null.
+/// A missing value counts as null.
 fn id_of(hash: &KeyedHash, values: impl Iterator<Item = Option<Value>>) -> String {
     let values: Vec<Option<Value>> = values.collect();
     hash.hex(&format!("row\n{}", json!(values)))
 }
 
-/// What the deletion of a record would say.
+/// Builds the content of a record's deletion.
 pub fn gone(output: &Mapped) -> Gone {
-    let holds = |value: &Value| value.as_str().is_some_and(|text| !output.key.is_empty() && text.contains(&output.key));
-    let fields = output.record.as_object().into_iter().flatten().filter(|(_, value)| holds(value));
+    let contains_key = |value: &Value| value.as_str().is_some_and(|text| !output.key.is_empty() && text.contains(&output.key));
+    let fields = output.record.as_object().into_iter().flatten().filter(|(_, value)| contains_key(value));
     let record: Map<String, Value> = fields.map(|(name, value)| (name.clone(), value.clone())).collect();
     Gone {
         dataset: output.dataset.as_str().to_owned(),
@@ -238,10 +242,10 @@ mod tests {
         assert_eq!(id_of_data(&hash, &key, &data), row_id(&hash, &key, &data));
     }
 
-    /// One mistyped year was the time of all deletions of its file.
+    /// One mistyped year must not become the time of all deletions of its file.
     #[test]
-    fn a_time_far_ahead_does_not_date_a_file() {
-        let (hash, mut notes) = (KeyedHash::new(b"key"), Notes::default());
+    fn far_future_record_does_not_date_its_file() {
+        let (hash, mut batch_keys) = (KeyedHash::new(b"key"), Notes::default());
         let (data, meta) = (json!({}).into(), map::data::empty_metadata());
         let row = Row { object: "GL".into(), origin: "f#1".into(), file: "f".into(), number: 1, data, meta };
         let mut newest_after = |day: &str, counter: Option<i64>| {
@@ -260,36 +264,39 @@ mod tests {
                 quality: Vec::new(),
                 index: 0,
             };
-            notes.mapped(&hash, &[], &row, &[output]);
-            notes.newest.as_ref().map(|(sequence, _)| *sequence)
+            batch_keys.mapped(&hash, &[], &row, &[output]);
+            batch_keys.newest.as_ref().map(|(sequence, _)| *sequence)
         };
         assert_eq!(newest_after("2017-07-01", None), Some(1_498_838_400_000));
         assert_eq!(newest_after("2917-07-01", None), Some(1_498_838_400_000));
-        assert_eq!(newest_after("2017-07-02", Some(20_170_702_000_000)), Some(20_170_702_000_000), "a counter has any size");
-        assert_eq!(notes.said.len(), 3, "its key is there all the same");
+        assert_eq!(
+            newest_after("2017-07-02", Some(20_170_702_000_000)),
+            Some(20_170_702_000_000),
+            "a counter may have any value"
+        );
+        assert_eq!(batch_keys.said.len(), 3, "its key is still recorded");
     }
 
-    /// All rows had one id, that of null.
     #[test]
-    fn a_key_may_lie_within_a_field() {
+    fn key_may_be_a_nested_field() {
         let (hash, key) = (KeyedHash::new(b"key"), ["meta.no".to_owned()]);
         let of = |values: &str| hash.hex(&format!("row\n{values}"));
         let row = json!({ "meta": { "no": 1 } });
         assert_eq!(row_id(&hash, &key, &row), of(r#"["1"]"#));
         assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of(r#"["2"]"#));
-        let mut notes = Notes::default();
-        notes.unmapped(&hash, &key, &row);
-        assert_eq!(notes.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
+        let mut batch_keys = Notes::default();
+        batch_keys.unmapped(&hash, &key, &row);
+        assert_eq!(batch_keys.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "the ids of earlier releases are included");
     }
 
-    /// The row was not recognised, and its record was deleted.
+    /// Otherwise the row's record would be deleted.
     #[test]
-    fn a_refused_row_is_known_in_another_spelling() {
+    fn rejected_row_is_recognised_in_another_spelling() {
         let (hash, key) = (KeyedHash::new(b"key"), ["no".to_owned()]);
         let is_known = |before: Value, now: Value| {
-            let mut notes = Notes::default();
-            notes.unmapped(&hash, &key, &json!({ "no": now }));
-            notes.unmapped.contains(&row_id(&hash, &key, &json!({ "no": before })))
+            let mut batch_keys = Notes::default();
+            batch_keys.unmapped(&hash, &key, &json!({ "no": now }));
+            batch_keys.unmapped.contains(&row_id(&hash, &key, &json!({ "no": before })))
         };
         for (before, now) in [("007", "7"), ("7", "007"), ("7", "7 "), ("7 ", "7"), ("7x", "7X"), ("k0", "K?"), ("07", "?7")] {
             assert!(is_known(json!(before), json!(now)), "{before}, {now}");
@@ -303,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_may_be_empty_in_part() {
+    fn partly_empty_key_is_still_a_key() {
         let key = ["no".to_owned(), "part".to_owned()];
         for row in [json!({}), json!({ "no": " ", "part": null }), json!({ "no": "K??", "part": 1 })] {
             assert!(is_keyless(&key, &row), "{row}");

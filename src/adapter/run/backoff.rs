@@ -17,15 +17,15 @@ pub(super) fn next_backoff(pause: Duration, took: Duration, every: Duration) -> 
 mod tests {
     use super::*;
 
-    /// A query that was given up after a minute came again after 15 seconds, for ever.
+    /// A query that times out after a minute must not be retried every 15 seconds forever.
     #[test]
-    fn a_system_that_takes_long_to_fail_is_spared() {
+    fn slow_failures_get_a_longer_backoff() {
         let after = |failures: usize, took: u64, every: u64| {
             let [took, every] = [took, every].map(Duration::from_secs);
             (0..failures).fold(BACKOFF_RANGE.0, |pause, _| next_backoff(pause, took, every)).as_secs()
         };
-        assert_eq!([after(20, 60, 3600), after(20, 60, 300)], [600, 300], "but no longer than its schedule");
+        assert_eq!([after(20, 60, 3600), after(20, 60, 300)], [600, 300], "the backoff is capped at the poll interval");
         assert_eq!([after(20, 0, 3600), after(20, 60, 1)], [15, 15]);
-        assert_eq!(after(1, 7200, 3600), 2, "a long load that broke off goes on at once");
+        assert_eq!(after(1, 7200, 3600), 2, "a long load that was interrupted resumes quickly");
     }
 }

@@ -24,9 +24,9 @@ pub(super) async fn persist_flags(
     }
     if batch.again.is_some() {
         let since = batch.again.clone().filter(|_| !batch.requests_full_reread());
-        let asked = Asked { object: Some(object.to_owned()), since, ..Asked::default() };
-        let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;
-        ordered.map_err(|fault| PollFailure::Store(fault.to_string()))?;
+        let request = Asked { object: Some(object.to_owned()), since, ..Asked::default() };
+        let result = order::ask(&shared.store, &shared.keys, spec, &request, "the hub").await;
+        result.map_err(|fault| PollFailure::Store(fault.to_string()))?;
         source.ordered();
     }
     if batch.is_below_total {

@@ -78,7 +78,7 @@ impl FirstRead {
     /// overwrite all later changes and deletions.
     pub(crate) fn clock(self) -> OffsetDateTime {
         let now = clock::now();
-        let then = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);
-        then.map_or(now, |then| clock::in_china(then.min(now)))
+        let first_read = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);
+        first_read.map_or(now, |first_read| clock::in_china(first_read.min(now)))
     }
 }

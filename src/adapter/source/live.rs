@@ -68,36 +68,36 @@ pub fn is_source_url(text: &str) -> bool {
 ///
 /// # Errors
 /// The URL is invalid, the source is unavailable, or no table was chosen.
-pub async fn sample_source(wanted: &SampleRequest<'_>, env: &BTreeMap<String, String>) -> Result<SourceSample, Vec<Fault>> {
-    let own = |fault: Fault| vec![fault];
-    let (shown, variables) = without_secrets(wanted.address, wanted.slug);
-    let mut given = toml::Table::from_iter([("url".to_owned(), wanted.address.into())]);
-    given.extend(wanted.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
+pub async fn sample_source(request: &SampleRequest<'_>, env: &BTreeMap<String, String>) -> Result<SourceSample, Vec<Fault>> {
+    let to_faults = |fault: Fault| vec![fault];
+    let (shown, variables) = without_secrets(request.address, request.slug);
+    let mut given = toml::Table::from_iter([("url".to_owned(), request.address.into())]);
+    given.extend(request.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
     let given = secrets::resolve(&given, env)?;
     let text = |name: &str| given.get(name).and_then(toml::Value::as_str);
     let url = text("url").unwrap_or_default();
     let mut source = toml::Table::new();
     let objects = if url.starts_with("http:") || url.starts_with("https:") {
-        let url = parse_http_url("--from", url).map_err(own)?;
-        let place = shown_path(wanted.address, &url, env);
-        let mut seen = http_pull::live::sample_endpoint(&url, &place, wanted.token_header, text("token"))
+        let url = parse_http_url("--from", url).map_err(to_faults)?;
+        let base_path = shown_path(request.address, &url, env);
+        let mut sample = http_pull::live::sample_endpoint(&url, &base_path, request.token_header, text("token"))
             .await
-            .map_err(|error| own(error.fault()))?;
-        if let Some(toml::Value::String(path)) = seen.options.get_mut("path") {
-            *path = with_variables(path, &place, &shown);
+            .map_err(|error| to_faults(error.fault()))?;
+        if let Some(toml::Value::String(path)) = sample.options.get_mut("path") {
+            *path = with_variables(path, &base_path, &shown);
         }
         source.insert("kind".to_owned(), "http_pull".into());
         source.insert("base".to_owned(), base_of(&shown, &url).into());
-        source.extend(wanted.token_header.map(|header| ("token_header".to_owned(), header.into())));
-        source.extend(wanted.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
-        vec![seen]
+        source.extend(request.token_header.map(|header| ("token_header".to_owned(), header.into())));
+        source.extend(request.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
+        vec![sample]
     } else {
         source.insert("kind".to_owned(), "sql".into());
         source.insert("url".to_owned(), shown.into());
-        source.extend(wanted.dialect.map(|dialect| ("dialect".to_owned(), dialect.into())));
-        let mut real = source.clone();
-        real.insert("url".to_owned(), url.into());
-        sql::live::sample_tables(&real, wanted.tables).await?
+        source.extend(request.dialect.map(|dialect| ("dialect".to_owned(), dialect.into())));
+        let mut resolved = source.clone();
+        resolved.insert("url".to_owned(), url.into());
+        sql::live::sample_tables(&resolved, request.tables).await?
     };
     Ok(SourceSample { source, variables, objects })
 }
@@ -112,10 +112,10 @@ fn base_of(typed: &str, url: &Url) -> String {
 /// Replaces the secrets typed into a URL with variables. Returns the new URL and the variable names.
 fn without_secrets(address: &str, slug: &str) -> (String, Vec<String>) {
     let variable = |name: &str| format!("{slug}_{name}").to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-    let hidden = without_password(address, &variable("password"));
-    let mut variables: Vec<String> = hidden.iter().map(|_| variable("password")).collect();
-    let address = hidden.as_deref().unwrap_or(address);
-    let Some((place, query)) = address.split_once('?') else { return (address.to_owned(), variables) };
+    let redacted = without_password(address, &variable("password"));
+    let mut variables: Vec<String> = redacted.iter().map(|_| variable("password")).collect();
+    let address = redacted.as_deref().unwrap_or(address);
+    let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), variables) };
     let mut pairs = Vec::new();
     for pair in query.split('&') {
         match pair.split_once('=') {
@@ -126,44 +126,45 @@ fn without_secrets(address: &str, slug: &str) -> (String, Vec<String>) {
             _ => pairs.push(pair.to_owned()),
         }
     }
-    (format!("{place}?{}", pairs.join("&")), variables)
+    (format!("{base}?{}", pairs.join("&")), variables)
 }
 
 fn is_secret(parameter: &str) -> bool {
     let name = parameter.to_lowercase();
-    let only_seems = NO_SECRETS.iter().any(|start| name.starts_with(start)) && !name.ends_with("password");
-    SECRETS.iter().any(|end| name.ends_with(end)) && !only_seems
+    let is_false_positive = NO_SECRETS.iter().any(|start| name.starts_with(start)) && !name.ends_with("password");
+    SECRETS.iter().any(|end| name.ends_with(end)) && !is_false_positive
 }
 
 /// Returns the path and the query of a URL as typed.
 fn path_and_query(typed: &str) -> (&str, &str) {
     let rest = typed.split_once("://").map_or("", |(_, rest)| rest);
     let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
-    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-    (place.find('/').map_or("", |at| &place[at..]), query)
+    let (base, query) = rest.split_once('?').unwrap_or((rest, ""));
+    (base.find('/').map_or("", |at| &base[at..]), query)
 }
 
 /// Returns the path of a URL with its variables unexpanded.
 fn shown_path(typed: &str, url: &Url, env: &BTreeMap<String, String>) -> String {
-    let (place, _) = path_and_query(typed);
-    if !place.contains("${") {
+    let (path, _) = path_and_query(typed);
+    if !path.contains("${") {
         return url.path().to_owned();
     }
     // A variable for the host may also contain the start of the path.
     let base = secrets::try_expand(&base_of(typed, url), env).and_then(|base| Url::parse(&base).ok());
-    format!("{}{place}", base.as_ref().map_or("", |base| base.path().trim_end_matches('/')))
+    format!("{}{path}", base.as_ref().map_or("", |base| base.path().trim_end_matches('/')))
 }
 
-/// Builds the draft's `path` from `place` and the typed query parameters that remain in `asked`, with variables unexpanded.
-fn with_variables(asked: &str, place: &str, address: &str) -> String {
-    let (kept, (_, typed)) = (asked.split_once('?').map_or("", |(_, query)| query), path_and_query(address));
+/// Builds the draft's `path` from `base_path` and the typed query parameters that remain in `inferred`, with variables
+/// unexpanded.
+fn with_variables(inferred: &str, base_path: &str, address: &str) -> String {
+    let (kept, (_, typed)) = (inferred.split_once('?').map_or("", |(_, query)| query), path_and_query(address));
     let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());
     let stays = |pair: &&str| {
-        name(pair).is_some_and(|own| own.contains("${") || kept.split('&').any(|other| name(other).as_ref() == Some(&own)))
+        name(pair).is_some_and(|key| key.contains("${") || kept.split('&').any(|other| name(other).as_ref() == Some(&key)))
     };
-    let has_variables = typed.contains("${") || place.contains("${");
+    let has_variables = typed.contains("${") || base_path.contains("${");
     let query = if has_variables { typed.split('&').filter(stays).collect::<Vec<_>>().join("&") } else { kept.to_owned() };
-    if query.is_empty() { place.to_owned() } else { format!("{place}?{query}") }
+    if query.is_empty() { base_path.to_owned() } else { format!("{base_path}?{query}") }
 }
 
 /// Replaces the password in a URL or ODBC string with a variable. Returns `None` if it has no literal password.
@@ -195,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_that_was_typed_is_written_nowhere() {
+    fn typed_password_is_replaced_with_a_variable() {
         for (address, hidden) in [
             ("postgres://reader:hush@db:5432/dibao?x=1", Some("postgres://reader:${P}@db:5432/dibao?x=1")),
             ("mysql://reader:hu@sh@db/dibao", Some("mysql://reader:${P}@db/dibao")),
@@ -213,22 +214,22 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_told_from_files() {
-        for (text, is) in
+    fn source_urls_are_distinguished_from_file_names() {
+        for (text, expected) in
             [("https://a/b", true), ("odbc:dibao", true), ("sqlite:a.db", true), ("in/rz.csv", false), ("a.db", false)]
         {
-            assert_eq!(is_source_url(text), is, "{text}");
+            assert_eq!(is_source_url(text), expected, "{text}");
         }
     }
 
     #[test]
-    fn a_secret_among_the_parameters_is_written_nowhere() {
+    fn secret_query_parameter_is_replaced_with_a_variable() {
         let (shown, variables) = without_secrets("postgres://db/dibao?user=u&password=hush&sslkey=/a.key", "di-bao");
         assert_eq!(shown, "postgres://db/dibao?user=u&password=${DI_BAO_PASSWORD}&sslkey=/a.key");
         assert_eq!(variables, ["DI_BAO_PASSWORD"]);
         assert_eq!(without_secrets("mysql://u:hush@db/a", "a").1, ["A_PASSWORD"]);
         assert_eq!(without_secrets("postgres://db/a?sslpassword=hush", "a").0, "postgres://db/a?sslpassword=${A_SSLPASSWORD}");
-        let path = |asked: &str, query: &str| with_variables(asked, "/list", &format!("http://host/list?page=1&{query}"));
+        let path = |inferred: &str, query: &str| with_variables(inferred, "/list", &format!("http://host/list?page=1&{query}"));
         assert_eq!(path("/list?type=A&k=hush", "type=A&k=${K}"), "/list?type=A&k=${K}");
         assert_eq!(path("/list?k=A&k=hush", "k=A&k=${K}#top"), "/list?k=A&k=${K}");
         assert_eq!(path("/list?k=hush", "${PAIR}"), "/list?${PAIR}");

@@ -48,15 +48,15 @@ tokio::task_local! {
     static POLL_REQUESTED_AT: Option<Instant>;
 }
 
-/// Runs one poll of a system. If an operator requested it (`asked`), each account that was rejected before that time gets one
-/// attempt without backoff.
-pub(crate) fn in_poll_scope<F: Future>(asked: Option<Instant>, turn: F) -> TaskLocalFuture<Option<Instant>, F> {
-    POLL_REQUESTED_AT.scope(asked, turn)
+/// Runs one poll of a system. If an operator requested it (`requested_at`), each account that was rejected before that time gets
+/// one attempt without backoff.
+pub(crate) fn in_poll_scope<F: Future>(requested_at: Option<Instant>, poll: F) -> TaskLocalFuture<Option<Instant>, F> {
+    POLL_REQUESTED_AT.scope(requested_at, poll)
 }
 
 /// Returns whether an operator requested the current poll after `moment`.
 pub(super) fn is_poll_requested_after(moment: Instant) -> bool {
-    POLL_REQUESTED_AT.try_with(|asked| *asked > Some(moment)).unwrap_or_default()
+    POLL_REQUESTED_AT.try_with(|requested_at| *requested_at > Some(moment)).unwrap_or_default()
 }
 
 /// The in-memory login state of an account, shared by all sources that use it.
@@ -102,17 +102,17 @@ pub(super) struct Account {
 impl Account {
     /// Returns the account for these credentials. `user` is shown in errors unless it is empty. `login` holds the server and
     /// the secret, so corrected credentials are a new account and are tried at once.
-    pub(super) fn new(user: &str, login: &[&str], is_refusal: IsLoginRejection) -> Self {
+    pub(super) fn new(user: &str, login: &[&str], is_rejection: IsLoginRejection) -> Self {
         let name = hex::encode(Sha256::digest(format!("{user:?} {login:?}")));
         let new = |name: &String| Arc::new(AccountState { name: name.clone(), ..AccountState::default() });
-        let known = Arc::clone(ACCOUNTS.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_insert_with_key(new));
-        Self { known, user: user.into(), is_refusal, waits: PASSWORD_BACKOFF_MINUTES }
+        let state = Arc::clone(ACCOUNTS.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_insert_with_key(new));
+        Self { known: state, user: user.into(), is_refusal: is_rejection, waits: PASSWORD_BACKOFF_MINUTES }
     }
 
     /// Returns the account of an object that sends its password or token with each request. Any change of the options resets
     /// the backoff. Each object has its own backoff, so that one forbidden path does not block the others.
-    pub(super) fn for_request_auth(source: &toml::Table, object: &ObjectOptions, is_refusal: IsLoginRejection) -> Self {
-        Self { waits: REQUEST_BACKOFF_MINUTES, ..Self::new("", &[format!("{source:?} {object:?}").as_str()], is_refusal) }
+    pub(super) fn for_request_auth(source: &toml::Table, object: &ObjectOptions, is_rejection: IsLoginRejection) -> Self {
+        Self { waits: REQUEST_BACKOFF_MINUTES, ..Self::new("", &[format!("{source:?} {object:?}").as_str()], is_rejection) }
     }
 
     /// Switches to the backoff schedule for key authentication.
@@ -135,62 +135,62 @@ impl Account {
     pub(super) async fn log_in<T>(&self, login: BoxFuture<'_, Result<T, Error>>) -> Result<T, Error> {
         let mut last = self.known.last.lock().await;
         if matches!(*last, LastLogin::Untried)
-            && let Some(refused) = Box::pin(rejection_store::load_rejection(&self.known.name)).await
+            && let Some(rejection) = Box::pin(rejection_store::load_rejection(&self.known.name)).await
         {
-            *last = LastLogin::Refused(refused);
+            *last = LastLogin::Refused(rejection);
         }
-        if let LastLogin::Refused(refused) = &*last
-            && refused.is_in_backoff()
+        if let LastLogin::Refused(rejection) = &*last
+            && rejection.is_in_backoff()
         {
-            return Err(self.backoff_error(refused));
+            return Err(self.backoff_error(rejection));
         }
         // Serialize logins until one has succeeded. Many systems sharing an account would otherwise use up its attempts in a
         // second.
-        let turn = (!matches!(*last, LastLogin::LetIn)).then_some(last);
-        let has_turn = turn.is_some();
+        let lock = (!matches!(*last, LastLogin::LetIn)).then_some(last);
+        let has_lock = lock.is_some();
         let fault = match login.await {
             Err(Error::Refused(fault)) if (self.is_refusal)(&fault) => fault,
-            done => {
-                if let (Some(mut last), true) = (turn, done.is_ok()) {
-                    let was_refused = matches!(*last, LastLogin::Refused(_));
+            result => {
+                if let (Some(mut last), true) = (lock, result.is_ok()) {
+                    let was_rejected = matches!(*last, LastLogin::Refused(_));
                     *last = LastLogin::LetIn;
-                    if was_refused {
+                    if was_rejected {
                         Box::pin(rejection_store::clear_rejection(&self.known.name)).await;
                     }
                 }
-                return done;
+                return result;
             }
         };
-        let mut last = match turn {
+        let mut last = match lock {
             Some(last) => last,
             None => self.known.last.lock().await,
         };
-        let before = match &*last {
+        let earlier_rejections = match &*last {
             // Concurrent logins count as one attempt.
-            LastLogin::Refused(refused) if !has_turn => return Err(self.backoff_error(refused)),
-            LastLogin::Refused(refused) => refused.before + 1,
+            LastLogin::Refused(rejection) if !has_lock => return Err(self.backoff_error(rejection)),
+            LastLogin::Refused(rejection) => rejection.before + 1,
             LastLogin::Untried | LastLogin::LetIn => 0,
         };
-        let wait = Duration::from_secs(60 * self.waits[before.min(self.waits.len() - 1)]);
-        let refused = Box::new(LoginRejection { fault, before, at: Instant::now(), wait });
-        let error = self.backoff_error(&refused);
+        let wait = Duration::from_secs(60 * self.waits[earlier_rejections.min(self.waits.len() - 1)]);
+        let rejection = Box::new(LoginRejection { fault, before: earlier_rejections, at: Instant::now(), wait });
+        let error = self.backoff_error(&rejection);
         // Update memory first, because the caller may be cancelled during the database write.
-        *last = LastLogin::Refused(refused);
-        if let LastLogin::Refused(refused) = &*last {
-            Box::pin(rejection_store::save_rejection(&self.known.name, refused)).await;
+        *last = LastLogin::Refused(rejection);
+        if let LastLogin::Refused(rejection) = &*last {
+            Box::pin(rejection_store::save_rejection(&self.known.name, rejection)).await;
         }
         Err(error)
     }
 
-    fn backoff_error(&self, refused: &LoginRejection) -> Error {
-        let mut fault = refused.fault.clone();
+    fn backoff_error(&self, rejection: &LoginRejection) -> Error {
+        let mut fault = rejection.fault.clone();
         if !self.user.is_empty() {
             fault.message = format!("{} (login `{}`)", fault.message, self.user);
         }
-        let minutes = refused.wait.saturating_sub(refused.at.elapsed()).as_secs().div_ceil(60).max(1);
-        let cure = fault.hint.take().unwrap_or_default();
-        let wait = format!("so as not to have the account locked, it is not tried for {minutes} min");
-        Error::Refused(fault.hint(format!("{cure}; {}{wait}", rejection_store::reset_hint())))
+        let minutes = rejection.wait.saturating_sub(rejection.at.elapsed()).as_secs().div_ceil(60).max(1);
+        let hint = fault.hint.take().unwrap_or_default();
+        let wait = format!("to avoid locking the account, the login is not retried for {minutes} min");
+        Error::Refused(fault.hint(format!("{hint}; {}{wait}", rejection_store::reset_hint())))
     }
 }
 
@@ -205,7 +205,8 @@ mod tests {
         fault.code == REFUSED
     }
 
-    /// What is said of a login that fails with this code, or succeeds; it lets others begin before it ends.
+    /// Returns the error message of a login that fails with `code`, or an empty string on success. It yields once, so that other
+    /// logins can start meanwhile.
     async fn said(account: &Account, code: Option<Code>) -> String {
         let login = async move {
             tokio::task::yield_now().await;
@@ -215,13 +216,13 @@ mod tests {
     }
 
     async fn let_the_wait_pass(account: &Account) {
-        if let LastLogin::Refused(refused) = &mut *account.known.last.lock().await {
-            refused.wait = Duration::ZERO;
+        if let LastLogin::Refused(rejection) = &mut *account.known.last.lock().await {
+            rejection.wait = Duration::ZERO;
         }
     }
 
     #[tokio::test]
-    async fn waits_grow_until_a_login_succeeds() {
+    async fn backoff_grows_until_a_login_succeeds() {
         let (password, key) =
             (Account::new("hub", &["password"], is_refusal), Account::new("hub", &["key"], is_refusal).with_key());
         let requests = Account {
@@ -232,10 +233,10 @@ mod tests {
             [(password, [1, 5, 15, 60, 240, 240]), (key, [1, 5, 5, 5, 5, 5]), (requests, [1, 5, 15, 15, 15, 15])]
         {
             for minutes in waits {
-                assert!(said(&account, Some(UNREACHABLE)).await.ends_with(": no"), "only a refusal counts");
-                let refusal = said(&account, Some(REFUSED)).await;
-                assert!(refusal.contains("(login `hub`)") && refusal.ends_with(&format!("for {minutes} min")), "{refusal}");
-                assert_eq!(said(&account, None).await, refusal, "it is not tried");
+                assert!(said(&account, Some(UNREACHABLE)).await.ends_with(": no"), "only a rejection starts a backoff");
+                let rejection = said(&account, Some(REFUSED)).await;
+                assert!(rejection.contains("(login `hub`)") && rejection.ends_with(&format!("for {minutes} min")), "{rejection}");
+                assert_eq!(said(&account, None).await, rejection, "the login is not attempted");
                 let_the_wait_pass(&account).await;
             }
             assert_eq!(said(&account, None).await, "");
@@ -243,42 +244,42 @@ mod tests {
         }
     }
 
-    /// A job, or a hub that died at each start, tried a wrong password every time.
+    /// A job, or a hub in a crash loop, must not try a wrong password on every start.
     #[tokio::test]
-    async fn a_restart_ends_no_wait_of_a_source() {
+    async fn backoff_survives_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let book = RejectionStore::new(&store, &Keys::dry_run(), "toy");
+        let rejections = RejectionStore::new(&store, &Keys::dry_run(), "toy");
         let account = Account::new("hub", &["restarted"], is_refusal);
         let started = async |code: Option<Code>| {
             *account.known.last.lock().await = LastLogin::Untried;
-            book.clone().scope(Box::pin(said(&account, code))).await
+            rejections.clone().scope(Box::pin(said(&account, code))).await
         };
-        let refusal = started(Some(REFUSED)).await;
-        assert!(refusal.ends_with("for 1 min") && refusal.contains("`civilhub adapter read-now toy`"), "{refusal}");
-        assert_eq!(started(None).await, refusal, "it is not tried");
+        let rejection = started(Some(REFUSED)).await;
+        assert!(rejection.ends_with("for 1 min") && rejection.contains("`civilhub adapter read-now toy`"), "{rejection}");
+        assert_eq!(started(None).await, rejection, "the login is not attempted");
         store.write("UPDATE login_refused SET at = at - 60000", &[]).await.unwrap();
         assert!(started(Some(REFUSED)).await.ends_with("for 5 min"));
         let corrected = Account::new("hub", &["corrected"], is_refusal);
-        assert_eq!(book.clone().scope(Box::pin(said(&corrected, None))).await, "");
+        assert_eq!(rejections.clone().scope(Box::pin(said(&corrected, None))).await, "");
         assert!(started(None).await.ends_with("for 5 min"));
         store.write("UPDATE login_refused SET at = at + 86400000", &[]).await.unwrap();
         assert!(started(Some(REFUSED)).await.ends_with("for 15 min"), "after the clock was set back it is tried once");
         control::read_now(&store, "another").await.unwrap();
-        assert!(started(None).await.ends_with("for 15 min"), "another system was asked for");
+        assert!(started(None).await.ends_with("for 15 min"), "the poll was requested for another system");
         control::read_now(&store, "toy").await.unwrap();
         assert_eq!(started(None).await, "");
         assert!(store.read("SELECT at FROM login_refused", &[]).await.unwrap().is_empty());
     }
 
-    /// A file was put while the folder was listed, and one bad moment of the server cost the second wait.
+    /// One brief server failure during two concurrent logins must not escalate to the second backoff step.
     #[tokio::test]
-    async fn logins_that_are_refused_together_count_as_one() {
+    async fn concurrent_rejections_count_as_one() {
         let account = Account::new("hub", &["together"], is_refusal);
         assert_eq!(said(&account, None).await, "");
         let (first, second, third) =
             tokio::join!(biased; said(&account, Some(REFUSED)), said(&account, Some(REFUSED)), said(&account, None));
         assert!(first.ends_with("for 1 min") && second == first && third.is_empty(), "{first} {second} {third}");
-        assert_eq!(said(&account, None).await, first, "one that began before the refusal does not end the wait");
+        assert_eq!(said(&account, None).await, first, "a login that started before the rejection does not end the backoff");
     }
 }

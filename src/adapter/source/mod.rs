@@ -80,12 +80,12 @@ pub trait Source: Send {
     /// [present](Batch::present) are deleted.
     fn begin_list(&mut self) {}
 
-    /// Returns the position from which to reread all changes since a time or a value of the source's counter. Returns `None`
-    /// if the source cannot interpret `since`.
+    /// Returns the position from which to reread all changes since a time or a value of the source's counter. Returns `None` if
+    /// the source cannot interpret `since`.
     ///
-    /// `known` is the position of the regular poll, which shows the source's time format.
-    fn since(&self, since: &str, known: &Position) -> Option<Position> {
-        let _ = (since, known);
+    /// `poll_position` is the position of the regular poll, which shows the source's time format.
+    fn since(&self, since: &str, poll_position: &Position) -> Option<Position> {
+        let _ = (since, poll_position);
         None
     }
 
@@ -95,9 +95,9 @@ pub trait Source: Send {
         None
     }
 
-    /// Returns the [watermark](Self::place) below which a poll at position `known` no longer reads.
-    fn reached(&self, known: &Position) -> Option<i64> {
-        let _ = known;
+    /// Returns the watermark below which a poll at `poll_position` no longer reads.
+    fn reached(&self, poll_position: &Position) -> Option<i64> {
+        let _ = poll_position;
         None
     }
 
@@ -110,11 +110,11 @@ pub trait Source: Send {
     /// Called when the source will not be read for a while. It returns the memory that other sources may be waiting for.
     fn release_memory(&mut self) {}
 
-    /// Called after the reread that the last batch [requested](Batch::again) has been stored.
+    /// Called after the reread that the last batch requested has been stored.
     fn ordered(&mut self) {}
 
-    /// For a [reread](open_again) source: moves files unknown to the database back to the regular poll. It yields no rows and
-    /// is idempotent.
+    /// For a [reread](open_for_reread) source: moves files unknown to the database back to the regular poll. It yields no rows
+    /// and is idempotent.
     async fn put_back(&mut self) -> Result<(), Error> {
         Ok(())
     }
@@ -158,8 +158,8 @@ impl ObjectOptions {
     const MAPPING_OPTIONS: [&'static str; 4] = ["name", "key", "datasets", "program"];
 
     fn source_specific(&self) -> toml::Table {
-        let own = |entry: &(&String, &toml::Value)| !Self::MAPPING_OPTIONS.contains(&entry.0.as_str());
-        self.options.iter().filter(own).map(|(name, value)| (name.clone(), value.clone())).collect()
+        let is_source_option = |entry: &(&String, &toml::Value)| !Self::MAPPING_OPTIONS.contains(&entry.0.as_str());
+        self.options.iter().filter(is_source_option).map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 }
 
@@ -187,13 +187,13 @@ pub fn open(
     objects: &[ObjectOptions],
     context: &SourceContext,
 ) -> Result<Sources, Vec<Fault>> {
-    let (written, source) = (source, secrets::resolve(source, &context.env)?);
+    let (unresolved, source) = (source, secrets::resolve(source, &context.env)?);
     match source.get("kind").and_then(toml::Value::as_str).unwrap_or_default() {
         "sql" => sql::open(system, &source, objects),
         "file" => file::open(system, &source, objects, context),
         "http_pull" => http_pull::open(system, &source, objects, &context.env),
-        "soap" => soap::open(system, &source, objects, written),
-        "http_push" => http_push::open(system, written, objects, context).map(|_| Vec::new()),
+        "soap" => soap::open(system, &source, objects, unresolved),
+        "http_push" => http_push::open(system, unresolved, objects, context).map(|_| Vec::new()),
         other => Err(vec![options::unknown_name(UNKNOWN_KIND, "source kind", other, &KINDS)]),
     }
 }
@@ -224,12 +224,12 @@ pub fn open_for_reread(
     source: &toml::Table,
     objects: &[ObjectOptions],
     context: &SourceContext,
-    again: &RereadScope,
+    scope: &RereadScope,
 ) -> Result<Sources, Vec<Fault>> {
     if source.get("kind").and_then(toml::Value::as_str) != Some("file") {
         return open(system, source, objects, context);
     }
-    file::open_for_reread(system, &secrets::resolve(source, &context.env)?, objects, context, again)
+    file::open_for_reread(system, &secrets::resolve(source, &context.env)?, objects, context, scope)
 }
 
 /// Calls `make` for each object. Collects the errors of all objects, with the object as their location.
@@ -264,9 +264,9 @@ const BATCH_BYTES: usize = 16 << 20;
 mod tests {
     use super::*;
 
-    /// A password with braces left its source out, and one with `${` was asked for a variable.
+    /// A password may contain braces or `${`.
     #[tokio::test]
-    async fn the_signs_of_a_secret_are_no_syntax() {
+    async fn secret_values_are_not_parsed_as_templates() {
         let dir = tempfile::tempdir().unwrap();
         let env = BTreeMap::from([("HUSH".to_owned(), "sixteen {bytes} or ${hub.no.such}".to_owned())]);
         let context = SourceContext { store: Store::scratch(dir.path()).await.unwrap(), inbox: dir.path().to_owned(), env };

@@ -32,9 +32,9 @@ impl RowFingerprints {
 
     /// Returns whether a row's content differs from when it was last seen. Of consecutive rows with the same watermark and
     /// key, only the first counts.
-    pub fn has_changed(&mut self, mark: &str, key: &[String], print: u64) -> bool {
-        let row = FxBuildHasher.hash_one((mark, key));
-        self.before.replace(row) != Some(row) && self.last.insert(row, print).is_some_and(|last| last != print)
+    pub fn has_changed(&mut self, watermark: &str, key: &[String], fingerprint: u64) -> bool {
+        let row = FxBuildHasher.hash_one((watermark, key));
+        self.before.replace(row) != Some(row) && self.last.insert(row, fingerprint).is_some_and(|last| last != fingerprint)
     }
 }
 
@@ -43,11 +43,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_rows_of_one_key_are_no_change() {
+    fn two_rows_with_the_same_key_are_not_a_change() {
         let mut states = RowFingerprints::default();
-        let polls = [[1, 9], [1, 9], [2, 9], [1, 9]].map(|prints| {
+        let polls = [[1, 9], [1, 9], [2, 9], [1, 9]].map(|fingerprints| {
             states.start_page();
-            prints.map(|print| states.has_changed("5", &["A".to_owned()], print))
+            fingerprints.map(|fingerprint| states.has_changed("5", &["A".to_owned()], fingerprint))
         });
         assert_eq!(polls, [[false, false], [false, false], [true, false], [true, false]]);
     }

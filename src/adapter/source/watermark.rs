@@ -113,8 +113,8 @@ fn digits(text: &str) -> Option<OffsetDateTime> {
 /// reading a row.
 fn datetime_from_parts(parts: [&str; 6]) -> Option<PrimitiveDateTime> {
     let mut numbers = [0_u16; 6];
-    for (place, (number, part)) in numbers.iter_mut().zip(parts).enumerate() {
-        let width = if place == 0 { 4 } else { 2 };
+    for (index, (number, part)) in numbers.iter_mut().zip(parts).enumerate() {
+        let width = if index == 0 { 4 } else { 2 };
         *number = part.parse().ok().filter(|_| part.len() == width && part.bytes().all(|byte| byte.is_ascii_digit()))?;
     }
     let [year, rest @ ..] = numbers;
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn five_minutes_earlier_in_each_form() {
+    fn overlap_is_subtracted_in_each_format() {
         let earlier =
             |kind: WatermarkFormat, text: &str| kind.format_units(kind.parse_units(text).unwrap() - 300_000, text).unwrap();
         assert_eq!(earlier(WatermarkFormat::Digits, "20170703000100"), "20170702235600");
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_moment_has_the_same_place_in_every_zone() {
+    fn same_instant_parses_equally_in_every_zone() {
         let forms = ["2017-07-03 09:00:00", "2017-07-03T01:00:00Z", "2017-07-03 09:00:00+08", "2017-07-03T03:00:00.000+02:00"];
         for form in forms {
             assert_eq!(
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_has_no_place() {
+    fn invalid_watermarks_do_not_parse() {
         for text in ["", "infinity", "0000-00-00 00:00:00", "2017", "张三张三张三张三", "2017-07-03 09:00:00+99"] {
             assert_eq!(
                 (WatermarkFormat::Timestamp.parse_units(text), WatermarkFormat::Digits.parse_units(text)),

@@ -1,4 +1,4 @@
-//! Records that the router has rejected, and whose place a row may take that is read again.
+//! Records that the router rejected, which a reread row may replace.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -8,15 +8,15 @@ use base::{
 };
 use store::{Arg, Error, Pages, Store, dead::json_ids};
 
-/// Letters that are read at once.
+/// Dead letters read per query.
 const LETTERS: i64 = 5_000;
 
-/// The letters of each object, in their order.
+/// The dead letters of each object, in order.
 #[derive(Default)]
 pub struct Rejected(FxHashMap<String, Vec<Letter>>);
 
 struct Letter {
-    /// Until a row has taken its place.
+    /// `None` once a row has replaced it.
     id: Option<String>,
     bookdate: String,
     sequence: i64,
@@ -30,7 +30,7 @@ impl Letter {
 }
 
 impl Rejected {
-    /// Those of these objects. They lie among all that the router rejected of their partitions: years of payments, perhaps.
+    /// Loads the rejected records of `objects`. Reads in pages, because their partitions may hold years of rejected payments.
     pub(super) async fn look_up(
         store: &Store,
         keys: &Keys,
@@ -48,23 +48,24 @@ impl Rejected {
                 let object = event.object_id();
                 if objects.contains(object.as_str()) {
                     let (sequence, occurrence) = (event.sequence, event.occurrence);
-                    let letter = Letter { id: Some(row.text(0)), bookdate: row.text(1), sequence, occurrence };
-                    rejected.0.entry(object).or_default().push(letter);
+                    let record = Letter { id: Some(row.text(0)), bookdate: row.text(1), sequence, occurrence };
+                    rejected.0.entry(object).or_default().push(record);
                 }
             }
         }
         Ok(rejected)
     }
 
-    /// The day of the books of the first that was rejected of an object before this word of it.
+    /// Returns the book date of the object's first rejected record that precedes this event.
     pub fn day_before(&self, object: &str, event: &Event) -> Option<&String> {
-        self.0.get(object)?.iter().find(|letter| letter.is_before(event)).map(|letter| &letter.bookdate)
+        self.0.get(object)?.iter().find(|record| record.is_before(event)).map(|record| &record.bookdate)
     }
 
-    /// The ids of all those, but for what an earlier row of the batch has replaced: thousands of rows may have one key.
+    /// Takes the ids of all rejected records that precede this event. Each id is returned once, because thousands of rows may
+    /// share a key.
     pub fn replace(&mut self, object: &str, event: &Event) -> Vec<String> {
-        let open = self.0.get_mut(object).into_iter().flatten().filter(|letter| letter.id.is_some());
-        open.filter(|letter| letter.is_before(event)).filter_map(|letter| letter.id.take()).collect()
+        let open = self.0.get_mut(object).into_iter().flatten().filter(|record| record.id.is_some());
+        open.filter(|record| record.is_before(event)).filter_map(|record| record.id.take()).collect()
     }
 }
 
@@ -76,9 +77,8 @@ mod tests {
     };
     use base::envelope::event::placeholder_event;
 
-    /// A record behind the first 5,000 of its batch was not known as rejected: no reading took its place.
     #[tokio::test]
-    async fn a_rejected_record_is_found_behind_many_others_and_replaced_once() {
+    async fn rejected_record_beyond_the_first_page_is_replaced_once() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let payment = |month: &str| Event { subject: month.to_owned(), ..placeholder_event(b"") };
@@ -86,16 +86,16 @@ mod tests {
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                    faults, body, at, note, place) SELECT value ->> 0, 'rejected', 'route', '', $2, '', '', '', '', '', '', '', $3, 1, '', $4 \
                    FROM {rows}";
-        for (event, places) in [(&other, 0..LETTERS), (&june, LETTERS..LETTERS + 1)] {
-            let (place, body) = (places.start, keys.seal(&serde_json::to_vec(event).unwrap()));
-            let ids = Arg::rows(places.map(|place| format!("d{place}")));
-            store.write(sql, &[ids, june.partitionkey.as_str().into(), body.into(), place.into()]).await.unwrap();
+        for (event, order_keys) in [(&other, 0..LETTERS), (&june, LETTERS..LETTERS + 1)] {
+            let (order_key, body) = (order_keys.start, keys.seal(&serde_json::to_vec(event).unwrap()));
+            let ids = Arg::rows(order_keys.map(|order_key| format!("d{order_key}")));
+            store.write(sql, &[ids, june.partitionkey.as_str().into(), body.into(), order_key.into()]).await.unwrap();
         }
         june.occurrence = Occurrence::derive(&june.id, "again");
         let object = june.object_id();
-        let asked = [Question { first: "", event: &june, object: &object, is_out_of_turn: false }];
-        let mut rejected = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap().rejected;
-        assert_eq!(rejected.0.len(), 1, "nothing is kept of other objects");
+        let lookups = [Question { first: "", event: &june, object: &object, is_out_of_turn: false }];
+        let mut rejected = Heard::look_up(&store, &keys, "reading", &lookups, std::iter::empty()).await.unwrap().rejected;
+        assert_eq!(rejected.0.len(), 1, "records of other objects are not kept");
         assert_eq!(rejected.replace(&object, &june), [format!("d{LETTERS}")]);
         assert!(rejected.replace(&object, &june).is_empty() && rejected.day_before(&object, &june).is_some());
     }

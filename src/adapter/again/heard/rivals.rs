@@ -1,4 +1,5 @@
-//! A row of a file that all later ones follow, and the last word of the same moment: whose that is, and when it came.
+//! Resolves ties between a file's row and a latest version with the same sequence: which row produced that version, and when it
+//! arrived. Applies when all later files are reread too.
 
 use std::collections::BTreeSet;
 
@@ -12,48 +13,50 @@ use store::{
     ledger::{Kind, line},
 };
 
-/// The last word of an object, which a row that was never heard would overrule.
+/// The latest version of an object, which a row that never arrived would override.
 pub struct Rival {
     pub object: String,
     pub event: EventId,
-    /// The occurrences under which that row itself would have said it.
+    /// The occurrences under which that row itself would have produced this version.
     pub of_row: Vec<Occurrence>,
 }
 
 impl Heard {
-    /// The questions that were never heard and are in a tie with what the router has, by their place, and the event of that.
-    pub async fn unheard_ties(&self, store: &Store, questions: &[Question<'_>]) -> Result<Vec<(usize, EventId)>, Error> {
+    /// Returns the index of each record that never arrived and ties with the router's latest version, with the event id of that
+    /// version.
+    pub async fn unheard_ties(&self, store: &Store, lookups: &[Question<'_>]) -> Result<Vec<(usize, EventId)>, Error> {
         let mut ties = Vec::new();
-        for (place, one) in questions.iter().enumerate() {
-            if self.tie(one).is_some_and(|last| !last.own) && !self.has_arrived(one.first) {
-                ties.push((place, one.object));
+        for (index, lookup) in lookups.iter().enumerate() {
+            if self.tie(lookup).is_some_and(|last| !last.own) && !self.has_arrived(lookup.first) {
+                ties.push((index, lookup.object));
             }
         }
         let objects: Vec<&str> = ties.iter().map(|tie| tie.1).collect();
         let events = last_events(store, objects).await?;
-        Ok(ties.into_iter().filter_map(|(place, object)| Some((place, EventId::from(events.get(object)?.as_str())))).collect())
+        Ok(ties.into_iter().filter_map(|(index, object)| Some((index, EventId::from(events.get(object)?.as_str())))).collect())
     }
 
-    /// When those were heard that another row has said. By a corrected program nearly every row meets its own word, and the ledger has
-    /// a line of that for each list that repeated it. The archive is not asked: a part would be unpacked for each batch, and may be away.
-    pub async fn date(&mut self, store: &Store, rivals: Vec<Rival>) -> Result<(), Error> {
-        if rivals.is_empty() {
+    /// Loads the arrival times of tied versions that came from another row. After a mapping fix, nearly every row ties with its
+    /// own version, which has a ledger entry for each full load that repeated it, so those are skipped. The archive is not
+    /// queried: it would be unpacked for every batch, and may be unavailable.
+    pub async fn date(&mut self, store: &Store, ties: Vec<Rival>) -> Result<(), Error> {
+        if ties.is_empty() {
             return Ok(());
         }
         let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-        let asked = json_ids(rivals.iter().flat_map(|rival| &rival.of_row).map(Occurrence::as_str));
-        let rows = store.read(sql, &[asked.into()]).await?;
+        let ids = json_ids(ties.iter().flat_map(|tie| &tie.of_row).map(Occurrence::as_str));
+        let rows = store.read(sql, &[ids.into()]).await?;
         let arrived: FxHashSet<String> = rows.iter().map(|row| row.text(0)).collect();
         let mut objects = FxHashMap::default();
-        for rival in rivals {
-            if !rival.of_row.iter().any(|one| arrived.contains(one.as_str())) {
-                objects.insert(rival.event.as_str().to_owned(), rival.object);
+        for tie in ties {
+            if !tie.of_row.iter().any(|one| arrived.contains(one.as_str())) {
+                objects.insert(tie.event.as_str().to_owned(), tie.object);
             }
         }
         let events: BTreeSet<String> = objects.keys().cloned().collect();
-        let mut lines =
+        let mut entries =
             if events.is_empty() { Vec::new() } else { line::stored(store, &events, line::may_contain_received).await? };
-        lines.retain(|line| line.is(Kind::Received));
-        self.moments(store, &objects, lines).await
+        entries.retain(|line| line.is(Kind::Received));
+        self.moments(store, &objects, entries).await
     }
 }

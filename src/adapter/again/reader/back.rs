@@ -1,4 +1,4 @@
-//! Rows that a list has deleted, and that a later list has again.
+//! Restores rows that one full load deleted and a later full load contains again.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use crate::{
     source::Batch,
 };
 
-/// What earlier lists have left of the records of a batch that are older than their last words.
+/// What earlier full loads stored about the batch's records that are older than their latest versions.
 #[derive(Default)]
 pub(super) struct Lists {
-    /// The source's own times, by key; only for a batch of a list.
+    /// The source's own times, by key. Only set for a batch of a full load.
     own: Option<BTreeMap<String, i64>>,
     pub missed: Missed,
 }
@@ -27,43 +27,48 @@ impl Reader {
         batch: &Batch,
         items: &[Item],
         outputs: &[Vec<Mapped>],
-        heard: &Heard,
+        prior: &Heard,
     ) -> Result<Lists, Error> {
         let Some(load) = &batch.load else { return Ok(Lists::default()) };
-        let mut own = None;
+        let mut source_times = None;
         if load.listed {
-            let ids = self.overtaken(items, outputs, heard);
-            own = Some(book::sequences(&self.store, &self.spec.slug, load, &ids).await?);
+            let ids = self.overtaken(items, outputs, prior);
+            source_times = Some(book::sequences(&self.store, &self.spec.slug, load, &ids).await?);
         }
         let deletions = items
             .iter()
-            .filter_map(|item| self.deletion(item, &outputs[item.row][item.output], &batch.rows[item.row], heard))
+            .filter_map(|item| self.deletion(item, &outputs[item.row][item.output], &batch.rows[item.row], prior))
             .collect();
-        Ok(Lists { own, missed: Missed::among(&self.store, &self.maker, &self.spec.slug, deletions).await? })
+        Ok(Lists { own: source_times, missed: Missed::among(&self.store, &self.maker, &self.spec.slug, deletions).await? })
     }
 
-    /// The keys of records that are older than the last word of their object.
-    fn overtaken(&self, items: &[Item], outputs: &[Vec<Mapped>], heard: &Heard) -> Vec<String> {
-        let older = items.iter().filter(|item| heard.last(&item.object).is_some_and(|last| last.sequence > item.event.sequence));
+    /// Returns the keys of records that are older than the latest version of their object.
+    fn overtaken(&self, items: &[Item], outputs: &[Vec<Mapped>], prior: &Heard) -> Vec<String> {
+        let older = items.iter().filter(|item| prior.last(&item.object).is_some_and(|last| last.sequence > item.event.sequence));
         older.map(|item| book::key_id(&self.hash, &outputs[item.row][item.output])).collect()
     }
 
-    /// A row that an earlier list did not have was deleted as of that night. Here it is again, with its old time: it is said right
-    /// behind that deletion. Not where another object speaks of the dataset too, whose own deletion that may be.
-    /// Its last word has a time of the hub from then on, and so its changes are said in the same way: `own` has the source's times.
-    pub(super) fn bring_back(&self, item: &mut Item, outputs: &[Vec<Mapped>], row: &Row, heard: &Heard, lists: &Lists) {
-        let Lists { own: Some(own), missed } = lists else { return };
+    /// Restores a row that a full load deleted. The row still has its old time, so it is sequenced directly after the deletion.
+    /// This is skipped if another object feeds the same dataset, because the deletion may come from that object.
+    ///
+    /// The latest version then has a time assigned by the hub, so later changes are sequenced the same way, using the source's
+    /// times in `source_times`.
+    pub(super) fn bring_back(&self, item: &mut Item, outputs: &[Vec<Mapped>], row: &Row, prior: &Heard, history: &Lists) {
+        let Lists { own: Some(source_times), missed: deletions } = history else { return };
         let output = &outputs[item.row][item.output];
-        let Some(last) = heard.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
+        let Some(last) = prior.last(&item.object).filter(|last| last.sequence > output.sequence) else { return };
         let is_alone = || self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset)).count() == 1;
-        let is_newest = || own.get(&book::key_id(&self.hash, output)).is_some_and(|newest| *newest <= output.sequence);
+        let is_newest = || source_times.get(&book::key_id(&self.hash, output)).is_some_and(|newest| *newest <= output.sequence);
         let has_changed = last.said.starts_with("upsert:") && !last.is_repeated_by(&item.event) && is_newest();
-        if output.op == Op::Upsert && output.is_ordered_by_time() && (has_changed || missed.has(&item.object, last)) && is_alone()
+        if output.op == Op::Upsert
+            && output.is_ordered_by_time()
+            && (has_changed || deletions.has(&item.object, last))
+            && is_alone()
         {
-            let back = Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
-            // Under the occurrence by which this reading knows it again after a crash.
+            let restored = Mapped { sequence: last.sequence.saturating_add(1), ..output.clone() };
+            // Keep the occurrence, so that this reread recognises the record after a crash.
             let occurrence = item.event.occurrence.clone();
-            item.event = Event { occurrence, ..self.maker.make(back, row, &item.event.bookdate) };
+            item.event = Event { occurrence, ..self.maker.make(restored, row, &item.event.bookdate) };
             item.first = item.event.occurrence.clone();
         }
     }

@@ -1,8 +1,9 @@
-//! Who made a deletion: a list that missed the row, or the source. Only the first may be taken back by an older row.
+//! Determines whether a deletion came from a full load that lacked the row, or from the source. Only the former may be undone by
+//! an older row.
 //!
-//! The content does not tell, since a program's deletion may have nothing but the key either. The time does: a list deletes as of
-//! the millisecond in which it began. Only a record that was dated later than that is deleted right behind its own time; then the
-//! ledger tells, by the occurrence under which the deletion came.
+//! The content does not distinguish them, because a mapping script's deletion may also hold only the key. The time does: a full
+//! load deletes as of the millisecond it started. The exception is a future-dated record, which is deleted directly after its own
+//! time. For those, the deletion's occurrence in the ledger decides.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -25,58 +26,60 @@ use crate::{
     source::parse_time_millis,
 };
 
-/// A last word that says what a list would, and is newer than a row of its object.
+/// A latest version that looks like a full load's deletion, and is newer than a row of its object.
 pub(super) struct Deletion {
     object: String,
     sequence: i64,
-    /// The ids of its event and of its key, if the record may have been dated ahead of a list. Few are: the ledger is dear.
+    /// The event id and key id, if the record may have been future-dated. Rarely set, because ledger lookups are expensive.
     ahead: Option<(EventId, String)>,
 }
 
-/// The objects whose last word is the deletion of a list, with its sequence.
+/// The objects whose latest version is a full load's deletion, with its sequence.
 #[derive(Default)]
 pub(super) struct Missed(FxHashMap<String, i64>);
 
 impl Reader {
-    /// The deletion that a list may have made of this record.
-    pub(super) fn deletion(&self, item: &Item, output: &Mapped, row: &Row, heard: &Heard) -> Option<Deletion> {
-        let last = heard.last(&item.object).filter(|last| last.sequence > output.sequence && last.said.starts_with("delete:"))?;
+    /// Returns the deletion of this record that a full load may have made.
+    pub(super) fn deletion(&self, item: &Item, output: &Mapped, row: &Row, prior: &Heard) -> Option<Deletion> {
+        let last = prior.last(&item.object).filter(|last| last.sequence > output.sequence && last.said.starts_with("delete:"))?;
         let (sequence, record) = (last.sequence, book::gone(output).record);
         if !output.is_ordered_by_time() || last.said != format!("delete:{}", ContentHash::of(&record).as_str()) {
             return None;
         }
-        let ahead = (sequence - 1 == output.sequence || sequence > clock::millis()).then(|| {
+        let future_dated = (sequence - 1 == output.sequence || sequence > clock::millis()).then(|| {
             let deletion = Mapped { op: Op::Delete, sequence, record, ..output.clone() };
             (self.maker.make(deletion, row, "").id, book::key_id(&self.hash, output))
         });
-        Some(Deletion { object: item.object.clone(), sequence, ahead })
+        Some(Deletion { object: item.object.clone(), sequence, ahead: future_dated })
     }
 }
 
 impl Missed {
-    /// Finds those of the deletions that a list has made.
+    /// Selects the deletions that a full load made.
     pub(super) async fn among(store: &Store, maker: &EventMaker, system: &System, all: Vec<Deletion>) -> Result<Self, Error> {
         if all.is_empty() {
             return Ok(Self::default());
         }
         let sql = "SELECT id, occurred_at FROM full_load WHERE system = $1 AND sequence = $2 AND vanished > 0";
-        let lists = store.read(sql, &[system.as_str().into(), i64::MAX.into()]).await?;
-        if lists.is_empty() {
+        let loads = store.read(sql, &[system.as_str().into(), i64::MAX.into()]).await?;
+        if loads.is_empty() {
             return Ok(Self::default());
         }
-        let moments: FxHashSet<i64> = lists.iter().filter_map(|list| parse_time_millis(list.str(1))).collect();
-        let ahead: Vec<String> = all.iter().filter_map(|one| Some(one.ahead.as_ref()?.0.as_str().to_owned())).collect();
-        let lines = line::received(store, ahead).await?;
-        let came: FxHashSet<String> = lines.iter().filter_map(occurrence_of).collect();
-        let came_from_list = |(event, key): &(EventId, String)| {
-            lists.iter().any(|list| came.contains(maker.occurrence(event, &gone::row("", list.str(0), "", key), 0).as_str()))
+        let load_times: FxHashSet<i64> = loads.iter().filter_map(|load| parse_time_millis(load.str(1))).collect();
+        let future_dated: Vec<String> =
+            all.iter().filter_map(|deletion| Some(deletion.ahead.as_ref()?.0.as_str().to_owned())).collect();
+        let entries = line::received(store, future_dated).await?;
+        let received: FxHashSet<String> = entries.iter().filter_map(occurrence_of).collect();
+        let is_from_load = |(event, key): &(EventId, String)| {
+            loads.iter().any(|load| received.contains(maker.occurrence(event, &gone::row("", load.str(0), "", key), 0).as_str()))
         };
-        let made =
-            all.into_iter().filter(|one| moments.contains(&one.sequence) || one.ahead.as_ref().is_some_and(came_from_list));
-        Ok(Self(made.map(|one| (one.object, one.sequence)).collect()))
+        let made = all
+            .into_iter()
+            .filter(|deletion| load_times.contains(&deletion.sequence) || deletion.ahead.as_ref().is_some_and(is_from_load));
+        Ok(Self(made.map(|deletion| (deletion.object, deletion.sequence)).collect()))
     }
 
-    /// Whether the last word of an object is still that deletion: an earlier row of the batch may have spoken since.
+    /// Whether that deletion is still the object's latest version. An earlier row of the batch may have replaced it.
     pub(super) fn has(&self, object: &str, last: &Word) -> bool {
         self.0.get(object) == Some(&last.sequence) && last.said.starts_with("delete:")
     }

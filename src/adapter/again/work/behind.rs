@@ -1,5 +1,5 @@
-//! A file is read again only behind the routers. What the normal reading has just put on the bus no router has heard of: it would pass
-//! for lost and go twice, and of two versions of one moment both would be delivered again.
+//! Delays the reread of a file until the routers have caught up. Records that normal polling has just published are unknown to
+//! the routers. They would be considered lost and sent twice, and two versions with the same sequence would both be redelivered.
 
 use std::time::Duration;
 
@@ -14,24 +14,24 @@ use base::{
 };
 use store::{Error, Store};
 
-/// The routers have not come to what was read of a file before.
+/// The routers have not yet processed the records from a file's first read.
 const BEFORE_ROUTERS: Code = Code::new(3588);
 
 const LOOK: Duration = Duration::from_millis(250);
-/// Looks after which the step fails, so that the normal reading has its turn and an order to stop is heard.
+/// The step fails after this many checks, so that normal polling can run and a stop request is noticed.
 const LOOKS: usize = 120;
-/// Processes note their queues every second, each what it holds itself. A note that is much older is of a queue that is gone.
+/// Each process reports the depths of its own queues every second. A much older report belongs to a queue that no longer exists.
 const NOTED_MS: i64 = 2_000;
 const GONE_MS: i64 = 60_000;
-/// The age of the oldest record of a queue is derived, and may be too young by so much.
+/// The age of a queue's oldest record is an estimate, and may be too low by this much.
 const AGE_MS: i64 = 10_000;
 
 impl Work {
-    /// Judges a batch once the routers have all that came with it. None if cancelled before.
+    /// Classifies a batch once the routers have processed the records of its first read. Returns `None` if cancelled first.
     pub(super) async fn read_behind_routers(&mut self, batch: &Batch) -> Result<Option<Parts>, Error> {
         for _ in 0..LOOKS {
             let read_at = batch.first_read.map(|first| first.at);
-            // Before the judgement: what is counted between the two would be in neither.
+            // Check before classifying. In the other order, a record routed in between would be missed by both.
             let is_early = may_be_waiting(&self.reader.store, read_at, clock::millis()).await?;
             let parts = self.reader.read(batch).await?;
             if !is_early || parts.items.iter().all(|item| item.fate == Fate::Quiet) {
@@ -43,12 +43,12 @@ impl Work {
                 return Ok(None);
             }
         }
-        let fault = Fault::new(BEFORE_ROUTERS, "records of a file still wait for a router from its first reading");
-        Err(Error::Unfit(Box::new(fault.hint("it goes on by itself when the routers have them"))))
+        let fault = Fault::new(BEFORE_ROUTERS, "records from the first read of a file are still waiting for a router");
+        Err(Error::Unfit(Box::new(fault.hint("the reread resumes automatically once the routers have processed them"))))
     }
 }
 
-/// Whether records of a file that was read at a moment may still wait for a router. A moment ahead is that of a wrong clock.
+/// Whether records of a file read at `read_at` may still be waiting for a router. A time in the future comes from a wrong clock.
 async fn may_be_waiting(store: &Store, read_at: Option<i64>, now: i64) -> Result<bool, Error> {
     let Some(read_at) = read_at.filter(|at| *at <= now + NOTED_MS) else { return Ok(false) };
     let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 \
@@ -62,12 +62,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_file_waits_while_a_queue_may_have_its_records() {
+    async fn file_waits_while_a_queue_may_hold_its_records() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT OR REPLACE INTO queue_depth (queue, messages, at, oldest_at) VALUES ('records.0', $1, $2, $3)";
-        // In seconds; it is 1000 now.
-        for (read, [messages, noted, oldest], expected) in [
+        // Times are in seconds, and the current time is 1000.
+        for (read, [messages, reported, oldest], expected) in [
             (999, [0, 1000, 0], true),
             (990, [0, 1000, 0], false),
             (500, [7, 1000, 495], true),
@@ -75,8 +75,12 @@ mod tests {
             (500, [7, 600, 495], false),
             (2000, [7, 1000, 495], false),
         ] {
-            store.write(sql, &[messages, noted * 1_000, oldest * 1_000].map(|it: i64| it.into())).await.unwrap();
-            assert_eq!(may_be_waiting(&store, Some(read * 1_000), 1_000_000).await.unwrap(), expected, "{read} {noted} {oldest}");
+            store.write(sql, &[messages, reported * 1_000, oldest * 1_000].map(|it: i64| it.into())).await.unwrap();
+            assert_eq!(
+                may_be_waiting(&store, Some(read * 1_000), 1_000_000).await.unwrap(),
+                expected,
+                "{read} {reported} {oldest}"
+            );
             assert!(!may_be_waiting(&store, None, 1_000_000).await.unwrap());
         }
     }

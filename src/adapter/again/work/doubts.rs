@@ -1,4 +1,4 @@
-//! What a reading keeps of each object until its end: an older word goes on only if no later one has followed it.
+//! Per-object state that a reread keeps until it ends. An older version is published only if no later one followed it.
 
 use std::collections::BTreeMap;
 
@@ -9,56 +9,56 @@ use crate::again::{judge::Fate, order::Order, parts::Parts};
 use base::{clock, envelope::Event};
 use store::{Error, Tx, dead::json_ids};
 
-/// Words of one transaction, of those that waited for the end of the reading.
+/// Deferred versions published per transaction.
 const DOUBTS: i64 = 512;
 
-/// What is kept of an object until the reading ends.
+/// The state of an object that is kept until the reread ends.
 #[derive(Default)]
 struct Remembered {
     sequence: i64,
-    /// Empty if this reading has sent nothing on.
+    /// Empty if this reread has published nothing for the object.
     said: String,
     place: usize,
     doubt: String,
 }
 
 impl Work {
-    /// Keeps what was said last of each object, and the older words that may turn out to be the last.
-    pub(super) async fn remember(&self, tx: &mut Tx, order: &Order, parts: &Parts, read_at: i64) -> Result<(), Error> {
-        // Each object once: a statement may not touch a row twice.
-        let mut words: BTreeMap<&str, Remembered> = BTreeMap::new();
-        for (place, item) in parts.items.iter().enumerate() {
+    /// Stores the last published version of each object, and deferred versions that may turn out to be the latest.
+    pub(super) async fn remember(&self, tx: &mut Tx, job: &Order, parts: &Parts, read_at: i64) -> Result<(), Error> {
+        // One row per object, because a statement may not update a row twice.
+        let mut states: BTreeMap<&str, Remembered> = BTreeMap::new();
+        for (index, item) in parts.items.iter().enumerate() {
             let event = &item.event;
             if item.fate == Fate::News {
-                words.insert(
+                states.insert(
                     &item.object,
-                    Remembered { sequence: event.sequence, said: event.content_key(), place, doubt: String::new() },
+                    Remembered { sequence: event.sequence, said: event.content_key(), place: index, doubt: String::new() },
                 );
             } else if item.fate == Fate::Doubt {
-                let word = words.entry(&item.object).or_default();
-                (word.place, word.doubt) = (place, self.reader.keys.seal(&event.to_bytes()));
+                let state = states.entry(&item.object).or_default();
+                (state.place, state.doubt) = (index, self.reader.keys.seal(&event.to_bytes()));
             } else if item.repeats && item.doubted {
-                words.entry(&item.object).or_default().doubt.clear();
+                states.entry(&item.object).or_default().doubt.clear();
             }
         }
-        if words.is_empty() {
+        if states.is_empty() {
             return Ok(());
         }
-        let row = |(object, word): (&str, Remembered)| json!([object, word.sequence, word.said, word.place, word.doubt]);
-        let rows = Value::Array(words.into_iter().map(row).collect()).to_string();
+        let row = |(object, state): (&str, Remembered)| json!([object, state.sequence, state.said, state.place, state.doubt]);
+        let rows = Value::Array(states.into_iter().map(row).collect()).to_string();
         let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
                    SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (id, object_id) DO UPDATE SET place = excluded.place, doubt = excluded.doubt, \
                    sequence = CASE WHEN excluded.said = '' THEN reread_word.sequence ELSE excluded.sequence END, \
                    read_at = CASE WHEN excluded.said = '' AND reread_word.said <> '' THEN reread_word.read_at ELSE excluded.read_at END, \
                    said = CASE WHEN excluded.said = '' THEN reread_word.said ELSE excluded.said END";
-        tx.execute(sql, &[rows.into(), order.id.as_str().into(), clock::millis().into(), read_at.into()]).await.map(drop)
+        tx.execute(sql, &[rows.into(), job.id.as_str().into(), clock::millis().into(), read_at.into()]).await.map(drop)
     }
 
-    /// At the end of a reading: the older words that no later one followed go on. True while there are more.
-    pub async fn doubts(&mut self, order: &Order) -> Result<bool, Error> {
+    /// At the end of a reread, publishes the deferred versions that no later one followed. Returns `true` while more remain.
+    pub async fn doubts(&mut self, job: &Order) -> Result<bool, Error> {
         let sql = "SELECT object_id, doubt FROM reread_word WHERE id = $1 AND doubt <> '' ORDER BY place, object_id LIMIT $2";
-        let rows = self.reader.store.read(sql, &[order.id.as_str().into(), DOUBTS.into()]).await?;
+        let rows = self.reader.store.read(sql, &[job.id.as_str().into(), DOUBTS.into()]).await?;
         let mut events: Vec<Event> = Vec::new();
         for row in &rows {
             events.extend(serde_json::from_slice(&store::sealed::open(&self.reader.keys, row.str(1))?).ok());
@@ -71,12 +71,12 @@ impl Work {
         let mut tx = self.reader.store.begin().await?;
         let objects: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
         let sql = "UPDATE reread_word SET doubt = '' WHERE id = $2 AND object_id IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[json_ids(objects.iter().map(String::as_str)).into(), order.id.as_str().into()]).await?;
-        order.advance(&mut tx, &order.position, false, [0, number(events.len()), 0, 0]).await?;
+        tx.execute(sql, &[json_ids(objects.iter().map(String::as_str)).into(), job.id.as_str().into()]).await?;
+        job.advance(&mut tx, &job.position, false, [0, number(events.len()), 0, 0]).await?;
         tx.commit().await?;
         if number(rows.len()) == DOUBTS {
             return Ok(true);
         }
-        Ok(order.deletions && !self.deletions(order).await?)
+        Ok(job.deletions && !self.deletions(job).await?)
     }
 }

@@ -39,25 +39,25 @@ impl Dialect {
     /// Splits a record into exactly `width` fields. Databases write every field, so a short row is a fragment and is
     /// rejected.
     pub(super) fn fields(&self, text: &str, delimiter: u8, width: usize) -> Result<PackedStrings, Fault> {
-        let (mut all, mut places, mut rest) = (String::with_capacity(text.len()), Vec::with_capacity(width), Some(text));
+        let (mut all, mut ranges, mut rest) = (String::with_capacity(text.len()), Vec::with_capacity(width), Some(text));
         while let Some(text) = rest {
             let start = all.len();
             let end = self.field(text, char::from(delimiter), &mut all)?;
             if self.is_null(&text[..end]) {
                 all.truncate(start);
-                places.push(None);
+                ranges.push(None);
             } else {
-                places.push(Some(unwrap_excel(&all, self.unpadded(&all, start))));
+                ranges.push(Some(unwrap_excel(&all, self.unpadded(&all, start))));
             }
             rest = text.get(end + 1..);
         }
         if all.contains('\0') {
             return Err(charset::nul_error());
         }
-        if places.len() != width {
-            return Err(super::split::field_count_error(places.len(), width));
+        if ranges.len() != width {
+            return Err(super::split::field_count_error(ranges.len(), width));
         }
-        Ok(PackedStrings::from_ranges(all, places))
+        Ok(PackedStrings::from_ranges(all, ranges))
     }
 
     /// Appends the unescaped value of the first field to `out`, and returns the offset at which the field ends.
@@ -68,11 +68,11 @@ impl Dialect {
             match c {
                 '\\' if self.backslash => {
                     let Some((_, next)) = chars.next() else {
-                        let fault = Fault::new(QUOTE, "the file ends behind a backslash").expected("the rest of the field");
-                        return Err(fault.hint("the file may be cut off; ask the sender for it again"));
+                        let fault = Fault::new(QUOTE, "the file ends after a backslash").expected("the rest of the field");
+                        return Err(fault.hint("the file may be truncated, ask the sender to resend it"));
                     };
                     match unescaped(next) {
-                        Some(meant) => out.push(meant),
+                        Some(decoded) => out.push(decoded),
                         None => out.extend([c, next]),
                     }
                 }
@@ -88,9 +88,9 @@ impl Dialect {
     }
 
     /// Returns whether the raw text of a field is the null marker.
-    fn is_null(&self, written: &str) -> bool {
-        let written = if self.report { written.trim_ascii() } else { written };
-        (self.backslash && written == NULL) || written == self.null.as_deref().unwrap_or(NULL)
+    fn is_null(&self, raw: &str) -> bool {
+        let raw = if self.report { raw.trim_ascii() } else { raw };
+        (self.backslash && raw == NULL) || raw == self.null.as_deref().unwrap_or(NULL)
     }
 
     /// Returns the byte range of the last value, which begins at `start`. Padding is excluded in report mode.
@@ -110,11 +110,11 @@ impl Dialect {
         let hint = if fault.code == NUL && self.null.is_none() && fields().any(|field| field == "\0") {
             r#"if `bcp` wrote the file, set `null = "\u0000"`"#
         } else if is_split && !self.report && report::is_decoration(text, delimiter) {
-            "if the client of a database printed this line, set `report = true`"
+            "if a database client printed this line, set `report = true`"
         } else if is_split && !self.backslash && text.contains('\\') {
             "if a database wrote the file with backslash escapes, set `backslash = true`"
         } else if fault.code == QUOTE && self.quotes && fault.hint.is_none() {
-            "if quotes enclose no field of this file, set `quotes = false`"
+            "if this file does not quote its fields, set `quotes = false`"
         } else {
             return fault;
         };
@@ -145,9 +145,9 @@ pub(super) fn join_escaped_lines(
     limit: usize,
 ) -> io::Result<Option<Line>> {
     let Some(mut line) = first else { return Ok(None) };
-    let mut goes_on = ends_escaped(&line, charset);
-    while goes_on && let Some(next) = lines.read()? {
-        goes_on = ends_escaped(&next, charset);
+    let mut continues = ends_escaped(&line, charset);
+    while continues && let Some(next) = lines.read()? {
+        continues = ends_escaped(&next, charset);
         line.too_long |= next.too_long || line.bytes.len() + line.ending + next.bytes.len() > limit;
         if !line.too_long {
             line.bytes.extend_from_slice(if line.ending == 2 { b"\r\n" } else { b"\n" });

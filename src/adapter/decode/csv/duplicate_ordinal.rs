@@ -30,25 +30,25 @@ impl DuplicateCounter {
     /// Returns the metadata for the next row. `twin` is the number of earlier distinct rows with the same values, and is
     /// omitted if 0.
     pub fn facts(&mut self, data: &RowData) -> RowMetadata {
-        let place = if self.columns.is_empty() { 0 } else { self.ordinal_of(data) };
-        if place == 0 { empty_metadata() } else { json!({ "twin": place }).into() }
+        let ordinal = if self.columns.is_empty() { 0 } else { self.ordinal_of(data) };
+        if ordinal == 0 { empty_metadata() } else { json!({ "twin": ordinal }).into() }
     }
 
     fn ordinal_of(&mut self, data: &RowData) -> u32 {
-        let whole = data.cells().map(|cells| hash_values(cells.texts().iter())).unwrap_or_default();
-        if let Some(place) = self.places.get(&whole) {
-            return *place;
+        let row_hash = data.cells().map(|cells| hash_values(cells.texts().iter())).unwrap_or_default();
+        if let Some(ordinal) = self.places.get(&row_hash) {
+            return *ordinal;
         }
-        let shared = hash_values(self.columns.iter().map(|column| data.text(column)));
-        let place = self.counts.get(&shared).copied().unwrap_or_default();
+        let key_hash = hash_values(self.columns.iter().map(|column| data.text(column)));
+        let ordinal = self.counts.get(&key_hash).copied().unwrap_or_default();
         let has_room = self.places.len() < MAX_TRACKED_ROWS;
         if has_room {
-            self.places.insert(whole, place);
+            self.places.insert(row_hash, ordinal);
         }
-        if has_room || place > 0 {
-            self.counts.insert(shared, place.saturating_add(1));
+        if has_room || ordinal > 0 {
+            self.counts.insert(key_hash, ordinal.saturating_add(1));
         }
-        place
+        ordinal
     }
 }
 

@@ -25,10 +25,10 @@ impl Csv {
             records.width = self.columns.len();
             return Ok(self.columns.clone());
         }
-        let (mut nearest, mut above, mut watch) = (None, Vec::new(), CharsetDetector::default());
+        let (mut nearest, mut above, mut detector) = (None, Vec::new(), CharsetDetector::default());
         for _ in 0..=MAX_TITLE_LINES {
             let Some(record) = records.next().map_err(|error| vec![read_failed_error(&error)])? else { break };
-            watch.observe_row(records.charset, record.number, &record.bytes);
+            detector.observe_row(records.charset, record.number, &record.bytes);
             let text = records.charset.decode(&record.bytes).map_err(|fault| vec![fault.at_row(record.number)])?.into_owned();
             let names = record::fields(text.clone(), self.delimiter, 16);
             let names =
@@ -43,9 +43,9 @@ impl Csv {
                 (records.delimiter, records.width) = (delimiter, columns.len());
                 return Ok(columns);
             }
-            let known = self.columns.iter().filter(|needed| columns.contains(needed)).count();
-            if nearest.as_ref().is_none_or(|(most, _)| known > *most) {
-                nearest = Some((known, faults));
+            let matched = self.columns.iter().filter(|needed| columns.contains(needed)).count();
+            if nearest.as_ref().is_none_or(|(best, _)| matched > *best) {
+                nearest = Some((matched, faults));
             }
             if self.columns.is_empty() {
                 break;
@@ -53,7 +53,8 @@ impl Csv {
             above = names;
         }
         // UTF-8 often decodes as valid GB18030, and then no Chinese column name matches.
-        if let Some(fault) = watch.mismatch_error(records.charset).filter(|_| self.columns.iter().any(|name| !name.is_ascii())) {
+        if let Some(fault) = detector.mismatch_error(records.charset).filter(|_| self.columns.iter().any(|name| !name.is_ascii()))
+        {
             return Err(vec![fault]);
         }
         let empty = || vec![Fault::new(EMPTY, "the file is empty").expected("a header line")];
@@ -87,8 +88,8 @@ impl Csv {
         // If the header is missing, this line holds personal data. Never quote a line that has none of the expected columns.
         let is_header = self.columns.iter().any(|needed| columns.contains(needed));
         if is_header && columns.iter().any(|name| name.replace("\r\n", "").contains('\r')) {
-            let fault = Fault::new(COLUMNS, "the header ends with CR, and the lines behind it with LF").at_row(row);
-            return vec![fault.hint("save the file anew, with one kind of line end")];
+            let fault = Fault::new(COLUMNS, "the header ends with CR, but the following lines end with LF").at_row(row);
+            return vec![fault.hint("save the file again with consistent line endings")];
         }
         let known: Vec<&str> = columns.iter().map(String::as_str).filter(|name| is_header && is_name(name)).collect();
         let mut faults = Vec::new();

@@ -116,14 +116,12 @@ impl Csv {
             b','
         });
         if !matches!(given.trailer.as_deref(), None | Some("count-md5" | "count" | "none")) {
-            faults.push(
-                options::invalid_option("trailer", "unknown kind of control line").expected("`count-md5`, `count` or `none`"),
-            );
+            faults.push(options::invalid_option("trailer", "unknown trailer type").expected("`count-md5`, `count` or `none`"));
         }
         let header = given.header.unwrap_or(true);
         let columns = given.columns.unwrap_or_default();
         if !header && columns.is_empty() {
-            faults.push(options::invalid_option("columns", "a file without a header line needs the names of its columns"));
+            faults.push(options::invalid_option("columns", "required for a file without a header line"));
         }
         let twins = given.twins.unwrap_or_default();
         if !twins.iter().all(|name| columns.contains(name)) {
@@ -133,13 +131,17 @@ impl Csv {
         let limit = given.row_limit.unwrap_or(64 * 1024);
         let (backslash, quotes) = (given.backslash.unwrap_or(false), given.quotes.unwrap_or(true));
         if backslash && delimiter == b'\\' {
-            faults.push(options::invalid_option("backslash", "a backslash cannot both escape and be the `delimiter`"));
+            faults.push(options::invalid_option(
+                "backslash",
+                "a backslash cannot be both the escape character and the `delimiter`",
+            ));
         }
         let dialect = Dialect { backslash, quotes, null: given.null, report: given.report.unwrap_or(false) };
         let counted = given.trailer.as_deref() == Some("count");
         if counted && !dialect.report {
             faults.push(
-                options::invalid_option("trailer", "`count` is what the client of a database prints").expected("`report = true`"),
+                options::invalid_option("trailer", "`count` only applies to the output of a database client")
+                    .expected("`report = true`"),
             );
         }
         let dialect = (dialect != Dialect::PLAIN).then_some(dialect);
@@ -182,18 +184,19 @@ impl Format for Csv {
         let mut records = self.records(&mut *input)?;
         let header = self.read_header(&mut records)?;
         self.required.check(COLUMNS, header.iter().map(String::as_str))?;
-        let (charset, joined) = (records.charset, self.header_detector(&header, &records));
-        let (mut count, mut headers, mut watch, mut tally) = (0, 0, CharsetDetector::default(), RowCountCheck::default());
+        let (charset, header_detector) = (records.charset, self.header_detector(&header, &records));
+        let (mut count, mut headers, mut charset_detector, mut row_count) =
+            (0, 0, CharsetDetector::default(), RowCountCheck::default());
         while let Some(record) = records.next().map_err(read_error)? {
             count += 1;
-            match joined.classify(&record) {
+            match header_detector.classify(&record) {
                 RecordKind::Row => {
-                    watch.observe_row(charset, record.number, &record.bytes);
-                    tally.row();
+                    charset_detector.observe_row(charset, record.number, &record.bytes);
+                    row_count.row();
                 }
                 RecordKind::Header => {
                     headers += 1;
-                    tally.observe_decoration(&record, charset);
+                    row_count.observe_decoration(&record, charset);
                 }
                 RecordKind::Other => return Err(vec![repeated_header::conflicting_header_error(record.number)]),
             }
@@ -204,7 +207,7 @@ impl Format for Csv {
         if self.trailer {
             self.check_trailer(trailer.as_ref(), count, input)?;
         }
-        let fault = watch.mismatch_error(charset).or_else(|| tally.truncation_error().filter(|_| self.counted));
+        let fault = charset_detector.mismatch_error(charset).or_else(|| row_count.truncation_error().filter(|_| self.counted));
         fault.map_or(Ok(count - headers), |fault| Err(vec![fault]))
     }
 
@@ -212,13 +215,13 @@ impl Format for Csv {
         let mut beginning = self.records(&mut *input)?;
         self.read_header(&mut beginning)?;
         let delimiter = beginning.delimiter;
-        let habit = RowProfile::from_sample(&mut beginning, delimiter).map_err(|error| vec![read_failed_error(&error)])?;
+        let profile = RowProfile::from_sample(&mut beginning, delimiter).map_err(|error| vec![read_failed_error(&error)])?;
         drop(beginning);
         let mut records = self.records(input)?;
         let header = self.read_header(&mut records)?;
-        let joined = self.header_detector(&header, &records);
-        let (splitter, twins) = (Splitter::new(records, habit), DuplicateCounter::new(self.twins.clone()));
-        Ok(Box::new(Rows::new(splitter, header.into_iter().collect(), joined, twins)))
+        let header_detector = self.header_detector(&header, &records);
+        let (splitter, duplicates) = (Splitter::new(records, profile), DuplicateCounter::new(self.twins.clone()));
+        Ok(Box::new(Rows::new(splitter, header.into_iter().collect(), header_detector, duplicates)))
     }
 
     fn may_be_cut(&self) -> bool {

@@ -98,19 +98,19 @@ impl<'a> Records<'a> {
     /// returns the first line alone with `open_quote` set.
     fn join_quoted_lines(&mut self, first: Line) -> io::Result<Record> {
         let mut bytes = first.bytes.clone();
-        let (mut taken, mut like_rows) = (Vec::new(), 0);
-        while like_rows < MAX_LINES_PER_RECORD {
+        let (mut taken, mut row_like_lines) = (Vec::new(), 0);
+        while row_like_lines < MAX_LINES_PER_RECORD {
             let Some(line) = self.raw_line()? else { break };
             // A line without a delimiter cannot be a row of a wider table, so only the byte limit applies to such lines.
-            like_rows += usize::from(self.width <= 2 || line.bytes.contains(&self.delimiter));
+            row_like_lines += usize::from(self.width <= 2 || line.bytes.contains(&self.delimiter));
             bytes.extend_from_slice(if line.ending_before == 2 { b"\r\n" } else { b"\n" });
             bytes.extend_from_slice(&line.bytes);
             let too_long = line.too_long || bytes.len() > self.limit;
             // This line continues a quoted field. Prefixing a quote avoids scanning the earlier lines again.
             let open = self.ends_open(&[&b"\""[..], &line.bytes[..]].concat());
-            let is_other = self.is_record_with_quote(&line.bytes);
+            let is_separate_record = self.is_record_with_quote(&line.bytes);
             taken.push(line);
-            if too_long || is_other {
+            if too_long || is_separate_record {
                 break;
             }
             if !open {
@@ -128,8 +128,8 @@ impl<'a> Records<'a> {
 
     /// Returns whether a line is a complete record on its own whose first quote is inside a value and does not close a field.
     fn is_record_with_quote(&self, line: &[u8]) -> bool {
-        let behind = memchr::memchr(b'"', line).and_then(|at| line.get(at + 1));
-        behind.is_some_and(|byte| ![b'"', b' ', self.delimiter].contains(byte)) && self.width_of(line) == self.width
+        let next_byte = memchr::memchr(b'"', line).and_then(|at| line.get(at + 1));
+        next_byte.is_some_and(|byte| ![b'"', b' ', self.delimiter].contains(byte)) && self.width_of(line) == self.width
     }
 
     #[inline]
@@ -179,12 +179,12 @@ impl<'a> Records<'a> {
             // A second byte may look like this delimiter or like a backslash, so a full scan is needed.
             return self.dialect.as_ref().is_none_or(|dialect| dialect.quotes) && quotes.any(starts) && self.scan(bytes).1;
         }
-        let mut behind_close = 0;
+        let mut after_close = 0;
         while let Some(at) = quotes.next() {
             // A quote right after a closing quote is an escaped quote, so the quoted field continues.
-            if starts(at) || at == behind_close {
+            if starts(at) || at == after_close {
                 let Some(close) = quotes.next() else { return true };
-                behind_close = close + 1;
+                after_close = close + 1;
             }
         }
         false
@@ -231,22 +231,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_quotes_alone_tell_whether_a_line_ends_open() {
+    fn ends_open_agrees_with_a_field_by_field_scan() {
         let records = Records::new(io::Cursor::new(""), 100, b',', Charset::Utf8, false);
         for length in 0..=7 {
             for number in 0..3_usize.pow(length) {
-                let line: Vec<u8> = (0..length).map(|place| b"\",a"[number / 3_usize.pow(place) % 3]).collect();
+                let line: Vec<u8> = (0..length).map(|index| b"\",a"[number / 3_usize.pow(index) % 3]).collect();
                 assert_eq!(records.ends_open(&line), is_open(&line), "{}", line.escape_ascii());
             }
         }
     }
 
-    /// Field by field.
+    /// A reference implementation that scans field by field.
     fn is_open(line: &[u8]) -> bool {
-        let behind = |bytes: &[u8], wanted: u8| bytes.iter().position(|byte| *byte == wanted).map(|at| at + 1);
-        let next_field = |bytes: &[u8]| behind(bytes, b',').is_some_and(|at| is_open(&bytes[at..]));
+        let offset_after = |bytes: &[u8], wanted: u8| bytes.iter().position(|byte| *byte == wanted).map(|at| at + 1);
+        let next_field = |bytes: &[u8]| offset_after(bytes, b',').is_some_and(|at| is_open(&bytes[at..]));
         let Some(quoted) = line.strip_prefix(b"\"") else { return next_field(line) };
-        let Some(rest) = behind(quoted, b'"').map(|at| &quoted[at..]) else { return true };
+        let Some(rest) = offset_after(quoted, b'"').map(|at| &quoted[at..]) else { return true };
         if rest.starts_with(b"\"") { is_open(rest) } else { next_field(rest) }
     }
 }

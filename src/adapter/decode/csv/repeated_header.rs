@@ -47,17 +47,17 @@ impl RepeatedHeaderDetector {
             _ => GB18030.encode(name).0.into_owned(),
         };
         let first = nfkc(names().next().unwrap_or_default());
-        let signs = pieces(&first).map(|piece| [bytes(piece), bytes(&to_full_width(piece))]).collect();
+        let fragments = pieces(&first).map(|piece| [bytes(piece), bytes(&to_full_width(piece))]).collect();
         let report = records.dialect.as_ref().is_some_and(|dialect| dialect.report);
         let header = header.iter().map(|name| normalize_name(name)).collect();
-        Self { header, wanted, signs, charset: records.charset, delimiter: records.delimiter, report }
+        Self { header, wanted, signs: fragments, charset: records.charset, delimiter: records.delimiter, report }
     }
 
     pub fn classify(&self, record: &Record) -> RecordKind {
         if self.report && self.is_frame(record) {
             return RecordKind::Header;
         }
-        let has = |widths: &[Vec<u8>; 2]| widths.iter().any(|sign| contains_fragment(&record.bytes, sign));
+        let has = |widths: &[Vec<u8>; 2]| widths.iter().any(|fragment| contains_fragment(&record.bytes, fragment));
         if record.too_long || self.wanted.is_empty() || !self.signs.iter().all(has) {
             return RecordKind::Row;
         }
@@ -79,7 +79,7 @@ impl RepeatedHeaderDetector {
         let has_moved = |(at, name): &(usize, String)| {
             let mut header = self.header.iter().enumerate();
             self.header.get(*at) != Some(name)
-                && header.any(|(place, known)| !known.is_empty() && (place == *at) != (known == name))
+                && header.any(|(index, known)| !known.is_empty() && (index == *at) != (known == name))
         };
         if names.iter().any(has_moved) { RecordKind::Other } else { RecordKind::Header }
     }
@@ -99,14 +99,15 @@ fn to_full_width(piece: &str) -> String {
     piece.chars().filter(char::is_ascii).filter_map(|c| char::from_u32(u32::from(c) + 0xfee0)).collect()
 }
 
-fn contains_fragment(bytes: &[u8], sign: &[u8]) -> bool {
-    let Some(first) = sign.first() else { return false };
-    let is_at = |at: usize| bytes.get(at..at + sign.len()).is_some_and(|part| part.eq_ignore_ascii_case(sign));
+fn contains_fragment(bytes: &[u8], fragment: &[u8]) -> bool {
+    let Some(first) = fragment.first() else { return false };
+    let is_at = |at: usize| bytes.get(at..at + fragment.len()).is_some_and(|part| part.eq_ignore_ascii_case(fragment));
     memchr::memchr2_iter(first.to_ascii_lowercase(), first.to_ascii_uppercase(), bytes).any(is_at)
 }
 
-/// Builds the error that rejects a file with a [`RecordKind::Other`] at this row.
+/// Builds the error that rejects a file with a [`RecordKind::ConflictingHeader`] at this row.
 pub fn conflicting_header_error(row: u64) -> Fault {
-    let fault = Fault::new(COLUMNS, "a second header has other columns than the first, or another order").at_row(row);
-    fault.expected("one header").hint("files were joined into one; send each by itself")
+    let fault =
+        Fault::new(COLUMNS, "a second header has different columns or a different column order than the first").at_row(row);
+    fault.expected("one header").hint("the file looks like several files concatenated, send each one separately")
 }

@@ -50,7 +50,7 @@ fn count(line: &str) -> Option<u64> {
         return None;
     }
     let line = line.replace(' ', "");
-    COUNTS.iter().find_map(|&(before, behind)| line.strip_prefix(before)?.strip_suffix(behind)?.parse().ok())
+    COUNTS.iter().find_map(|&(prefix, suffix)| line.strip_prefix(prefix)?.strip_suffix(suffix)?.parse().ok())
 }
 
 /// Compares the number of rows read with the row counts that the database client printed. Surplus rows do not fail the file,
@@ -71,8 +71,8 @@ impl RowCountCheck {
 
     /// Processes a non-data line. If it is a row count, compares it with the rows read.
     pub(super) fn observe_decoration(&mut self, record: &Record, charset: Charset) {
-        let Some(said) = charset.decode(&record.bytes).ok().and_then(|line| count(&line)) else { return };
-        if self.rows < said {
+        let Some(declared) = charset.decode(&record.bytes).ok().and_then(|line| count(&line)) else { return };
+        if self.rows < declared {
             self.short.get_or_insert(record.number);
         }
         (self.rows, self.has_count) = (0, true);
@@ -81,11 +81,11 @@ impl RowCountCheck {
     /// Returns an error if rows are missing or the file does not end with a row count.
     pub(super) fn truncation_error(&self) -> Option<Fault> {
         let fault = match self.short {
-            Some(row) => Fault::new(TRAILER, "the file holds fewer rows than its count says").at_row(row),
+            Some(row) => Fault::new(TRAILER, "the file has fewer rows than its row count line declares").at_row(row),
             None if self.has_count && self.rows == 0 => return None,
-            None => Fault::new(TRAILER, "the count of the rows at the end is missing"),
+            None => Fault::new(TRAILER, "the row count line at the end of the file is missing"),
         };
-        let fault = fault.expected("all rows, and below them a line such as `(3 rows affected)`");
-        Some(fault.hint("the file may be cut off; ask the sender for it again"))
+        let fault = fault.expected("all rows, followed by a line such as `(3 rows affected)`");
+        Some(fault.hint("the file may be truncated, ask the sender to resend it"))
     }
 }

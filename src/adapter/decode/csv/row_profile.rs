@@ -33,9 +33,9 @@ impl RowProfile {
     /// # Errors
     /// The file cannot be read.
     pub fn from_sample(records: &mut Records, delimiter: u8) -> io::Result<Self> {
-        let mut habit = Self { commas: delimiter == b',', ..Self::default() };
+        let mut profile = Self { commas: delimiter == b',', ..Self::default() };
         let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
-        let mut sorts: BTreeMap<usize, Vec<u8>> = BTreeMap::new();
+        let mut classes: BTreeMap<usize, Vec<u8>> = BTreeMap::new();
         // If a complete row has a pair that looks like a split amount, the pair is really two columns.
         let (mut columns, mut longer) = (Vec::new(), Vec::new());
         for _ in 0..SAMPLE_ROWS {
@@ -49,16 +49,16 @@ impl RowProfile {
                 Ordering::Less => {}
             }
             if fields.len() >= records.width {
-                habit.observe_row(&fields);
-                let known = sorts.entry(fields.len()).or_insert_with(|| vec![0; records.width]);
+                profile.observe_row(&fields);
+                let known = classes.entry(fields.len()).or_insert_with(|| vec![0; records.width]);
                 known.iter_mut().zip(fields.iter()).for_each(|(known, text)| *known |= value_class(text));
             }
         }
-        let has_spare = longer.iter().any(|places| places.iter().all(|place| columns.contains(place)));
-        habit.splits = !has_spare && counts.contains_key(&records.width);
-        habit.usual = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
-        habit.sorts = sorts.remove(&habit.usual).unwrap_or_default();
-        Ok(habit)
+        let has_spare = longer.iter().any(|indexes| indexes.iter().all(|index| columns.contains(index)));
+        profile.splits = !has_spare && counts.contains_key(&records.width);
+        profile.usual = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
+        profile.sorts = classes.remove(&profile.usual).unwrap_or_default();
+        Ok(profile)
     }
 
     /// Records the character classes of the first field of a complete row.
@@ -84,12 +84,12 @@ impl RowProfile {
             count if count < width => 1,
             _ => return false,
         };
-        let known = |at: Option<usize>| at.and_then(|at| self.sorts.get(at)).copied().unwrap_or_default();
-        let filled = fields.iter().map(value_class).enumerate().filter(|(_, sort)| *sort != 0);
+        let seen_classes = |at: Option<usize>| at.and_then(|at| self.sorts.get(at)).copied().unwrap_or_default();
+        let filled = fields.iter().map(value_class).enumerate().filter(|(_, class)| *class != 0);
         let rest: Vec<(usize, u8)> =
-            filled.skip_while(|(at, sort)| known(Some(*at)) == 0 || known(Some(*at)) & sort != 0).collect();
-        rest.iter().filter(|(at, sort)| known(Some(*at)) & sort == 0).count() > 1
-            && rest.iter().all(|(at, sort)| known(at.checked_add_signed(step)) & sort != 0)
+            filled.skip_while(|(at, class)| seen_classes(Some(*at)) == 0 || seen_classes(Some(*at)) & class != 0).collect();
+        rest.iter().filter(|(at, class)| seen_classes(Some(*at)) & class == 0).count() > 1
+            && rest.iter().all(|(at, class)| seen_classes(at.checked_add_signed(step)) & class != 0)
     }
 
     /// Returns whether the surplus trailing fields are empty and were not caused by a thousands separator in an amount.
@@ -126,7 +126,8 @@ fn value_class(text: Option<&str>) -> u8 {
 
 /// Returns the indexes of fields like `200.00` that follow a field like `1`. The pair may be the amount 1,200.00.
 fn split_amount_indexes(fields: &PackedStrings) -> Vec<usize> {
-    let digits = |text: &str, least: usize| (least..=3).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+    let digits =
+        |text: &str, min_len: usize| (min_len..=3).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     let texts: Vec<&str> = fields.iter().map(Option::unwrap_or_default).collect();
     let head = |text: &str| digits(text.trim_start_matches('-'), 1);
     let tail = |text: &str| digits(text.split_once('.').map_or(text, |(whole, _)| whole), 3);

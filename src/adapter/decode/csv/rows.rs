@@ -24,10 +24,10 @@ impl<'a> Rows<'a> {
     pub(super) fn new(
         splitter: Splitter<'a>,
         columns: ColumnNames,
-        joined: RepeatedHeaderDetector,
-        twins: DuplicateCounter,
+        header_detector: RepeatedHeaderDetector,
+        duplicates: DuplicateCounter,
     ) -> Self {
-        Self { splitter, columns, joined, twins, passed_over: 0, ended: false }
+        Self { splitter, columns, joined: header_detector, twins: duplicates, passed_over: 0, ended: false }
     }
 
     /// Returns the next record, skipping repeated headers.

@@ -21,8 +21,8 @@ pub struct Splitter<'a> {
 
 impl<'a> Splitter<'a> {
     /// Creates a splitter. The `width` of `records` must already be set.
-    pub fn new(records: Records<'a>, habit: RowProfile) -> Self {
-        Self { records, ahead: None, habit }
+    pub fn new(records: Records<'a>, profile: RowProfile) -> Self {
+        Self { records, ahead: None, habit: profile }
     }
 
     /// Returns the next record, starting with any record that was read ahead.
@@ -43,7 +43,7 @@ impl<'a> Splitter<'a> {
         }
         if record.open_quote {
             return Err(
-                Fault::new(QUOTE, "a quoted field does not end").expected("a closing `\"`, or `\"\"` for a quote in the text")
+                Fault::new(QUOTE, "a quoted field is not closed").expected("a closing `\"`, or `\"\"` for a quote in the text")
             );
         }
         if let Some(dialect) = &self.records.dialect {

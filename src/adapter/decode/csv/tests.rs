@@ -40,7 +40,7 @@ fn gb18030_with_quotes_newlines_and_excel_wrapping() {
 }
 
 #[test]
-fn a_second_byte_that_looks_like_the_delimiter_does_not_split() {
+fn second_byte_equal_to_the_delimiter_does_not_split_a_field() {
     // U+4E85 is 0x817C in GBK: its second byte is `|`.
     let bytes = gb("A|B\n亅|\"亅\"\n");
     assert!(bytes.windows(2).any(|pair| pair == b"\x81|"));
@@ -48,7 +48,7 @@ fn a_second_byte_that_looks_like_the_delimiter_does_not_split() {
 }
 
 #[test]
-fn a_bad_row_stops_only_itself() {
+fn bad_row_does_not_affect_other_rows() {
     let mut bytes = b"A,B\n1,2,3\n\"open,2\n3,\xff\n4,\0\n5,".to_vec();
     bytes.extend(vec![b'x'; 1 << 20]);
     bytes.extend_from_slice(b"\n\n6,7\n");
@@ -63,30 +63,29 @@ fn a_stray_quote_does_not_swallow_the_rows_up_to_the_next_quote() {
     let rows = read("", b"A,B\n\"1,2\n3,4\n5,\"6\"\n7,8\n");
     assert_eq!(rows[0], Err((2, QUOTE)));
     assert_eq!(rows.iter().filter(|row| row.is_ok()).count(), 3);
-    // Both in one column: joined, the lines have as many fields as one.
+    // Both quotes are in the same column, so the joined lines would have the field count of one row.
     let rows = read("", b"A,B\n\"1,2\n3,4\n5\"x,6\n");
     assert_eq!(rows, [Err((2, QUOTE)), Ok(json!({"A": "3", "B": "4"})), Ok(json!({"A": "5\"x", "B": "6"}))]);
 }
 
-/// It was refused, and its last line became a row whose first value was the end of the text.
 #[test]
-fn a_quoted_text_may_have_many_lines_that_are_no_rows() {
+fn quoted_field_may_span_many_lines_without_delimiters() {
     let text = format!("{}end", "visit\n".repeat(200));
     assert_eq!(read("", format!("A,B,C\n\"{text}\",2,3\n").as_bytes()), [Ok(json!({"A": text, "B": "2", "C": "3"}))]);
-    // So many rows are not swallowed by two stray quotes.
+    // Two stray quotes do not swallow this many rows.
     let rows = read("", format!("A,B,C\n\"1,2,3\n{}7\",8,9\n", "4,5,6\n".repeat(64)).as_bytes());
     assert_eq!((rows.len(), &rows[0]), (66, &Err((2, QUOTE))));
 }
 
 #[test]
-fn rows_keep_their_order_behind_a_stray_quote_and_what_looks_like_a_control_line() {
+fn rows_keep_their_order_after_a_stray_quote_and_a_false_trailer() {
     let row = |a: &str, b: &str| Ok(json!({"A": a, "B": b}));
     let rows = read("trailer = 'count-md5'", b"A,B\n\"x,1\nEOF,2\nc,3\nd,4\n");
     assert_eq!(rows, [Err((2, QUOTE)), row("EOF", "2"), row("c", "3"), row("d", "4")]);
 }
 
 #[test]
-fn the_control_line_is_compared_with_the_file() {
+fn trailer_count_and_md5_are_verified() {
     let trailer = "trailer = 'count-md5'\ncolumns = ['XM']";
     let body = gb("XM,B\r\n张三,\"a\r\nb\"\r\nEOF,1\r\n");
     let good = with_trailer(&body, 2);
@@ -101,7 +100,7 @@ fn the_control_line_is_compared_with_the_file() {
 }
 
 #[test]
-fn the_header_is_checked_for_all_columns_at_once() {
+fn all_header_errors_are_reported_together() {
     let faults = csv("columns = ['XM', 'SFZH', 'CSRQ']").verify(&mut Cursor::new(b"XM,SFZ,XM\n")).unwrap_err();
     assert_eq!(faults.len(), 3);
     assert_eq!(faults[0].hint.as_deref(), Some("did you mean `SFZ`?"));
@@ -109,9 +108,9 @@ fn the_header_is_checked_for_all_columns_at_once() {
     assert_eq!(read("columns = ['A', 'B']\nheader = false", b"1,2"), [Ok(json!({"A": "1", "B": "2"}))]);
 }
 
-/// The hint was "did you mean `填报人：王芳`?".
+/// The hint must not be "did you mean `填报人：王芳`?".
 #[test]
-fn what_was_filled_in_is_no_misspelt_column() {
+fn filled_in_cell_is_not_suggested_as_a_column_name() {
     let format = csv("columns = ['户主', '填报人']\nencoding = 'UTF-8'");
     for line in ["户主王芳,1\n", "户主,填报人：王芳\n"] {
         let faults = format!("{:?}", format.verify(&mut Cursor::new(line.as_bytes())).unwrap_err());
@@ -119,9 +118,9 @@ fn what_was_filled_in_is_no_misspelt_column() {
     }
 }
 
-/// Titles above the header, empty columns behind it and empty rows below, as a spreadsheet saves a list.
+/// A spreadsheet saves titles above the header, empty trailing columns and empty rows.
 #[test]
-fn what_a_spreadsheet_saves_around_a_list_is_passed_over() {
+fn spreadsheet_titles_and_empty_rows_are_skipped() {
     let text = "2017年名册,,,,\n填报单位：某局,,,2017-07-03,\n编号,姓名,金额,,\n1,张三,\"1,200.00\",,\n,,,,\n2,李四,3,,\n";
     let expected = [
         json!({"编号": "1", "姓名": "张三", "金额": "1,200.00", "": ""}),
@@ -130,7 +129,7 @@ fn what_a_spreadsheet_saves_around_a_list_is_passed_over() {
     let options = "encoding = 'UTF-8'\ncolumns = ['编号', '金额']";
     assert_eq!(read(options, text.as_bytes()), expected.clone().map(Ok));
     assert_eq!(verify(options, text.as_bytes()), Ok(2));
-    // "Unicode text" of Excel, whatever is declared; and UTF-8 with a mark.
+    // Excel's "Unicode text" and UTF-8 with a BOM are read regardless of the declared charset.
     let wide: Vec<u8> = std::iter::once(0xfeff).chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
     for bytes in [wide, [bom::UTF8, text.as_bytes()].concat()] {
         assert_eq!(read("columns = ['编号', '金额']", &bytes), expected.clone().map(Ok));
@@ -140,7 +139,7 @@ fn what_a_spreadsheet_saves_around_a_list_is_passed_over() {
 }
 
 #[test]
-fn a_file_in_the_wrong_charset_is_refused_with_the_row() {
+fn wrong_charset_is_rejected_with_the_row_number() {
     let text = "XM,B\n1,2\n张三丰,吉林\n李四,长春\n";
     let faults = csv("").verify(&mut Cursor::new(text.as_bytes())).unwrap_err();
     assert_eq!((faults[0].code, faults[0].place.row), (ENCODING, Some(3)));
@@ -151,14 +150,14 @@ fn a_file_in_the_wrong_charset_is_refused_with_the_row() {
 }
 
 #[test]
-fn wrong_options_are_listed_together() {
+fn invalid_options_are_reported_together() {
     let faults = Csv::new(&"encoding = 'big5'\ndelimiter = ''\ntrailer = 'x'\nheader = false".parse().unwrap()).err().unwrap();
     assert_eq!(faults.len(), 4);
 }
 
 proptest::proptest! {
     #[test]
-    fn what_the_csv_crate_writes_is_read_back(rows in proptest::collection::vec(proptest::array::uniform3("[a-z,\"\n\u{4e00}-\u{4e20} ]{0,8}"), 1..5)) {
+    fn csv_crate_output_round_trips(rows in proptest::collection::vec(proptest::array::uniform3("[a-z,\"\n\u{4e00}-\u{4e20} ]{0,8}"), 1..5)) {
         let mut writer = ::csv::Writer::from_writer(Vec::new());
         writer.write_record(["A", "B", "C"]).unwrap();
         for row in &rows { writer.write_record(row).unwrap(); }
@@ -169,30 +168,30 @@ proptest::proptest! {
     }
 }
 
-/// A file without its header: its first person stood in the fault, as a column named twice and in the list of known columns.
+/// If the header is missing, the first line holds personal data, which must not appear in errors.
 #[test]
-fn a_person_in_place_of_the_header_is_not_told() {
+fn header_errors_do_not_leak_personal_data() {
     let csv = Csv::new(&"encoding = 'UTF-8'\ncolumns = ['XM', 'SFZH']".parse().unwrap()).unwrap();
     let text = "王建国,王建国,220171197001010053,220171197001010053\n";
     let faults = csv.verify(&mut Cursor::new(text)).unwrap_err();
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [COLUMNS; 4]);
-    let told = serde_json::to_string(&faults).unwrap();
-    assert!(!told.contains("王建国") && !told.contains("220171"), "{told}");
-    // Columns of the adapter are told by name.
+    let serialized = serde_json::to_string(&faults).unwrap();
+    assert!(!serialized.contains("王建国") && !serialized.contains("220171"), "{serialized}");
+    // The adapter's own columns are reported by name.
     let faults = csv.verify(&mut Cursor::new("XM,SFZH,XM\n")).unwrap_err();
     assert!(faults[0].message.contains("`XM` twice"), "{}", faults[0]);
     assert_eq!(csv.verify(&mut Cursor::new("A,".repeat(10_000))).unwrap_err().len(), MAX_HEADER_ERRORS);
 }
 
-/// Excel leaves empty fields at the end of a row out, Outlook adds one: rows were refused for it.
+/// Excel omits empty trailing fields, and Outlook adds one.
 #[test]
-fn empty_fields_at_the_end_of_a_row_do_not_count() {
+fn missing_or_extra_empty_trailing_fields_are_accepted() {
     let row = |d: &str, e: &str| Ok(json!({"BH": "R1", "XM": "张三", "JE": "480.00", "DH": d, "BZ": e}));
     let head = "BH,XM,JE,DH,BZ\n";
     for (rows, expected) in [
         ("R1,张三,480.00\nR1,张三,480.00,139\n", vec![row("", ""), row("139", "")]),
         ("R1,张三,480.00,139,无,\nR1,张三,480.00,,,,\n", vec![row("139", "无"), row("", "")]),
-        // Every row has one more: two whole numbers beside one another are no amount then.
+        // If every row has one extra field, two adjacent integers are not a split amount.
         ("R1,张三,480.00,13,900,\nR1,张三,480.00,,无,\n", vec![row("13", "900"), row("", "无")]),
         (
             "R1,张三,480.00,2,660,\nR1,张三,480.00,3,900,\nR1,张三,480.00,1,300\n",
@@ -203,28 +202,36 @@ fn empty_fields_at_the_end_of_a_row_do_not_count() {
     }
 }
 
-/// What looks the same and is not: each would have moved the fields of a person by one, or made a person of a remark.
+/// Accepting these rows would shift a person's fields by one, or turn a remark into a person.
 #[test]
-fn a_row_that_lost_more_than_empty_fields_is_refused() {
+fn row_missing_more_than_empty_fields_is_rejected() {
     let whole = "R1,张三,480.00,139,无\nR2,李四,480.00,139,无\n";
     let read = |rows: &str| {
         let rows = read("encoding = 'UTF-8'", format!("BH,XM,JE,DH,BZ\n{whole}{rows}").as_bytes());
         rows[2..].iter().map(|row| row.as_ref().map(|_| ()).map_err(|(line, code)| (*line, *code))).collect::<Vec<_>>()
     };
-    let refused = |line: u64| Err((line, FIELD_COUNT));
-    assert_eq!(read("R3,王\n五,480.00,139,无\nR4,赵六\n"), [refused(4), refused(5), Ok(())]);
-    assert_eq!(read("R3,王五,1,200.00,139,\n"), [refused(4)]);
-    assert_eq!(read(&"R3,王五,1,200.00,139,\n".repeat(3)), [refused(4), refused(5), refused(6)], "as most rows are");
+    let rejected = |line: u64| Err((line, FIELD_COUNT));
+    assert_eq!(read("R3,王\n五,480.00,139,无\nR4,赵六\n"), [rejected(4), rejected(5), Ok(())]);
+    assert_eq!(read("R3,王五,1,200.00,139,\n"), [rejected(4)]);
+    assert_eq!(
+        read(&"R3,王五,1,200.00,139,\n".repeat(3)),
+        [rejected(4), rejected(5), rejected(6)],
+        "rejected even if most rows are like this"
+    );
     let beside_a_count = format!("R3,2,960.00,139,\n{}", "R4,王五,1,440.00,无,\n".repeat(4));
-    assert_eq!(read(&beside_a_count)[..2], [Ok(()), refused(5)], "a pair in other columns excuses none");
-    assert_eq!(read("R3,王五,4"), [refused(4)], "cut off");
-    assert_eq!(read("制表人：李明\n"), [refused(4)]);
-    assert_eq!(read("R3,王五,480.00,139,无,有\n"), [refused(4)]);
+    assert_eq!(
+        read(&beside_a_count)[..2],
+        [Ok(()), rejected(5)],
+        "a numeric pair in other columns does not excuse a split amount"
+    );
+    assert_eq!(read("R3,王五,4"), [rejected(4)], "truncated");
+    assert_eq!(read("制表人：李明\n"), [rejected(4)]);
+    assert_eq!(read("R3,王五,480.00,139,无,有\n"), [rejected(4)]);
 }
 
-/// Where the last column is mostly empty, the second name was the amount and the amount a remark.
+/// If the last column is mostly empty, a second name could otherwise be read as the amount.
 #[test]
-fn fields_that_a_delimiter_has_moved_are_told_by_their_sorts() {
+fn shifted_fields_are_detected_by_value_class() {
     let whole = "BH,XM,JE,ZT,BZ\nR1,张三,480.00,在保,\nR2,李四,480.00,在保,\n";
     for (row, is_read) in [
         ("R3,王五,赵六,480.00,在保,", false),
@@ -240,24 +247,22 @@ fn fields_that_a_delimiter_has_moved_are_told_by_their_sorts() {
 }
 
 #[test]
-fn one_odd_field_has_not_moved_the_others() {
+fn one_unusual_field_does_not_count_as_a_shift() {
     let text = "BH,DZ,GX,BZ\nR1,东街3号,本人,无\nR2,西街4号,本人,无\nR3,幸福村,本人\n";
     assert!(read("encoding = 'UTF-8'", text.as_bytes()).iter().all(Result::is_ok));
 }
 
-/// The first row became names of columns.
+/// Otherwise the first row would become part of the header.
 #[test]
-fn a_header_that_ends_otherwise_than_its_rows_is_refused() {
+fn header_with_a_different_line_ending_is_rejected() {
     assert_eq!(verify("columns = ['A']", b"A,B\r1,2\n3,4\n5,6\n"), Err(vec![COLUMNS]));
 }
 
-/// The last field of each row ended with a CR.
 #[test]
-fn lines_may_end_as_python_on_windows_ends_them() {
+fn cr_cr_lf_line_endings_are_accepted() {
     assert_eq!(read("", b"A,B\r\r\n1,2\r\r\n3,\"4\"\r\r\n"), read("", b"A,B\n1,2\n3,4\n"));
 }
 
-/// An otherwise separated file was read as one with other columns, and its accounts were gone.
 #[test]
 fn another_delimiter_gives_the_same_rows() {
     let options = "encoding = 'UTF-8'\ncolumns = ['BH', 'XM']";
@@ -268,16 +273,15 @@ fn another_delimiter_gives_the_same_rows() {
     assert_eq!(read(options, "bh,ＸＭ,Je\n1,张三,2\n".as_bytes()), [Ok(json!({"BH": "1", "XM": "张三", "Je": "2"}))]);
 }
 
-/// Names of the upper line were lost where the lower one has none.
 #[test]
-fn a_header_of_two_lines_keeps_its_upper_names() {
+fn two_line_header_fills_empty_names_from_the_upper_line() {
     let text = "2017年名册,,,,2017-07-03\n编号,补助,,备注,\n,金额,标准,,\n1,480.00,A,无,\n";
     let expected = json!({"编号": "1", "金额": "480.00", "标准": "A", "备注": "无", "": ""});
     assert_eq!(read("encoding = 'UTF-8'\ncolumns = ['编号', '金额']", text.as_bytes()), [Ok(expected)]);
 }
 
 #[test]
-fn twins_are_counted_in_their_order_and_a_repeated_line_is_none() {
+fn twins_are_numbered_in_order_and_exact_repeats_share_a_number() {
     let bytes = gb("NO,XM,JE\n1,王伟,1\n2,王伟,1\n1,王 伟,2\n1,王伟,1\n1,王伟,2\n1,王伟,3\n");
     let mut rows = csv("columns = ['NO', 'XM']\ntwins = ['NO', 'XM']").rows(Box::new(Cursor::new(bytes))).unwrap();
     let twins: Vec<_> = std::iter::from_fn(|| rows.next()).map(|row| row.unwrap().meta["twin"].as_u64()).collect();
@@ -285,9 +289,9 @@ fn twins_are_counted_in_their_order_and_a_repeated_line_is_none() {
     assert!(Csv::new(&"columns = ['NO']\ntwins = ['XM']".parse().unwrap()).is_err());
 }
 
-/// What was deducted from the people of the second file was what they were paid, and its header was one of them.
+/// Otherwise the second file's deductions would be read as payments, and its header as a person.
 #[test]
-fn files_that_were_joined_have_one_order_of_columns() {
+fn concatenated_files_must_have_the_same_column_order() {
     let first = "编号,补贴,扣款\nR1,300,1\n";
     for options in ["", "columns = ['编号']"] {
         assert_eq!(verify(options, &gb(&format!("{first}编号,扣款,补贴\nR2,2,200\n"))), Err(vec![COLUMNS]), "{options}");
@@ -297,9 +301,8 @@ fn files_that_were_joined_have_one_order_of_columns() {
     }
 }
 
-/// The first header was found in its own spelling, and the second only in that of the adapter.
 #[test]
-fn so_have_those_that_spell_their_names_otherwise() {
+fn repeated_header_is_detected_in_any_spelling() {
     let (options, first) = ("columns = ['姓名', '补贴(元)', '扣款(元)']", "姓  名,补贴（元）,扣款（元）\n张三,300,1\n");
     assert_eq!(verify(options, &gb(&format!("{first}姓  名,扣款（元）,补贴（元）\n李四,2,200\n"))), Err(vec![COLUMNS]));
     assert_eq!(verify(options, &gb(&first.repeat(2))), Ok(2));
@@ -309,9 +312,9 @@ fn so_have_those_that_spell_their_names_otherwise() {
     }
 }
 
-/// It was refused for lacking each of the columns that stood in its first line.
+/// The error must name the charset, not report every column as missing.
 #[test]
-fn a_chinese_header_in_another_charset_is_refused_for_that() {
+fn chinese_header_in_the_wrong_charset_is_an_encoding_error() {
     let (options, text) = ("columns = ['编号', '姓名']", "编号,姓名\n1,张三\n");
     assert_eq!(verify(options, text.as_bytes()), Err(vec![ENCODING]));
     assert_eq!(verify(options, &gb(text)), Ok(1));

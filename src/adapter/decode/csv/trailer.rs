@@ -13,24 +13,29 @@ impl Csv {
     pub(super) fn check_trailer(&self, line: Option<&Record>, count: u64, input: &mut dyn Input) -> Result<(), Vec<Fault>> {
         let form = "`EOF,<number of data rows>,<MD5 of all bytes before this line>`";
         let Some(line) = line else {
-            let hint = "the file may be cut off; ask the sender for it again";
-            return Err(vec![Fault::new(TRAILER, "the control line at the end is missing").expected(form).hint(hint)]);
+            let hint = "the file may be truncated, ask the sender to resend it";
+            return Err(vec![
+                Fault::new(TRAILER, "the trailer line at the end of the file is missing").expected(form).hint(hint),
+            ]);
         };
         let text = String::from_utf8_lossy(&line.bytes);
         let parts: Vec<&str> = text.split([',', char::from(self.delimiter)]).map(str::trim).collect();
-        let place = |fault: Fault| fault.at_row(line.number);
-        let [_, said, digest] = parts[..] else {
-            return Err(vec![place(Fault::new(TRAILER, "the control line has the wrong form").expected(form))]);
+        let at_line = |fault: Fault| fault.at_row(line.number);
+        let [_, declared, digest] = parts[..] else {
+            return Err(vec![at_line(Fault::new(TRAILER, "the trailer line is malformed").expected(form))]);
         };
         let mut faults = Vec::new();
-        if said.parse() != Ok(count) {
-            let fault = Fault::new(TRAILER, format!("the file holds {count} data rows, its control line says otherwise"));
-            faults.push(place(fault.expected("the count of the control line")));
+        if declared.parse() != Ok(count) {
+            let fault =
+                Fault::new(TRAILER, format!("the file has {count} data rows, but its trailer line declares a different count"));
+            faults.push(at_line(fault.expected("the row count in the trailer line")));
         }
-        let real = md5_of(input, line.offset).map_err(|error| vec![read_failed_error(&error)])?;
-        if !digest.eq_ignore_ascii_case(&real) {
-            let fault = Fault::new(TRAILER, "the MD5 of the file is not that of its control line");
-            faults.push(place(fault.hint("the file was changed or cut after it was written; ask the sender for it again")));
+        let actual = md5_of(input, line.offset).map_err(|error| vec![read_failed_error(&error)])?;
+        if !digest.eq_ignore_ascii_case(&actual) {
+            let fault = Fault::new(TRAILER, "the MD5 of the file does not match its trailer line");
+            faults.push(at_line(
+                fault.hint("the file was modified or truncated after it was written, ask the sender to resend it"),
+            ));
         }
         if faults.is_empty() { Ok(()) } else { Err(faults) }
     }

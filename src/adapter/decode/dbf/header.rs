@@ -43,13 +43,13 @@ pub const NULLABLE: u8 = 0x02;
 
 impl Header {
     pub fn read(input: &mut dyn Input, charset: Charset) -> Result<Self, Fault> {
-        let broken = |what: &str| {
-            Fault::new(HEADER, format!("this is not a DBF: {what}")).hint("the file is damaged or has the wrong name")
+        let broken = |reason: &str| {
+            Fault::new(HEADER, format!("this is not a DBF: {reason}")).hint("the file is damaged or has the wrong name")
         };
         let mut start = [0; 32];
         read(input, &mut start)?.then_some(()).ok_or_else(|| broken("it ends inside its header"))?;
         if !matches!(start[0], 0x02 | 0x03 | 0x30 | 0x31 | 0x32 | 0x43 | 0x83 | 0x8b | 0xcb | 0xf5 | 0xfb) {
-            return Err(broken("its first byte is no known version"));
+            return Err(broken("its first byte is not a known version"));
         }
         let length = usize::from(u16::from_le_bytes([start[8], start[9]]));
         let record_length = usize::from(u16::from_le_bytes([start[10], start[11]]));
@@ -68,7 +68,8 @@ impl Header {
         }
         assign_flag_bits(&mut header.fields, &body);
         if header.fields.is_empty() || offset != record_length {
-            return Err(broken("its fields do not fill its records").expected(format!("fields of {record_length} bytes in all")));
+            return Err(broken("its field lengths do not add up to the record length")
+                .expected(format!("fields totalling {record_length} bytes")));
         }
         Ok(header)
     }
@@ -141,7 +142,7 @@ impl Field {
                 match text {
                     Some("") => 0,
                     text => text.and_then(|text| text.parse().ok()).ok_or_else(|| {
-                        Fault::new(memo::BROKEN, "the place of the memo is no number").hint("the table is damaged")
+                        Fault::new(memo::BROKEN, "the memo pointer is not a number").hint("the table is damaged")
                     })?,
                 }
             }
@@ -217,7 +218,7 @@ fn format_datetime(bytes: [u8; 8]) -> Option<String> {
     let date = if day == 0 { None } else { Date::from_julian_day(day).ok() }?;
     // FoxPro stores some whole seconds one millisecond short.
     let seconds = (i64::from(millis) + 500) / 1000;
-    let moment = date.midnight().checked_add(Duration::seconds(seconds))?;
-    let (year, month, day) = (moment.year(), moment.month() as u8, moment.day());
-    Some(format!("{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02}", moment.hour(), moment.minute(), moment.second()))
+    let datetime = date.midnight().checked_add(Duration::seconds(seconds))?;
+    let (year, month, day) = (datetime.year(), datetime.month() as u8, datetime.day());
+    Some(format!("{year:04}-{month:02}-{day:02} {:02}:{:02}:{:02}", datetime.hour(), datetime.minute(), datetime.second()))
 }

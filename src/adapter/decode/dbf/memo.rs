@@ -35,7 +35,7 @@ impl MemoFile {
     pub fn open(mut input: Box<dyn Input>, limit: u64) -> Result<Self, Fault> {
         let size = input.seek(SeekFrom::End(0)).map_err(|error| read_failed_error(&error))?;
         if size < HEADER {
-            return Err(broken("the file of memos ends inside its header"));
+            return Err(broken("the memo file ends inside its header"));
         }
         let mut header = [0; 8];
         read(&mut *input, 0, &mut header)?;
@@ -44,7 +44,8 @@ impl MemoFile {
         let block = u64::from(u16::from_be_bytes([header[6], header[7]])).max(1);
         // The last memo ends in the block before the first free block, so at least one byte of that block must exist.
         if free.saturating_sub(1) * block >= size {
-            return Err(broken("the file of memos is shorter than its header says").hint("it is cut off; ask for it again"));
+            return Err(broken("the memo file is shorter than its header declares")
+                .hint("the file is truncated, ask the sender to resend it"));
         }
         Ok(Self { input, size, block, limit })
     }
@@ -56,16 +57,15 @@ impl MemoFile {
     pub fn text(&mut self, block: u64, charset: Charset) -> Result<Option<String>, Fault> {
         let start = block.saturating_mul(self.block);
         if start < HEADER || start.saturating_add(8) > self.size {
-            return Err(broken("a record points outside of the file of memos"));
+            return Err(broken("a record points outside the memo file"));
         }
         let mut head = [0; 8];
         read(&mut *self.input, start, &mut head)?;
         let kind = u32::from_be_bytes([head[0], head[1], head[2], head[3]]);
         let length = u64::from(u32::from_be_bytes([head[4], head[5], head[6], head[7]]));
         if length > self.size - start - 8 {
-            return Err(
-                broken("a memo is longer than the file of memos").hint("the file is cut off or damaged; ask for it again")
-            );
+            return Err(broken("a memo extends past the end of the memo file")
+                .hint("the file is truncated or damaged, ask the sender to resend it"));
         }
         if kind != TEXT {
             return Ok(None);
@@ -85,6 +85,6 @@ fn read(input: &mut dyn Input, from: u64, buffer: &mut [u8]) -> Result<(), Fault
     input.seek(SeekFrom::Start(from)).and_then(|_| input.read_exact(buffer)).map_err(|error| read_failed_error(&error))
 }
 
-fn broken(what: &str) -> Fault {
-    Fault::new(BROKEN, what).expected("the .FPT that was written together with the .DBF")
+fn broken(message: &str) -> Fault {
+    Fault::new(BROKEN, message).expected("the .FPT that was written together with the .DBF")
 }

@@ -58,10 +58,10 @@ struct Options {
 /// Options:
 ///
 /// - `encoding`: by default GBK.
-/// - `deleted = "emit" | "skip"`: emitted rows have `_deleted: true`.
-/// - `code_page = "check" | "ignore"`.
+/// - `deleted`: `"emit"` or `"skip"`. Emitted rows have `_deleted: true`.
+/// - `code_page`: `"check"` or `"ignore"`.
 /// - `columns`: names that must be in the file.
-/// - `memo = "fpt" | "none"`: read memo fields from the .FPT sidecar file, or leave them null.
+/// - `memo`: `"fpt"` reads memo fields from the .FPT sidecar file, and `"none"` leaves them null.
 /// - `memo_limit`: in bytes, by default 64 KiB.
 pub struct Dbf {
     charset: Charset,
@@ -139,7 +139,7 @@ impl Dbf {
         if self.check_code_page && !matches!(header.code_page, 0x00 | 0x4d | 0x7a) {
             let fault =
                 Fault::new(CODE_PAGE, format!("the code page byte is 0x{:02X}", header.code_page)).expected("0x4D, 0x7A or 0x00");
-            faults.push(fault.hint("if the text is GBK all the same, set `code_page = \"ignore\"`"));
+            faults.push(fault.hint("if the text is GBK anyway, set `code_page = \"ignore\"`"));
         }
         let known: Vec<&str> = header.fields.iter().map(|field| field.name.as_str()).collect();
         for needed in self.columns.iter().filter(|needed| !known.contains(&needed.as_str())) {
@@ -147,7 +147,7 @@ impl Dbf {
         }
         for twice in self.columns.iter().filter(|needed| known.iter().filter(|name| *name == needed).count() > 1) {
             let fault = Fault::new(HEADER, "two fields have this name").at_column(twice.clone());
-            faults.push(fault.hint("a name is cut to ten bytes: rename one of them"));
+            faults.push(fault.hint("field names are truncated to ten bytes: rename one of them"));
         }
         if faults.is_empty() { Ok(header) } else { Err(faults) }
     }
@@ -163,7 +163,7 @@ impl Format for Dbf {
         check_size(&header, size, input).map_err(|fault| vec![fault])?;
         input.seek(SeekFrom::Start(header.length)).map_err(read_error)?;
         let mut input = BufReader::with_capacity(64 * 1024, input);
-        let (mut record, mut count, mut watch) = (vec![0; header.record_length], 0, CharsetDetector::default());
+        let (mut record, mut count, mut detector) = (vec![0; header.record_length], 0, CharsetDetector::default());
         for number in 1..=header.records {
             input.read_exact(&mut record).map_err(read_error)?;
             count += u64::from(!(self.skip_deleted && record[0] == b'*'));
@@ -171,14 +171,14 @@ impl Format for Dbf {
                 && !has_memos
                 && header.fields.iter().any(|field| field.block(&record).is_ok_and(|block| block.is_some()))
             {
-                let fault = Fault::new(memo::MISSING, "records have memos, and there is no .FPT beside the table").at_row(number);
+                let fault = Fault::new(memo::MISSING, "records have memos, but the .FPT file is missing").at_row(number);
                 return Err(vec![fault.hint("put the .FPT into the folder before the .DBF, or both into one archive")]);
             }
             for field in header.fields.iter().filter(|field| matches!(field.kind, b'C' | b'V')) {
-                watch.observe_row(self.charset, number, field.raw_bytes(&record));
+                detector.observe_row(self.charset, number, field.raw_bytes(&record));
             }
         }
-        watch.mismatch_error(self.charset).map_or(Ok(count), |fault| Err(vec![fault]))
+        detector.mismatch_error(self.charset).map_or(Ok(count), |fault| Err(vec![fault]))
     }
 
     fn rows(&self, mut input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
@@ -210,21 +210,21 @@ impl Format for Dbf {
 fn check_size(header: &Header, size: u64, input: &mut dyn Input) -> Result<(), Fault> {
     let (body, length) = (size.saturating_sub(header.length), header.record_length as u64);
     let need = header.records * length;
-    let fault = |held: u64| {
-        let fault = Fault::new(COUNT, format!("the header promises {} records, the file holds {held}", header.records));
-        fault.expected("the count of the header")
+    let fault = |actual: u64| {
+        let fault = Fault::new(COUNT, format!("the header declares {} records, but the file has {actual}", header.records));
+        fault.expected("the record count in the header")
     };
     if size < header.length || body < need {
-        return Err(fault(body / length).hint("the file is cut off; ask for it again"));
+        return Err(fault(body / length).hint("the file is truncated, ask the sender to resend it"));
     }
-    let mut behind = Vec::new();
+    let mut trailing = Vec::new();
     let end = input.seek(SeekFrom::Start(header.length + need)).map_err(|error| read_failed_error(&error))?;
-    input.take(length + MAX_TRAILING_PADDING).read_to_end(&mut behind).map_err(|error| read_failed_error(&error))?;
-    let start = behind.iter().position(|byte| !matches!(byte, 0 | 0x1a | b'\r' | b'\n')).unwrap_or(behind.len());
-    let next = behind[start..].get(..header.record_length).and_then(<[u8]>::split_first);
+    input.take(length + MAX_TRAILING_PADDING).read_to_end(&mut trailing).map_err(|error| read_failed_error(&error))?;
+    let start = trailing.iter().position(|byte| !matches!(byte, 0 | 0x1a | b'\r' | b'\n')).unwrap_or(trailing.len());
+    let next = trailing[start..].get(..header.record_length).and_then(<[u8]>::split_first);
     let blank = |byte: &u8| matches!(byte, b' ' | 0 | 0x1a);
     if next.is_none_or(|(mark, values)| !matches!(mark, b' ' | b'*') || values.iter().all(blank)) {
         return Ok(());
     }
-    Err(fault(header.records + (size - end) / length).hint("open and close the table in FoxPro to mend its header"))
+    Err(fault(header.records + (size - end) / length).hint("open and close the table in FoxPro to repair its header"))
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{header::NULLABLE, *};
 use crate::decode::ENCODING;
 
-/// Writes a table of C, N and D fields; values are padded, `None` is a deleted row's mark in front.
+/// Builds a DBF table with padded values. Each row starts with a flag that marks it as deleted.
 fn table(fields: &[(&str, u8, u8)], rows: &[(bool, &[&[u8]])]) -> Vec<u8> {
     let length = 32 + 32 * fields.len() + 1;
     let record: usize = 1 + fields.iter().map(|field| usize::from(field.2)).sum::<usize>();
@@ -73,12 +73,12 @@ fn zero_bytes_are_blanks() {
 }
 
 #[test]
-fn lying_headers_and_cut_files_are_refused() {
+fn inconsistent_headers_and_truncated_files_are_rejected() {
     let good = sample();
     for count in [0u32, 2, 4, u32::MAX] {
-        let mut lying = good.clone();
-        lying[4..8].copy_from_slice(&count.to_le_bytes());
-        assert_eq!(verify(&lying), Err(COUNT), "{count}");
+        let mut wrong_count = good.clone();
+        wrong_count[4..8].copy_from_slice(&count.to_le_bytes());
+        assert_eq!(verify(&wrong_count), Err(COUNT), "{count}");
     }
     for cut in [0, 10, 31, 60, 128] {
         assert_eq!(verify(&good[..cut]), Err(HEADER), "{cut}");
@@ -92,7 +92,7 @@ fn lying_headers_and_cut_files_are_refused() {
 }
 
 #[test]
-fn a_column_that_two_fields_are_called_is_neither() {
+fn duplicate_field_name_is_rejected() {
     let mut twice = sample();
     twice.copy_within(32..43, 64);
     let name = String::from_utf8_lossy(&twice[32..43]).trim_end_matches('\0').to_owned();
@@ -101,7 +101,7 @@ fn a_column_that_two_fields_are_called_is_neither() {
 }
 
 #[test]
-fn a_damaged_record_stops_only_itself() {
+fn damaged_record_does_not_affect_other_records() {
     let mut bytes = sample();
     let start = 32 + 3 * 32 + 1;
     bytes[start] = b'x';
@@ -137,7 +137,7 @@ fn binary_types_become_text() {
 
 proptest::proptest! {
     #[test]
-    fn a_damaged_table_is_refused_or_gives_as_many_rows_as_it_said(at in 0usize..200, byte in proptest::num::u8::ANY, cut in 0usize..250) {
+    fn damaged_table_is_rejected_or_yields_its_declared_row_count(at in 0usize..200, byte in proptest::num::u8::ANY, cut in 0usize..250) {
         let mut bytes = sample();
         let (length, at) = (bytes.len(), at.min(bytes.len() - 1));
         bytes[at] = byte;
@@ -148,32 +148,31 @@ proptest::proptest! {
     }
 }
 
-/// A second end mark cost all records, with a message that contradicted itself.
 #[test]
-fn what_stands_behind_the_last_record_is_no_record() {
+fn padding_after_the_last_record_is_ignored() {
     let good = sample();
-    let behind: [&[u8]; 5] = [b"\x1a", b"\x1a\x1a\x1a", &[0; 500], b"\r\n", b"\x1a 20170703 rest"];
-    for more in behind {
-        let bytes = [&good[..], more].concat();
-        assert_eq!((verify(&bytes), read("", &bytes).len()), (Ok(3), 3), "{more:?}");
+    let suffixes: [&[u8]; 5] = [b"\x1a", b"\x1a\x1a\x1a", &[0; 500], b"\r\n", b"\x1a 20170703 rest"];
+    for suffix in suffixes {
+        let bytes = [&good[..], suffix].concat();
+        assert_eq!((verify(&bytes), read("", &bytes).len()), (Ok(3), 3), "{suffix:?}");
     }
-    // Two tables that somebody copied one behind the other.
+    // Two concatenated tables.
     let records = &good[good.len() - 76..good.len() - 1];
     assert_eq!(verify(&[&good[..], records].concat()), Err(COUNT));
     let whole = good.len() - 1;
     for end in [&b""[..], b" ", b"                         \x1a"] {
         assert_eq!(verify(&[&good[..whole], end].concat()), Ok(3), "no end mark, or blanks before it");
     }
-    // One record more than promised.
-    let mut lying = good;
-    lying[4] = 2;
-    let fault = dbf("").verify(&mut Cursor::new(lying)).unwrap_err().remove(0);
+    // One more record than declared.
+    let mut wrong_count = good;
+    wrong_count[4] = 2;
+    let fault = dbf("").verify(&mut Cursor::new(wrong_count)).unwrap_err().remove(0);
     assert_eq!(fault.message, "the header promises 2 records, the file holds 3");
 }
 
-/// Tables of Visual FoxPro: the length byte of a Varchar was a part of the name, and nulls were zeros.
+/// In Visual FoxPro tables, a Varchar's length byte is not part of the value, and nulls are not zeros.
 #[test]
-fn the_hidden_bits_say_what_is_short_and_what_is_null() {
+fn null_flags_mark_short_and_null_values() {
     let fields = [("XM", b'V', 10), ("BM", b'V', 4), ("RS", b'I', 4), ("BZ", b'C', 4), ("EWM", b'Q', 4), ("_NullFlags", b'0', 1)];
     let name = GBK.encode("张三").0.into_owned();
     let short = [&name[..], b"     \x04"].concat();
@@ -196,9 +195,9 @@ fn the_hidden_bits_say_what_is_short_and_what_is_null() {
     assert_eq!(read("", &bytes), expected.map(Ok));
 }
 
-/// A picture, which is never read, refused its row by its length.
+/// A picture is never read, so its length must not reject its row.
 #[test]
-fn the_limit_of_memos_is_one_of_texts() {
+fn memo_limit_applies_only_to_text() {
     let text = |kind: u8, limit: u64| {
         let mut file = vec![0; 512];
         file.extend([0, 0, 0, kind, 0, 0, 0, 2, b'a', b'b']);
@@ -208,9 +207,9 @@ fn the_limit_of_memos_is_one_of_texts() {
     assert!(text(1, 1).unwrap_err().to_string().contains("`memo_limit`"));
 }
 
-/// 欧阳明月 was 欧阳明, and no program could know.
+/// The mapping script must be able to tell that 欧阳明 is a truncated 欧阳明月.
 #[test]
-fn a_name_that_its_width_has_cut_is_told() {
+fn truncated_field_is_listed_in_the_metadata() {
     let name = GBK.encode("欧阳明月").0.into_owned();
     let bytes = table(&[("XM", b'C', 7)], &[(false, &[&name]), (false, &[&name[..6]])]);
     let mut rows = dbf("").rows(Box::new(Cursor::new(bytes))).unwrap();

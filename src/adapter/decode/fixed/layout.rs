@@ -139,22 +139,22 @@ impl Layout {
 
     fn check(&self, faults: &mut Vec<Fault>) {
         if self.length < self.end || self.length > MAX_RECORD_BYTES {
-            let message = format!("must be {} (the end of the last field) to {MAX_RECORD_BYTES}", self.end);
+            let message = format!("must be between {} (the end of the last field) and {MAX_RECORD_BYTES}", self.end);
             faults.push(options::invalid_option("record_length", message));
         }
         if !self.has(Role::Detail) {
             faults.push(options::invalid_option("record", "no record has the role `detail`"));
         }
         if self.records.len() > 1 && self.records.iter().any(|record| record.kind.is_empty()) {
-            faults.push(options::invalid_option("type", "records of several kinds need a `type` each"));
+            faults.push(options::invalid_option("type", "each record needs a `type` when there are several record types"));
         }
         if self.sum_of.is_none() && self.records.iter().any(|record| record.sum_field.is_some()) {
-            faults.push(options::invalid_option("sum_of", "`sum_field` needs `sum_of`, the field of the details that is summed"));
+            faults.push(options::invalid_option("sum_of", "`sum_field` requires `sum_of`, the detail field that is summed"));
         }
         let details = || self.records.iter().filter(|record| record.role == Role::Detail);
         let summed = |name: &String| details().any(|record| record.fields.iter().any(|field| &field.name == name));
         if let Some(name) = self.sum_of.as_ref().filter(|name| !summed(name)) {
-            faults.push(options::invalid_option("sum_of", format!("no detail has a field `{name}`")));
+            faults.push(options::invalid_option("sum_of", format!("no detail record has a field `{name}`")));
         }
     }
 
@@ -177,12 +177,12 @@ impl Layout {
         if self.is_short(line) && line.contains(&b'\t') {
             return None;
         }
-        let (content, behind) = line.split_at(line.len().min(self.content_length()));
+        let (content, trailing) = line.split_at(line.len().min(self.content_length()));
         let counted = [&record.count_field, &record.sum_field].into_iter().flatten();
         let mut counted = counted.chain(self.sum_of.iter().filter(|_| record.role == Role::Detail));
-        let is_there = |name: &String| record.ascii(name, content).is_none_or(|text| !text.is_empty());
-        let blank = behind.iter().all(|byte| matches!(byte, b' ' | b'\t' | 0));
-        (blank && counted.all(is_there)).then_some(content)
+        let is_present = |name: &String| record.ascii(name, content).is_none_or(|text| !text.is_empty());
+        let blank = trailing.iter().all(|byte| matches!(byte, b' ' | b'\t' | 0));
+        (blank && counted.all(is_present)).then_some(content)
     }
 
     /// Returns whether a line's wrong length comes from a value that shifted later fields, and not from trailing blanks.
@@ -194,10 +194,10 @@ impl Layout {
         let Ok(text) = self.charset.decode(line) else { return false };
         let columns: usize = text.chars().map(|c| if c.is_ascii() && c != '?' { 1 } else { 2 }).sum();
         // The overflow must equal the line's surplus bytes, because `男` and `汉` in adjacent fields also touch.
-        let runs_over = |field: &Field| {
+        let overflows = |field: &Field| {
             line[field.end() - 1..].iter().take_while(|byte| !byte.is_ascii()).count() == line.len() - content + 1
         };
-        text.chars().count() == content || columns == content || (line.len() > content && record.fields.iter().any(runs_over))
+        text.chars().count() == content || columns == content || (line.len() > content && record.fields.iter().any(overflows))
     }
 
     /// Returns whether a line is longer than the layout allows.
@@ -238,7 +238,10 @@ fn read_record(table: &toml::Table) -> Result<(RecordLayout, Option<String>), Ve
                     || field.length > MAX_RECORD_BYTES
                     || field.offset > MAX_RECORD_BYTES =>
             {
-                faults.push(options::invalid_option("fields", format!("`{}`: offset and length count from 1", field.name)));
+                faults.push(options::invalid_option(
+                    "fields",
+                    format!("`{}`: offset and length must be between 1 and 65536", field.name),
+                ));
             }
             Ok(field) => fields.push(field),
             Err(more) => faults.extend(more),

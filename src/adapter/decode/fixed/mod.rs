@@ -37,7 +37,7 @@ pub const HEADER_MISSING: Code = Code::new(2033);
 /// Its options are `encoding` (default GBK), `record_length` in bytes with or without the line terminator, and one
 /// `[[object.record]]` per record type.
 ///
-/// Each record has `type`, `role = "header" | "detail" | "trailer"` and `fields = [{ name, offset, length }]` with 1-based
+/// Each record has `type`, `role` (`"header"`, `"detail"` or `"trailer"`) and `fields = [{ name, offset, length }]` with 1-based
 /// offsets. A header or trailer may add `count_field`, `sum_field` and `sum_of`, the detail field that is summed.
 pub struct Fixed {
     layout: Layout,
@@ -59,12 +59,12 @@ impl Format for Fixed {
         self.layout.required.check(super::csv::COLUMNS, details.flat_map(|record| record.names.iter().map(String::as_str)))?;
         let mut lines = Lines::new(input, self.layout.max_line_length());
         let mut totals = Totals::default();
-        let (mut watch, mut by_characters, mut is_wider) = (CharsetDetector::default(), true, false);
+        let (mut detector, mut by_characters, mut is_wider) = (CharsetDetector::default(), true, false);
         while let Some(line) = next_nonblank_line(&mut lines).map_err(|error| vec![read_failed_error(&error)])? {
             let fills = |text: std::borrow::Cow<'_, str>| text.chars().count() == self.layout.content_length();
             by_characters = by_characters && self.layout.charset.decode(&line.bytes).is_ok_and(fills);
             is_wider |= line.bytes.len() > self.layout.content_length() + 2;
-            watch.observe_row(self.layout.charset, line.number, &line.bytes);
+            detector.observe_row(self.layout.charset, line.number, &line.bytes);
             totals.add(&self.layout, &line).map_err(|fault| vec![fault.at_row(line.number)])?;
             lines.reuse(line.bytes);
         }
@@ -73,11 +73,11 @@ impl Format for Fixed {
         }
         // All fields after a Chinese name would be read at the wrong offset, with their ends mistaken for padding.
         if by_characters && is_wider {
-            let fault = Fault::new(RECORD_LENGTH, "the fields are padded by characters").expected("widths in bytes");
-            return Err(vec![fault.hint("have the file written with each field filled to its length in bytes")]);
+            let fault = Fault::new(RECORD_LENGTH, "the fields are padded to a width in characters").expected("widths in bytes");
+            return Err(vec![fault.hint("ask the sender to pad each field to its length in bytes")]);
         }
         let mut faults = totals.compare(&self.layout);
-        faults.extend(watch.mismatch_error(self.layout.charset));
+        faults.extend(detector.mismatch_error(self.layout.charset));
         if faults.is_empty() { Ok(totals.details) } else { Err(faults) }
     }
 

@@ -50,8 +50,9 @@ impl LineLengthStats {
     ///
     /// A surplus of one byte is no evidence, because any value that fills its field touches the next.
     fn runs_over(&self, layout: &Layout, record: &RecordLayout, line: &[u8]) -> bool {
-        let more = line.len().saturating_sub(layout.content_length());
-        more > 1 && record.full_field_ends(line, more).any(|end| self.padded.contains(&end) && !self.touching.contains(&end))
+        let surplus = line.len().saturating_sub(layout.content_length());
+        surplus > 1
+            && record.full_field_ends(line, surplus).any(|end| self.padded.contains(&end) && !self.touching.contains(&end))
     }
 
     fn observe_line(&mut self, layout: &Layout, record: &RecordLayout, line: &Line) {
@@ -119,8 +120,9 @@ impl Rows {
     /// Decodes a detail line into a row. Returns `None` for a header or trailer.
     fn decode(&mut self, line: &Line) -> Result<Option<DecodedRow>, Vec<Fault>> {
         if line.number <= self.broken {
-            let fault = Fault::new(RECORD_LENGTH, "a field of the record has a line break").expected("one line for each record");
-            return Err(vec![fault.hint("have the line break taken out at the source")]);
+            let fault =
+                Fault::new(RECORD_LENGTH, "a field of the record contains a line break").expected("one line for each record");
+            return Err(vec![fault.hint("ask the sender to remove the line break")]);
         }
         let layout = &self.layout;
         let Some(record) = layout.record_of(&line.bytes) else {
@@ -132,14 +134,15 @@ impl Rows {
         let cut_off = short && line.ending == 0 && !self.shortened;
         let Some(bytes) = layout.record_bytes(record, &line.bytes).filter(|_| !line.too_long && !cut_off) else {
             let message = format!("the record has {} bytes", line.bytes.len());
-            let expected = format!("{} bytes before the line end, or fewer where blanks are missing", layout.content_length());
+            let expected =
+                format!("{} bytes before the line end, or fewer if only trailing blanks are missing", layout.content_length());
             return Err(vec![Fault::new(RECORD_LENGTH, message).expected(expected)]);
         };
         let is_shifted = || layout.is_shifted(record, &line.bytes) || self.lengths.runs_over(layout, record, &line.bytes);
         if record.role == Role::Detail && self.lengths.is_unusual(layout, &line.bytes) && is_shifted() {
-            let fault =
-                Fault::new(RECORD_LENGTH, "a text of the record has moved the fields behind it").expected("widths in bytes");
-            return Err(vec![fault.hint("have each field filled or cut to its length in bytes")]);
+            let fault = Fault::new(RECORD_LENGTH, "a value of the wrong length has shifted the following fields")
+                .expected("widths in bytes");
+            return Err(vec![fault.hint("ask the sender to pad or truncate each field to its length in bytes")]);
         }
         self.shortened |= short;
         self.lengths.observe_line(layout, record, line);
@@ -165,8 +168,8 @@ fn fields(record: &RecordLayout, charset: Charset, bytes: &[u8]) -> Result<(Pack
         (PackedStrings::with_capacity(record.fields.len(), bytes.len()), Vec::new(), Vec::new());
     for field in &record.fields {
         // Trimming bytes is safe, because no character has a space as its second byte.
-        let (whole, torso) = charset.trim_partial_char(trim_spaces(field.raw_bytes(bytes)));
-        if torso {
+        let (whole, is_truncated) = charset.trim_partial_char(trim_spaces(field.raw_bytes(bytes)));
+        if is_truncated {
             cut.push(field.name.clone());
         }
         match charset.decode(whole) {

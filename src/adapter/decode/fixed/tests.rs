@@ -33,7 +33,7 @@ fn head(count: u64, sum: u64) -> Vec<u8> {
     format!("HB00001{count:04}{sum:08}{:11}\r\n", "").into_bytes()
 }
 
-/// A detail record; the name is cut at seven bytes, whatever they are.
+/// Builds a detail record. The name is truncated to seven bytes, even inside a character.
 fn detail(number: u64, name: &str, amount: u64) -> Vec<u8> {
     let mut name = GBK.encode(name).0.into_owned();
     name.resize(7, b' ');
@@ -50,7 +50,7 @@ fn verify(bytes: Vec<u8>) -> Result<u64, Vec<Code>> {
 }
 
 #[test]
-fn details_carry_the_header_and_a_cut_name_loses_its_torso() {
+fn details_carry_the_header_and_partial_characters_are_dropped() {
     let bytes = [head(2, 48050), detail(1, "欧阳锋锋", 48000), detail(2, "张三", 50)].concat();
     assert_eq!(verify(bytes.clone()), Ok(2));
     let rows = read(bytes);
@@ -63,7 +63,7 @@ fn details_carry_the_header_and_a_cut_name_loses_its_torso() {
 }
 
 #[test]
-fn a_file_whose_totals_differ_is_refused_whole() {
+fn file_with_wrong_control_totals_is_rejected() {
     let details = [detail(1, "张三", 100), detail(2, "李四", 200)].concat();
     assert_eq!(verify([head(3, 300), details.clone()].concat()), Err(vec![CONTROL_TOTAL]));
     assert_eq!(verify([head(3, 301), details.clone()].concat()), Err(vec![CONTROL_TOTAL; 2]));
@@ -75,9 +75,9 @@ fn a_file_whose_totals_differ_is_refused_whole() {
     assert_eq!(verify(whole[..whole.len() - 20].to_vec()), Err(vec![CONTROL_TOTAL]));
 }
 
-/// A file that had lost a payment passed, if its trailer was counted anew.
+/// A file that lost a payment must fail even if its trailer was recomputed.
 #[test]
-fn a_trailer_stands_in_only_for_a_header_without_totals() {
+fn trailer_totals_apply_only_if_the_header_has_none() {
     let trailer = "[[record]]\ntype = 'T'\nrole = 'trailer'\ncount_field = 'N'\nsum_field = 'S'\n\
                    fields = [{ name = 'N', offset = 2, length = 4 }, { name = 'S', offset = 6, length = 8 }]";
     let format = Fixed::new(&format!("{LAYOUT}{trailer}").parse().unwrap()).unwrap();
@@ -97,7 +97,7 @@ fn a_trailer_stands_in_only_for_a_header_without_totals() {
 }
 
 #[test]
-fn bad_records_stop_only_themselves() {
+fn bad_records_do_not_affect_other_records() {
     let bytes =
         [head(2, 300), b"D0001short\r\n".to_vec(), b"X\n".to_vec(), vec![b'D'; 1 << 20], b"\n".to_vec(), detail(2, "李四", 200)];
     let rows = read(bytes.concat());
@@ -108,7 +108,7 @@ fn bad_records_stop_only_themselves() {
 }
 
 #[test]
-fn line_ends_may_be_lf_and_the_length_may_count_them() {
+fn lf_endings_work_and_record_length_may_include_the_terminator() {
     let table = LAYOUT.replace("record_length = 30", "record_length = 32");
     let format = Fixed::new(&table.parse().unwrap()).unwrap();
     let bytes = [head(1, 7), detail(1, "张三", 7)].concat();
@@ -119,7 +119,7 @@ fn line_ends_may_be_lf_and_the_length_may_count_them() {
 }
 
 #[test]
-fn wrong_layouts_are_refused() {
+fn invalid_layouts_are_rejected() {
     let code = |text: String| Fixed::new(&text.parse().unwrap()).err().unwrap()[0].code;
     assert_eq!(code(LAYOUT.replace("record_length = 30", "record_length = 20")), BAD_OPTION);
     assert_eq!(code(LAYOUT.replace("count_field = \"ZBS\"", "count_field = \"XXX\"")), BAD_OPTION);
@@ -128,9 +128,8 @@ fn wrong_layouts_are_refused() {
     assert_eq!(code(LAYOUT.replace("role = \"header\"", "rôle = \"header\"").replace("rôle", "roll")), UNKNOWN_OPTION);
 }
 
-/// Empty lines were counted as details of a layout without types, and then not read.
 #[test]
-fn empty_lines_are_no_details() {
+fn empty_lines_are_not_counted_as_details() {
     let options = "record = [{ fields = [{ name = 'a', offset = 1, length = 3 }] }]";
     let fixed = Fixed::new(&options.parse().unwrap()).unwrap();
     let text = "abc\r\n\r\ndef\r\n\n     \r\n \t\n";
@@ -139,9 +138,9 @@ fn empty_lines_are_no_details() {
     assert_eq!((fixed.verify(&mut Cursor::new(text)), numbers), (Ok(2), vec![1, 3]));
 }
 
-/// A payment file that an editor had saved without the blanks at its line ends was refused record by record.
+/// Editors may strip or add trailing blanks when they save a payment file.
 #[test]
-fn blanks_at_line_ends_may_be_missing_or_too_many() {
+fn missing_or_extra_trailing_blanks_are_accepted() {
     let whole = [head(2, 48050), detail(1, "欧阳锋锋", 48000), detail(2, "张三", 50)].concat();
     let lines = |change: &dyn Fn(&[u8]) -> Vec<u8>| -> Vec<u8> {
         whole
@@ -160,32 +159,32 @@ fn blanks_at_line_ends_may_be_missing_or_too_many() {
 }
 
 #[test]
-fn what_is_missing_or_too_much_is_no_blank() {
+fn truncated_record_or_extra_text_is_rejected() {
     let record = detail(2, "李四", 200);
     let cut = record[..record.len() - 6].to_vec();
-    assert_eq!(read([head(1, 200), cut.clone()].concat()), [Err((2, RECORD_LENGTH))], "the file ends in the midst of a record");
+    assert_eq!(read([head(1, 200), cut.clone()].concat()), [Err((2, RECORD_LENGTH))], "the file ends in the middle of a record");
     assert!(read([head(1, 200), cut, b"\r\n".to_vec()].concat())[0].is_ok());
     let more = [&record[..record.len() - 2], b"x\r\n"].concat();
     assert_eq!(read([head(1, 200), more].concat()), [Err((2, RECORD_LENGTH))]);
 }
 
 #[test]
-fn amounts_with_a_point_are_added_up_too() {
+fn amounts_with_a_decimal_point_are_summed() {
     let file = |sum: &str| format!("HB000010002{sum:>8}\r\nD0001A        480.50\r\nD0002B      0000.250\r\n").into_bytes();
     assert_eq!([verify(file("480.75")), verify(file("480.76"))], [Ok(2), Err(vec![CONTROL_TOTAL])]);
 }
 
-/// As Java and Python pad: 480.50 came as 4.80.
+/// Java and Python pad by characters. 480.50 would then be read as 4.80.
 #[test]
-fn fields_that_are_padded_by_characters_refuse_the_file() {
+fn file_padded_by_characters_is_rejected() {
     let record = format!("D0001{:7}{:08}{:10}\r\n", "王小明", 48_050, "");
     let faults = fixed().verify(&mut Cursor::new([head(1, 48_050), GBK.encode(&record).0.into_owned()].concat())).unwrap_err();
     assert!(faults[0].message.contains("padded by characters"), "{faults:?}");
 }
 
-/// The end of such a record was taken for blanks too many or too few, and 480.50 read as 0.48 or 4805.00.
+/// The wrong length must not be mistaken for trailing blanks, or 480.50 would be read as 0.48 or 4805.00.
 #[test]
-fn a_name_that_moves_the_fields_behind_it_costs_its_record() {
+fn name_that_shifts_later_fields_rejects_its_record() {
     for name in ["王小明    ", "李?   ", "李㐀   ", "a阿不都热"] {
         let record = format!("D0002{name}00048050{:10}\r\n", "");
         let record = encoding_rs::GB18030.encode(&record).0.into_owned();
@@ -194,7 +193,7 @@ fn a_name_that_moves_the_fields_behind_it_costs_its_record() {
     }
 }
 
-/// Which lines are read, of a layout without types that has a name, a sex, a people and a grade in twelve bytes.
+/// Returns which lines are accepted under a twelve-byte layout without types: name, sex, ethnicity and grade.
 fn taken(options: &str, text: &str) -> Vec<bool> {
     let fields = "{ name = 'XM', offset = 1, length = 6 }, { name = 'XB', offset = 7, length = 2 }, \
                   { name = 'MZ', offset = 9, length = 2 }, { name = 'DJ', offset = 11, length = 2 }";
@@ -204,9 +203,9 @@ fn taken(options: &str, text: &str) -> Vec<bool> {
     std::iter::from_fn(|| rows.next()).map(|row| row.is_ok()).collect()
 }
 
-/// They were taken for records whose fields have moved.
+/// Such lines must not be mistaken for records with shifted fields.
 #[test]
-fn lines_may_have_several_lengths() {
+fn varying_line_lengths_are_accepted() {
     for (options, rest) in [
         ("record_length = 14", "张三  1 0102AB\n张三  1 0102  "),
         ("", "张三  男汉02 \n张三  1 0102  "),
@@ -217,33 +216,33 @@ fn lines_may_have_several_lengths() {
     }
 }
 
-/// A name that moved its record by two bytes passed where `record_length` counts CR LF, and 480.50 was read as 4.80.
+/// If `record_length` includes CR LF, a name that shifts its record by two bytes must still be detected.
 #[test]
-fn a_line_end_that_is_counted_is_no_room_for_a_text() {
+fn two_byte_shift_is_detected_when_record_length_includes_crlf() {
     let lines = |lines: &[&str]| taken("record_length = 14", &(lines.join("\r\n") + "\r\n"));
     let whole = "Li    1 0102";
     assert_eq!(lines(&[whole, "张三    1 0102", "阿不都热1 0102", whole]), [true, false, false, true]);
-    assert_eq!(lines(&[whole, "王小明1 0102  ", "张三  1 0102  "]), [true; 3], "blanks too many");
-    assert_eq!(lines(&["张三  1 0102AB", whole, "张三  1 0102AB"]), [true; 3], "a filler that no field names");
+    assert_eq!(lines(&[whole, "王小明1 0102  ", "张三  1 0102  "]), [true; 3], "extra trailing blanks");
+    assert_eq!(lines(&["张三  1 0102AB", whole, "张三  1 0102AB"]), [true; 3], "a filler that is not declared as a field");
 }
 
-/// The text behind it was Chinese too, or its own end was not; 48000 was read as 480.
+/// The overflow is detected even if the next field is Chinese too, or the value ends in ASCII.
 #[test]
-fn a_text_that_runs_over_is_told_whatever_follows_it() {
+fn overflowing_value_is_detected_whatever_follows_it() {
     for name in ["爱新觉罗", "阿不都12", "Abdullah"] {
         let long = format!("{name}男汉  ");
         assert_eq!(taken("", &format!("Li    男汉  \n{long}\n{long}\n")), [true, false, false], "{name}");
     }
-    assert_eq!(taken("", "王小明0102  \n李小红0201    \n"), [true; 2], "names that fill their field are usual there");
-    assert_eq!(taken("", "123456      \n1234570201    \n"), [true; 2], "a number always does");
+    assert_eq!(taken("", "王小明0102  \n李小红0201    \n"), [true; 2], "names usually fill their field in this file");
+    assert_eq!(taken("", "123456      \n1234570201    \n"), [true; 2], "a number always fills its field");
 }
 
-/// Each half passed for a record without its last blanks.
+/// The two halves must not be accepted as records without trailing blanks.
 #[test]
-fn a_line_break_in_a_field_makes_no_second_record() {
+fn line_break_in_a_field_rejects_both_halves() {
     let whole = "Li    1 0102\r\n";
     for broken in ["Li\r\nNa1 0102\r\n", "Li\nNa 1 0102\r\n"] {
         assert_eq!(taken("", &[whole, broken, whole].concat()), [true, false, false, true], "{broken}");
     }
-    assert_eq!(taken("", &[whole, "Li\r\nLi\r\nLi    01\r\n"].concat()), [true; 4], "where lines are short anyway");
+    assert_eq!(taken("", &[whole, "Li\r\nLi\r\nLi    01\r\n"].concat()), [true; 4], "short lines are normal in this file");
 }

@@ -32,8 +32,8 @@ impl DeclaredTotal {
     /// blanks in the header, so the trailer is used then.
     fn for_role(&self, role: Role) -> Option<&str> {
         let (header, trailer) = (self.header.as_deref(), self.trailer.as_deref());
-        let is_figure = header.and_then(|text| text.parse::<Decimal>().ok()).is_some_and(|figure| !figure.is_zero());
-        if role == Role::Header && is_figure { header } else { trailer.or(header) }
+        let is_nonzero = header.and_then(|text| text.parse::<Decimal>().ok()).is_some_and(|figure| !figure.is_zero());
+        if role == Role::Header && is_nonzero { header } else { trailer.or(header) }
     }
 }
 
@@ -45,7 +45,9 @@ impl Totals {
             Role::Header => {
                 self.headers += 1;
                 if self.headers > 1 || self.details > 0 {
-                    return Err(Fault::new(RECORD_TYPE, "a second header record").expected("one header, in the first line"));
+                    return Err(
+                        Fault::new(RECORD_TYPE, "the file has a second header record").expected("one header, in the first line")
+                    );
                 }
                 self.count.header = text(&record.count_field);
                 self.sum.header = text(&record.sum_field);
@@ -72,24 +74,27 @@ impl Totals {
                 Fault::new(HEADER_MISSING, "the header record is missing").at_row(1).expected("a header in the first line"),
             ];
         }
-        let mut check = |name: &Option<String>, said: Option<&str>, real: Decimal| {
+        let mut check = |name: &Option<String>, declared: Option<&str>, actual: Decimal| {
             let Some(name) = name else { return };
-            if said.and_then(|said| said.parse::<Decimal>().ok()) != Some(real) {
-                let fault = Fault::new(CONTROL_TOTAL, format!("control field `{name}` is not the total of the details, {real}"));
+            if declared.and_then(|declared| declared.parse::<Decimal>().ok()) != Some(actual) {
+                let fault = Fault::new(
+                    CONTROL_TOTAL,
+                    format!("control field `{name}` does not match the total of the detail records, {actual}"),
+                );
                 faults.push(
                     fault
                         .at_row(1)
                         .at_column(name.clone())
-                        .hint("the file is incomplete or changed; ask the sender for it again"),
+                        .hint("the file is incomplete or was modified, ask the sender to resend it"),
                 );
             }
         };
-        let [whole, others] = self.sums;
+        let [whole, with_point] = self.sums;
         for record in &layout.records {
             check(&record.count_field, self.count.for_role(record.role), self.details.into());
-            let said = self.sum.for_role(record.role);
+            let declared = self.sum.for_role(record.role);
             // If the total is in whole fen, amounts with a decimal point are invalid and do not count.
-            check(&record.sum_field, said, if has_point(said) { whole.saturating_add(others) } else { whole });
+            check(&record.sum_field, declared, if has_point(declared) { whole.saturating_add(with_point) } else { whole });
         }
         faults
     }

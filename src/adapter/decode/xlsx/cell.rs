@@ -27,11 +27,11 @@ pub fn text<'c>(cell: &'c DataRef<'_>, kind: ColumnKind, is_1904: bool) -> Resul
         DataRef::DateTime(value) => Some(number(value.as_f64(), kind, is_1904)?.into()),
         DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => nonblank_text(text, kind)?,
         DataRef::Error(CellErrorType::GettingData) => {
-            let fault = Fault::new(CELL_ERROR, "the cell has a formula that nobody has computed").expected("a value");
+            let fault = Fault::new(CELL_ERROR, "the cell has a formula that was never calculated").expected("a value");
             return Err(fault.hint("open the workbook in Excel, save it, and send it again"));
         }
         DataRef::Error(_) => {
-            let fault = Fault::new(CELL_ERROR, "the cell holds the error of a formula");
+            let fault = Fault::new(CELL_ERROR, "the cell contains a formula error");
             return Err(fault.expected("a value").hint("repair the formula, or paste its value, and send the workbook again"));
         }
     })
@@ -49,14 +49,14 @@ fn nonblank_text(text: &str, kind: ColumnKind) -> Result<Option<Cow<'_, str>>, F
 }
 
 fn lost_digits_error() -> Fault {
-    let fault = Fault::new(DIGITS, "a long number is stored as a number, its last digits are lost").expected("text");
-    fault.hint("format the column as text and type the numbers in again: what is lost cannot be computed")
+    let fault = Fault::new(DIGITS, "a long number is stored as a numeric value, so its last digits are lost").expected("text");
+    fault.hint("format the column as text and retype the numbers: the lost digits cannot be recovered")
 }
 
 fn number(value: f64, kind: ColumnKind, is_1904: bool) -> Result<String, Fault> {
     // Excel keeps 15 significant digits. Further digits are lost and shown as zeros.
-    let most = if kind == ColumnKind::Text { 1e14 } else { 1e15 };
-    if value.fract() == 0.0 && value.abs() >= most {
+    let limit = if kind == ColumnKind::Text { 1e14 } else { 1e15 };
+    if value.fract() == 0.0 && value.abs() >= limit {
         return Err(lost_digits_error());
     }
     // Users also type durations such as 30 days into date columns. These are not dates in 1900.

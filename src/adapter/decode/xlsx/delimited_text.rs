@@ -26,13 +26,13 @@ const ROW_BYTES: usize = 1 << 20;
 /// # Errors
 /// The text exceeds the workbook limits, or its header names a column twice.
 pub fn tables(text: &str, limits: &Limits, plan: Option<&WorkbookOptions>) -> Result<Vec<Table>, Fault> {
-    let unread = |error: io::Error| read_failed_error(&error);
+    let read_error = |error: io::Error| read_failed_error(&error);
     let delimiter = if text.contains('\t') { b'\t' } else { b',' };
     let open = || Records::new(Cursor::new(text), ROW_BYTES, delimiter, Charset::Utf8, false);
     let mut sheet = Sheet { table: Table::default(), delimiter, left: limits.cells, limits };
     let (mut records, mut search) = (open(), HeaderSearch::default());
     while records.width == 0
-        && let Some(record) = records.next().map_err(unread)?
+        && let Some(record) = records.next().map_err(read_error)?
     {
         sheet.push(&record, None)?;
         let (Some(plan), Some((row, texts))) = (plan, sheet.table.rows.last()) else { continue };
@@ -44,11 +44,11 @@ pub fn tables(text: &str, limits: &Limits, plan: Option<&WorkbookOptions>) -> Re
     if records.width > 0 {
         let mut beginning = open();
         for _ in &sheet.table.rows {
-            beginning.next().map_err(unread)?;
+            beginning.next().map_err(read_error)?;
         }
         beginning.width = records.width;
-        let mut splitter = Splitter::new(records, RowProfile::from_sample(&mut beginning, delimiter).map_err(unread)?);
-        while let Some(record) = splitter.next().map_err(unread)? {
+        let mut splitter = Splitter::new(records, RowProfile::from_sample(&mut beginning, delimiter).map_err(read_error)?);
+        while let Some(record) = splitter.next().map_err(read_error)? {
             sheet.push(&record, splitter.fields(&record).err())?;
         }
     }
@@ -70,13 +70,13 @@ impl Sheet<'_> {
     fn push(&mut self, record: &Record, fault: Option<Fault>) -> Result<(), Fault> {
         let fields = record::fields(String::from_utf8_lossy(&record.bytes).into_owned(), self.delimiter, 16);
         let left = self.left.checked_sub(fields.len() as u64);
-        self.left = left.ok_or_else(|| limit_error("there are more cells", self.limits.cells, "cells"))?;
+        self.left = left.ok_or_else(|| limit_error("there are too many cells", self.limits.cells, "cells"))?;
         let row = u32::try_from(record.number).unwrap_or(u32::MAX) - 1;
         let cells = (0..).zip(fields.iter()).map(|(column, text)| (column, text.unwrap_or_default().trim().to_owned()));
         self.table.rows.push((row, cells.collect()));
         self.table.faults.extend(fault.map(|fault| (row, fault)));
         if self.table.faults.len() as u64 > self.limits.last_row {
-            return Err(limit_error("there are more rows that cannot be read", self.limits.last_row, "rows"));
+            return Err(limit_error("there are too many unreadable rows", self.limits.last_row, "rows"));
         }
         Ok(())
     }

@@ -34,24 +34,24 @@ pub fn apply_format<'a>(value: DataRef<'a>, format: Option<&Arc<SpecialFormat>>)
 
 /// Returns whether a format has date letters that are only era codes or are next to the digits of an amount.
 fn is_mistaken_for_a_date(format: &str) -> bool {
-    let signs = ["e+", "e-", "general"].iter().fold(format_symbols(format), |signs, word| signs.replace(word, ""));
-    let is_amount = (signs.contains('#') || signs.contains("0.0")) && !signs.contains("yy");
-    if signs.contains(['y', 'm', 'd', 'h', 's']) { is_amount } else { signs.contains(['b', 'e', 'g']) }
+    let symbols = ["e+", "e-", "general"].iter().fold(format_symbols(format), |symbols, token| symbols.replace(token, ""));
+    let is_amount = (symbols.contains('#') || symbols.contains("0.0")) && !symbols.contains("yy");
+    if symbols.contains(['y', 'm', 'd', 'h', 's']) { is_amount } else { symbols.contains(['b', 'e', 'g']) }
 }
 
 /// Returns the first section of a format in lowercase, without quoted literals and bracketed parts.
 fn format_symbols(format: &str) -> String {
-    let (mut signs, mut rest) = (String::new(), format.chars());
+    let (mut symbols, mut rest) = (String::new(), format.chars());
     while let Some(c) = rest.next() {
         match c {
             ';' => break,
             '"' => drop(rest.find(|c| *c == '"')),
             '[' => drop(rest.find(|c| *c == ']')),
             '\\' | '_' | '*' => drop(rest.next()),
-            c => signs.push(c.to_ascii_lowercase()),
+            c => symbols.push(c.to_ascii_lowercase()),
         }
     }
-    signs
+    symbols
 }
 
 #[cfg(test)]
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_is_no_day() {
+    fn number_formats_with_letters_are_not_dates() {
         for format in
             ["G/通用格式", "G/通用格式\"元\"", "[DBNum2][$-804]G/通用格式", "G/標準", "0.00kg", "Text", "RMB#,##0.00", "0.00m²"]
         {

@@ -40,16 +40,18 @@ impl HeaderSearch {
         if number >= TITLE_ROWS {
             return Ok(None);
         }
-        let own = candidate_names(plan, cells);
+        let current = candidate_names(plan, cells);
         let [upper, middle] = std::mem::take(&mut self.above);
-        let both = fill_from_above(&middle, &own);
-        let ways = [
-            has_all(plan, &own).then(|| both.clone()),
-            Some(qualify_duplicates(&middle, &own)),
-            combine_lines(&upper, &middle, &own),
+        let both = fill_from_above(&middle, &current);
+        let candidates = [
+            has_all(plan, &current).then(|| both.clone()),
+            Some(qualify_duplicates(&middle, &current)),
+            combine_lines(&upper, &middle, &current),
         ];
-        self.above = [middle, own];
-        if let Some(names) = ways.into_iter().flatten().find(|names| has_all(plan, names) && first_duplicate(names).is_none()) {
+        self.above = [middle, current];
+        if let Some(names) =
+            candidates.into_iter().flatten().find(|names| has_all(plan, names) && first_duplicate(names).is_none())
+        {
             return Ok(Some(names));
         }
         if has_all(plan, &both) {
@@ -67,7 +69,7 @@ impl HeaderSearch {
         let near: Vec<&str> = self.near.iter().map(String::as_str).filter(|name| is_name(name)).collect();
         let fault = |wanted: &String| {
             let nearest = options::unknown_name(HEADER, "column", wanted, &near).hint;
-            let fault = Fault::new(HEADER, format!("no row is a header with a column `{wanted}`")).at_column(wanted.clone());
+            let fault = Fault::new(HEADER, format!("no header row with a column `{wanted}` was found")).at_column(wanted.clone());
             fault.hint(nearest.unwrap_or_else(|| "compare the sheet with the adapter's `columns`".to_owned()))
         };
         missing.take(20).map(fault).collect()
@@ -90,35 +92,37 @@ pub fn repeated_header(plan: &WorkbookOptions, cells: &[Cell<DataRef<'_>>]) -> O
 pub fn require_unique(plan: &WorkbookOptions, number: u32, names: HeaderColumns) -> Result<HeaderColumns, Fault> {
     let Some(at) = first_duplicate(&names) else { return Ok(names) };
     let fault = Fault::new(csv::COLUMNS, "the header names a column twice").at_row(u64::from(number) + 1);
-    let fault = fault.hint("rename one of them; below two captions they are `<caption>/<name>` in `columns`");
+    let fault =
+        fault.hint("rename one of them. Columns under two different captions are written `<caption>/<name>` in `columns`");
     // In a form, values are next to their labels. Quote only names from the adapter, since others may be personal data.
-    let (place, name) = &names[at];
-    Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (place + 1).to_string() }))
+    let (index, name) = &names[at];
+    Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (index + 1).to_string() }))
 }
 
 /// Combines a header of two or three lines into column names. Returns `None` unless the first column is named in a line above
-/// `own`.
-pub fn combine_lines(upper: &Line, middle: &Line, own: &Line) -> Option<HeaderColumns> {
+/// `current`.
+pub fn combine_lines(upper: &Line, middle: &Line, current: &Line) -> Option<HeaderColumns> {
     let is_lower = |above: &Line, line: &Line| above.first().zip(line.first()).is_some_and(|(above, line)| above.0 < line.0);
     let above = if is_lower(upper, middle) { qualify_duplicates(upper, middle) } else { middle.to_vec() };
-    is_lower(&above, own).then(|| qualify_duplicates(&above, own))
+    is_lower(&above, current).then(|| qualify_duplicates(&above, current))
 }
 
 /// Fills the empty cells of a header's lower line with the names from the line above, as for merged cells.
-fn fill_from_above(above: &Line, own: &Line) -> HeaderColumns {
+fn fill_from_above(above: &Line, current: &Line) -> HeaderColumns {
     // A row with a single value is a title.
     let upper = above.iter().filter(|(_, name)| above.len() > 1 && is_name(name));
-    let free = upper.filter(|(at, name)| !own.iter().any(|(taken, other)| taken == at || other == name));
-    let mut both: HeaderColumns = own.iter().chain(free).cloned().collect();
+    let free = upper.filter(|(at, name)| !current.iter().any(|(taken, other)| taken == at || other == name));
+    let mut both: HeaderColumns = current.iter().chain(free).cloned().collect();
     both.sort();
     both
 }
 
 /// Like [`fill_from_above`], but prefixes a duplicate name with its group's caption: `户主/姓名`, `配偶/姓名`.
-fn qualify_duplicates(above: &Line, own: &Line) -> HeaderColumns {
-    let is_taken = |place: u32| own.iter().any(|(at, _)| *at == place);
-    let all: Vec<&str> = own.iter().chain(above.iter().filter(|(at, _)| !is_taken(*at))).map(|(_, name)| name.as_str()).collect();
-    let mut names = own.to_vec();
+fn qualify_duplicates(above: &Line, current: &Line) -> HeaderColumns {
+    let is_taken = |index: u32| current.iter().any(|(at, _)| *at == index);
+    let all: Vec<&str> =
+        current.iter().chain(above.iter().filter(|(at, _)| !is_taken(*at))).map(|(_, name)| name.as_str()).collect();
+    let mut names = current.to_vec();
     for (at, name) in &mut names {
         if above.len() > 1
             && all.iter().filter(|other| **other == name.as_str()).count() > 1

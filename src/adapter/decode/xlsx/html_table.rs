@@ -70,7 +70,7 @@ pub fn tables(text: &str, limits: &Limits) -> Result<Vec<Table>, Fault> {
         rest = page.markup(after)?;
     }
     if page.in_book || page.ends_rows && page.open.last().is_some_and(|open| open.cell.is_some() || open.column > 0) {
-        let fault = Fault::new(BROKEN, "this is a web page or XML under the name of a workbook, and it is cut off");
+        let fault = Fault::new(BROKEN, "the file is HTML or XML with a workbook extension, and it is truncated");
         return Err(fault.hint("export it again"));
     }
     while !page.open.is_empty() {
@@ -290,7 +290,7 @@ impl TableParser<'_> {
             self.open.push(OpenTable { table, row, ..OpenTable::default() });
         }
         let Some(open) = self.open.last_mut() else { return Ok(()) };
-        open.column = number(tag, "ss:index").map_or(open.column, |place| place.saturating_sub(1));
+        open.column = number(tag, "ss:index").map_or(open.column, |index| index.saturating_sub(1));
         let span = |html, excel| number(tag, html).or_else(|| number(tag, excel)?.checked_add(1)).unwrap_or(1).max(1);
         let text = if attribute(tag, "ss:formula").is_some() { UNCOMPUTED } else { "" };
         // In SpreadsheetML the style of a cell replaces that of its row. In CSS it cannot undo a strikethrough.
@@ -309,13 +309,14 @@ impl TableParser<'_> {
             return Ok(());
         };
         let Some((text, rows, columns)) = cell.take() else { return Ok(()) };
-        self.left = self.left.checked_sub(1).ok_or_else(|| limit_error("there are more cells", self.limits.cells, "cells"))?;
+        self.left =
+            self.left.checked_sub(1).ok_or_else(|| limit_error("there are too many cells", self.limits.cells, "cells"))?;
         while reached.get(column).is_some_and(|last| last >= row) {
             *column += 1;
         }
-        let most = u32::try_from(self.limits.last_column).unwrap_or(u32::MAX);
-        let behind = column.checked_add(columns).filter(|behind| *behind <= most);
-        let behind = behind.ok_or_else(|| limit_error("a cell stands in a column beyond", most.into(), "columns"))?;
+        let max_columns = u32::try_from(self.limits.last_column).unwrap_or(u32::MAX);
+        let end = column.checked_add(columns).filter(|end| *end <= max_columns);
+        let end = end.ok_or_else(|| limit_error("a cell is beyond the column limit", max_columns.into(), "columns"))?;
         let value = (*column, stored.and_then(|number| unrounded(number, &text)).unwrap_or_else(|| text.trim().to_owned()));
         match table.rows.last_mut().filter(|(last, _)| last == row) {
             Some((_, cells)) => cells.push(value),
@@ -329,11 +330,11 @@ impl TableParser<'_> {
         }
         if rows > 1 {
             let last = row.saturating_add(rows - 1);
-            reached.extend((*column..behind).map(|column| (column, last)));
+            reached.extend((*column..end).map(|column| (column, last)));
             *free = last.saturating_add(1).max(*free);
-            table.merged.push(Dimensions::new((*row, *column), (last, behind - 1)));
+            table.merged.push(Dimensions::new((*row, *column), (last, end - 1)));
         }
-        *column = behind;
+        *column = end;
         Ok(())
     }
 }

@@ -43,7 +43,7 @@ pub fn merge_struck_out(faults: &mut Vec<Fault>, values: usize) {
     let mut struck = faults.extract_if(.., |fault| fault.code == STRUCK_OUT).collect::<Vec<_>>().into_iter();
     if struck.len() > 1 && struck.len() == values {
         let hint =
-            "if the row is cancelled, discard this dead letter; otherwise clear the strikethrough format and send it again";
+            "if the row is cancelled, discard this dead letter. Otherwise clear the strikethrough format and send it again";
         faults.insert(0, Fault::new(STRUCK_OUT, "the row is struck out").hint(hint));
     } else if let Some(first) = struck.next() {
         faults.insert(0, first);

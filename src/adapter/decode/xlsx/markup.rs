@@ -29,11 +29,11 @@ pub fn split_tag(text: &str) -> (&str, &str) {
 
 /// Returns an attribute's value, regardless of its prefix and quoting. `name` must be lowercase.
 pub fn attribute<'t>(tag: &'t str, name: &str) -> Option<&'t str> {
-    let small = tag.to_ascii_lowercase();
+    let lowercase = tag.to_ascii_lowercase();
     // Do not match `data-colspan`, or `this.value=` in a script.
     let begins = |at: usize| tag[..at].ends_with(|c: char| c.is_whitespace() || matches!(c, ':' | '"' | '\''));
-    let mut places = small.match_indices(name).filter(|(at, _)| begins(*at));
-    let value = places.find_map(|(at, _)| tag[at + name.len()..].trim_start().strip_prefix('='))?.trim_start();
+    let mut matches = lowercase.match_indices(name).filter(|(at, _)| begins(*at));
+    let value = matches.find_map(|(at, _)| tag[at + name.len()..].trim_start().strip_prefix('='))?.trim_start();
     match value.chars().next()? {
         quote @ ('"' | '\'') => value[1..].split(quote).next(),
         _ => value.split(|c: char| c.is_whitespace() || c == '/').next(),
@@ -51,9 +51,9 @@ pub fn resolve_references(text: &str) -> String {
         out.push_str(before);
         let end = after.bytes().take(MAX_REFERENCE_LEN + 1).position(|byte| byte == b';');
         let found = end.and_then(|end| Some((character(&after[..end])?, &after[end + 1..])));
-        let (c, behind) = found.unwrap_or(('&', after));
+        let (c, remainder) = found.unwrap_or(('&', after));
         out.push(c);
-        rest = behind;
+        rest = remainder;
     }
     out + rest
 }

@@ -75,7 +75,7 @@ pub const STRUCK_OUT: Code = Code::new(3422);
 /// - `columns`: the names that the header must contain.
 /// - `text`: columns of long numbers, which must not be stored as numbers.
 /// - `dates`: columns whose numbers are date serials even without a date format.
-/// - `merged = "fill" | "first"`: how merged cells are read.
+/// - `merged`: how merged cells are read, `"fill"` or `"first"`.
 /// - `encoding`: the charset of an `.xls` from before Excel 97.
 pub struct Xlsx {
     plan: WorkbookOptions,
@@ -119,9 +119,9 @@ impl Xlsx {
 /// Adds a hint that lists all related limits. A long list exceeds several, which its sender would otherwise discover one by
 /// one.
 fn with_limits_hint(faults: Vec<Fault>) -> Vec<Fault> {
-    let cure = "have it sent in parts or as CSV, or raise its limits in adapter.toml: a long list needs `file_limit`, \
-                `inflated_limit`, `cell_limit` and `last_row`, one that repeats itself `ratio_limit`";
-    faults.into_iter().map(|fault| if fault.code == inflate::LIMIT { fault.hint(cure) } else { fault }).collect()
+    let hint = "ask for it in parts or as CSV, or raise the limits in adapter.toml: `file_limit`, `inflated_limit`, `cell_limit` \
+         and `last_row` for a long list, and `ratio_limit` for a highly repetitive one";
+    faults.into_iter().map(|fault| if fault.code == inflate::LIMIT { fault.hint(hint) } else { fault }).collect()
 }
 
 impl Format for Xlsx {

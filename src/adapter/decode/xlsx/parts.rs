@@ -61,6 +61,6 @@ pub fn file_name(path: &str) -> String {
 }
 
 /// Builds the error for two sheets that share a name or a part.
-pub fn ambiguous_sheets_error(what: &str) -> Fault {
-    Fault::new(BROKEN, format!("two sheets of the workbook share {what}")).hint("open it in Excel and save it anew")
+pub fn ambiguous_sheets_error(shared: &str) -> Fault {
+    Fault::new(BROKEN, format!("two sheets of the workbook share {shared}")).hint("open it in Excel and save it again")
 }

@@ -128,11 +128,11 @@ impl WorkbookOptions {
             list.unwrap_or_default().iter().map(|name| nfkc(name).into_owned()).collect()
         };
         let (columns, text, dates) = (names(given.columns), names(given.text), names(given.dates));
-        let (key, mut unread) = (names(given.key), names(given.ignore));
-        unread.retain(|name| [&columns, &key, &text, &dates].iter().all(|declared| !declared.contains(name)));
+        let (key, mut ignored) = (names(given.key), names(given.ignore));
+        ignored.retain(|name| [&columns, &key, &text, &dates].iter().all(|declared| !declared.contains(name)));
         if columns.is_empty() {
             faults.push(
-                options::invalid_option("columns", "the header row is found by the names of its columns")
+                options::invalid_option("columns", "required, because the header row is found by its column names")
                     .expected("at least one name"),
             );
         }
@@ -142,7 +142,18 @@ impl WorkbookOptions {
         let fill_merged = given.merged.as_deref() == Some("fill");
         let charset = given.encoding.and_then(|name| Charset::from_name(Some(&name)).map_err(|fault| faults.push(fault)).ok());
         if faults.is_empty() {
-            Ok(Self { sheet, columns, required: given.required_columns, key, unread, text, dates, fill_merged, charset, limits })
+            Ok(Self {
+                sheet,
+                columns,
+                required: given.required_columns,
+                key,
+                unread: ignored,
+                text,
+                dates,
+                fill_merged,
+                charset,
+                limits,
+            })
         } else {
             Err(faults)
         }
@@ -166,6 +177,6 @@ pub(super) fn parse_sheet_selector(sheet: Option<toml::Value>) -> Result<SheetSe
         Some(toml::Value::Integer(number)) if number > 0 => {
             Ok(SheetSelector::Number(usize::try_from(number).unwrap_or(usize::MAX)))
         }
-        Some(_) => Err(options::invalid_option("sheet", "is neither a name nor a number from 1")),
+        Some(_) => Err(options::invalid_option("sheet", "must be a sheet name or a number starting at 1")),
     }
 }

@@ -57,11 +57,11 @@ pub fn unread_sheets(bytes: &[u8], objects: &[toml::Table]) -> Result<Vec<usize>
     for plan in objects.iter().filter_map(plan_of) {
         // Of the sheets that match a pattern, those without the header are not read.
         let is_alone = !matches!(plan.sheet, SheetSelector::Like(_));
-        let is_read = |place: &usize| is_alone || tables.get(*place).is_some_and(|rows| has_header(&plan, rows));
+        let is_read = |index: &usize| is_alone || tables.get(*index).is_some_and(|rows| has_header(&plan, rows));
         read.extend(read::selected_indexes(&names, &plan.sheet).into_iter().filter(is_read));
     }
     let is_table = |rows: &Vec<Vec<String>>| rows.iter().filter(|row| is_row(row)).count() > 1;
-    Ok((0..).zip(&tables).filter(|(place, rows)| !read.contains(place) && is_table(rows)).map(|(place, _)| place + 1).collect())
+    Ok((0..).zip(&tables).filter(|(index, rows)| !read.contains(index) && is_table(rows)).map(|(index, _)| index + 1).collect())
 }
 
 /// Returns the number of visible worksheets, which come first in the result of [`first_rows`]. Returns `None` for HTML.
@@ -84,8 +84,8 @@ fn metadata(bytes: &[u8]) -> Option<Vec<Sheet>> {
 /// Builds a plan from only an object's `sheet` and `columns`. Its other options may not be workbook options.
 fn plan_of(options: &toml::Table) -> Option<WorkbookOptions> {
     let option = |name: &str| Some((name.to_owned(), options.get(name)?.clone()));
-    let own: toml::Table = ["sheet", "columns"].into_iter().filter_map(option).collect();
-    WorkbookOptions::new(&own).ok()
+    let subset: toml::Table = ["sheet", "columns"].into_iter().filter_map(option).collect();
+    WorkbookOptions::new(&subset).ok()
 }
 
 fn has_header(plan: &WorkbookOptions, rows: &[Vec<String>]) -> bool {
@@ -123,7 +123,7 @@ fn names(sheets: &[Sheet]) -> Vec<String> {
     read::names(sheets).into_iter().take(MAX_SHEETS).map(str::to_owned).collect()
 }
 
-fn sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
+fn sheets(bytes: &[u8], max_rows: u32) -> Option<Sheets> {
     let mut book = Xlsx::new(Cursor::new(bytes)).ok()?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Vec::new();
@@ -131,7 +131,7 @@ fn sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
         let mut rows = Vec::new();
         let formats = read::formats(&mut book, &name).ok()?;
         let mut cells = book.worksheet_cells_reader(&name).ok()?;
-        while let Some(cell) = cells.next_cell().ok()?.filter(|cell| cell.get_position().0 < most) {
+        while let Some(cell) = cells.next_cell().ok()?.filter(|cell| cell.get_position().0 < max_rows) {
             let at = cell.get_position();
             store_cell(&mut rows, &Cell::new(at, read::value(cell.get_value().clone(), false, formats.get(&at))), is_1904);
         }
@@ -140,9 +140,9 @@ fn sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
     Some(found)
 }
 
-fn web_rows(table: &text_formats::Table, most: u32) -> Vec<Vec<String>> {
+fn web_rows(table: &text_formats::Table, max_rows: u32) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
-    for (row, cells) in table.rows.iter().take_while(|(row, _)| *row < most) {
+    for (row, cells) in table.rows.iter().take_while(|(row, _)| *row < max_rows) {
         cells
             .iter()
             .for_each(|(column, text)| store_cell(&mut rows, &Cell::new((*row, *column), text_formats::value(text)), false));
@@ -155,7 +155,7 @@ fn old_book(bytes: &[u8]) -> Result<xls::XlsBook, Fault> {
     xls::open(&xls::stream(bytes, &limits)?, &limits, None)
 }
 
-fn old_sheets(stream: &[u8], limits: &Limits, most: u32) -> Result<Sheets, Fault> {
+fn old_sheets(stream: &[u8], limits: &Limits, max_rows: u32) -> Result<Sheets, Fault> {
     let mut book = xls::open(stream, limits, None)?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Vec::new();
@@ -166,7 +166,7 @@ fn old_sheets(stream: &[u8], limits: &Limits, most: u32) -> Result<Sheets, Fault
         // Returning an error stops the iteration.
         let _ = xls::rows(&range, &xls_formats::sheet_formats(stream, index), |row, cells| {
             cells.iter().for_each(|cell| store_cell(&mut rows, cell, is_1904));
-            if row < most { Ok(()) } else { Err(()) }
+            if row < max_rows { Ok(()) } else { Err(()) }
         });
         found.push(rows);
     }

@@ -42,7 +42,7 @@ pub fn read(bytes: Vec<u8>, plan: &WorkbookOptions, out: &mut RowSender<'_>) -> 
     }
     if let Some((kind, tables)) = text_formats::tables(&bytes, &plan.limits, Some(plan))? {
         let named =
-            |fault: Fault| Fault { message: format!("this is {kind} under the name of a workbook; {}", fault.message), ..fault };
+            |fault: Fault| Fault { message: format!("the file is {kind} with a workbook extension: {}", fault.message), ..fault };
         return read_web(&tables, plan, out).map_err(|stop| match stop {
             StopReason::Faults(faults) => StopReason::Faults(faults.into_iter().map(named).collect()),
             StopReason::Unwanted => StopReason::Unwanted,
@@ -53,12 +53,12 @@ pub fn read(bytes: Vec<u8>, plan: &WorkbookOptions, out: &mut RowSender<'_>) -> 
     let mut book = Xlsx::new(Cursor::new(bytes)).map_err(|error| convert_library_error(&error))?;
     let is_1904 = book.has_1904_epoch();
     let mut found = SheetMatches::default();
-    for (place, name) in choose(book.sheets_metadata(), &plan.sheet)? {
+    for (ordinal, name) in choose(book.sheets_metadata(), &plan.sheet)? {
         let merged = if plan.fill_merged { book.merge_cells_by_sheet_name(&name) } else { Ok(Vec::new()) };
         let merged = merged.map_err(|error| convert_library_error(&error))?;
         let formats = formats(&mut book, &name).map_err(|error| convert_library_error(&error))?;
         let marks = marks.get(index_of(book.sheets_metadata(), &name)).ok_or_else(xls::damaged_workbook_error)?;
-        let mut table = SheetReader::new(plan, place, &name, merged, marks, is_1904);
+        let mut table = SheetReader::new(plan, ordinal, &name, merged, marks, is_1904);
         let mut cells = book.worksheet_cells_reader(&name).map_err(|error| convert_library_error(&error))?;
         let (mut row, mut at) = (Vec::new(), None);
         while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(|error| convert_library_error(&error))? {
@@ -92,7 +92,7 @@ pub fn index_of(sheets: &[calamine::Sheet], name: &str) -> usize {
 fn number(value: &DataRef<'_>) -> Option<f64> {
     match value {
         DataRef::Float(number) => Some(*number),
-        DataRef::DateTime(moment) => Some(moment.as_f64()),
+        DataRef::DateTime(datetime) => Some(datetime.as_f64()),
         _ => None,
     }
 }
@@ -127,7 +127,7 @@ fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Re
     xls_charset::check(&stream, plan.charset)?;
     let struck = StruckOutStyles::of(&stream)?;
     let mut found = SheetMatches::default();
-    for (place, name) in choose(book.sheets_metadata(), &plan.sheet)? {
+    for (ordinal, name) in choose(book.sheets_metadata(), &plan.sheet)? {
         let merged = if plan.fill_merged { book.merge_cells_by_sheet_name(&name).unwrap_or_default() } else { Vec::new() };
         let index = index_of(book.sheets_metadata(), &name);
         let formats = xls_formats::sheet_formats(&stream, index);
@@ -143,7 +143,7 @@ fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Re
         if xls::has_byte_strings(&stream) {
             xls::undecodable(&range).for_each(|position| marks.set(position, Mark::Undecodable));
         }
-        let mut table = SheetReader::new(plan, place, &name, merged, &marks, book.has_1904_epoch());
+        let mut table = SheetReader::new(plan, ordinal, &name, merged, &marks, book.has_1904_epoch());
         xls::rows(&range, &formats, |row, cells| table.row(row, cells, out))?;
         found.record_sheet(table.finish(out)?, plan)?;
     }
@@ -156,24 +156,24 @@ fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Re
 /// the columns.
 fn read_web(tables: &[text_formats::Table], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
     let names: Vec<&str> = tables.iter().map_while(|table| table.name.as_deref()).collect();
-    let meant = if names.is_empty() { (0..tables.len()).collect() } else { selected_indexes(&names, &plan.sheet) };
-    let (mut found, mut place) = (SheetMatches::default(), 0);
-    for (turn, rows) in meant.iter().map(|at| &tables[*at]).chain(&tables[..names.len()]).enumerate() {
-        if turn >= meant.len() && found.any {
+    let selected = if names.is_empty() { (0..tables.len()).collect() } else { selected_indexes(&names, &plan.sheet) };
+    let (mut found, mut ordinal) = (SheetMatches::default(), 0);
+    for (attempt, rows) in selected.iter().map(|at| &tables[*at]).chain(&tables[..names.len()]).enumerate() {
+        if attempt >= selected.len() && found.any {
             break;
         }
         let merged = if plan.fill_merged { rows.merged.clone() } else { Vec::new() };
-        let mut table = SheetReader::new(plan, place, rows.name.as_deref().unwrap_or_default(), merged, &rows.marks, false);
+        let mut table = SheetReader::new(plan, ordinal, rows.name.as_deref().unwrap_or_default(), merged, &rows.marks, false);
         for (number, cells) in &rows.rows {
             let cells: Vec<Cell<DataRef<'_>>> =
                 cells.iter().map(|(column, text)| Cell::new((*number, *column), text_formats::value(text))).collect();
             table.line(*number, &cells, rows.faults.get(number).cloned(), out)?;
         }
         match table.finish(out)? {
-            None => (found.any, place) = (true, place + 1),
+            None => (found.any, ordinal) = (true, ordinal + 1),
             // Treat a selected sheet as in any workbook. Otherwise its rows would be dropped, or another list would be read
             // instead.
-            missing if turn < meant.len() && !names.is_empty() => found.record_sheet(missing, plan)?,
+            missing if attempt < selected.len() && !names.is_empty() => found.record_sheet(missing, plan)?,
             missing => found.missing = found.missing.or(missing),
         }
     }
@@ -218,34 +218,34 @@ pub fn names(sheets: &[calamine::Sheet]) -> Vec<&str> {
 }
 
 /// Returns the indexes of the selected sheets.
-pub fn selected_indexes(names: &[&str], which: &SheetSelector) -> Vec<usize> {
+pub fn selected_indexes(names: &[&str], selector: &SheetSelector) -> Vec<usize> {
     let all = || names.iter().enumerate();
-    match which {
-        SheetSelector::Number(number) => Some(number - 1).filter(|place| *place < names.len()).into_iter().collect(),
+    match selector {
+        SheetSelector::Number(number) => Some(number - 1).filter(|index| *index < names.len()).into_iter().collect(),
         SheetSelector::Named(wanted) => {
-            all().find(|(_, name)| nfkc(name) == *wanted).map(|(place, _)| place).into_iter().collect()
+            all().find(|(_, name)| nfkc(name) == *wanted).map(|(index, _)| index).into_iter().collect()
         }
-        SheetSelector::Like(glob) => all().filter(|(_, name)| matches(glob, &nfkc(name))).map(|(place, _)| place).collect(),
+        SheetSelector::Like(glob) => all().filter(|(_, name)| matches(glob, &nfkc(name))).map(|(index, _)| index).collect(),
     }
 }
 
 /// Returns the sheets to read, each with its zero-based position in the selection and its name.
-fn choose(sheets: &[calamine::Sheet], which: &SheetSelector) -> Result<Vec<(u64, String)>, Fault> {
+fn choose(sheets: &[calamine::Sheet], selector: &SheetSelector) -> Result<Vec<(u64, String)>, Fault> {
     let names = names(sheets);
-    let found = selected_indexes(&names, which);
+    let found = selected_indexes(&names, selector);
     // `calamine` looks sheets up by name, so with duplicate names it would read the wrong one.
     let mut counts = BTreeMap::<&str, usize>::new();
     names.iter().for_each(|name| *counts.entry(*name).or_default() += 1);
-    if found.iter().any(|place| counts[names[*place]] > 1) {
+    if found.iter().any(|index| counts[names[*index]] > 1) {
         return Err(parts::ambiguous_sheets_error("a name"));
     }
     if !found.is_empty() {
-        return Ok((0..).zip(found.into_iter().map(|place| names[place].to_owned())).collect());
+        return Ok((0..).zip(found.into_iter().map(|index| names[index].to_owned())).collect());
     }
     // Do not list the sheet names, which may be people's names.
-    let wanted = match which {
+    let wanted = match selector {
         SheetSelector::Number(number) => format!("a sheet {number}"),
         SheetSelector::Named(name) | SheetSelector::Like(name) => format!("a sheet `{name}`"),
     };
-    Err(Fault::new(SHEET, format!("the workbook has {} sheets, not the one that is read", names.len())).expected(wanted))
+    Err(Fault::new(SHEET, format!("the workbook has {} sheets, but not the configured one", names.len())).expected(wanted))
 }

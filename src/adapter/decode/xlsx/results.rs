@@ -25,14 +25,20 @@ impl FormulaTrust {
         let mut budget = InflateBudget::new(inflate::Limits { ratio: u64::MAX, ..limits.container });
         let mut part = |name: &str| budget.inflate(&mut archive.by_name(name).ok()?).ok();
         let book = part("xl/workbook.xml").unwrap_or_default();
-        let says = |text: &str| count(&book, text) > 0;
-        let asks = says(r#"fullCalcOnLoad="1""#);
+        let book_contains = |text: &str| count(&book, text) > 0;
+        let requests_recalculation = book_contains(r#"fullCalcOnLoad="1""#);
         // `XlsxWriter` identifies as Excel 2007, and does not request a recalculation in manual calculation mode.
-        if says(r#"calcId="124519" fullCalcOnLoad="1"/>"#) || says(r#"calcId="124519" calcMode="manual" calcOnSave="0"/>"#) {
+        if book_contains(r#"calcId="124519" fullCalcOnLoad="1"/>"#)
+            || book_contains(r#"calcId="124519" calcMode="manual" calcOnSave="0"/>"#)
+        {
             return Self::Given(BTreeSet::new());
         }
-        let is_of_poi = part("docProps/app.xml").is_some_and(|about| count(&about, ">Apache POI<") > 0);
-        if asks || is_of_poi && has_only_zeros(&mut archive, &mut budget) { Self::Doubted } else { Self::Computed }
+        let is_from_poi = part("docProps/app.xml").is_some_and(|properties| count(&properties, ">Apache POI<") > 0);
+        if requests_recalculation || is_from_poi && has_only_zeros(&mut archive, &mut budget) {
+            Self::Doubted
+        } else {
+            Self::Computed
+        }
     }
 
     /// Returns whether the cached `number` of the next formula in `column` is a real result.

@@ -28,7 +28,7 @@ const MARKUP_BYTES: usize = 1 << 20;
 /// Maximum number of elements other than cells, such as styles, relationships and names. `calamine` allocates for many of
 /// them.
 const OTHER_ELEMENTS: u64 = 200_000;
-/// The number of merged regions that is always allowed. A higher cell limit allows one per [`CELLS_A_REGION`] cells.
+/// The number of merged regions that is always allowed. A higher cell limit allows one per [`CELLS_PER_REGION`] cells.
 const MERGED: u64 = 20_000;
 const CELLS_A_REGION: u64 = 5;
 /// The declared shared string count that is always allowed. `calamine` reserves 24 bytes for each, but touches only those it
@@ -147,12 +147,14 @@ impl Part<'_> {
                 }
                 Token::Event(Event::DocType(_)) => {
                     let fault = Fault::new(SCRIPT, "a part of the workbook declares a document type");
-                    return Err(fault.hint("no workbook does: the file is not from Excel, and may be an attack"));
+                    return Err(fault.hint("Excel never writes one, so the file is not from Excel and may be malicious"));
                 }
                 Token::Event(Event::Eof) => return Ok(()),
                 Token::Event(_) => {}
                 Token::LongText => self.marker.skipped(start..end),
-                Token::LongMarkup if self.is_xml => return Err(limit_error("a tag is longer", MARKUP_BYTES as u64, "bytes")),
+                Token::LongMarkup if self.is_xml => {
+                    return Err(limit_error("an XML tag is too long", MARKUP_BYTES as u64, "bytes"));
+                }
                 Token::LongMarkup => {
                     self.marker.skipped(start..u64::MAX);
                     return Ok(());
@@ -172,7 +174,7 @@ impl Part<'_> {
         self.is_workbook |= self.depth == 0 && start.local_name().as_ref() == "workbook";
         self.depth += 1;
         if self.depth > DEPTH && self.is_xml {
-            return Err(limit_error("elements are nested deeper", DEPTH as u64, "levels"));
+            return Err(limit_error("elements are nested too deeply", DEPTH as u64, "levels"));
         }
         count_element(start, self.counts, &mut self.place, self.limits)?;
         if matches!(start.local_name().as_ref(), "sheet" | "Relationship") {
@@ -191,44 +193,49 @@ impl Part<'_> {
     }
 }
 
-fn count_element(element: &BytesStart<'_>, counts: &mut Counts, place: &mut CellCursor, limits: &Limits) -> Result<(), Fault> {
-    let most = limits.attributes;
+fn count_element(element: &BytesStart<'_>, counts: &mut Counts, cursor: &mut CellCursor, limits: &Limits) -> Result<(), Fault> {
+    let max_attributes = limits.attributes;
     // Check the length first. Each attribute takes at least a byte, and cell tags are short.
-    if element.attributes_raw().len() > most && element.attributes().with_checks(false).take(most + 1).count() > most {
-        return Err(limit_error("an element has more attributes", most as u64, "attributes"));
+    if element.attributes_raw().len() > max_attributes
+        && element.attributes().with_checks(false).take(max_attributes + 1).count() > max_attributes
+    {
+        return Err(limit_error("an element has too many attributes", max_attributes as u64, "attributes"));
     }
-    let over = |count: &mut u64, limit: u64, what: &str, unit: &str| {
+    let count_one = |count: &mut u64, limit: u64, message: &str, unit: &str| {
         *count += 1;
-        if *count > limit { Err(limit_error(what, limit, unit)) } else { Ok(()) }
+        if *count > limit { Err(limit_error(message, limit, unit)) } else { Ok(()) }
     };
     check_preallocation(element, counts, limits)?;
     match element.local_name().as_ref() {
         "row" => {
-            place.row =
-                attribute(element, "r").and_then(|text| text.parse().ok()).map_or(place.row, |row: u64| row.saturating_sub(1));
+            cursor.row =
+                attribute(element, "r").and_then(|text| text.parse().ok()).map_or(cursor.row, |row: u64| row.saturating_sub(1));
             // Rows without cells cost nothing.
             Ok(())
         }
         "c" => {
             if let Some((row, column)) = attribute(element, "r").and_then(|text| position(&text)) {
-                *place = CellCursor { row, column };
+                *cursor = CellCursor { row, column };
             }
-            place.column += 1;
-            over(&mut counts.cells, limits.cells, "there are more cells", "cells")
+            cursor.column += 1;
+            count_one(&mut counts.cells, limits.cells, "there are too many cells", "cells")
         }
         // Check the position only for cells with a value, because whole columns are formatted down to the last row.
-        "v" | "is" => check_cell_position(place, limits),
-        "si" => over(&mut counts.strings, limits.strings, "there are more shared strings", "strings"),
-        "mergeCell" => {
-            over(&mut counts.merged, MERGED.max(limits.cells / CELLS_A_REGION), "there are more merged regions", "regions")
-        }
+        "v" | "is" => check_cell_position(cursor, limits),
+        "si" => count_one(&mut counts.strings, limits.strings, "there are too many shared strings", "strings"),
+        "mergeCell" => count_one(
+            &mut counts.merged,
+            MERGED.max(limits.cells / CELLS_A_REGION),
+            "there are too many merged regions",
+            "regions",
+        ),
         "t" | "f" | "r" => Ok(()),
         // Do not count fonts and phonetic guides inside strings. They grow with the cells, and `calamine` keeps nothing for
         // them.
         "rPr" | "rFont" | "sz" | "color" | "charset" | "family" | "scheme" | "b" | "i" | "u" | "strike" | "phoneticPr" => Ok(()),
         // The same goes for the cached copy of each cell in a pivot table.
         "x" | "n" | "s" | "d" | "m" | "e" => Ok(()),
-        _ => over(&mut counts.others, OTHER_ELEMENTS, "there are more elements beside the cells", "elements"),
+        _ => count_one(&mut counts.others, OTHER_ELEMENTS, "there are too many non-cell elements", "elements"),
     }
 }
 
@@ -239,25 +246,25 @@ fn check_preallocation(element: &BytesStart<'_>, counts: &mut Counts, limits: &L
             // Reject malformed attributes, because `calamine` reads past them.
             let declared = element.try_get_attribute("uniqueCount").map_err(|_| xls::damaged_workbook_error())?;
             // Some writers count a string once per cell that uses it, or just declare a large number.
-            let most = limits.strings.max(limits.cells).max(DECLARED);
-            if declared.and_then(|count| count.value.parse::<u64>().ok()).is_some_and(|count| count > most) {
-                return Err(limit_error("more shared strings are declared", most, "strings"));
+            let limit = limits.strings.max(limits.cells).max(DECLARED);
+            if declared.and_then(|count| count.value.parse::<u64>().ok()).is_some_and(|count| count > limit) {
+                return Err(limit_error("too many shared strings are declared", limit, "strings"));
             }
         }
         "xf" => counts.styles += 1,
         "numFmt" | "name" => counts.longest = counts.longest.max(element.attributes_raw().len() as u64),
         _ => return Ok(()),
     }
-    let most = limits.container.total;
-    if counts.styles * counts.longest > most { Err(limit_error("the styles are larger", most, "bytes")) } else { Ok(()) }
+    let limit = limits.container.total;
+    if counts.styles * counts.longest > limit { Err(limit_error("the styles are too large", limit, "bytes")) } else { Ok(()) }
 }
 
-fn check_cell_position(place: &CellCursor, limits: &Limits) -> Result<(), Fault> {
-    if place.row >= limits.last_row {
-        return Err(limit_error("a cell stands in a row beyond", limits.last_row, "rows"));
+fn check_cell_position(cursor: &CellCursor, limits: &Limits) -> Result<(), Fault> {
+    if cursor.row >= limits.last_row {
+        return Err(limit_error("a cell is beyond the row limit", limits.last_row, "rows"));
     }
-    if place.column > limits.last_column {
-        return Err(limit_error("a cell stands in a column beyond", limits.last_column, "columns"));
+    if cursor.column > limits.last_column {
+        return Err(limit_error("a cell is beyond the column limit", limits.last_column, "columns"));
     }
     Ok(())
 }

@@ -52,7 +52,7 @@ pub struct SheetReader<'a> {
 impl<'a> SheetReader<'a> {
     pub fn new(
         plan: &'a WorkbookOptions,
-        place: u64,
+        sheet_ordinal: u64,
         name: &str,
         mut merged: Vec<Dimensions>,
         marks: &'a Marks,
@@ -62,7 +62,7 @@ impl<'a> SheetReader<'a> {
         merged.sort_by_key(|region| std::cmp::Reverse(region.start));
         Self {
             plan,
-            place,
+            place: sheet_ordinal,
             facts: json!({ "sheet": name }).into(),
             is_1904,
             marks,
@@ -139,27 +139,27 @@ impl<'a> SheetReader<'a> {
 
     /// Decodes a row into its readable values and the errors of the other cells. Returns `None` for an empty row.
     fn decode_row(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], fault: Option<Fault>) -> Option<(DecodedRow, Vec<Fault>)> {
-        let shown = u64::from(number) + 1;
+        let row_number = u64::from(number) + 1;
         let mut values: Vec<Option<Cow<'_, str>>> = vec![None; self.header.len()];
         let (mut faults, mut unreadable, mut bytes) = (Vec::from_iter(fault), Vec::new(), 0);
-        for (place, column) in self.header.iter().enumerate() {
+        for (index, column) in self.header.iter().enumerate() {
             let cell =
                 cells.iter().rev().find(|cell| cell.get_position().1 == column.at).map_or(&DataRef::Empty, Cell::get_value);
             bytes += length(cell);
             let mark = self.marks.get((number, column.at));
             if bytes > self.plan.limits.row || mark == Some(Mark::TooLong) {
-                let fault = Fault::new(ROW_TOO_LONG, "the texts of the row are too long");
+                let fault = Fault::new(ROW_TOO_LONG, "the text in the row is too long");
                 faults.push(fault.expected(format!("at most {} bytes", self.plan.limits.row)));
-                unreadable.extend(place..self.header.len());
+                unreadable.extend(index..self.header.len());
                 break;
             }
             match cell::text(cell, column.kind, self.is_1904) {
                 Ok(Some(text)) => match mark.and_then(Mark::fault) {
-                    None => values[place] = Some(text),
+                    None => values[index] = Some(text),
                     Some(_) if self.plan.unread.contains(&column.name) => {}
                     // The value stays in the rejected row, so that the dead letter shows it.
                     Some(fault) => {
-                        values[place] = Some(text);
+                        values[index] = Some(text);
                         faults.push(fault.at_column(column.name.clone()));
                     }
                 },
@@ -167,7 +167,7 @@ impl<'a> SheetReader<'a> {
                 Err(_) if self.plan.unread.contains(&column.name) => {}
                 Err(fault) => {
                     faults.push(fault.at_column(column.name.clone()));
-                    unreadable.push(place);
+                    unreadable.push(index);
                 }
             }
         }
@@ -181,8 +181,8 @@ impl<'a> SheetReader<'a> {
             marks::merge_struck_out(&mut faults, values.iter().flatten().count());
         }
         let data = self.data(&values, &unreadable);
-        let row = DecodedRow { number: self.place * SHEET_ROWS + shown, data, meta: Arc::clone(&self.facts) };
-        Some((row, faults.into_iter().map(|fault| fault.at_row(shown)).collect()))
+        let row = DecodedRow { number: self.place * SHEET_ROWS + row_number, data, meta: Arc::clone(&self.facts) };
+        Some((row, faults.into_iter().map(|fault| fault.at_row(row_number)).collect()))
     }
 
     /// Builds the row data. `unreadable` columns are omitted, so that they are not mistaken for empty ones.
@@ -190,9 +190,9 @@ impl<'a> SheetReader<'a> {
         let mut texts = PackedStrings::with_capacity(values.len(), values.iter().flatten().map(|text| text.len()).sum());
         values.iter().for_each(|text| texts.push(text.as_deref()));
         let mut data = RowData::from(Cells::new(&self.names, texts));
-        for place in unreadable {
+        for index in unreadable {
             if let Some(fields) = data.as_object_mut() {
-                fields.remove(&self.header[*place].name);
+                fields.remove(&self.header[*index].name);
             }
         }
         data
@@ -204,9 +204,9 @@ impl<'a> SheetReader<'a> {
             if region.start.0 < number {
                 continue;
             }
-            let Some(place) = self.header.iter().position(|column| column.at == region.start.1) else { continue };
-            let fault = faults.iter().find(|fault| fault.place.column.as_ref() == Some(&self.header[place].name));
-            let value: Merged = match (values[place].as_deref(), fault) {
+            let Some(index) = self.header.iter().position(|column| column.at == region.start.1) else { continue };
+            let fault = faults.iter().find(|fault| fault.place.column.as_ref() == Some(&self.header[index].name));
+            let value: Merged = match (values[index].as_deref(), fault) {
                 (_, Some(fault)) => Err(fault.clone()),
                 (Some(text), None) => Ok(text.to_owned()),
                 (None, None) => continue,
@@ -223,7 +223,7 @@ impl<'a> SheetReader<'a> {
     /// empty in any of their rows.
     fn fill_merged_cells(&self, number: u32, values: &mut [Option<Cow<'_, str>>]) -> (Vec<usize>, Vec<Fault>) {
         let (mut unreadable, mut faults) = (Vec::new(), Vec::new());
-        for (place, (value, fill)) in values.iter_mut().zip(&self.fill).enumerate() {
+        for (index, (value, fill)) in values.iter_mut().zip(&self.fill).enumerate() {
             if let Some((last, merged)) = fill
                 && *last >= number
                 && value.is_none()
@@ -231,7 +231,7 @@ impl<'a> SheetReader<'a> {
                 match merged {
                     Ok(text) => *value = Some(Cow::Owned(text.clone())),
                     Err(fault) => {
-                        unreadable.push(place);
+                        unreadable.push(index);
                         faults.push(fault.clone());
                     }
                 }

@@ -41,7 +41,7 @@ fn row(name: &str, id: Cell, day: Cell, amount: Cell) -> Vec<Cell> {
     vec![Cell::text(name), id, day, amount]
 }
 
-/// A workbook of raw parts around one sheet.
+/// Builds a workbook from the raw XML of one sheet and extra parts.
 fn raw(sheet: &str, more: &[(&str, &[u8])]) -> Vec<u8> {
     const TYPE: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     const MAIN: &str = "http://schemas.openxmlformats.org/spreadsheetml/2006/main";
@@ -68,7 +68,7 @@ fn raw(sheet: &str, more: &[(&str, &[u8])]) -> Vec<u8> {
     zip.finish().unwrap().into_inner()
 }
 
-/// The same with a part of styles.
+/// Like `raw`, with a styles part.
 fn raw_styled(sheet: &str, styles: &str) -> Vec<u8> {
     raw(sheet, &[("xl/styles.xml", styles.as_bytes())])
 }
@@ -80,7 +80,7 @@ fn sheet(cells: &str) -> String {
 }
 
 #[test]
-fn titles_are_passed_over_and_every_value_is_text() {
+fn titles_are_skipped_and_every_value_is_a_string() {
     let mut book = ledger();
     book.push(row("张三", Cell::text("220171197001010053"), Cell::Date(date!(2017 - 07 - 03)), Cell::Number(480.1)));
     book.push(row("李四", Cell::text("220171197001010053"), Cell::Serial(date!(2016 - 02 - 29)), Cell::Number(0.1 + 0.2)));
@@ -109,7 +109,7 @@ fn rows_have_the_numbers_excel_shows() {
 }
 
 #[test]
-fn a_number_that_lost_its_digits_refuses_its_row() {
+fn number_with_lost_digits_rejects_its_row() {
     let mut book = ledger();
     book.push(row("张三", Cell::Number(220_171_197_001_010_053.0), Cell::Blank, Cell::Blank));
     book.push(row("李四", Cell::text("220171197001010053"), Cell::Blank, Cell::Number(6_217_990_220_171_234_560.0)));
@@ -125,7 +125,7 @@ fn a_number_that_lost_its_digits_refuses_its_row() {
 }
 
 #[test]
-fn merged_cells_are_filled_down_where_the_adapter_says_so() {
+fn merged_cells_are_filled_down_when_configured() {
     let mut book = ledger();
     for (name, amount) in [("张三", 1.0), ("", 2.0), ("李四", 3.0)] {
         book.push(row(name, Cell::Blank, Cell::Blank, Cell::Number(amount)));
@@ -141,7 +141,7 @@ fn merged_cells_are_filled_down_where_the_adapter_says_so() {
 }
 
 #[test]
-fn faults_of_a_header_quote_nothing_that_was_filled_in() {
+fn header_errors_do_not_quote_filled_in_values() {
     let twice = bytes(&[Sheet::new("S", &[], &["户主", "王芳", "填报人", "王芳"])]).unwrap();
     let near = bytes(&[Sheet::new("S", &[], &["户主", "填报人：王芳"])]).unwrap();
     for book in [twice, near] {
@@ -151,7 +151,7 @@ fn faults_of_a_header_quote_nothing_that_was_filled_in() {
 }
 
 #[test]
-fn sheets_and_headers_that_are_not_there_are_coded() {
+fn missing_sheets_and_headers_have_error_codes() {
     let book = bytes(&[ledger()]).unwrap();
     assert_eq!(verify(OPTIONS, &book), Ok(0));
     assert_eq!(verify(&format!("{OPTIONS}sheet = 2"), &book), Err(SHEET));
@@ -165,12 +165,12 @@ fn sheets_and_headers_that_are_not_there_are_coded() {
 }
 
 #[test]
-fn hostile_workbooks_are_refused_before_they_are_opened() {
+fn malicious_workbooks_are_rejected_before_opening() {
     let options = "columns = ['A']";
     assert_eq!(verify(options, &raw(&sheet(r#"<row r="2"><c r="A2"><v>1</v></c></row>"#), &[])), Ok(1));
     let lone = sheet(r#"<row r="1048576"><c r="XFD1048576"><v>1</v></c></row>"#);
     let formatted = sheet(r#"<row r="1048576"><c r="XFD1048576" s="0"/></row>"#);
-    let lies = sheet("").replace("<sheetData>", r#"<dimension ref="A1:XFD1048576"/><sheetData>"#);
+    let false_dimension = sheet("").replace("<sheetData>", r#"<dimension ref="A1:XFD1048576"/><sheetData>"#);
     let attributes: String = (0..80_000).map(|number| format!(" a{number}=\"\"")).collect();
     let laughs = format!(
         "<!DOCTYPE x [<!ENTITY a \"ha\"><!ENTITY b \"&a;&a;\">]>{}",
@@ -182,7 +182,7 @@ fn hostile_workbooks_are_refused_before_they_are_opened() {
     let cases: Vec<(&str, Vec<u8>, Result<u64, Code>)> = vec![
         ("lone cell", raw(&lone, &[]), Err(inflate::LIMIT)),
         ("formatted cell", raw(&formatted, &[]), Ok(0)),
-        ("dimension", raw(&lies, &[]), Ok(0)),
+        ("dimension", raw(&false_dimension, &[]), Ok(0)),
         ("attributes", raw(&sheet(&format!("<row{attributes}></row>")), &[]), Err(inflate::LIMIT)),
         ("laughs", raw(&laughs, &[]), Err(SCRIPT)),
         ("strings", raw(&sheet(""), &[("xl/sharedStrings.xml", many.as_bytes())]), Err(inflate::LIMIT)),
@@ -201,7 +201,7 @@ fn hostile_workbooks_are_refused_before_they_are_opened() {
 }
 
 #[test]
-fn a_shared_text_repeated_over_and_over_costs_its_row() {
+fn repeated_long_shared_string_rejects_only_its_row() {
     let text = "张".repeat(10_000);
     let columns = ["A", "B", "C", "D"];
     let mut book = Sheet::new("S", &[], &columns);
@@ -215,7 +215,7 @@ fn a_shared_text_repeated_over_and_over_costs_its_row() {
 const OLD: &[u8] = include_bytes!("old.xls");
 
 #[test]
-fn workbooks_of_before_2007_are_read_alike() {
+fn xls_workbook_is_read_like_xlsx() {
     let rows = read(OPTIONS, OLD);
     let first = json!({"姓名": "王建国", "身份证号": "220171197001010053", "日期": "2004-07-03", "金额": "480.1"});
     let second = json!({"姓名": "金哲洙", "身份证号": "220171197211050029", "日期": "2004-07-03", "金额": "12"});
@@ -229,7 +229,7 @@ fn workbooks_of_before_2007_are_read_alike() {
     }
 }
 
-/// What the lower line of a header leaves empty was merged with the upper one.
+/// Cells that are empty in the lower line of a header take their name from the upper line.
 #[test]
 fn a_header_may_have_two_lines() {
     let mut sheet = Sheet::new("S", &["某县台账"], &["姓名", "身份", "", "金额"]);
@@ -243,7 +243,7 @@ fn a_header_may_have_two_lines() {
 proptest::proptest! {
     #![proptest_config(proptest::prelude::ProptestConfig::with_cases(64))]
     #[test]
-    fn a_damaged_book_is_refused_or_gives_as_many_rows_as_it_said(at in 0usize..10_000, byte in proptest::num::u8::ANY, cut in 0usize..20_000) {
+    fn damaged_workbook_is_rejected_or_yields_its_verified_row_count(at in 0usize..10_000, byte in proptest::num::u8::ANY, cut in 0usize..20_000) {
         let mut book = ledger();
         book.push(row("张三", Cell::text("1"), Cell::Date(date!(2017 - 07 - 03)), Cell::Number(1.0)));
         let mut book = bytes(&[book]).unwrap();
@@ -256,9 +256,9 @@ proptest::proptest! {
     }
 }
 
-/// Codes lost their zeros and no longer joined with those of other systems.
+/// Codes that lose their leading zeros no longer match those of other systems.
 #[test]
-fn numbers_of_a_format_of_zeros_are_codes() {
+fn zero_padded_number_format_keeps_leading_zeros() {
     let styles = r#"<styleSheet><numFmts><numFmt numFmtId="165" formatCode="000000"/><numFmt numFmtId="166" formatCode="0.00"/></numFmts>
         <cellXfs><xf numFmtId="0"/><xf numFmtId="165"/><xf numFmtId="166"/></cellXfs></styleSheet>"#;
     let rows = r#"<row r="2"><c r="A2" s="1"><v>1</v></c></row><row r="3"><c r="A3" s="2"><v>480.5</v></c></row>
@@ -268,44 +268,48 @@ fn numbers_of_a_format_of_zeros_are_codes() {
     assert_eq!(read("columns = ['A']", &book), expected);
 }
 
-/// A formula that no Excel had opened yet was an empty cell: beds and residents of a centre vanished.
+/// An uncalculated formula must not be read as an empty cell.
 #[test]
-fn a_formula_without_its_result_is_unknown() {
+fn formula_without_a_cached_result_rejects_its_row() {
     let rows = r#"<row r="2"><c r="A2"><f>30+10</f><v/></c></row><row r="3"><c r="A3"><f>30+10</f><v>40</v></c></row>
         <row r="4"><c r="A4"><f>SUM(1)</f></c></row><row r="5"><c r="A5" t="str"><f>""</f><v></v></c></row><row r="6"><c r="A6"><v>7</v></c></row>"#;
     let expected = [Err((2, vec![CELL_ERROR])), Ok(json!({"A": "40"})), Err((4, vec![CELL_ERROR])), Ok(json!({"A": "7"}))];
     assert_eq!(read("columns = ['A']", &raw(&sheet(rows), &[])), expected);
 }
 
-/// XlsxWriter, here its sister in Rust, puts 0 for every result: 58 residents were none.
+/// XlsxWriter and its Rust port store 0 as the result of every formula.
 #[test]
-fn a_result_of_zero_is_believed_of_a_program_that_computes() {
+fn cached_zero_is_trusted_only_from_a_writer_that_calculates() {
     let mut book = rust_xlsxwriter::Workbook::new();
     book.add_worksheet().write(0, 0, "A").unwrap().write_formula(1, 0, "=50+8").unwrap().write(2, 0, 0).unwrap();
     assert_eq!(read("columns = ['A']", &book.save_to_buffer().unwrap()), [Err((2, vec![CELL_ERROR])), Ok(json!({"A": "0"}))]);
     let (mut days, day) = (rust_xlsxwriter::Workbook::new(), rust_xlsxwriter::Format::new().set_num_format("yyyy-mm-dd"));
     days.add_worksheet().write(0, 0, "A").unwrap().write_formula_with_format(1, 0, "=DATE(2017,7,3)", &day).unwrap();
-    assert_eq!(read("columns = ['A']", &days.save_to_buffer().unwrap()), [Err((2, vec![CELL_ERROR]))], "it was 00:00:00");
+    assert_eq!(
+        read("columns = ['A']", &days.save_to_buffer().unwrap()),
+        [Err((2, vec![CELL_ERROR]))],
+        "an uncalculated date must not be read as 00:00:00"
+    );
     let computed = sheet(r#"<row r="2"><c r="A2"><f>8-8</f><v>0</v></c></row>"#);
     assert_eq!(read("columns = ['A']", &raw(&computed, &[])), [Ok(json!({"A": "0"}))]);
 }
 
 #[test]
-fn a_year_or_a_count_of_days_is_no_day() {
+fn year_or_day_count_is_not_a_date_serial() {
     let rows = r#"<row r="2"><c r="A2"><v>2017.7</v></c></row><row r="3"><c r="A3"><v>30</v></c></row><row r="4"><c r="A4"><v>9000</v></c></row>"#;
     let expected = ["2017.7", "30", "1924-08-21"].map(|text| Ok(json!({"A": text})));
     assert_eq!(read("columns = ['A']\ndates = ['A']", &raw(&sheet(rows), &[])), expected);
 }
 
-/// October became January.
+/// The number 2017.1 may be January or October.
 #[test]
-fn a_month_that_may_have_lost_its_zero_is_refused() {
+fn ambiguous_numeric_month_is_rejected() {
     let rows = r#"<row r="2"><c r="A2"><v>2017.1</v></c></row><row r="3"><c r="A3" t="str"><v>2017.1</v></c></row>"#;
     let expected = [Err((2, vec![DIGITS])), Ok(json!({"A": "2017.1"}))];
     assert_eq!(read("columns = ['A']\ndates = ['A']", &raw(&sheet(rows), &[])), expected);
 }
 
-/// One sheet after another, with the number of the sheet before that of the row.
+/// The sheets are read in order, and each sheet's row numbers get their own offset.
 #[test]
 fn a_pattern_reads_many_sheets_as_one() {
     let month = |name: &str, amount: f64| {
@@ -323,12 +327,12 @@ fn a_pattern_reads_many_sheets_as_one() {
         assert!(rows[1].number > 10_000_000 && rows[1].number % 10_000_000 == 2);
     }
     assert_eq!(verify(&format!("{OPTIONS}sheet = '3*'"), &book), Err(SHEET));
-    // A sheet with a renamed column is no other sheet.
+    // A sheet with a renamed column is rejected, not skipped as unrelated.
     let changed = Sheet::new("3月", &[], &["姓名", "身份证", "日期"]);
     assert_eq!(verify(&format!("{OPTIONS}sheet = '*'"), &bytes(&[month("1月", 1.0), changed]).unwrap()), Err(HEADER));
 }
 
-/// The centres of a county with what its office writes around them: what is no record, and how many rows were passed over.
+/// Decodes a county's list of welfare centres. Returns each row's name or rejected row number, and the number of skipped rows.
 fn centres(below: &[[&str; 5]]) -> (Vec<Result<String, u64>>, u64) {
     let mut sheet = Sheet::new("S", &["某县台账"], &["乡镇", "名称", "床位", "入住", "负责人"]);
     let cells = |texts: &[&str; 5]| -> Vec<Cell> {
@@ -353,9 +357,9 @@ fn centres(below: &[[&str; 5]]) -> (Vec<Result<String, u64>>, u64) {
     (found, rows.passed_over())
 }
 
-/// `全县合计` became a welfare centre, and so did the telephone number of whoever had filled in the form.
+/// Neither `全县合计` nor the form author's phone number may become a welfare centre.
 #[test]
-fn totals_and_remarks_are_no_records() {
+fn totals_and_remarks_are_skipped() {
     let (a, b) = (["甲乡", "A", "60", "41", "张三"], ["乙乡", "B", "30", "20", "李四"]);
     let record = |name: &str| Ok(name.to_owned());
     for total in [
@@ -373,7 +377,7 @@ fn totals_and_remarks_are_no_records() {
     ] {
         assert_eq!(centres(&[a, b, total]), (vec![record("A"), record("B")], 1), "{total:?}");
     }
-    // Subtotals in the midst, and a total of all below a note.
+    // Subtotals between the rows, and a grand total followed by a note.
     let (small, note) = (["甲乡小计", "", "60", "41", ""], ["注：含临时床位", "", "", "", ""]);
     let sub = ["乙乡小计", "", "30", "20", ""];
     assert_eq!(centres(&[a, small, b, sub, ["全县合计", "", "90", "61", ""], note]), (vec![record("A"), record("B")], 4));
@@ -382,7 +386,7 @@ fn totals_and_remarks_are_no_records() {
     assert_eq!(centres(&[a, beside_its_township, b]), (vec![record("A"), record("B")], 1), "above its group");
 }
 
-/// What is a record is one, whatever its numbers are; what is neither is a dead letter and no centre.
+/// A record is kept whatever its numbers are. A row that is neither a record nor a total becomes a dead letter.
 #[test]
 fn a_record_that_looks_like_a_total_is_kept() {
     let (a, b) = (["甲乡", "A", "60", "41", "张三"], ["乙乡", "B", "30", "20", "李四"]);
@@ -400,13 +404,13 @@ fn a_record_that_looks_like_a_total_is_kept() {
     for lost in [["", "", "12", "", ""], ["", "0431-1234567", "", "", ""]] {
         assert_eq!(centres(&[a, lost, b]).0, [Ok("A".into()), Err(4), Ok("B".into())], "{lost:?}");
     }
-    // Who has no key yet and gets what two others get together was passed over as their total.
+    // A person without a key whose amount equals the sum of two others is not skipped as a total.
     assert_eq!(centres(&[a, b, ["", "", "90", "", "王五"]]), (vec![Ok("A".into()), Ok("B".into()), Err(5)], 0));
 }
 
-/// Web systems export tables that only call themselves workbooks: the message spoke of a zip archive.
+/// Web systems export HTML, text and XML with a workbook extension.
 #[test]
-fn what_is_called_a_workbook_and_is_none_is_read() {
+fn html_text_and_xml_with_a_workbook_extension_are_read() {
     let expected = [
         Ok(json!({"编号": "0001", "姓名": "张三", "身份证号": "220171197001010053", "金额": "480.00"})),
         Ok(json!({"编号": "0002", "姓名": "李&四", "身份证号": "22017119900303009X", "金额": null})),
@@ -438,14 +442,14 @@ fn what_is_called_a_workbook_and_is_none_is_read() {
     }
 }
 
-/// Key and amount of each row, in one text.
+/// Returns the key and amount of each row as one string.
 fn amounts(options: &str, text: &str) -> String {
     let rows = read(&format!("columns = ['NO', 'JE']\n{options}"), text.as_bytes()).into_iter().map(Result::unwrap);
     rows.map(|row| format!("{}={} ", row["NO"].as_str().unwrap(), row["JE"].as_str().unwrap_or_default())).collect()
 }
 
 #[test]
-fn no_row_of_a_page_is_left_out() {
+fn all_rows_of_html_tables_are_read() {
     let (head, a, b) = ("<table><tr><th>NO<th>JE</th>", "<tr><td>A<td>1</td>", "<tr><td>B<td><2</td>");
     for page in [
         format!("{head}{a}</table><p>2</p>{head}{b}</table>"),
@@ -461,7 +465,7 @@ fn no_row_of_a_page_is_left_out() {
 }
 
 #[test]
-fn the_xml_of_2003_has_sheets_sections_and_comments() {
+fn spreadsheetml_sheets_cdata_and_comments_are_handled() {
     let sheet = |name: &str| {
         format!(
             "<Worksheet ss:Name='{name}'><Table><Row><Cell><Data>NO</Data></Cell><Cell><Data>JE</Data></Cell></Row><Row>\
@@ -479,9 +483,9 @@ fn the_xml_of_2003_has_sheets_sections_and_comments() {
     }
 }
 
-/// Somebody had deleted a row, and the numbers below it were `#REF!`: all those rows were refused.
+/// Deleting a row often leaves `#REF!` in the numbering below it.
 #[test]
-fn what_nobody_reads_refuses_no_row() {
+fn errors_in_ignored_columns_do_not_reject_rows() {
     let mut sheet = ledger();
     for amount in [Cell::Formula("A1+1".into(), "#REF!".into()), Cell::Number(6.2e18)] {
         sheet.rows.push(row("张三", Cell::text("220171197001010053"), Cell::text("2017-07-03"), amount));

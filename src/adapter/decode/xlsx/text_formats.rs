@@ -26,17 +26,17 @@ pub fn tables(bytes: &[u8], limits: &Limits, plan: Option<&WorkbookOptions>) -> 
     let text = UTF_8.decode_without_bom_handling_and_without_replacement(raw);
     let Some(text) = text.or_else(|| GB18030.decode_without_bom_handling_and_without_replacement(raw)) else { return Ok(None) };
     if text.trim_start().starts_with("MIME-Version") {
-        let fault = Fault::new(BROKEN, "this is a web archive under the name of a workbook");
+        let fault = Fault::new(BROKEN, "the file is a web archive (MHTML) with a workbook extension");
         return Err(fault.hint("open it in Excel and save it as .xlsx"));
     }
     let (kind, tables) = if has_markup_tables(&text) {
-        ("a web page", html_table::tables(&text, limits)?)
+        ("HTML or XML", html_table::tables(&text, limits)?)
     } else {
-        ("a text", super::delimited_text::tables(&text, limits, plan)?)
+        ("plain text", super::delimited_text::tables(&text, limits, plan)?)
     };
     if tables.is_empty() {
-        let fault = Fault::new(BROKEN, "this is a text without a table under the name of a workbook");
-        return Err(fault.expected("an .xlsx or .xls file").hint("open it in Excel and save it anew"));
+        let fault = Fault::new(BROKEN, "the file is text with a workbook extension, and contains no table");
+        return Err(fault.expected("an .xlsx or .xls file").hint("open it in Excel and save it again"));
     }
     Ok(Some((kind, tables)))
 }

@@ -59,13 +59,13 @@ pub struct Rows {
 impl Rows {
     /// Starts the reading thread, and waits until the workbook is scanned and its header is found.
     pub fn start(bytes: Vec<u8>, plan: WorkbookOptions) -> Result<Self, Vec<Fault>> {
-        let (to, from) = sync_channel(1);
+        let (sender, receiver) = sync_channel(1);
         let work = move || {
-            let mut out = RowSender::new(&to);
+            let mut out = RowSender::new(&sender);
             // Sending fails only if the receiver was dropped.
             let _ = match read(bytes, &plan, &mut out).and_then(|()| out.flush()) {
-                Ok(()) => to.send(Message::End(out.counts)),
-                Err(StopReason::Faults(faults)) => to.send(Message::Refused(faults)),
+                Ok(()) => sender.send(Message::End(out.counts)),
+                Err(StopReason::Faults(faults)) => sender.send(Message::Refused(faults)),
                 Err(StopReason::Unwanted) => Ok(()),
             };
         };
@@ -73,7 +73,7 @@ impl Rows {
             .name("workbook".to_owned())
             .spawn(work)
             .map_err(|_| vec![resource_exhaustion::exhaustion_error()])?;
-        let mut rows = Self { from, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
+        let mut rows = Self { from: receiver, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
         match rows.from.recv() {
             Ok(Message::Ready) => Ok(rows),
             Ok(Message::Refused(faults)) => Err(faults),
@@ -90,21 +90,21 @@ impl Rows {
         if self.ended {
             return Ok((self.rows.len() as u64, Some(self)));
         }
-        let (mut count, mut bytes, mut kept) = (0, 0, Vec::new());
+        let (mut count, mut bytes, mut cached) = (0, 0, Vec::new());
         loop {
             match self.from.recv() {
                 Ok(Message::Rows(rows)) => {
                     count += rows.len() as u64;
                     bytes += rows.iter().map(weight).sum::<usize>();
                     if bytes <= MAX_CACHED_BYTES {
-                        kept.extend(rows);
+                        cached.extend(rows);
                     } else {
-                        kept = Vec::new();
+                        cached = Vec::new();
                     }
                 }
                 Ok(Message::End(counts)) => {
-                    let again = Self { rows: kept.into_iter(), counts, ended: true, ..self };
-                    return Ok((count, (bytes <= MAX_CACHED_BYTES).then_some(again)));
+                    let replay = Self { rows: cached.into_iter(), counts, ended: true, ..self };
+                    return Ok((count, (bytes <= MAX_CACHED_BYTES).then_some(replay)));
                 }
                 Ok(Message::Refused(faults)) => return Err(faults),
                 Ok(Message::Ready) => {}
@@ -119,8 +119,8 @@ impl RowReader for Rows {
         loop {
             if let Some(row) = self.rows.next() {
                 self.last = row.as_ref().map_or_else(|bad| bad.number, |row| row.number);
-                // Convert to JSON, because counties add their own columns. The source status (`seen`) accumulates the columns
-                // of JSON rows, but keeps only the latest of flat rows.
+                // Convert to JSON, because counties add their own columns. The source status accumulates the columns of JSON
+                // rows, but keeps only the latest of flat rows.
                 return Some(row.map(|row| DecodedRow { data: row.data.into_json().into(), ..row }));
             }
             if self.ended {
@@ -161,7 +161,7 @@ fn weight(row: &Row) -> usize {
 
 /// Builds the error for a reading thread that ended because `calamine` panicked.
 fn reader_crashed_error() -> Fault {
-    Fault::new(BROKEN, "the workbook cannot be read").hint("open it in Excel and save it anew")
+    Fault::new(BROKEN, "the workbook cannot be read").hint("open it in Excel and save it again")
 }
 
 /// Buffers rows on the reading thread and sends them in chunks.
@@ -173,8 +173,8 @@ pub struct RowSender<'a> {
 }
 
 impl<'a> RowSender<'a> {
-    fn new(to: &'a SyncSender<Message>) -> Self {
-        Self { to, rows: Vec::new(), bytes: 0, counts: RowCounts::default() }
+    fn new(sender: &'a SyncSender<Message>) -> Self {
+        Self { to: sender, rows: Vec::new(), bytes: 0, counts: RowCounts::default() }
     }
 
     pub fn ready(&self) -> Result<(), StopReason> {
@@ -199,17 +199,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_are_kept_whole_or_not_at_all() {
+    fn rows_are_cached_completely_or_not_at_all() {
         for (sizes, expected) in [([1, MAX_CACHED_BYTES / 2, 1], Some(3)), ([1, MAX_CACHED_BYTES, 1], None)] {
-            let (to, from) = sync_channel(4);
+            let (sender, receiver) = sync_channel(4);
             for size in sizes {
                 let row = BadRow { number: 1, faults: Vec::new(), raw: vec![0; size] };
-                to.send(Message::Rows(vec![Err(row)])).unwrap();
+                sender.send(Message::Rows(vec![Err(row)])).unwrap();
             }
-            to.send(Message::End(RowCounts::default())).unwrap();
-            let rows = Rows { from, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
-            let (count, kept) = rows.count().unwrap();
-            assert_eq!((count, kept.map(|kept| kept.rows.len())), (3, expected));
+            sender.send(Message::End(RowCounts::default())).unwrap();
+            let rows = Rows { from: receiver, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
+            let (count, cached) = rows.count().unwrap();
+            assert_eq!((count, cached.map(|cached| cached.rows.len())), (3, expected));
         }
     }
 }

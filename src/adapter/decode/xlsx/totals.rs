@@ -65,8 +65,8 @@ impl RowClassifier {
     pub fn process_row(&mut self, row: DecodedRow, faults: Vec<Fault>, out: &mut RowSender<'_>) -> Result<(), StopReason> {
         let texts = self.texts(&row);
         let sum = has_total_label(&texts);
-        let is = if faults.is_empty() { self.classify(&texts, sum) } else { self.classify_by_words(&texts, sum) };
-        match is {
+        let class = if faults.is_empty() { self.classify(&texts, sum) } else { self.classify_by_words(&texts, sum) };
+        match class {
             RowClass::Record if !faults.is_empty() => {
                 self.resolve_undecided(false, out)?;
                 out.push(Err(rejected_row(&row, faults)))
@@ -104,8 +104,9 @@ impl RowClassifier {
 
     /// Classifies a fully readable row. `sum` is whether it contains a word for "total".
     fn classify(&self, texts: &Texts<'_>, sum: bool) -> RowClass {
-        let again = self.columns.iter().zip(texts).all(|(column, text)| text.is_none_or(|text| nfkc(text) == column.name));
-        if again {
+        let is_repeated_header =
+            self.columns.iter().zip(texts).all(|(column, text)| text.is_none_or(|text| nfkc(text) == column.name));
+        if is_repeated_header {
             return RowClass::Total;
         }
         let keys: Vec<Option<&str>> =
@@ -118,10 +119,10 @@ impl RowClassifier {
         }
         let sparse = self.is_sparse(texts, sum || remark);
         // Detect a key unlike the others, such as 合计 where all records have a number.
-        let odd = |(column, text): (&ColumnStats, &Option<&str>)| {
+        let is_odd_key = |(column, text): (&ColumnStats, &Option<&str>)| {
             column.is_key && column.kinds != 0 && text.is_some_and(|text| column.kinds & char_classes(text) == 0)
         };
-        let has_odd_key = self.columns.iter().zip(texts).any(odd);
+        let has_odd_key = self.columns.iter().zip(texts).any(is_odd_key);
         // A record may contain a remark in any column except its key.
         let is_keyed = !keys.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys);
         // A record may also contain a word for "total", such as 累计结余 next to a name. If everyone gets the same amount, it
@@ -134,13 +135,13 @@ impl RowClassifier {
             return RowClass::Total;
         }
         let alone = !whole_key && texts.iter().flatten().count() == 1;
-        let strange = sparse && (sum || no_key || alone || remark && !is_keyed);
+        let is_suspect = sparse && (sum || no_key || alone || remark && !is_keyed);
         // If records are only a name and numbers, a signature in the name column lacks no text and needs its own check.
         let lacks = |(column, text): (&ColumnStats, &Option<&str>)| text.is_none() && column.filled == self.records[0];
         let is_signature =
             remark && texts.iter().flatten().all(|text| has_label(text)) && self.columns.iter().zip(texts).any(lacks);
         // A subtotal above its group, or after a group without a subtotal, matches none of the running sums.
-        if strange || is_signature || sum && has_odd_key || has_bare_sum(&keys) { RowClass::Open } else { RowClass::Record }
+        if is_suspect || is_signature || sum && has_odd_key || has_bare_sum(&keys) { RowClass::Open } else { RowClass::Record }
     }
 
     /// Classifies a partly unreadable row by its words alone, such as a total with an uncomputed `=SUM`.
@@ -154,14 +155,13 @@ impl RowClassifier {
 
     /// Returns whether the row lacks half of the text values that all records have.
     ///
-    /// Before the first record, the threshold is half of all columns, or a third if the row `says` that it is a total or
-    /// remark.
-    fn is_sparse(&self, texts: &Texts<'_>, says: bool) -> bool {
+    /// Before the first record, the threshold is half of all columns, or a third if the row is labelled as a total or remark.
+    fn is_sparse(&self, texts: &Texts<'_>, is_labelled: bool) -> bool {
         let always = |column: &ColumnStats| self.records[0] == 0 || column.filled == self.records[0] && column.numbers == 0;
-        let there: Vec<bool> =
+        let present: Vec<bool> =
             self.columns.iter().zip(texts).filter(|(column, _)| always(column)).map(|(_, text)| text.is_some()).collect();
-        let share = if self.records[0] == 0 && says { 3 } else { 2 };
-        !there.is_empty() && there.iter().filter(|there| !**there).count() * share >= there.len()
+        let share = if self.records[0] == 0 && is_labelled { 3 } else { 2 };
+        !present.is_empty() && present.iter().filter(|present| !**present).count() * share >= present.len()
     }
 
     /// Returns whether at least half of the row's numbers, including a non-zero one, are the sum, mean or count of the
@@ -169,7 +169,7 @@ impl RowClassifier {
     ///
     /// With `exact`, used for rows not labelled as totals, all numbers must be sums of at least two records.
     fn adds_up(&self, texts: &Texts<'_>, exact: bool) -> bool {
-        let (mut numbers, mut right, mut any) = (0, 0, false);
+        let (mut numbers, mut matching, mut any) = (0, 0, false);
         for (column, number) in self.columns.iter().zip(texts).filter_map(|(column, text)| Some((column, number((*text)?)?))) {
             // Approximate floats are enough, because these values are only compared and never emitted.
             let is = |expected: f64| (expected - number).abs() < 0.01;
@@ -178,10 +178,10 @@ impl RowClassifier {
                 if exact { count > 1.0 && is(sum) } else { count > 0.0 && (is(sum) || is(sum / count) || is(count)) }
             });
             numbers += 1;
-            right += usize::from(fits);
+            matching += usize::from(fits);
             any |= fits && number != 0.0;
         }
-        any && (right == numbers || !exact && right * 2 >= numbers)
+        any && (matching == numbers || !exact && matching * 2 >= numbers)
     }
 
     fn add(&mut self, texts: &Texts<'_>) {
@@ -205,8 +205,8 @@ impl RowClassifier {
                 out.counts.passed_over += 1;
                 continue;
             }
-            let fault = Fault::new(NO_RECORD, "the row has no key and hardly anything that the others have");
-            let fault = fault.expected("a whole record, a total of the rows above, or a remark below the table");
+            let fault = Fault::new(NO_RECORD, "the row has no key and lacks most of the values that the other rows have");
+            let fault = fault.expected("a complete record, a total of the rows above, or a remark below the table");
             out.push(Err(rejected_row(&row, vec![fault.hint("complete the row in the workbook")])))?;
         }
         Ok(())

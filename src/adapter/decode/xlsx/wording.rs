@@ -35,19 +35,19 @@ pub(super) fn has_total_label(texts: &Texts<'_>) -> bool {
     if !first.contains(['计', '总', '均']) {
         return false;
     }
-    let says = |word: &str| first.contains(word);
+    let contains = |word: &str| first.contains(word);
     let words = ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总"];
     // The office 县统计局 and the person 王平均 may give or receive the same amount as everyone else.
     let is_name =
         matches!(first.chars().collect::<Vec<_>>()[..], [surname, '平', '均'] if !"总人户日月年县市乡镇".contains(surname));
-    let is_office = ["局", "站", "科", "处", "所", "队", "会", "中心", "公司"].into_iter().any(says);
-    let says_so = words.into_iter().any(says) || says("平均") && !is_name || says("统计") && !is_office;
+    let is_office = ["局", "站", "科", "处", "所", "队", "会", "中心", "公司"].into_iter().any(contains);
+    let is_total = words.into_iter().any(contains) || contains("平均") && !is_name || contains("统计") && !is_office;
     // So may the person 张小计, recognized by a surname or an ID number. 周小计 and 段小计 more likely mean the subtotal of a week or
     // a section.
     let has_surname = first.chars().next().is_some_and(|surname| SURNAMES.contains(surname) && !"周段".contains(surname));
     let has_number = || texts.iter().flatten().any(|text| ResidentId::parse(text).is_ok());
     let is_person = || first.chars().count() == 3 && (has_surname || has_number());
-    first.chars().count() <= 12 && says_so && !is_person()
+    first.chars().count() <= 12 && is_total && !is_person()
 }
 
 /// Returns whether a cell may be a person's name, whose amount could equal the sum above by chance. 全县 and 本月 are not names.
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn every_word_for_a_sum_is_heard() {
+    fn every_word_for_a_total_is_recognised() {
         for word in ["合计", "总计", "共计", "小计", "累计", "总数", "总额", "总和", "汇总", "平均", "统计"]
         {
             assert!(has_total_label(&[Some("1,200"), None, Some(format!("全县{word}").as_str())]), "{word}");

@@ -1,7 +1,7 @@
 //! Opens workbooks of Excel 2003 and earlier (`.xls`), which are a stream of BIFF records in a compound file.
 //!
-//! `calamine` can loop on the sector chains of a compound file, and takes the first stream of the right name in any
-//! directory. It is therefore given a new file with only the [scanned](super::old_scan) records.
+//! `calamine` can loop on the sector chains of a compound file, and takes the first stream of the right name in any directory. It
+//! is therefore given a new file with only the [scanned](super::xls_scan) records.
 
 use std::{
     borrow::Cow,
@@ -44,7 +44,9 @@ pub fn has_byte_strings(stream: &[u8]) -> bool {
 
 /// Builds the error for a damaged or incomplete workbook.
 pub fn damaged_workbook_error() -> Fault {
-    Fault::new(BROKEN, "this is not a whole workbook").expected("an .xlsx or .xls file").hint("open it in Excel and save it anew")
+    Fault::new(BROKEN, "the workbook is damaged or incomplete")
+        .expected("an .xlsx or .xls file")
+        .hint("open it in Excel and save it again")
 }
 
 /// Extracts the BIFF record stream of a workbook.

@@ -47,13 +47,14 @@ pub fn stream(bytes: &[u8]) -> Result<Vec<u8>, Fault> {
         (BOF, _, Some(WORKBOOK)) => return Ok(bytes.to_vec()),
         (_, biff, Some(WORKSHEET)) if version != BOF || biff != Some(BIFF_8) => {}
         _ => {
-            let fault = Fault::new(BROKEN, "this file of an early Excel version is not a plain worksheet");
+            let fault = Fault::new(BROKEN, "the file is from an early Excel version and is not a plain worksheet");
             return Err(fault.hint("open it in Excel and save it as .xlsx"));
         }
     }
     let (mut book, mut depth) = (Converter { version, ..Converter::default() }, 1_usize);
     while depth > 0 {
-        let cut_off = || Fault::new(BROKEN, "this worksheet of an early Excel version is cut off").hint("export it again");
+        let cut_off =
+            || Fault::new(BROKEN, "the worksheet is from an early Excel version and is truncated").hint("export it again");
         let (kind, content, after) = record(rest).ok_or_else(cut_off)?;
         rest = after;
         match kind {

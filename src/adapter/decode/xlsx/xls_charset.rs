@@ -47,9 +47,9 @@ pub fn check(stream: &[u8], configured: Option<Charset>) -> Result<(), Fault> {
         UTF_8 => Charset::Utf8,
         _ => return Ok(()),
     };
-    let mut watch = CharsetDetector::default();
-    labels(stream).for_each(|label| watch.observe_row(charset, 1, label));
-    watch.mismatch_error(charset).map_or(Ok(()), |mut fault| {
+    let mut detector = CharsetDetector::default();
+    labels(stream).for_each(|label| detector.observe_row(charset, 1, label));
+    detector.mismatch_error(charset).map_or(Ok(()), |mut fault| {
         fault.place.row = None;
         Err(fault)
     })

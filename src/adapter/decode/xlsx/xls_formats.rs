@@ -52,17 +52,17 @@ pub fn uncomputed_formulas(stream: &[u8], index: usize) -> Vec<(u32, u32)> {
     let sheet = sheet(stream, index);
     let formulas = || records(sheet).filter(|(kind, _)| *kind == FORMULA).map(|(_, content)| content);
     let has = |formula: &[u8], result: &[u8]| formula.get(6..).is_some_and(|rest| rest.starts_with(result));
-    let is_blind = all_records(stream).all(|(kind, content)| kind != FORMULA || has(content, &POI))
+    let is_uncalculated = all_records(stream).all(|(kind, content)| kind != FORMULA || has(content, &POI))
         || (formulas().all(|formula| has(formula, &EMPTY)) && records(sheet).all(|(kind, _)| kind != BLOCK));
-    let unknown = formulas().filter(|formula| is_blind || has(formula, &JEXCEL));
+    let unknown = formulas().filter(|formula| is_uncalculated || has(formula, &JEXCEL));
     unknown.filter_map(|formula| Some((u32::from(u16_at(formula, 0)?), u32::from(u16_at(formula, 2)?)))).collect()
 }
 
 /// Returns the stream from the start of a sheet, or an empty slice if there is no such sheet.
 pub fn sheet(stream: &[u8], index: usize) -> &[u8] {
     let entry = records(stream).filter(|(kind, _)| *kind == SHEET).nth(index);
-    let place = entry.and_then(|(_, content)| u16_at(content, 0).zip(u16_at(content, 2)));
-    place.and_then(|(low, high)| stream.get((usize::from(low) | usize::from(high) << 16)..)).unwrap_or_default()
+    let offset = entry.and_then(|(_, content)| u16_at(content, 0).zip(u16_at(content, 2)));
+    offset.and_then(|(low, high)| stream.get((usize::from(low) | usize::from(high) << 16)..)).unwrap_or_default()
 }
 
 /// Iterates over record types and contents up to the end of the current substream.
@@ -82,17 +82,17 @@ fn cells(sheet: &[u8], styles: &[Option<Arc<SpecialFormat>>]) -> CellFormats {
     let mut found = CellFormats::new();
     for (kind, content) in records(sheet) {
         let (Some(row), Some(column)) = (u16_at(content, 0), u16_at(content, 2)) else { continue };
-        let mut note = |column: u16, style: Option<u16>| {
+        let mut record_format = |column: u16, style: Option<u16>| {
             if let Some(Some(format)) = style.and_then(|style| styles.get(usize::from(style))) {
                 found.insert((row.into(), column.into()), Arc::clone(format));
             }
         };
         match kind {
-            NUMBER | SHORT | FORMULA => note(column, u16_at(content, 4)),
+            NUMBER | SHORT | FORMULA => record_format(column, u16_at(content, 4)),
             // Each cell takes six bytes, followed at the end by the last column's index.
-            SHORTS => {
-                (column..).zip(content[4..].as_chunks::<6>().0.iter()).for_each(|(column, cell)| note(column, u16_at(cell, 0)))
-            }
+            SHORTS => (column..)
+                .zip(content[4..].as_chunks::<6>().0.iter())
+                .for_each(|(column, cell)| record_format(column, u16_at(cell, 0))),
             _ => {}
         }
     }

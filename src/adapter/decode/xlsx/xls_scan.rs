@@ -54,14 +54,14 @@ const NO_TOKENS: [u8; 3] = [1, 0, 0x16];
 pub fn scan(stream: &[u8], limits: &Limits) -> Result<Vec<u8>, Fault> {
     let mut scan = Scan { stream, limits, at: 0, copy: stream.to_vec(), strings: Vec::new(), cells: 0, area: 0, text: 0 };
     // Point charts, macros and modules at an appended EOF record, so that they are not read.
-    let nothing = u32::try_from(stream.len()).map_err(|_| damaged_workbook_error())?.to_le_bytes();
+    let eof_offset = u32::try_from(stream.len()).map_err(|_| damaged_workbook_error())?.to_le_bytes();
     scan.copy.extend_from_slice(&u32::from(END).to_le_bytes());
     let mut sheets = Vec::new();
     for (at, entry) in scan.scan_globals()? {
         if *entry.get(5).ok_or_else(damaged_workbook_error)? == WORKSHEET {
             sheets.push(u32_at(entry, 0).ok_or_else(damaged_workbook_error)?);
         } else {
-            scan.copy[at + 4..at + 8].copy_from_slice(&nothing);
+            scan.copy[at + 4..at + 8].copy_from_slice(&eof_offset);
         }
     }
     sheets.sort_unstable();
@@ -156,7 +156,11 @@ impl<'a> Scan<'a> {
             }
         }
         self.area += area.size();
-        if self.area > MAX_TOTAL_AREA { Err(limit_error("the sheets span more cells", MAX_TOTAL_AREA, "cells")) } else { Ok(()) }
+        if self.area > MAX_TOTAL_AREA {
+            Err(limit_error("the sheets span too many cells", MAX_TOTAL_AREA, "cells"))
+        } else {
+            Ok(())
+        }
     }
 
     fn cell(&mut self, at: usize, kind: u16, content: &[u8]) -> Result<(), Fault> {
@@ -166,7 +170,7 @@ impl<'a> Scan<'a> {
         }
         self.cells += 1;
         if self.cells > self.limits.cells {
-            return Err(limit_error("there are more cells", self.limits.cells, "cells"));
+            return Err(limit_error("there are too many cells", self.limits.cells, "cells"));
         }
         self.count_text(kind, content)
     }
@@ -182,8 +186,8 @@ impl<'a> Scan<'a> {
             _ => None,
         };
         self.text += bytes.unwrap_or_default().saturating_sub(SHORT_TEXT);
-        let most = self.limits.container.total;
-        if self.text > most { Err(limit_error("the texts of the cells are longer", most, "bytes")) } else { Ok(()) }
+        let limit = self.limits.container.total;
+        if self.text > limit { Err(limit_error("the total text in the cells is too long", limit, "bytes")) } else { Ok(()) }
     }
 }
 
@@ -199,15 +203,15 @@ struct Area {
 }
 
 impl Area {
-    fn add(&mut self, record: &[u8], many: bool, limits: &Limits) -> Result<(), Fault> {
+    fn add(&mut self, record: &[u8], is_multi_cell: bool, limits: &Limits) -> Result<(), Fault> {
         let number = |at: usize| u16_at(record, at).map(u64::from);
         let (row, column) = number(0).zip(number(2)).ok_or_else(damaged_workbook_error)?;
-        let last = record.len().checked_sub(2).filter(|_| many).and_then(number).unwrap_or(column).max(column);
+        let last = record.len().checked_sub(2).filter(|_| is_multi_cell).and_then(number).unwrap_or(column).max(column);
         if row >= limits.last_row {
-            return Err(limit_error("a cell stands in a row beyond", limits.last_row, "rows"));
+            return Err(limit_error("a cell is beyond the row limit", limits.last_row, "rows"));
         }
         if last >= limits.last_column {
-            return Err(limit_error("a cell stands in a column beyond", limits.last_column, "columns"));
+            return Err(limit_error("a cell is beyond the column limit", limits.last_column, "columns"));
         }
         let widen = |span: Option<(u64, u64)>, from: u64, to: u64| span.map_or((from, to), |(a, b)| (a.min(from), b.max(to)));
         (self.rows, self.columns) = (Some(widen(self.rows, row, row)), Some(widen(self.columns, column, last)));

@@ -24,12 +24,12 @@ pub struct RichText {
 /// Returns the maximum UTF-8 size of each string. `parts` are the contents of the shared string records.
 ///
 /// # Errors
-/// The strings are damaged, or there are more than `most`.
-pub fn sizes(parts: &[&[u8]], most: u64) -> Result<Vec<u64>, Fault> {
+/// The strings are damaged, or there are more than `limit`.
+pub fn sizes(parts: &[&[u8]], limit: u64) -> Result<Vec<u64>, Fault> {
     let mut sizes = Vec::new();
     for_each_string(parts, |size, _| {
-        if sizes.len() as u64 >= most {
-            return Err(limit_error("there are more shared strings", most, "strings"));
+        if sizes.len() as u64 >= limit {
+            return Err(limit_error("there are too many shared strings", limit, "strings"));
         }
         sizes.push(size);
         Ok(())
@@ -134,8 +134,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_goes_on_in_the_next_record() {
-        // Two narrow characters and a wide one, a run that is cut, a guide of one byte; then a text of one character.
+    fn string_continues_in_the_next_record() {
+        // Two narrow characters and a wide one, a run split across records, a one-byte phonetic guide, and then a one-character
+        // string.
         let parts: [&[u8]; 3] = [b"--------\x03\0\x0c\x01\0\x01\0\0\0ab", b"\x01c\0rr", b"rrg\x01\0\0d"];
         assert_eq!(sizes(&parts, 2).unwrap(), [7, 2]);
         assert!(sizes(&parts, 1).is_err() && sizes(&parts[..2], 2).is_err());

@@ -70,13 +70,13 @@ impl ZeroPadFormat {
         }
         let first = self.0.iter().position(|piece| !matches!(piece, Piece::Text(_)))?;
         let mut shown = Vec::new();
-        for (place, piece) in self.0.iter().enumerate().rev() {
+        for (index, piece) in self.0.iter().enumerate().rev() {
             match piece {
                 Piece::Text(c) => shown.push(*c),
                 Piece::Zero => shown.push(digits.pop().unwrap_or('0')),
                 Piece::Digit => shown.extend(digits.pop()),
             }
-            if place == first {
+            if index == first {
                 shown.extend(digits.drain(..).rev());
             }
         }

@@ -69,8 +69,8 @@ pub struct RowBuilder<'r> {
 }
 
 impl<'r> RowBuilder<'r> {
-    pub fn new(rules: &'r XmlRules, keeps: bool, usual: &UsualFields) -> Self {
-        let names = usual.names.as_ref().filter(|_| keeps);
+    pub fn new(rules: &'r XmlRules, stores_values: bool, usual: &UsualFields) -> Self {
+        let names = usual.names.as_ref().filter(|_| stores_values);
         let flat = names.map(|names| Flat {
             names: names.clone(),
             texts: PackedStrings::with_capacity(names.len(), 32 * names.len()),
@@ -78,7 +78,7 @@ impl<'r> RowBuilder<'r> {
         });
         Self {
             rules,
-            keeps,
+            keeps: stores_values,
             flat,
             order: Vec::new(),
             frames: Vec::new(),
@@ -101,7 +101,9 @@ impl<'r> RowBuilder<'r> {
             return;
         }
         if self.depth > ROW_DEPTH {
-            return self.reject(Fault::new(DEPTH, format!("elements nest deeper than {ROW_DEPTH}")).hint("send a flat record"));
+            return self.reject(
+                Fault::new(DEPTH, format!("elements are nested more than {ROW_DEPTH} levels deep")).hint("send a flat record"),
+            );
         }
         if self.elements > MAX_ROW_ELEMENTS {
             let fault = Fault::new(ROW_TOO_LONG, "the row has too many elements");
@@ -120,7 +122,7 @@ impl<'r> RowBuilder<'r> {
             if name == "nil" && matches!(&*value, "true" | "1") {
                 frame.nil = true;
             } else if frame.members.insert(format!("@{name}"), Value::String(value)).is_some() {
-                return Err(Fault::new(SYNTAX, "an element has an attribute twice"));
+                return Err(Fault::new(SYNTAX, "an element has a duplicate attribute"));
             }
             Ok(())
         });
@@ -208,8 +210,8 @@ impl<'r> RowBuilder<'r> {
         if !self.keeps {
             return Ok(Value::Null.into());
         }
-        let whole = |flat: &Flat| flat.texts.len() == flat.names.len() && flat.text.trim().is_empty();
-        if let Some(flat) = self.flat.take_if(|flat| whole(flat)) {
+        let is_complete = |flat: &Flat| flat.texts.len() == flat.names.len() && flat.text.trim().is_empty();
+        if let Some(flat) = self.flat.take_if(|flat| is_complete(flat)) {
             return Ok(Cells::new(&flat.names, flat.texts).into());
         }
         self.leave_fast_path(1);

@@ -15,7 +15,7 @@ use crate::decode::charset::decode_piece;
 
 /// A source of XML events. `'a` outlives the events.
 pub trait Events<'a> {
-    /// Returns the next event. With `in_row`, its bytes are kept for [`Self::tape`].
+    /// Returns the next event. With `in_row`, its bytes are kept as the raw row for a dead letter.
     fn next<'b>(&mut self, buffer: &'b mut Vec<u8>, in_row: bool) -> Result<Event<'b>, Error>
     where
         'a: 'b;
@@ -112,8 +112,8 @@ impl<'a> InMemoryDocument<'a> {
             String::from_utf8(text).unwrap_or_default().into()
         });
         let ideograph = |c: char| ('\u{4e00}'..='\u{9fff}').contains(&c);
-        let foreign = charset == Charset::Gb18030 && std::str::from_utf8(bytes).is_ok_and(|text| text.contains(ideograph));
-        Self { text, is_utf8_after_all: foreign }
+        let is_utf8 = charset == Charset::Gb18030 && std::str::from_utf8(bytes).is_ok_and(|text| text.contains(ideograph));
+        Self { text, is_utf8_after_all: is_utf8 }
     }
 
     /// Returns the events from byte offset `from`, which must be outside any row.

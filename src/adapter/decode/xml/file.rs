@@ -14,7 +14,7 @@ use super::{
 use crate::decode::{BadRow, DecodedRow, Format, Input, RowReader, bom, read_failed_error};
 use base::error::Fault;
 
-/// The largest file in bytes that is parsed in memory. [`PORTION`] rows are decoded from it at a time.
+/// The largest file in bytes that is parsed in memory. [`CHUNK_ROWS`] rows are decoded from it at a time.
 const IN_MEMORY: u64 = 8 << 20;
 const PORTION: usize = 256;
 
@@ -52,17 +52,17 @@ impl Xml {
     fn count(&self, input: &mut dyn Input) -> Result<u64, Fault> {
         let (mut input, rules) = self.open(input).map_err(|error| read_failed_error(&error))?;
         let start = read_prefix(&mut *input).map_err(|error| read_failed_error(&error))?;
-        let (walker, count, foreign) = if start.len() as u64 > IN_MEMORY {
+        let (walker, count, is_utf8) = if start.len() as u64 > IN_MEMORY {
             let mut stream = StreamEvents::new(Cursor::new(start).chain(input), &rules);
             let (walker, count) = Self::validate_and_count(&rules, &mut stream)?;
             (walker, count, stream.is_utf8_after_all())
         } else {
-            let whole =
+            let document =
                 InMemoryDocument::new(&start, &rules).map_err(|stop| parse_failure(Some(stop), None, &rules).at_row(1))?;
-            let (walker, count) = Self::validate_and_count(&rules, &mut whole.events(0))?;
-            (walker, count, whole.is_utf8_after_all)
+            let (walker, count) = Self::validate_and_count(&rules, &mut document.events(0))?;
+            (walker, count, document.is_utf8_after_all)
         };
-        walker.charset_mismatch_error(foreign).map_or(Ok(count), Err)
+        walker.charset_mismatch_error(is_utf8).map_or(Ok(count), Err)
     }
 }
 

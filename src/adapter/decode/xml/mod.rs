@@ -119,7 +119,7 @@ impl XmlRules {
         let mut faults = Vec::new();
         let path: Vec<String> = given.rows.split('/').map(str::to_owned).collect();
         if path.iter().any(|name| name.is_empty() || name.contains([':', '@', '*', ' '])) {
-            let fault = options::invalid_option("rows", "is no path of names");
+            let fault = options::invalid_option("rows", "is not a path of element names");
             faults.push(fault.expected("local names from the root to the row, such as `list/item`"));
         }
         let encoding = given.encoding.as_deref().unwrap_or("UTF-8");
@@ -129,22 +129,22 @@ impl XmlRules {
         let charset = charset.map_err(|fault| faults.push(fault)).unwrap_or(Charset::Utf8);
         let declared = given.declared.as_deref().unwrap_or("check");
         if !["check", "ignore"].contains(&declared) {
-            faults.push(options::invalid_option("declared", "is neither `check` nor `ignore`"));
+            faults.push(options::invalid_option("declared", "must be `check` or `ignore`"));
         }
         if !matches!(given.facts.as_deref(), None | Some("last" | "group")) {
-            faults.push(options::invalid_option("facts", "is neither `last` nor `group`"));
+            faults.push(options::invalid_option("facts", "must be `last` or `group`"));
         }
         let (row_bytes, bytes) = (given.row_limit.unwrap_or(ROW_BYTES), given.limit.unwrap_or(DOCUMENT_BYTES));
         if row_bytes == 0 || row_bytes > TOKEN_BYTES {
             faults.push(options::invalid_option("row_limit", format!("must be 1 to {TOKEN_BYTES} bytes")));
         }
-        let declared_lies = declared == "ignore";
+        let ignore_declared = declared == "ignore";
         if faults.is_empty() {
             let Options { lists, siblings, key, .. } = given;
             Ok(Self {
                 path,
                 charset,
-                declared_lies,
+                declared_lies: ignore_declared,
                 unchecked: false,
                 in_answer: false,
                 lists,
@@ -247,6 +247,7 @@ pub fn as_text(bytes: &[u8], charset: Charset) -> Result<Cow<'_, str>, Fault> {
 /// Builds the error for a document that is not in the configured charset.
 fn wrong_charset_error(charset: Charset) -> Fault {
     let other = if charset == Charset::Utf8 { Charset::Gb18030 } else { Charset::Utf8 };
-    let fault = Fault::new(ENCODING, format!("the file is read as {} but its Chinese text is not", charset.name()));
+    let fault =
+        Fault::new(ENCODING, format!("the file is read as {}, but its Chinese text is in another charset", charset.name()));
     fault.expected(charset.name()).hint(format!("the text is probably {}: check `encoding`", other.name()))
 }

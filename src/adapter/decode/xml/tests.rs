@@ -47,7 +47,7 @@ fn children_attributes_and_repeats_become_fields() {
 }
 
 #[test]
-fn facts_outside_the_rows_are_beside_them() {
+fn values_outside_the_rows_become_header_metadata() {
     let text = "<list total='2'><code>00000</code><item/><late>1</late></list>";
     let mut rows = xml("").rows(Box::new(Cursor::new(text))).unwrap();
     let row = rows.next().unwrap().unwrap();
@@ -56,7 +56,7 @@ fn facts_outside_the_rows_are_beside_them() {
     assert_eq!((document.rows.len(), document.header["late"].as_str()), (1, Some("1")));
 }
 
-/// The members of a family without a card got that of the family before.
+/// The members of a family without a card must not get the previous family's card.
 #[test]
 fn header_values_end_with_their_parent() {
     let text = "<list><day>1</day><family no='A'><card>ofA</card><day>2</day><item/><item/><late>A</late></family>\
@@ -71,9 +71,9 @@ fn header_values_end_with_their_parent() {
     assert!(format("facts = 'own'").is_err());
 }
 
-/// The columns of another list left no room for the batch; of a long text the short pieces were kept, or the text before it.
+/// The columns of another list must leave room for the batch number, and a long value is never partly kept.
 #[test]
-fn a_fact_is_whole_or_no_text() {
+fn header_value_is_kept_whole_or_marked_too_long() {
     let columns: String = (0..300).map(|number| format!("<c{number}>1</c{number}>")).collect();
     let (long, huge) = ("y".repeat(40_000), "y".repeat(70_000));
     let kept = format!("<note>{long}</note><note>x&amp;{long}</note>");
@@ -87,7 +87,7 @@ fn a_fact_is_whole_or_no_text() {
 }
 
 #[test]
-fn a_hostile_row_costs_only_itself() {
+fn malicious_row_does_not_affect_other_rows() {
     let attributes: String = (0..80_000).map(|n| format!(" a{n}='1'")).collect();
     let cases = [
         ("<a>&nbsp;</a>".to_owned(), ENTITY),
@@ -110,7 +110,7 @@ fn a_hostile_row_costs_only_itself() {
 }
 
 #[test]
-fn a_hostile_document_is_refused_whole() {
+fn malicious_document_is_rejected() {
     let laughs = "<!DOCTYPE l [<!ENTITY a 'ha'><!ENTITY b '&a;&a;&a;'>]><list><item>&b;</item></list>";
     refused(laughs, DTD);
     refused("<!DOCTYPE l SYSTEM 'file:///etc/passwd'><list/>", DTD);
@@ -124,15 +124,15 @@ fn a_hostile_document_is_refused_whole() {
         refused(broken, SYNTAX);
     }
     refused("<list/><?xml version='1.0'?>", SYNTAX);
-    for nowhere in ["<lists><item/></lists>", "<a><list><item/></list></a>"] {
-        refused(nowhere, PATH);
+    for wrong_path in ["<lists><item/></lists>", "<a><list><item/></list></a>"] {
+        refused(wrong_path, PATH);
     }
     assert_eq!(read(&xml("limit = 1000"), list(&"<item/>".repeat(1000)).as_bytes()), Err(TOO_LARGE));
 }
 
-/// As JSP pages write it. All of it was refused.
+/// JSP pages write blank lines before the declaration.
 #[test]
-fn blanks_before_the_declaration_are_passed_over() {
+fn blanks_before_the_declaration_are_skipped() {
     let text = format!("\r\n\r\n \t{}", list("<item/>"));
     check(&text, &[Ok(json!({}))]);
     check(&format!("\u{feff}{text}"), &[Ok(json!({}))]);
@@ -142,7 +142,7 @@ fn blanks_before_the_declaration_are_passed_over() {
 }
 
 #[test]
-fn the_declared_charset_must_be_that_of_the_adapter() {
+fn declared_charset_must_match_the_configured_one() {
     let gbk = |declared: &str| {
         let text = format!("<?xml version=\"1.0\" encoding=\"{declared}\"?><list><item>张三</item><item>李]]四</item></list>");
         GBK.encode(&text).0.into_owned()
@@ -151,23 +151,23 @@ fn the_declared_charset_must_be_that_of_the_adapter() {
     assert_eq!(read(&xml("encoding = 'GBK'"), &gbk("GB2312")).unwrap(), rows);
     assert_eq!(read(&xml("encoding = 'GBK'"), &gbk("UTF-8")), Err(DECLARED));
     assert_eq!(read(&xml("encoding = 'GBK'\ndeclared = 'ignore'"), &gbk("UTF-8")).unwrap(), rows);
-    // Declared UTF-8 and GBK in truth, and the other way round; the second reads as nonsense.
+    // GBK declared as UTF-8, and the reverse. The latter would decode as nonsense.
     assert_eq!(read(&xml(""), &gbk("UTF-8")), Err(ENCODING));
-    let lie = "<?xml version='1.0' encoding='GBK'?><list><item>王建国先生</item></list>";
-    assert_eq!(read(&xml("encoding = 'GBK'"), lie.as_bytes()), Err(ENCODING));
+    let mislabelled = "<?xml version='1.0' encoding='GBK'?><list><item>王建国先生</item></list>";
+    assert_eq!(read(&xml("encoding = 'GBK'"), mislabelled.as_bytes()), Err(ENCODING));
     refused(gbk("GBK"), DECLARED);
     refused(b"\xff\xfe<\0l\0", SYNTAX);
     refused("<?xml version='1.0' encoding='KOI8-R'?><list/>", DECLARED);
 }
 
 #[test]
-fn one_damaged_row_is_told_from_a_wrong_charset() {
+fn one_damaged_row_is_not_a_wrong_charset() {
     let text = [b"<list><item>".to_vec(), "张".into(), b"</item><item>\xd5\xff</item></list>".to_vec()].concat();
     assert_eq!(read(&xml(""), &text).unwrap(), [Ok(json!({"#text": "张"})), Err((2, ENCODING))]);
 }
 
 #[test]
-fn characters_and_tags_may_lie_across_chunks() {
+fn characters_and_tags_may_span_chunks() {
     let text = list(&"<item><名称 a='张'>王建国</名称></item>".repeat(9000));
     let gb = GBK.encode(&text.replace("UTF-8", "GBK")).0.into_owned();
     let rows = read(&xml("encoding = 'GBK'"), &gb).unwrap();
@@ -175,14 +175,13 @@ fn characters_and_tags_may_lie_across_chunks() {
 }
 
 #[test]
-fn wrong_options_are_told() {
+fn invalid_options_are_reported_together() {
     let table = "rows = 'a//b'\nencoding = 'x'\ndeclared = 'maybe'\nrow_limit = 0".parse().unwrap();
     assert_eq!(XmlRules::new(&table).unwrap_err().len(), 4);
 }
 
-/// One `&` that nobody had escaped cost all rows of a file, under the name of tags that do not pair.
 #[test]
-fn a_bare_ampersand_costs_its_row() {
+fn bare_ampersand_rejects_only_its_row() {
     let row = |name: &str| Ok(json!({"xm": name}));
     for bare in ["甲 & 乙", "甲&", "&", "A&B&amp;C", "&& ;", "a=1&b=2"] {
         let text = list(&format!("<item><xm>张三</xm></item><item><xm>{bare}</xm></item><t>R & D</t><item><xm>王五</xm></item>"));
@@ -191,11 +190,11 @@ fn a_bare_ampersand_costs_its_row() {
     check(&list("<item a='甲 & 乙'/><item><![CDATA[&]]></item>"), &[Err((1, ENTITY)), Ok(json!({"#text": "&"}))]);
 }
 
-/// What SQL Server and .NET write: UTF-16 with or without a mark, and UTF-8 that calls itself UTF-16.
+/// SQL Server and .NET write UTF-16 with or without a BOM, and UTF-8 that is declared as UTF-16.
 #[test]
-fn utf_16_is_read_by_its_own_word() {
+fn utf_16_is_detected_from_the_bytes() {
     let text = list("<item><xm>𠀀三</xm></item>").replace("UTF-8", "utf-16");
-    let wide = |mark: &[u8], bytes: fn(u16) -> [u8; 2]| [mark, &text.encode_utf16().flat_map(bytes).collect::<Vec<_>>()].concat();
+    let wide = |bom: &[u8], bytes: fn(u16) -> [u8; 2]| [bom, &text.encode_utf16().flat_map(bytes).collect::<Vec<_>>()].concat();
     let little = wide(b"\xff\xfe", u16::to_le_bytes);
     let forms = [little.clone(), wide(b"\xfe\xff", u16::to_be_bytes), wide(b"", u16::to_le_bytes), text.clone().into_bytes()];
     for options in ["", "encoding = 'UTF-16'"] {
@@ -208,22 +207,22 @@ fn utf_16_is_read_by_its_own_word() {
 }
 
 #[test]
-fn rows_in_another_case_are_no_empty_list() {
+fn rows_named_in_another_case_are_not_an_empty_list() {
     let rules = XmlRules::new(&"rows = 'list/item'".parse().unwrap()).unwrap();
     assert_eq!(document(b"<list><ITEM><a>1</a></ITEM></list>", &rules).unwrap_err().code, PATH);
     assert_eq!(
         document(b"<list><all><item><a>1</a></item></all></list>", &rules).unwrap_err().code,
         PATH,
-        "nor those a level down"
+        "the same applies to rows one level deeper"
     );
     let added = XmlRules::new(&"rows = 'all/added/item'".parse().unwrap()).unwrap();
     assert!(document(b"<all><added/><removed><item/></removed></all>", &added).unwrap().rows.is_empty());
     assert!(document(b"<list><count>0</count></list>", &rules).unwrap().rows.is_empty());
 }
 
-/// Beside right ones they were left out without a word; ADO writes its new rows so.
+/// Such rows must not be dropped silently. ADO writes its new rows this way.
 #[test]
-fn a_row_beside_the_path_is_refused() {
+fn misplaced_row_is_rejected() {
     let rows = "<item a='1'/><rs:insert><item a='2'/></rs:insert><ITEM><a>3</a></ITEM><item a='4'/>";
     check(&list(rows), &[Ok(json!({"@a": "1"})), Err((2, PATH)), Err((3, PATH)), Ok(json!({"@a": "4"}))]);
     let rules = XmlRules::new(&"rows = 'all/list/item'".parse().unwrap()).unwrap();
@@ -233,22 +232,22 @@ fn a_row_beside_the_path_is_refused() {
     assert_eq!(read.header["item"], "0");
 }
 
-/// They were refused as rows that lie too deep, and with them a pushed delivery or the deletions of a full load.
+/// Rejecting them as misplaced rows would fail a push or hold the deletions of a full load.
 #[test]
-fn rows_of_another_list_are_no_fault() {
+fn rows_of_a_deletion_list_are_not_errors() {
     let removed = "<removed><item a='1'/></removed>";
     check(&list(removed), &[]);
     let rules = XmlRules::new(&"rows = 'D/r'".parse().unwrap()).unwrap();
-    assert!(document(b"<D><l><r><a>1</a></r></l></D>", &rules).is_err(), "a list of any other name may be ours");
+    assert!(document(b"<D><l><r><a>1</a></r></l></D>", &rules).is_err(), "a list with any other name may hold misplaced rows");
     let rows = format!("{removed}<item><children><item a='2'/></children></item><data><item a='3'/></data>");
     check(&list(&rows), &[Ok(json!({"children": {"item": {"@a": "2"}}}))]);
 }
 
-/// It was an empty list, and nobody was told.
+/// It must not be read as an empty list.
 #[test]
-fn a_list_of_another_name_in_the_place_of_the_rows_is_told() {
+fn renamed_list_is_reported_as_a_bad_row() {
     let format = xml("siblings = ['list/item', 'list/member']");
-    for (rows, is_told) in [
+    for (rows, is_reported) in [
         ("<row><a>1</a></row><row><a>2</a></row>", true),
         ("<row a='1'/><row a='2'/>", true),
         ("<head><code>0</code></head><note>x</note><note>y</note>", false),
@@ -257,16 +256,16 @@ fn a_list_of_another_name_in_the_place_of_the_rows_is_told() {
         ("<deleted a='1'/><deleted a='2'/>", false),
         ("<row a='1'/><row a='2'/><item/>", false),
     ] {
-        assert_eq!(read(&format, list(rows).as_bytes()).unwrap().contains(&Err((1, PATH))), is_told, "{rows}");
+        assert_eq!(read(&format, list(rows).as_bytes()).unwrap().contains(&Err((1, PATH))), is_reported, "{rows}");
     }
     let groups = Xml::new(&"rows = 'list/town/item'\nsiblings = []".parse().unwrap()).unwrap();
     let empty = list("<town><info no='1'/></town><town><info no='2'/></town>");
-    assert!(read(&groups, empty.as_bytes()).unwrap().is_empty(), "each has one");
+    assert!(read(&groups, empty.as_bytes()).unwrap().is_empty(), "one element per group is not a list");
 }
 
-/// As Axis 1.4 writes 王𠮷. One such name in the text of a SOAP answer cost its whole page.
+/// Axis 1.4 writes 王𠮷 this way in SOAP responses.
 #[test]
-fn the_halves_of_a_rare_character_are_one() {
+fn surrogate_pair_references_are_combined() {
     let name = "&#x738B;&#xD842;&#xDFB7;";
     let rows = format!("<by>{name}</by><item><a>{name}</a><b>&#55362;&#57271;</b></item>");
     check(&list(&rows), &[Ok(json!({"a": "王𠮷", "b": "𠮷"}))]);
@@ -277,15 +276,15 @@ fn the_halves_of_a_rare_character_are_one() {
     }
 }
 
-/// As `DataSet.WriteXml` writes a column of blanks. It was an object without a text.
+/// `DataSet.WriteXml` writes a column of blanks this way.
 #[test]
-fn blanks_that_are_preserved_are_a_text() {
+fn preserved_blanks_are_a_plain_string() {
     check(&list("<item><V xml:space=\"preserve\"> </V></item>"), &[Ok(json!({"V": " "}))]);
 }
 
-/// One name that was cut in a row of the one list had the object of the other refuse the whole file.
+/// A truncated name in one object's list must not make another object reject the whole file.
 #[test]
-fn a_damaged_row_of_another_object_stops_only_itself() {
+fn damaged_row_of_another_object_is_ignored() {
     let siblings = "siblings = ['list/item', 'list/member']";
     let members = Xml::new(&format!("rows = 'list/member'\n{siblings}").parse().unwrap()).unwrap();
     let damaged: [(&[u8], &str); 4] = [
@@ -294,21 +293,20 @@ fn a_damaged_row_of_another_object_stops_only_itself() {
         (b"><xm>&#xD842;</xm>", "xm"),
         (b" xm='a&b'>", "member@xm"),
     ];
-    for (damage, fact) in damaged {
+    for (damage, header_name) in damaged {
         let bytes = [&b"<list><member"[..], damage, "</member><item a='1'/><member a='张'/></list>".as_bytes()].concat();
-        std::assert_matches!(read(&members, &bytes).unwrap()[..], [Err(_), Ok(_)], "{fact}");
-        assert_eq!(read(&xml(siblings), &bytes).unwrap(), [Ok(json!({"@a": "1"}))], "{fact}");
+        std::assert_matches!(read(&members, &bytes).unwrap()[..], [Err(_), Ok(_)], "{header_name}");
+        assert_eq!(read(&xml(siblings), &bytes).unwrap(), [Ok(json!({"@a": "1"}))], "{header_name}");
         let rules = XmlRules::new(&format!("rows = 'list/item'\n{siblings}").parse().unwrap()).unwrap();
-        assert_eq!(document(&bytes, &rules).unwrap().header[fact], json!({"damaged": true}));
+        assert_eq!(document(&bytes, &rules).unwrap().header[header_name], json!({"damaged": true}));
     }
-    let behind = list("<member a='1'/><batch>&nbsp;</batch><item a='1'/>");
-    assert_eq!(read(&xml(siblings), behind.as_bytes()), Err(ENTITY), "no object would tell of it");
+    let outside_rows = list("<member a='1'/><batch>&nbsp;</batch><item a='1'/>");
+    assert_eq!(read(&xml(siblings), outside_rows.as_bytes()), Err(ENTITY), "no other object would report the error");
 }
 
-/// One row under another name was an empty list.
 #[test]
-fn a_single_row_of_another_name_is_known_by_its_key() {
-    for (key, rows, is_told) in [
+fn single_renamed_row_is_detected_by_its_key() {
+    for (key, rows, is_reported) in [
         ("no", "<row><a>1</a><NO>1</NO></row>", true),
         ("no", "<message><no>1</no></message><count>1</count>", true),
         ("@no meta.at", "<row no='1'><meta><at>2</at></meta></row>", true),
@@ -323,18 +321,18 @@ fn a_single_row_of_another_name_is_known_by_its_key() {
         let rules = XmlRules::new(&format!("rows = 'list/item'\n{options}").parse().unwrap()).unwrap();
         let key: Vec<String> = key.split_whitespace().map(str::to_owned).collect();
         let found = document(list(rows).as_bytes(), &rules.with_key_fields(&key)).unwrap();
-        assert_eq!(found.seems_renamed, is_told, "{rows}");
-        // It may be a summary, and a bad row holds a full load.
+        assert_eq!(found.seems_renamed, is_reported, "{rows}");
+        // It may be a summary, and a bad row would hold a full load.
         assert!(found.rows.iter().all(Result::is_ok), "{rows}");
-        assert_eq!(as_file(&format!("{options}\nkey = {key:?}"), rows), (0, is_told), "{rows}");
+        assert_eq!(as_file(&format!("{options}\nkey = {key:?}"), rows), (0, is_reported), "{rows}");
     }
-    // A list is told once, as a bad row.
+    // A renamed list is reported once, as a bad row.
     assert_eq!(as_file("siblings = []\nkey = ['no']", &"<row><no>1</no></row>".repeat(2)), (1, false));
 }
 
-/// The changes of a day whose export had failed were an empty list, and nobody was told.
+/// A failed export must not be read as an empty list.
 #[test]
-fn an_error_in_the_place_of_the_rows_is_told() {
+fn error_element_instead_of_rows_is_reported() {
     for (rows, bad) in [
         ("<error>ORA-12541</error>", 1),
         ("<count>0</count><Exception>连接超时</Exception>", 1),
@@ -346,15 +344,15 @@ fn an_error_in_the_place_of_the_rows_is_told() {
     }
 }
 
-/// The number of bad rows of a file, and whether it seems to have a row of another name.
+/// Returns the number of bad rows in a file, and whether it seems to have a renamed row.
 fn as_file(options: &str, rows: &str) -> (usize, bool) {
     let mut rows = xml(options).rows(Box::new(Cursor::new(list(rows).into_bytes()))).unwrap();
     (std::iter::from_fn(|| rows.next()).filter(Result::is_err).count(), rows.seems_renamed())
 }
 
-/// Each of these was an empty list, and its file was put away.
+/// None of these may be read as an empty list.
 #[test]
-fn rows_within_a_text_or_under_numbered_names_are_told() {
+fn escaped_rows_and_numbered_row_names_are_reported() {
     refused(list("<![CDATA[<item><no>1</no></item>]]>"), PATH);
     refused(list("\n &lt;item no='1'/&gt;"), PATH);
     refused(list("<body>&lt;item no='1'/&gt;</body>"), PATH);
@@ -363,9 +361,9 @@ fn rows_within_a_text_or_under_numbered_names_are_told() {
     assert_eq!(as_file("siblings = []", "<item0><no>1</no></item0><item1><no>2</no></item1>").0, 1);
 }
 
-/// Each row of a diffgram with a column `id` had "an attribute twice".
+/// A diffgram row may have both `diffgr:id` and a column `id`.
 #[test]
-fn an_attribute_keeps_its_prefix_beside_a_namesake() {
+fn attribute_keeps_its_prefix_on_a_name_clash() {
     let rows = "<item xmlns:d='u' d:id='row1' id='7' d:order='0'/><item id='1' id='2'/>";
     check(&list(rows), &[Ok(json!({"@d:id": "row1", "@id": "7", "@order": "0"})), Err((2, SYNTAX))]);
 }

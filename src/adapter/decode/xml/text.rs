@@ -35,7 +35,7 @@ pub struct LimitedUtf8Reader<R> {
     out: Vec<u8>,
     at: usize,
     ended: bool,
-    /// The number of raw bytes read. `most` is their limit.
+    /// The number of raw bytes read. `max_bytes` is their limit.
     bytes: u64,
     most: u64,
     /// The number of bytes passed to the parser. `token_end` is the offset by which the current token must end.
@@ -49,7 +49,7 @@ pub struct LimitedUtf8Reader<R> {
 }
 
 impl<R: Read> LimitedUtf8Reader<R> {
-    pub fn new(input: R, charset: Charset, most: u64) -> Self {
+    pub fn new(input: R, charset: Charset, max_bytes: u64) -> Self {
         let encoding = if charset == Charset::Utf8 { UTF_8 } else { GB18030 };
         Self {
             input,
@@ -60,7 +60,7 @@ impl<R: Read> LimitedUtf8Reader<R> {
             at: 0,
             ended: false,
             bytes: 0,
-            most,
+            most: max_bytes,
             given: 0,
             token_end: TOKEN_BYTES,
             lines: 0,

@@ -102,7 +102,7 @@ fn parse_surrogate(reference: &str) -> Option<u16> {
 }
 
 fn no_character() -> Fault {
-    Fault::new(SYNTAX, "a character reference names no character")
+    Fault::new(SYNTAX, "a character reference is not a valid character")
 }
 
 /// Resolves a predefined entity such as `&lt;` or a numeric reference such as `&#1234;`.
@@ -123,12 +123,12 @@ fn resolve(reference: &BytesRef<'_>) -> Result<char, Fault> {
 
 /// Builds the error for a `&` that does not start a reference.
 pub fn bare_ampersand() -> Fault {
-    let fault = Fault::new(ENTITY, "a bare `&` stands in the text").expected("`&amp;`");
-    fault.hint("the sender must write it so")
+    let fault = Fault::new(ENTITY, "the text contains an unescaped `&`").expected("`&amp;`");
+    fault.hint("ask the sender to escape it")
 }
 
 fn unknown_entity() -> Fault {
-    Fault::new(ENTITY, "an entity is not known").expected("`&lt;`, `&gt;`, `&amp;`, `&apos;`, `&quot;` or a character reference")
+    Fault::new(ENTITY, "unknown entity").expected("`&lt;`, `&gt;`, `&amp;`, `&apos;`, `&quot;` or a character reference")
 }
 
 /// Rejects control characters and invalid bytes in a text. Sets `beyond_ascii` if it has non-ASCII characters.
@@ -140,14 +140,14 @@ pub(super) fn check(text: &str, beyond_ascii: &mut bool) -> Result<(), Fault> {
     if ascii && !text.bytes().fold(false, |found, byte| found | control(byte)) {
         return Ok(());
     }
-    let foreign = |c: char| matches!(c, INVALID_CHAR | '\u{fffe}') || (c < ' ' && !matches!(c, '\t' | '\n' | '\r'));
-    match text.chars().find(|c| foreign(*c)) {
+    let is_forbidden = |c: char| matches!(c, INVALID_CHAR | '\u{fffe}') || (c < ' ' && !matches!(c, '\t' | '\n' | '\r'));
+    match text.chars().find(|c| is_forbidden(*c)) {
         None => Ok(()),
         Some(INVALID_CHAR) => {
-            let fault = Fault::new(ENCODING, "the bytes of the row do not fit the charset");
-            Err(fault.hint("the row is damaged; ask the sender for it again, or check `encoding`"))
+            let fault = Fault::new(ENCODING, "the row has bytes that are invalid in the charset");
+            Err(fault.hint("the row is damaged: ask the sender to resend it, or check `encoding`"))
         }
-        Some('\0') => Err(Fault::new(NUL, "the row holds the character U+0000").hint("the file may be damaged or binary")),
-        Some(_) => Err(Fault::new(SYNTAX, "the row holds a control character that XML does not allow")),
+        Some('\0') => Err(Fault::new(NUL, "the row contains the character U+0000").hint("the file may be damaged or binary")),
+        Some(_) => Err(Fault::new(SYNTAX, "the row contains a control character that XML does not allow")),
     }
 }

@@ -1,12 +1,12 @@
 //! Finds a file whose decoding crashes the process, so that it is quarantined and does not crash every start.
 //!
-//! A hidden record in the drop folder exists for as long as a decoder runs on a file. A record that another process left behind makes
-//! the file a suspect, but proves nothing: somebody may have killed the process, or another file may have exhausted the memory. A
-//! suspect is quarantined only in two cases:
+//! A hidden record in the drop folder exists for as long as a decoder runs on a file. A record that another process left behind
+//! makes the file a suspect, but proves nothing: the process may have been killed, or another file may have exhausted the memory.
+//! A suspect is quarantined only in two cases:
 //!
 //! - It crashes a [child process](super::probe) twice.
-//! - It is held in memory, and the hub keeps dying while it holds the whole [budget](super::budget). This covers a container that is
-//!   killed together with the child, and a file that fits into the child but not into the hub.
+//! - It is held in memory, and the hub keeps dying while it holds the whole [budget](super::budget). This covers a container that
+//!   is killed together with the child, and a file that fits into the child but not into the hub.
 
 use std::{
     fs,
@@ -66,8 +66,8 @@ impl Attempt {
         let Ok((file, _)) = self.folder.open(&self.name) else { return self };
         let mut text = String::new();
         let _ = file.take(64).read_to_string(&mut text);
-        let (process, before) = text.split_once(' ').unwrap_or_default();
-        Self { crashes: before.parse::<u32>().unwrap_or_default().saturating_add(u32::from(process != *PROCESS)), ..self }
+        let (process, previous) = text.split_once(' ').unwrap_or_default();
+        Self { crashes: previous.parse::<u32>().unwrap_or_default().saturating_add(u32::from(process != *PROCESS)), ..self }
     }
 
     /// Writes the record. It needs no sync, because the page cache outlives the process.
@@ -77,7 +77,7 @@ impl Attempt {
         let created = fs::File::create_new(self.folder.path().join(&self.name));
         // A full disk must not stop the reading.
         if let Err(error) = created.and_then(|mut file| file.write_all(format!("{} {}", *PROCESS, self.crashes).as_bytes())) {
-            tracing::debug!(reason = %error.kind(), "the attempt to decode a file could not be recorded");
+            tracing::debug!(reason = %error.kind(), "cannot record the attempt to decode a file");
         }
     }
 
@@ -117,8 +117,8 @@ impl FileSource {
             suspect.record();
             Ok(if has_memory_limit() { CRASHES_WITH_LIMIT } else { CRASHES_WITHOUT_LIMIT })
         };
-        let most = blocking(self.folder.path(), STEP_TIMEOUT, record).await?;
-        if needed == 0 || crashes < most {
+        let max_crashes = blocking(self.folder.path(), STEP_TIMEOUT, record).await?;
+        if needed == 0 || crashes < max_crashes {
             match self.waits.stop.run_until_cancelled(probe::crashes(&self.options, &path)).await {
                 Some(true) => {}
                 Some(false) => return Ok(None),
@@ -208,7 +208,7 @@ impl FileSource {
 
 fn crash_fault() -> Fault {
     Fault::new(CRASHES, "decoding the file crashes the process, probably for lack of memory")
-        .hint("raise the memory limit or have the file split, then put it into the drop folder again")
+        .hint("raise the memory limit or ask the sender to split the file, then put it back into the drop folder")
 }
 
 /// Whether a resource limit or a control group limits the memory of this process.
@@ -216,7 +216,7 @@ fn has_memory_limit() -> bool {
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
     // "No limit" is written as a word, or by cgroup v1 as a number near 2^63.
     let is_limit = |text: &str| {
-        text.split_whitespace().next().and_then(|word| word.parse::<u64>().ok()).is_some_and(|bytes| bytes < 1 << 60)
+        text.split_whitespace().next().and_then(|token| token.parse::<u64>().ok()).is_some_and(|bytes| bytes < 1 << 60)
     };
     let (limits, groups) = (read(Path::new("/proc/self/limits")), read(Path::new("/proc/self/cgroup")));
     let mut resources =

@@ -57,8 +57,8 @@ impl SiblingObjects {
         Ok(())
     }
 
-    fn earlier_than(&self, own: &FileOrderKey) -> Option<SiblingFile> {
-        self.first.clone().filter(|first| first.turn < *own)
+    fn earlier_than(&self, key: &FileOrderKey) -> Option<SiblingFile> {
+        self.first.clone().filter(|first| first.turn < *key)
     }
 }
 
@@ -83,11 +83,11 @@ impl FileSource {
     /// Returns whether `file` must yield to an earlier file of another object. It yields to the same file only once, so that
     /// an unreadable or unsettled file blocks nothing.
     pub(super) async fn should_yield(&mut self, file: &str) -> Result<bool, Error> {
-        let Some(own) = self.loads.as_ref().and_then(|loads| order_key(loads, file)) else { return Ok(false) };
-        if self.kin.earlier_than(&own).is_some() {
+        let Some(key) = self.loads.as_ref().and_then(|loads| order_key(loads, file)) else { return Ok(false) };
+        if self.kin.earlier_than(&key).is_some() {
             self.kin.scan_earliest().await?;
         }
-        let Some(first) = self.kin.earlier_than(&own) else { return Ok(false) };
+        let Some(first) = self.kin.earlier_than(&key) else { return Ok(false) };
         if self.kin.awaited.as_ref() == Some(&first) {
             self.kin.first = None;
             return Ok(false);

@@ -31,17 +31,17 @@ impl Source for FileSource {
             self.alone = true;
         }
         self.tries.taken = None;
-        let alone = std::mem::replace(&mut self.alone, true);
+        let single_file = std::mem::replace(&mut self.alone, true);
         let read = match FilePosition::decode(position).filter(|state| state.stage == FileStage::Unconfirmed) {
             Some(state) => self.confirm_end(state).await,
             None => match self.read_file(position, max).await {
-                Ok(batch) if !alone && self.loads.is_none() => self.append_waiting_files(batch, max).await,
+                Ok(batch) if !single_file && self.loads.is_none() => self.append_waiting_files(batch, max).await,
                 read => read.map(|batch| self.defer_end(batch)),
             },
         };
-        let passes = read.as_ref().is_err_and(|error| self.tries.should_skip(error));
-        self.tries.all_passed = passes && self.waiting.is_empty();
-        if read.is_err() && !passes {
+        let is_skipped = read.as_ref().is_err_and(|error| self.tries.should_skip(error));
+        self.tries.all_passed = is_skipped && self.waiting.is_empty();
+        if read.is_err() && !is_skipped {
             self.waiting.clear();
         }
         let batch = read?;
@@ -71,8 +71,8 @@ impl Source for FileSource {
     fn passed_over(&mut self) -> Option<Fault> {
         let is_stalled = std::mem::take(&mut self.has_stalled_writer);
         if self.waiting.is_empty() && std::mem::take(&mut self.is_shut_out) {
-            let fault = Fault::new(FOLDER, "a file in the drop folder may not be read by the user of the hub");
-            return Some(fault.hint("correct its rights, and the umask of its sender"));
+            let fault = Fault::new(FOLDER, "the hub's user has no permission to read a file in the drop folder");
+            return Some(fault.hint("correct the file's permissions and the sender's umask"));
         }
         is_stalled.then(still_open_error)
     }
@@ -128,27 +128,27 @@ impl FileSource {
     async fn append_waiting_files(&mut self, mut batch: Batch, max: usize) -> Result<Batch, Error> {
         while batch.rows.len() + batch.bad.len() < max {
             let Some(mut ended) = FilePosition::decode(&batch.next).filter(|state| state.stage == FileStage::Read) else { break };
-            let mut behind = std::mem::take(&mut ended.behind);
-            behind.push(ended);
-            if behind.len() == MAX_FILES_PER_BATCH {
+            let mut finished = std::mem::take(&mut ended.behind);
+            finished.push(ended);
+            if finished.len() == MAX_FILES_PER_BATCH {
                 break;
             }
-            let Some(NextFile::Open(mut open)) = self.next_waiting(&behind).await? else { break };
+            let Some(NextFile::Open(mut open)) = self.next_waiting(&finished).await? else { break };
             // Files of one batch get the same timestamp and are later ordered by the bytes of their names. So `10` must not
             // join a batch after `9`.
-            if behind.last().is_some_and(|last| open.state.file < last.file) {
+            if finished.last().is_some_and(|last| open.state.file < last.file) {
                 self.waiting.push_front(open.state.file);
                 break;
             }
-            open.state.behind = behind;
+            open.state.behind = finished;
             batch = self.fill_batch(open, batch, max).await?;
         }
         Ok(batch)
     }
 
     pub(super) async fn verify(&mut self, state: FilePosition, stamp: FileStamp) -> Result<NextFile, Error> {
-        if let Some(instead) = Box::pin(self.admit(&state)).await? {
-            return Ok(instead);
+        if let Some(outcome) = Box::pin(self.admit(&state)).await? {
+            return Ok(outcome);
         }
         let (folder, format, file) = (self.folder.clone(), Arc::clone(&self.format), state.file.clone());
         self.decode(&file, VERIFY_TIMEOUT, move || reader::verify(&folder, &*format, state, stamp)).await
@@ -172,8 +172,8 @@ impl FileSource {
 
     /// Reopens a file after the last committed row, if its content is unchanged.
     async fn reopen_file(&mut self, state: FilePosition) -> Result<NextFile, Error> {
-        if let Some(instead) = Box::pin(self.admit(&state)).await? {
-            return Ok(instead);
+        if let Some(outcome) = Box::pin(self.admit(&state)).await? {
+            return Ok(outcome);
         }
         let (folder, format, file) = (self.folder.clone(), Arc::clone(&self.format), state.file.clone());
         let open = self.decode(&file, VERIFY_TIMEOUT, move || unless_gone(reader::resume(&folder, &*format, state))).await?;
@@ -183,10 +183,11 @@ impl FileSource {
     /// Appends rows of the open file to `batch`, up to `max` rows.
     pub(super) async fn fill_batch(&mut self, open: OpenFile, batch: Batch, max: usize) -> Result<Batch, Error> {
         let (folder, object) = (self.folder.clone(), self.seen.object.clone());
-        let own = open.state.file.clone();
-        let (mut batch, open) = self.decode(&own, STEP_TIMEOUT, move || reader::fill(&folder, &object, open, batch, max)).await?;
+        let file = open.state.file.clone();
+        let (mut batch, open) =
+            self.decode(&file, STEP_TIMEOUT, move || reader::fill(&folder, &object, open, batch, max)).await?;
         self.reset_crash_count();
-        self.tries.forget(&own);
+        self.tries.forget(&file);
         self.open = open.map(|open| OpenFile { state: FilePosition { behind: Vec::new(), ..open.state }, ..open });
         batch.load = FilePosition::decode(&batch.next).and_then(|state| self.load_of_file(&state));
         Ok(batch)

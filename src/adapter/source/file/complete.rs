@@ -53,7 +53,7 @@ pub(super) fn quiet_period(settle: Duration) -> Duration {
 /// The error for a file that has stayed open for writing, unchanged, for the whole quiet period.
 pub(super) fn still_open_error() -> Fault {
     Fault::new(STILL_OPEN, "a file in the drop folder is not read, because a process still has it open for writing")
-        .hint("have the sender finish and close it, or create `<name>.ok` if it is complete")
+        .hint("ask the sender to finish and close it, or create `<name>.ok` if it is complete")
 }
 
 /// The result of waiting for an upload to complete.
@@ -86,7 +86,7 @@ impl FileSource {
         let mut upload = UploadOutcome::Complete;
         if self.lacks_known_keys(&state).await? {
             let (system, object) = (&self.seen.system, &self.seen.object);
-            tracing::info!(%system, %object, "a full load checks that its file is complete before it deletes");
+            tracing::info!(%system, %object, "the full load is checking that its file is complete before deleting");
             let checked = self.check_unchanged(&state).await;
             upload = self.skip_if_broken(&state.file, checked).await?.unwrap_or(UploadOutcome::Removed);
         }
@@ -152,11 +152,11 @@ impl FileSource {
             if *first.get_or_insert_with(|| stamp.written()) != stamp.written() {
                 return Ok(UploadOutcome::Changed);
             }
-            let left = quiet.saturating_sub(stamp.age()).min(limit.saturating_sub(started.elapsed()));
-            if has_marker || left.is_zero() {
+            let remaining = quiet.saturating_sub(stamp.age()).min(limit.saturating_sub(started.elapsed()));
+            if has_marker || remaining.is_zero() {
                 return Ok(UploadOutcome::Complete);
             }
-            clock::pause(left.min(POLL), &self.waits.stop).await;
+            clock::pause(remaining.min(POLL), &self.waits.stop).await;
             if self.waits.stop.is_cancelled() {
                 return Ok(UploadOutcome::Undecided);
             }

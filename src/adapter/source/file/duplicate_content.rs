@@ -60,8 +60,8 @@ impl NamedFile {
     /// because it would make all other files stale.
     fn order_of(&self, other: &Self, today: &str) -> Option<Ordering> {
         let within_day = name::compare_counters(&other.name, &self.name);
-        let (own, other) = (self.order_key()?, other.order_key()?);
-        Some(other.cmp(&own).then(within_day)).filter(|order| order.is_lt() || other.0.as_str() <= today)
+        let (key, other) = (self.order_key()?, other.order_key()?);
+        Some(other.cmp(&key).then(within_day)).filter(|order| order.is_lt() || other.0.as_str() <= today)
     }
 }
 
@@ -114,10 +114,12 @@ impl DuplicateCase {
 
 /// Builds the error that asks an operator to decide about an ambiguous duplicate.
 pub(super) fn ambiguous_duplicate_error(system: &str) -> Fault {
-    let hint =
-        format!("if it is news: `civilhub adapter reread {system} --file <its name>`; if it is a copy, discard this dead letter");
-    Fault::new(AMBIGUOUS_DUPLICATE, "the file has the content of an earlier one, and another was read between them")
-        .expected("a later day in its name than in theirs")
+    let hint = format!(
+        "if it is new data, run `civilhub adapter reread {system} --file <its name>`. If it is a copy, discard this \
+             dead letter"
+    );
+    Fault::new(AMBIGUOUS_DUPLICATE, "the file has the same content as an earlier one, and a different file was read in between")
+        .expected("a file name with a later date than those of the earlier files")
         .hint(hint)
 }
 
@@ -132,7 +134,7 @@ mod tests {
         NamedFile { name: format!("{name}.csv"), is_full: name.starts_with("full") }
     }
 
-    /// Of the last reading of the content, what was read since, and its name now.
+    /// Builds a case from comma-separated names: the last read of the content, the files read since, and the current name.
     fn case(names: &str) -> DuplicateCase {
         let files: Vec<NamedFile> = names.split(',').map(named).collect();
         let [last, since @ .., file] = &files[..] else { panic!("{names}") };
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn names_tell_news_from_copies() {
+    fn file_names_distinguish_changes_from_copies() {
         for (names, expected) in [
             ("l20170703,l20170704", Same),
             ("l20170703,l20170704,l20170705", News),
@@ -172,7 +174,7 @@ mod tests {
             ("l20170703,l,l20170705", Doubt),
             ("l1,l2,l3", Doubt),
             ("a,b,c", Same),
-            // Each county has a list of its own.
+            // Each county has its own series.
             ("l_220102_20170703,l_220103_20170704,l_220102_20170705", Same),
             ("full_220102_20170703,full_220103_20170703,full_220102_20170704", Same),
             ("full_01_20170703,full_02_20170703,full_01_20170704", Same),
@@ -187,9 +189,9 @@ mod tests {
         }
     }
 
-    /// A stale export under a new day deleted the keys of deltas, and those of other counties.
+    /// A stale export with a new date must not delete the keys of deltas or of other counties.
     #[test]
-    fn a_new_day_makes_a_full_file_news_only_where_it_is_alone() {
+    fn new_date_makes_a_full_file_a_change_only_in_a_sole_series() {
         for (names, earlier, has_deltas, expected) in [
             ("full201706,full201707", "full201705", false, News),
             ("full201706,full201707", "full_old201705", false, News),

@@ -38,13 +38,13 @@ impl FileSource {
         let Some((stamp, state)) = self.filter_still_present(vec![state]).await?.pop() else { return Ok(()) };
         self.keep_as_suspect(&state).await?;
         let FilePosition { file, digest, faults, second, .. } = state;
-        let (folder, note) = (self.folder.clone(), file.clone());
+        let (folder, name) = (self.folder.clone(), file.clone());
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
-        blocking(self.folder.path(), STEP_TIMEOUT, move || folder.write_error_report(QUARANTINE, &note, &text)).await?;
+        blocking(self.folder.path(), STEP_TIMEOUT, move || folder.write_error_report(QUARANTINE, &name, &text)).await?;
         self.move_to_subfolder(vec![FinishedFile { name: file, digest, stamp, second }], QUARANTINE).await?;
         // The file name is not logged, because it may be a person's name.
         let code = faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
-        tracing::warn!(system = %self.seen.system, object = %self.seen.object, %code, "a file is refused whole: see `.quarantine/`");
+        tracing::warn!(system = %self.seen.system, object = %self.seen.object, %code, "a file was rejected and moved to `.quarantine/`");
         Ok(())
     }
 
@@ -54,18 +54,18 @@ impl FileSource {
             return Ok(Vec::new());
         }
         let folder = self.folder.clone();
-        let look = move || Ok(states.into_iter().map(|state| (unless_gone(folder.stamp(&state.file)), state)).collect());
-        let looked: Vec<(std::io::Result<Option<FileStamp>>, FilePosition)> =
-            blocking(self.folder.path(), STEP_TIMEOUT, look).await?;
-        let mut there = Vec::with_capacity(looked.len());
-        for (stamp, state) in looked {
+        let stat_all = move || Ok(states.into_iter().map(|state| (unless_gone(folder.stamp(&state.file)), state)).collect());
+        let stamps: Vec<(std::io::Result<Option<FileStamp>>, FilePosition)> =
+            blocking(self.folder.path(), STEP_TIMEOUT, stat_all).await?;
+        let mut present = Vec::with_capacity(stamps.len());
+        for (stamp, state) in stamps {
             let stamp = stamp.map_err(|error| disk_error(&error));
             let Some(stamp) = self.skip_if_broken(&state.file, stamp).await?.flatten() else { continue };
             if stamp.text() == state.stamp || self.is_same_delivery(&state).await? {
-                there.push((stamp, state));
+                present.push((stamp, state));
             }
         }
-        Ok(there)
+        Ok(present)
     }
 
     /// Returns whether a file with a different stamp is still the file that was read.
@@ -73,8 +73,8 @@ impl FileSource {
     /// A fully read file is recognized by its content until it is recorded as read. After that, the same name and content
     /// count as a new delivery. A rejected file that was moved back by hand never matches, and is read again.
     async fn is_same_delivery(&mut self, state: &FilePosition) -> Result<bool, Error> {
-        let known = self.seen.repeat_count(&state.digest).await.map_err(|error| database_error(&error))?;
-        if state.stage != FileStage::Read || known >= Some(state.turn) {
+        let recorded = self.seen.repeat_count(&state.digest).await.map_err(|error| database_error(&error))?;
+        if state.stage != FileStage::Read || recorded >= Some(state.turn) {
             return Ok(false);
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());

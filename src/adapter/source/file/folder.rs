@@ -102,13 +102,13 @@ struct ScannedFile {
 
 impl DropFolder {
     pub fn new(path: PathBuf, globs: Vec<String>, settle: Duration) -> Self {
-        let (looked, failed) = (Arc::default(), Arc::default());
-        Self { path, globs, others: None, settle, companion: None, looked, failed, scan_limit: SCAN_LIMIT }
+        let (scanned, failed) = (Arc::default(), Arc::default());
+        Self { path, globs, others: None, settle, companion: None, looked: scanned, failed, scan_limit: SCAN_LIMIT }
     }
 
     /// Sets the extension of the sidecar file that accompanies each file.
-    pub fn with_sidecar(mut self, ending: Option<&'static str>) -> Self {
-        self.companion = ending;
+    pub fn with_sidecar(mut self, extension: Option<&'static str>) -> Self {
+        self.companion = extension;
         self
     }
 
@@ -141,10 +141,10 @@ impl DropFolder {
 
     /// Returns the object's globs plus the globs of their sidecar files.
     pub fn all_globs(&self) -> Vec<String> {
-        let with = |ending: &str| -> Vec<String> {
+        let with = |extension: &str| -> Vec<String> {
             self.globs
                 .iter()
-                .map(|glob| format!("{}.{ending}", glob.rsplit_once('.').map_or(glob.as_str(), |(stem, _)| stem)))
+                .map(|glob| format!("{}.{extension}", glob.rsplit_once('.').map_or(glob.as_str(), |(stem, _)| stem)))
                 .collect()
         };
         [self.globs.clone(), self.companion.map(with).unwrap_or_default()].concat()
@@ -172,10 +172,10 @@ impl DropFolder {
     /// Opens a regular file directly in the folder. Fails if it was replaced, for example by a symlink, between the check and
     /// the open.
     pub fn open(&self, name: &str) -> io::Result<(File, FileStamp)> {
-        let looked = self.stamp(name)?;
+        let checked = self.stamp(name)?;
         let file = File::open(self.checked_path(name)?)?;
         let opened = FileStamp::of(&file.metadata()?);
-        if opened == looked { Ok((file, opened)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
+        if opened == checked { Ok((file, opened)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
     }
 
     /// Like [`DropFolder::open`], but the returned input can also open sidecar files.
@@ -186,10 +186,10 @@ impl DropFolder {
 
     /// Returns whether a file and its sidecar are unchanged since the last scan.
     pub fn is_unchanged_since_scan(&self, name: &str, stamp: &FileStamp) -> bool {
-        self.looked.get(name).is_some_and(|look| {
+        self.looked.get(name).is_some_and(|scanned| {
             let same =
-                |(second, before): &(String, FileStamp)| !self.stamp_if_there(second).is_ok_and(|now| now != Some(*before));
-            look.stamp == *stamp && look.second.as_ref().is_none_or(same)
+                |(sidecar, previous): &(String, FileStamp)| !self.stamp_if_there(sidecar).is_ok_and(|now| now != Some(*previous));
+            scanned.stamp == *stamp && scanned.second.as_ref().is_none_or(same)
         })
     }
 
@@ -201,7 +201,7 @@ impl DropFolder {
     /// Returns an identifier made of the path and the last scanned stamp, without disk access. It distinguishes files that
     /// had the same name.
     pub fn file_identity(&self, name: &str) -> String {
-        let stamp = self.looked.get(name).map(|look| look.stamp.text()).unwrap_or_default();
+        let stamp = self.looked.get(name).map(|scanned| scanned.stamp.text()).unwrap_or_default();
         format!("{}/{name}/{stamp}", self.path.display())
     }
 
@@ -209,8 +209,8 @@ impl DropFolder {
     pub fn sidecar_name(&self, name: &str) -> io::Result<Option<String>> {
         match (self.companion, self.looked.get(name)) {
             (None, _) => Ok(None),
-            (_, Some(look)) => Ok(look.second.as_ref().map(|(second, _)| second.clone())),
-            (Some(ending), None) => find_sidecar(&self.path, name, ending),
+            (_, Some(scanned)) => Ok(scanned.second.as_ref().map(|(sidecar, _)| sidecar.clone())),
+            (Some(extension), None) => find_sidecar(&self.path, name, extension),
         }
     }
 

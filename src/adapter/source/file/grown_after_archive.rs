@@ -41,23 +41,25 @@ impl ArchiveWatcher {
         permissions::reject_foreign_symlink(archive.path())?;
         self.files.retain(|(_, since)| since.elapsed() < WATCH_DURATION);
         let differs =
-            |(file, before): &(PathBuf, SizeAndMtime)| fs::symlink_metadata(file).is_ok_and(|now| written(&now) != *before);
-        let mut back = 0;
+            |(file, previous): &(PathBuf, SizeAndMtime)| fs::symlink_metadata(file).is_ok_and(|now| written(&now) != *previous);
+        let mut restored = 0;
         let mut watched = Vec::new();
         for (moved, since) in self.files.drain(..) {
             let is_grown = match fs::symlink_metadata(&moved.file) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                looked => looked.is_ok_and(|now| written(&now) != moved.as_read || moved.second.as_ref().is_some_and(differs)),
+                metadata => {
+                    metadata.is_ok_and(|now| written(&now) != moved.as_read || moved.second.as_ref().is_some_and(differs))
+                }
             };
             // If a new file of the same name is waiting in the drop folder, it is read first.
             if is_grown && archive.send_back(&moved.file.file_name().unwrap_or_default().to_string_lossy())? {
-                back += 1;
+                restored += 1;
             } else {
                 watched.push((moved, since));
             }
         }
         self.files = watched;
-        Ok(back)
+        Ok(restored)
     }
 
     /// Registers a file that grew while no hub was running.
@@ -69,8 +71,8 @@ impl ArchiveWatcher {
 /// Lists the archived files that may have grown while no hub was running. Their mtime equals their ctime, because writing or
 /// copying sets both and moving sets only the ctime.
 ///
-/// If a sidecar file with extension `ending` qualifies, its main file is listed too.
-pub fn written_after_archiving(archive: &Path, ending: Option<&str>) -> io::Result<Vec<String>> {
+/// If a sidecar file with the given extension qualifies, its main file is listed too.
+pub fn written_after_archiving(archive: &Path, extension: Option<&str>) -> io::Result<Vec<String>> {
     permissions::reject_foreign_symlink(archive)?;
     let was_written = |file: Metadata| file.is_file() && (file.mtime(), file.mtime_nsec()) == (file.ctime(), file.ctime_nsec());
     let mut names = Vec::new();
@@ -82,10 +84,10 @@ pub fn written_after_archiving(archive: &Path, ending: Option<&str>) -> io::Resu
         }
     }
     let mut all = names.clone();
-    if let Some(ending) = ending.filter(|_| !names.is_empty()) {
-        let seconds = SidecarIndex::with_extension(&names, ending);
+    if let Some(extension) = extension.filter(|_| !names.is_empty()) {
+        let sidecars = SidecarIndex::with_extension(&names, extension);
         for entry in entries(archive)? {
-            all.extend(entry?.file_name().into_string().ok().filter(|name| seconds.find(name).is_some()));
+            all.extend(entry?.file_name().into_string().ok().filter(|name| sidecars.find(name).is_some()));
         }
     }
     all.sort();
@@ -119,8 +121,8 @@ pub fn purge_expired(inbox: &Path, before: i64, open: &BTreeMap<String, i64>) ->
             continue;
         }
         let since = open.get(system.file_name().to_string_lossy().as_ref());
-        let decided = since.map_or(before, |since| before.min(since - MAX_CLOCK_SKEW_SECS));
-        for (folder, before) in [(super::DONE, before), (super::QUARANTINE, decided)] {
+        let quarantine_cutoff = since.map_or(before, |since| before.min(since - MAX_CLOCK_SKEW_SECS));
+        for (folder, before) in [(super::DONE, before), (super::QUARANTINE, quarantine_cutoff)] {
             match remove(&system.path().join(folder), before) {
                 Ok(files) => removed += files,
                 Err(error) => failed = Some(error),
@@ -175,26 +177,25 @@ mod tests {
         DropFolder::new(folder.into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"))
     }
 
-    /// A table came back without its memos, and memos that grew were not looked at.
     #[test]
-    fn a_pair_comes_back_whole_whichever_of_the_two_grows() {
+    fn file_and_sidecar_are_both_restored_if_either_grows() {
         let names = ["a.dbf", "a.fpt"];
         for grown in names {
-            let (dir, mut away) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
+            let (dir, mut watcher) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
             let (folder, archive) = (tables(dir.path()), tables(dir.path()).child_folder(".done"));
             names.iter().for_each(|name| fs::write(dir.path().join(name), "x").unwrap());
             let read =
                 FinishedFile { name: "a.dbf".into(), digest: String::new(), stamp: folder.stamp("a.dbf").unwrap(), second: None };
-            away.add(folder.move_to_subfolder(&[read], ".done").unwrap().remove(0));
-            assert_eq!(away.restore_changed(&archive).unwrap(), 0);
+            watcher.add(folder.move_to_subfolder(&[read], ".done").unwrap().remove(0));
+            assert_eq!(watcher.restore_changed(&archive).unwrap(), 0);
             fs::write(archive.path().join(grown), "xx").unwrap();
-            assert_eq!(away.restore_changed(&archive).unwrap(), 1, "{grown}");
+            assert_eq!(watcher.restore_changed(&archive).unwrap(), 1, "{grown}");
             assert_eq!(names.map(|name| dir.path().join(name).exists()), [true; 2], "{grown}");
         }
     }
 
     #[test]
-    fn memos_that_grew_while_no_hub_ran_name_their_table() {
+    fn memo_file_that_grew_offline_lists_its_table_too() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["a.dbf", "b.dbf"] {
             fs::File::create(dir.path().join(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_away_long_ago_goes_and_what_was_refused_stays_while_its_letter_is_open() {
+    fn purge_keeps_quarantined_files_with_open_dead_letters() {
         let inbox = tempfile::tempdir().unwrap();
         for file in ["tekun/.done/a.csv", "tekun/.quarantine/b.csv", "tekun/c.csv"] {
             let file = inbox.path().join(file);
@@ -214,7 +215,7 @@ mod tests {
         fs::write(inbox.path().join("stray"), "x").unwrap();
         let now = fs::metadata(inbox.path().join("stray")).unwrap().ctime();
         let (none, open) = (BTreeMap::new(), BTreeMap::from([("tekun".to_owned(), now)]));
-        assert_eq!(purge_expired(inbox.path(), now - 60, &none).unwrap(), 0, "they are of today");
+        assert_eq!(purge_expired(inbox.path(), now - 60, &none).unwrap(), 0, "the files have not expired yet");
         assert_eq!(purge_expired(inbox.path(), now + 60, &open).unwrap(), 1);
         assert!(!inbox.path().join("tekun/.done/a.csv").exists() && inbox.path().join("tekun/.quarantine/b.csv").exists());
         assert_eq!(purge_expired(inbox.path(), now + 60, &none).unwrap(), 1);
@@ -225,58 +226,56 @@ mod tests {
         assert_eq!(purge_expired(&inbox.path().join("none"), now, &none).unwrap(), 0);
     }
 
-    /// Those that were listed behind `lost+found` kept their files for ever.
     #[test]
-    fn a_folder_that_is_shut_keeps_no_files_in_the_others() {
+    fn unreadable_folder_does_not_stop_the_purge_of_others() {
         let (inbox, none) = (tempfile::tempdir().unwrap(), BTreeMap::new());
-        // Rights do not keep out root; a link to itself does.
-        let shut = |name: &str| std::os::unix::fs::symlink(name, inbox.path().join(name)).unwrap();
-        shut("lost+found");
+        // Permissions do not apply to root, so use a symlink loop.
+        let make_unreadable = |name: &str| std::os::unix::fs::symlink(name, inbox.path().join(name)).unwrap();
+        make_unreadable("lost+found");
         assert_eq!(purge_expired(inbox.path(), i64::MAX, &none).unwrap(), 0);
         let files: Vec<PathBuf> = (0..10).map(|number| inbox.path().join(format!("{number}/.done/a.csv"))).collect();
         for (number, file) in files.iter().enumerate() {
             fs::create_dir_all(file.parent().unwrap()).unwrap();
             fs::write(file, "x").unwrap();
-            shut(&format!("{number}-shut"));
+            make_unreadable(&format!("{number}-shut"));
         }
         assert!(purge_expired(inbox.path(), i64::MAX, &none).is_err());
         assert!(files.iter().all(|file| !file.exists()));
     }
 
-    /// What lay behind it counted as grown, and was moved to where the sender could read it.
+    /// Otherwise the files behind the link would be moved to where the sender can read them.
     #[test]
-    fn nothing_is_brought_back_through_a_link_of_a_sender() {
+    fn nothing_is_restored_through_a_senders_symlink() {
         let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (done, mut away) = (folder.path().join(".done"), ArchiveWatcher::default());
+        let (done, mut watcher) = (folder.path().join(".done"), ArchiveWatcher::default());
         fs::write(elsewhere.path().join("a.csv"), "x").unwrap();
         std::os::unix::fs::symlink(elsewhere.path(), &done).unwrap();
-        away.add_grown(done.join("a.csv"));
-        // Only root can give a link away.
+        watcher.add_grown(done.join("a.csv"));
+        // Only root can change the owner of a symlink.
         let is_foreign = std::os::unix::fs::lchown(&done, Some(65_533), None).is_ok();
         assert_eq!(
-            [written_after_archiving(&done, None).is_err(), away.restore_changed(&tables(&done)).is_err()],
+            [written_after_archiving(&done, None).is_err(), watcher.restore_changed(&tables(&done)).is_err()],
             [is_foreign; 2]
         );
         assert_eq!(elsewhere.path().join("a.csv").exists(), is_foreign);
     }
 
     #[test]
-    fn a_file_has_its_own_name_again() {
+    fn original_name_strips_the_digest_suffix() {
         assert_eq!(original_name(Path::new("x/.done/a.csv.0123456789abcdef")), "a.csv");
         assert_eq!(original_name(Path::new("x/.done/a.csv")), "a.csv");
     }
 
-    /// What was written into it later was not read.
     #[test]
-    fn a_file_that_cannot_be_looked_at_stays_watched() {
-        let (folder, mut away) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
+    fn file_that_fails_stat_stays_watched() {
+        let (folder, mut watcher) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
         let done = folder.path().join(".done");
         fs::write(&done, "no folder").unwrap();
-        away.add_grown(done.join("a.csv"));
-        assert_eq!(away.restore_changed(&tables(&done)).unwrap(), 0);
+        watcher.add_grown(done.join("a.csv"));
+        assert_eq!(watcher.restore_changed(&tables(&done)).unwrap(), 0);
         fs::remove_file(&done).unwrap();
         fs::create_dir(&done).unwrap();
         fs::write(done.join("a.csv"), "x").unwrap();
-        assert_eq!(away.restore_changed(&tables(&done)).unwrap(), 1);
+        assert_eq!(watcher.restore_changed(&tables(&done)).unwrap(), 1);
     }
 }

@@ -29,16 +29,16 @@ impl FileRecord {
         if self.is_before(&self.file, &self.repeated) { &self.repeated } else { &self.file }
     }
 
-    /// Returns whether `later` is in the same series as this file and has a later date than `own`.
-    fn is_before(&self, own: &str, later: &str) -> bool {
-        name::compare_dates(later, own) == Some(Ordering::Greater) && name::is_same_series(later, &self.file)
+    /// Returns whether `later` is in the same series as this file and has a later date than `earlier`.
+    fn is_before(&self, earlier: &str, later: &str) -> bool {
+        name::compare_dates(later, earlier) == Some(Ordering::Greater) && name::is_same_series(later, &self.file)
     }
 
     /// Returns whether this file was read after `other`, or has a later date that is not in the future. Files of one batch
     /// share a timestamp and are ordered by name.
     fn follows(&self, other: &Self, today: &str) -> bool {
         let days = name::date_in_name(self.name()).zip(name::date_in_name(&other.file));
-        (self.at, &self.file) > (other.at, &other.file) || days.is_some_and(|(own, other)| own > other && own.as_str() <= today)
+        (self.at, &self.file) > (other.at, &other.file) || days.is_some_and(|(day, other)| day > other && day.as_str() <= today)
     }
 }
 
@@ -46,12 +46,12 @@ impl FileHistory {
     /// Finds the earlier read that a file may repeat. If file names are significant, it must have the same date and division.
     /// For a full file, any read of the same content in its series matches.
     pub(super) async fn previous_read(&self, file: &str, digest: &str) -> Result<Option<FileRecord>, Error> {
-        let (noted, content) = (self.find_record(digest).await?, content_of(digest));
-        if noted.is_some() || digest == content || !self.named(&self.object, file).is_full {
-            return Ok(noted);
+        let (recorded, content) = (self.find_record(digest).await?, content_of(digest));
+        if recorded.is_some() || digest == content || !self.named(&self.object, file).is_full {
+            return Ok(recorded);
         }
         let latest = self.latest(&self.object).await?;
-        Ok(latest.into_iter().find(|one| content_of(&one.digest) == content && name::is_same_series(file, &one.file)))
+        Ok(latest.into_iter().find(|record| content_of(&record.digest) == content && name::is_same_series(file, &record.file)))
     }
 
     /// Decides whether a file in the drop folder is a change or a duplicate. The files in `before` are read ahead of it and
@@ -62,10 +62,11 @@ impl FileHistory {
         };
         let is_replacing = self.last_of_name(file).await?.is_some_and(|other| content_of(&other) != content_of(digest));
         let case = DuplicateCase { is_replacing, ..self.build_case(file, digest, &last, before).await? };
-        let turn = if case.is_renamed { 0 } else { last.turns.saturating_add(1) };
+        let repeat = if case.is_renamed { 0 } else { last.turns.saturating_add(1) };
         let verdict = case.verdict();
-        let is_meant = verdict == DuplicateVerdict::Doubt && self.repeat_count(&intended_marker(digest)).await? >= Some(turn);
-        Ok(DuplicateCheck { verdict: if is_meant { DuplicateVerdict::News } else { verdict }, turn })
+        let is_intended =
+            verdict == DuplicateVerdict::Doubt && self.repeat_count(&intended_marker(digest)).await? >= Some(repeat);
+        Ok(DuplicateCheck { verdict: if is_intended { DuplicateVerdict::News } else { verdict }, turn: repeat })
     }
 
     /// Collects the facts for duplicate detection: the file, the `last` read of its content, and the files read before and

@@ -4,14 +4,14 @@
 //!
 //! 1. It settles, is hashed, and is verified as a whole.
 //! 2. Its rows are read in batches until the position says `read`. Small files share a batch.
-//! 3. It is recorded in `file_seen` and moved to `.done/`. If several objects read it, such as a workbook with several
-//!    sheets, the last of them moves it.
+//! 3. It is recorded in `file_seen` and moved to `.done/`. If several objects read it, such as a workbook with several sheets,
+//! the last of them moves it.
 //!
-//! Each step is idempotent. After a crash, rows are read again with the same origin, and the steps after the stored position
-//! are repeated.
+//! Each step is idempotent. After a crash, rows are read again with the same origin, and the steps after the stored position are
+//! repeated.
 //!
-//! A file that is rejected whole gives one bad row and moves to `.quarantine/` with a `.fault.json` report. It is read again
-//! if it is moved back.
+//! A file that is rejected whole gives one bad row and moves to `.quarantine/` with a `.fault.json` report. It is read again if
+//! it is moved back.
 
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
@@ -141,7 +141,7 @@ async fn blocking<T: Send + 'static>(
     flatten_result(threads::run(folder, THREADS, limit, work).await, limit)
 }
 
-/// Like [`blocking`], for work on the content of the file that [`DropFolder::which`] identifies.
+/// Like [`blocking`], for work on the content of the file that [`DropFolder::file_identity`] identifies.
 async fn blocking_on_file<T: Send + 'static>(
     folder: &Path,
     file: String,
@@ -152,13 +152,13 @@ async fn blocking_on_file<T: Send + 'static>(
 }
 
 fn flatten_result<T>(done: Result<Result<std::io::Result<T>, JoinError>, Elapsed>, limit: Duration) -> Result<T, Error> {
-    let fault = |what: String| Fault::new(FOLDER, format!("the drop folder does not work: {what}"));
-    let hint = "check that the folder is mounted, has space and may be read and written";
+    let fault = |reason: String| Fault::new(FOLDER, format!("cannot access the drop folder: {reason}"));
+    let hint = "check that the folder is mounted, has free space, and is readable and writable";
     match done {
         Ok(Ok(Ok(done))) => Ok(done),
         Ok(Ok(Err(error))) => Err(disk_error(&error)),
-        Ok(Err(_)) => Err(Error::Unreachable(fault("a task ended early".to_owned()))),
-        Err(_) => Err(Error::Unreachable(fault(format!("no answer within {} s", limit.as_secs())).hint(hint))),
+        Ok(Err(_)) => Err(Error::Unreachable(fault("a task was aborted".to_owned()))),
+        Err(_) => Err(Error::Unreachable(fault(format!("timed out after {} s", limit.as_secs())).hint(hint))),
     }
 }
 
@@ -166,10 +166,10 @@ fn disk_error(error: &std::io::Error) -> Error {
     if let Some(fault) = resource_exhaustion::as_exhaustion_error(error) {
         return Error::Unreachable(fault);
     }
-    let fault = Fault::new(FOLDER, format!("the drop folder does not work: {}", error.kind()));
-    Error::Unreachable(fault.hint("check that the folder is mounted, has space and may be read and written"))
+    let fault = Fault::new(FOLDER, format!("cannot access the drop folder: {}", error.kind()));
+    Error::Unreachable(fault.hint("check that the folder is mounted, has free space, and is readable and writable"))
 }
 
 fn database_error(error: &store::Error) -> Error {
-    Error::Unreachable(Fault::new(UNREACHABLE, "the store of the hub does not answer").hint(error.fault().to_string()))
+    Error::Unreachable(Fault::new(UNREACHABLE, "the hub's database is unavailable").hint(error.fault().to_string()))
 }

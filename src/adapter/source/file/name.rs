@@ -8,12 +8,12 @@ use std::{cmp::Ordering, collections::BTreeSet};
 /// Returns the numbers in `name` if they give another date or division than `first`, the first name of the same content.
 /// Returns `None` for a mere copy.
 pub(super) fn distinguishing_numbers(name: &str, first: &str) -> Option<String> {
-    let (mut own, first) = (long_numbers(name), long_numbers(first));
+    let (mut numbers, first) = (long_numbers(name), long_numbers(first));
     if !first.is_empty() {
         // Further numbers are the time at which the copy was made.
-        own.truncate(first.len());
+        numbers.truncate(first.len());
     }
-    (!first.starts_with(&own)).then(|| own.join(" "))
+    (!first.starts_with(&numbers)).then(|| numbers.join(" "))
 }
 
 /// Returns the first day or month in a name, as `20170701` or `201707`.
@@ -57,13 +57,13 @@ fn has_code(name: &str) -> bool {
 /// earlier. The evidence applies only to names with the same prefix, and its file is read after those that look like hours.
 /// The remaining files therefore keep their order at the next scan.
 fn counter_prefixes(name: &str) -> Vec<String> {
-    let (mut found, mut before) = (Vec::new(), String::new());
-    for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
-        let number = part.trim_end_matches(|sign: char| !sign.is_ascii_digit());
+    let (mut found, mut prefix) = (Vec::new(), String::new());
+    for part in stem(name).split_inclusive(|c: char| !c.is_ascii_digit()) {
+        let number = part.trim_end_matches(|c: char| !c.is_ascii_digit());
         if number.len() <= 3 && number.parse::<u16>().is_ok_and(|number| number > 24) {
-            found.push(before.clone());
+            found.push(prefix.clone());
         }
-        before.push_str(part);
+        prefix.push_str(part);
     }
     found
 }
@@ -71,15 +71,15 @@ fn counter_prefixes(name: &str) -> Vec<String> {
 /// Returns a sort key that puts `d_9` before `d_10`, and `d` before `d (1)`. Numbers are padded to two digits, or to four
 /// after a prefix in `counted`. Longer numbers are dates and times, which sort correctly from their first digit.
 fn sort_key(name: &str, counted: &BTreeSet<String>) -> String {
-    let (mut rank, mut before) = (String::new(), String::new());
-    for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
+    let (mut rank, mut prefix) = (String::new(), String::new());
+    for part in stem(name).split_inclusive(|c: char| !c.is_ascii_digit()) {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         if digits > 0 {
-            let width: usize = if counted.contains(&before) { 4 } else { 2 };
+            let width: usize = if counted.contains(&prefix) { 4 } else { 2 };
             rank.push_str(&"0".repeat(width.saturating_sub(digits)));
         }
         rank.push_str(part);
-        before.push_str(part);
+        prefix.push_str(part);
     }
     rank
 }
@@ -95,12 +95,12 @@ pub(super) fn is_same_series(name: &str, other: &str) -> bool {
     series_key(name)
         .iter()
         .zip(&series_key(other))
-        .all(|(own, other)| own.starts_with(other.as_str()) || other.starts_with(own.as_str()))
+        .all(|(part, other)| part.starts_with(other.as_str()) || other.starts_with(part.as_str()))
 }
 
 /// Returns the series key of a name: its letters, and its division codes of the province.
 pub(super) fn series_key(name: &str) -> [String; 2] {
-    let words: String = stem(name).to_lowercase().chars().filter(|sign| sign.is_alphabetic()).collect();
+    let words: String = stem(name).to_lowercase().chars().filter(|c| c.is_alphabetic()).collect();
     let divisions: String = long_numbers(name).into_iter().filter(|number| number.starts_with("22")).collect();
     [words, divisions]
 }
@@ -120,10 +120,10 @@ pub(super) fn short_numbers(name: &str) -> String {
 /// `201707_1` and `2017-07(1)` are not taken as days.
 fn long_numbers(name: &str) -> Vec<String> {
     let name = name.replace(['(', '（'], "  ");
-    let (mut numbers, mut number, mut is_parted) = (Vec::new(), String::new(), false);
-    for part in name.split(|sign: char| !sign.is_ascii_digit()) {
-        is_parted = matches!((number.len(), part.len(), is_parted), (4, 1 | 2, _) | (6, 2, _) | (6, 1, true));
-        if !is_parted {
+    let (mut numbers, mut number, mut is_date_part) = (Vec::new(), String::new(), false);
+    for part in name.split(|c: char| !c.is_ascii_digit()) {
+        is_date_part = matches!((number.len(), part.len(), is_date_part), (4, 1 | 2, _) | (6, 2, _) | (6, 1, true));
+        if !is_date_part {
             numbers.push(std::mem::take(&mut number));
         } else if part.len() == 1 {
             number.push('0');
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_says_nothing_new() {
+    fn copy_suffixes_add_no_distinguishing_numbers() {
         for first in ["GL_delta", "GL_delta20170701", "GL_delta_2017-07", "JC_220102_201707"] {
             for end in [".CSV", " (1).csv", "(12).csv", "_copy.csv", " - 副本 (2).csv"] {
                 assert_eq!(distinguishing_numbers(&format!("{first}{end}"), &format!("{first}.csv")), None, "{first}{end}");
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_rank_by_their_value_and_times_by_their_digits() {
+    fn counters_sort_by_value_and_times_by_digits() {
         for list in [
             "2017-7-9 2017-7-10 201707031200 20170704 20170704-2 20170704-10",
             "2 9 10 24 99 100 999 1000",
@@ -163,19 +163,19 @@ mod tests {
             "101_2017-07-31_1030 101_2017-07-31_11",
         ] {
             let names: Vec<String> = list.split(' ').map(|end| format!("d_{end}.csv")).collect();
-            // Whichever have been read before the folder is looked at again.
+            // The order is the same however many files were read before the next scan.
             for read in 0..names.len() {
-                let mut left = names[read..].to_vec();
-                left.sort();
-                sort(&mut left);
-                assert_eq!(left, &names[read..]);
+                let mut remaining = names[read..].to_vec();
+                remaining.sort();
+                sort(&mut remaining);
+                assert_eq!(remaining, &names[read..]);
             }
             assert!(names.is_sorted_by(|name, next| compare_counters(name, next).is_lt()), "{list}");
         }
     }
 
     #[test]
-    fn codes_keep_the_order_of_their_bytes() {
+    fn alphanumeric_codes_sort_in_byte_order() {
         let names: Vec<String> = (0..300).map(|number| format!("d_{number:04x}.csv")).collect();
         let mut sorted = names.clone();
         sort(&mut sorted);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_county_or_counter_is_no_day() {
+    fn county_code_or_counter_is_not_a_date() {
         for name in ["d20170703.csv", "220102_2017-7-3.csv", "d20170703153012.csv", "200099_20170703_20170805.csv"] {
             assert_eq!(date_in_name(name).as_deref(), Some("20170703"), "{name}");
         }
@@ -193,11 +193,11 @@ mod tests {
     }
 
     #[test]
-    fn another_day_or_county_is_news_however_it_is_written() {
+    fn another_day_or_county_is_distinguished_in_any_format() {
         for name in ["d20170703.csv", "d20170703 (1).csv", "d2017-07-03.csv", "2017年7月3日.csv", "d20170703_153012.csv"] {
             assert_eq!(distinguishing_numbers(name, "d20170701.csv").as_deref(), Some("20170703"), "{name}");
         }
         assert_eq!(distinguishing_numbers("JC_220103_201707.xls", "JC_220102_201707.xls").as_deref(), Some("220103 201707"));
-        assert_eq!(distinguishing_numbers("d20170703.csv", "d.csv").as_deref(), Some("20170703"), "the name was mended");
+        assert_eq!(distinguishing_numbers("d20170703.csv", "d.csv").as_deref(), Some("20170703"), "the name was corrected");
     }
 }

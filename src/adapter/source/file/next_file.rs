@@ -136,11 +136,11 @@ impl FileSource {
         stamp: FileStamp,
         verdict: DuplicateVerdict,
     ) -> Result<(), Error> {
-        tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &state.digest[..16], "file came again");
+        tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &state.digest[..16], "archiving a duplicate file");
         if verdict == DuplicateVerdict::Same {
             let readers = self.histories_for(&state.file);
-            for seen in readers {
-                seen.record_repeat(&state.file, state.content()).await.map_err(|error| database_error(&error))?;
+            for history in readers {
+                history.record_repeat(&state.file, state.content()).await.map_err(|error| database_error(&error))?;
             }
         }
         let file = FinishedFile { name: state.file.clone(), digest: state.digest.clone(), stamp, second: state.second };
@@ -151,29 +151,29 @@ impl FileSource {
     /// Returns the file histories of this object and of the other objects that read the file.
     pub(super) fn histories_for(&self, name: &str) -> Vec<FileHistory> {
         let others = self.others.iter().filter(|(_, globs)| globs.iter().any(|glob| glob::matches(glob, name)));
-        std::iter::once(&self.seen).chain(others.map(|(seen, _)| seen)).cloned().collect()
+        std::iter::once(&self.seen).chain(others.map(|(history, _)| history)).cloned().collect()
     }
 
     /// Returns whether another object of the system still has to read the file.
     pub(super) async fn is_needed_by_others(&mut self, name: &str, content: &str) -> Result<bool, Error> {
-        for (seen, globs) in &self.others {
+        for (history, globs) in &self.others {
             let reads = |file: &str| globs.iter().any(|glob| glob::matches(glob, file));
             if !reads(name) {
                 continue;
             }
-            let digest = seen.digest(name, content).await.map_err(|error| database_error(&error))?;
-            let Some(last) = seen.previous_read(name, &digest).await.map_err(|error| database_error(&error))? else {
+            let digest = history.digest(name, content).await.map_err(|error| database_error(&error))?;
+            let Some(last) = history.previous_read(name, &digest).await.map_err(|error| database_error(&error))? else {
                 return Ok(true);
             };
-            let mut before = Vec::new();
+            let mut pending = Vec::new();
             if last.file != name {
                 // It may count as a change after the files that the other object has yet to read.
                 let folder = self.folder.clone();
-                before = blocking(self.folder.path(), STEP_TIMEOUT, move || folder.matching_names()).await?;
-                before.retain(|file| compare_counters(file, name).then(file.as_str().cmp(name)).is_lt() && reads(file.as_str()));
+                pending = blocking(self.folder.path(), STEP_TIMEOUT, move || folder.matching_names()).await?;
+                pending.retain(|file| compare_counters(file, name).then(file.as_str().cmp(name)).is_lt() && reads(file.as_str()));
             }
-            let known = seen.check_duplicate(name, &digest, &before).await.map_err(|error| database_error(&error))?;
-            if known.verdict == DuplicateVerdict::News {
+            let check = history.check_duplicate(name, &digest, &pending).await.map_err(|error| database_error(&error))?;
+            if check.verdict == DuplicateVerdict::News {
                 return Ok(true);
             }
         }
@@ -187,15 +187,15 @@ impl FileSource {
             self.away.begun = true;
         }
         // Work on a copy, so that the files are still watched if this check fails.
-        let (archive, mut away) = (self.folder.child_folder(DONE), self.away.clone());
-        let (away, back) = blocking(self.folder.path(), STEP_TIMEOUT, move || {
-            let back = away.restore_changed(&archive)?;
-            Ok((away, back))
+        let (archive, mut watcher) = (self.folder.child_folder(DONE), self.away.clone());
+        let (watcher, restored) = blocking(self.folder.path(), STEP_TIMEOUT, move || {
+            let restored = watcher.restore_changed(&archive)?;
+            Ok((watcher, restored))
         })
         .await?;
-        self.away = away;
-        if back > 0 {
-            tracing::warn!(system = %self.seen.system, object = %self.seen.object, files = back, "files grew after they were read; they are read again: raise `settle`");
+        self.away = watcher;
+        if restored > 0 {
+            tracing::warn!(system = %self.seen.system, object = %self.seen.object, files = restored, "files grew after they were read and will be read again: raise `settle`");
         }
         Ok(())
     }
@@ -204,9 +204,9 @@ impl FileSource {
     /// archive have new times but known content.
     async fn find_grown(&mut self) -> Result<(), Error> {
         let (archive, globs) = (self.folder.child_folder(DONE), self.folder.globs());
-        let (path, ending) = (archive.path().to_owned(), self.format.companion());
+        let (path, extension) = (archive.path().to_owned(), self.format.companion());
         let mut names =
-            blocking(self.folder.path(), STEP_TIMEOUT, move || grown_after_archive::written_after_archiving(&path, ending))
+            blocking(self.folder.path(), STEP_TIMEOUT, move || grown_after_archive::written_after_archiving(&path, extension))
                 .await?;
         names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &grown_after_archive::original_name(Path::new(name)))));
         for name in names {
@@ -239,11 +239,11 @@ impl FileSource {
             .await?;
             self.folder = folder;
             if scan.strays > std::mem::replace(&mut self.strays, scan.strays) {
-                tracing::warn!(system = %self.seen.system, files = scan.strays, "files in the drop folder fit no object");
+                tracing::warn!(system = %self.seen.system, files = scan.strays, "files in the drop folder match no object");
             }
             if !scan.open.is_empty() {
                 let (system, object, files) = (&self.seen.system, &self.seen.object, scan.open.len());
-                tracing::info!(%system, %object, files, "files are still open for writing, and wait for a later poll");
+                tracing::info!(%system, %object, files, "files are still open for writing and are left for a later poll");
             }
             let quiet = quiet_period(self.folder.settle());
             self.has_stalled_writer = scan.open.iter().any(|name| self.folder.unchanged_for(name) > quiet);

@@ -23,7 +23,7 @@ impl FileHistory {
     /// person's name.
     pub(super) async fn warn_out_of_order(&self, read: &[FilePosition]) -> Result<(), Error> {
         for day in self.out_of_order_days(read).await? {
-            tracing::warn!(code = %OUT_OF_ORDER, system = %self.system, object = %self.object, %day, "a file was read after a later one of its day, and may have undone it");
+            tracing::warn!(code = %OUT_OF_ORDER, system = %self.system, object = %self.object, %day, "a file was read after a later file of the same day, and may have overwritten its values");
         }
         Ok(())
     }
@@ -32,18 +32,18 @@ impl FileHistory {
     /// `[counter]`.
     async fn out_of_order_days(&self, read: &[FilePosition]) -> Result<BTreeSet<String>, Error> {
         let recent = self.recent(&self.object, RECENT).await?;
-        let list = |file: &str| Some((name::date_in_name(file)?, name::series_key(file)));
+        let series = |file: &str| Some((name::date_in_name(file)?, name::series_key(file)));
         let mut last = BTreeMap::<(String, [String; 2]), &str>::new();
         // After a crash, the batch's own files may already be recorded.
-        for noted in recent.iter().filter(|noted| read.iter().all(|state| state.digest != noted.digest)) {
-            let Some(list) = list(&noted.file) else { continue };
-            if last.get(&list).is_none_or(|known| name::compare_counters(known, &noted.file).is_lt()) {
-                last.insert(list, &noted.file);
+        for record in recent.iter().filter(|record| read.iter().all(|state| state.digest != record.digest)) {
+            let Some(series) = series(&record.file) else { continue };
+            if last.get(&series).is_none_or(|known| name::compare_counters(known, &record.file).is_lt()) {
+                last.insert(series, &record.file);
             }
         }
         let day = |state: &FilePosition| {
-            let list = list(&state.file)?;
-            name::compare_counters(&state.file, last.get(&list)?).is_lt().then_some(list.0)
+            let series = series(&state.file)?;
+            name::compare_counters(&state.file, last.get(&series)?).is_lt().then_some(series.0)
         };
         let is_at_risk = |day: &String| self.counted_from.as_ref().is_none_or(|from| day < from);
         Ok(read.iter().filter_map(day).filter(is_at_risk).collect())
@@ -62,13 +62,13 @@ mod tests {
         names.split(',').map(|name| serde_json::from_value(state(name)).unwrap()).collect()
     }
 
-    /// An amount went back to the older value, and nothing said so.
+    /// Such a file may revert an amount to its older value, which must be reported.
     #[tokio::test]
-    async fn a_file_behind_a_later_one_of_its_day_is_noticed() {
+    async fn file_read_after_a_later_one_of_its_day_is_detected() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let counted_from = Some("20170704".to_owned());
-        let seen = FileHistory {
+        let history = FileHistory {
             store,
             system: "sample".into(),
             object: "D".into(),
@@ -88,14 +88,14 @@ mod tests {
             ("d_220102_20170703_1", false),
             ("d_2", false),
             ("d_1", false),
-            // From this day on it undoes nothing.
+            // From this day on, `[counter]` orders the files.
             ("d_20170704_2", false),
             ("d_20170704_1", false),
         ] {
             let (states, days) = (read(names), BTreeSet::from_iter(is_overtaken.then(|| "20170703".to_owned())));
-            assert_eq!(seen.out_of_order_days(&states).await.unwrap(), days, "{names}");
-            seen.add(&states).await.unwrap();
-            assert_eq!(seen.out_of_order_days(&states).await.unwrap(), days, "{names}, once more");
+            assert_eq!(history.out_of_order_days(&states).await.unwrap(), days, "{names}");
+            history.add(&states).await.unwrap();
+            assert_eq!(history.out_of_order_days(&states).await.unwrap(), days, "{names}, after recording them");
         }
     }
 }

@@ -21,8 +21,8 @@ use map::Row;
 pub fn stamp_and_digest(folder: &DropFolder, name: &str) -> io::Result<(FileStamp, String)> {
     let (mut file, stamp) = folder.open(name)?;
     let mut digest = self::digest(&mut file)?;
-    if let Some(second) = folder.sidecar_name(name)? {
-        let (mut file, _) = folder.open(&second)?;
+    if let Some(sidecar) = folder.sidecar_name(name)? {
+        let (mut file, _) = folder.open(&sidecar)?;
         digest = hex::encode(Sha256::digest(format!("{digest} {}", self::digest(&mut file)?)));
     }
     if folder.stamp(name)? == stamp { Ok((stamp, digest)) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) }
@@ -34,9 +34,9 @@ pub(super) fn verify(folder: &DropFolder, format: &dyn Format, state: FilePositi
     if opened != stamp {
         return Ok(NextFile::Nothing);
     }
-    let (again, _) = folder.input(&state.file)?;
-    let disk = again.disk();
-    let verified = format.verify(&mut file).and_then(|records| Ok((records, format.rows(Box::new(again))?)));
+    let (second_handle, _) = folder.input(&state.file)?;
+    let disk = second_handle.disk();
+    let verified = format.verify(&mut file).and_then(|records| Ok((records, format.rows(Box::new(second_handle))?)));
     file.disk().check()?;
     disk.check()?;
     match verified {
@@ -61,19 +61,19 @@ pub fn resume(folder: &DropFolder, format: &dyn Format, state: FilePosition) -> 
         disk.check()?;
         Err(io::Error::from(io::ErrorKind::InvalidData))
     })?;
-    let (mut before, mut last) = ((0, 0), (0, 0));
+    let (mut previous, mut last) = ((0, 0), (0, 0));
     while last < (state.member, state.row) {
         let number = match rows.next() {
             Some(Ok(row)) => row.number,
             Some(Err(bad)) => resource_exhaustion::fail_if_exhausted(&bad.faults).map(|()| bad.number)?,
             None => break,
         };
-        (before, last) = (last, (member(&*rows), number));
+        (previous, last) = (last, (member(&*rows), number));
     }
     if last > (state.member, state.row) {
         // Another version or adapter counted a row that is now skipped. The row after it was never published, so step back.
         drop(rows);
-        return resume(folder, format, FilePosition { member: before.0, row: before.1, ..state });
+        return resume(folder, format, FilePosition { member: previous.0, row: previous.1, ..state });
     }
     Ok(OpenFile { state, stamp, rows, disk })
 }
@@ -169,10 +169,12 @@ pub fn rejected_file_batch(object: &str, mut state: FilePosition) -> Batch {
 /// Builds the batch for a file that disappeared or changed before its end: one bad row. A later file of that name is treated
 /// as new.
 pub fn changed_file_batch(object: &str, state: FilePosition) -> Batch {
-    let fault = Fault::new(FILE_CHANGED, "the file was changed or taken away while it was read")
+    let fault = Fault::new(FILE_CHANGED, "the file was changed or removed while it was being read")
         .in_file(&state.file)
         .at_row(state.row)
-        .hint("rows up to here were taken; write to a temporary name and rename, and let the hub archive the file");
+        .hint(
+            "the rows up to here were ingested. Upload under a temporary name and then rename, and let the hub archive the file",
+        );
     let origin = FilePosition { member: 0, row: 0, ..state.clone() }.origin();
     let bad = BadRow { object: object.to_owned(), origin, faults: vec![fault], raw: String::new() };
     let next = FilePosition { stage: FileStage::Gone, ..state }.position();
@@ -186,7 +188,7 @@ mod tests {
     use super::*;
     use crate::decode::Input;
 
-    /// Fails with this number of the operating system.
+    /// A format that fails with this OS error number.
     struct Failing(i32);
 
     impl Format for Failing {
@@ -199,7 +201,7 @@ mod tests {
         }
     }
 
-    /// Opens, and runs out at its first row.
+    /// A format that opens, and reports resource exhaustion at its first row.
     struct Late;
 
     impl Format for Late {
@@ -218,7 +220,7 @@ mod tests {
         }
     }
 
-    /// Takes a read that fails for the end of the file.
+    /// A format that treats a failed read as the end of the file.
     struct Ends;
     struct Ending(Box<dyn Input>);
 
@@ -239,9 +241,9 @@ mod tests {
         }
     }
 
-    /// After one failed read a good file was quarantined, or put away as read with the rest of its rows.
+    /// A failed read must neither quarantine a good file nor archive it with rows unread.
     #[test]
-    fn a_disk_that_fails_is_no_verdict_on_a_file() {
+    fn disk_failure_does_not_reject_or_finish_a_file() {
         // A regular file whose first byte cannot be read.
         let folder = DropFolder::new("/proc/self".into(), vec!["*".into()], Duration::ZERO);
         let (_held, stamp) = folder.open("mem").unwrap();
@@ -254,9 +256,9 @@ mod tests {
         assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
     }
 
-    /// The released version handed over repeated headers and totals. Where it had stopped at one, the next row was lost.
+    /// The released version published repeated headers and totals, so a stored position may point at a line that is now skipped.
     #[test]
-    fn a_file_goes_on_behind_a_line_that_is_no_row_any_more() {
+    fn resume_continues_after_a_line_that_is_now_skipped() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("a.csv"), "A,B\n1,2\n\n3,4\n5,6\n").unwrap();
         let folder = DropFolder::new(dir.path().into(), vec!["*".into()], Duration::ZERO);
@@ -266,13 +268,13 @@ mod tests {
         for (row, rest) in [(1, vec![2, 4, 5]), (2, vec![4, 5]), (3, vec![4, 5]), (4, vec![5])] {
             let open = resume(&folder, &*format, FilePosition { row, ..state.clone() }).unwrap();
             let (batch, _) = fill(&folder, "A", open, Batch::default(), 10).unwrap();
-            assert_eq!(batch.rows.iter().map(|row| row.number).collect::<Vec<_>>(), rest, "behind {row}");
+            assert_eq!(batch.rows.iter().map(|row| row.number).collect::<Vec<_>>(), rest, "after row {row}");
         }
     }
 
-    /// Good files were quarantined, or taken for changed, while the process had too many open.
+    /// A good file must not be quarantined or treated as changed because too many files are open.
     #[test]
-    fn a_shortage_is_no_verdict_on_a_file() {
+    fn resource_exhaustion_does_not_reject_a_file() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("a.csv"), "x").unwrap();
         let folder = DropFolder::new(dir.path().into(), vec!["*".into()], Duration::ZERO);
@@ -288,7 +290,10 @@ mod tests {
             resource_exhaustion::ok_unless_exhausted(resume(&folder, &Late, FilePosition { row: 1, ..state.clone() })).is_err()
         );
         let try_again = Failing(11);
-        assert!(matches!(verify(&folder, &try_again, state.clone(), stamp), Ok(NextFile::Refused(_))), "it holds up no other");
+        assert!(
+            matches!(verify(&folder, &try_again, state.clone(), stamp), Ok(NextFile::Refused(_))),
+            "EAGAIN must not block other files"
+        );
         assert!(matches!(verify(&folder, &denied, state.clone(), stamp), Ok(NextFile::Refused(_))));
         assert!(matches!(resource_exhaustion::ok_unless_exhausted(resume(&folder, &denied, state)), Ok(None)));
     }

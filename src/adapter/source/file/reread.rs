@@ -63,21 +63,21 @@ pub struct FileRereader {
 }
 
 impl FileRereader {
-    pub fn new(mut files: FileSource, asked: &source::RereadScope) -> Self {
-        files.attempts_in.take_if(|_| asked.look);
+    pub fn new(mut files: FileSource, scope: &source::RereadScope) -> Self {
+        files.attempts_in.take_if(|_| scope.look);
         let (inbox, settle) = (files.folder.path().to_owned(), files.folder.settle());
-        Self { files, inbox, settle, asked: asked.clone(), left: None, beside: 0, taken: None }
+        Self { files, inbox, settle, asked: scope.clone(), left: None, beside: 0, taken: None }
     }
 
-    /// Returns the next file after the position `place`.
-    fn next(&mut self, place: &RereadCursor) -> Option<ArchivedFile> {
-        let left = self.left.as_mut()?;
-        let before = |entry: &ArchivedFile| place.file.as_ref().is_some_and(|done| entry <= done);
-        while left.last().is_some_and(before) {
-            left.pop();
+    /// Returns the next file after `cursor`.
+    fn next(&mut self, cursor: &RereadCursor) -> Option<ArchivedFile> {
+        let remaining = self.left.as_mut()?;
+        let is_done = |entry: &ArchivedFile| cursor.file.as_ref().is_some_and(|done| entry <= done);
+        while remaining.last().is_some_and(is_done) {
+            remaining.pop();
         }
         // Keep the entry until a position shows it as started, so that it is retried after a failure.
-        left.last().cloned()
+        remaining.last().cloned()
     }
 
     /// Downloads the files that are still on the SFTP server but no longer in the archive.
@@ -92,32 +92,32 @@ impl FileRereader {
 
     /// Lists all archived and quarantined files, unordered, together with their read times from the database.
     async fn list_stored_files(&mut self) -> Result<(Vec<ArchivedFile>, ReadTimes), Error> {
-        let seen = &self.files.seen;
+        let history = &self.files.seen;
         let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
-        let rows = seen.store.read(sql, &[seen.system.as_str().into(), seen.object.as_str().into()]).await;
-        let known = ReadTimes::from_rows(&rows.map_err(|error| database_error(&error))?);
+        let rows = history.store.read(sql, &[history.system.as_str().into(), history.object.as_str().into()]).await;
+        let read_times = ReadTimes::from_rows(&rows.map_err(|error| database_error(&error))?);
         let (inbox, globs) = (self.inbox.clone(), self.files.folder.globs().to_vec());
         blocking(&self.inbox, STEP_TIMEOUT, move || {
             let mut entries = Vec::new();
             for folder in [DONE, QUARANTINE] {
-                entries.extend(list_folder(&inbox, folder, &globs, &known)?);
+                entries.extend(list_folder(&inbox, folder, &globs, &read_times)?);
             }
-            Ok((entries, known))
+            Ok((entries, read_times))
         })
         .await
     }
 
     async fn list(&mut self) -> Result<Vec<ArchivedFile>, Error> {
-        let (mut entries, known) = self.list_stored_files().await?;
+        let (mut entries, read_times) = self.list_stored_files().await?;
         for entry in &mut entries {
-            if entry.folder == DONE && known.is_reused(&entry.name) {
-                Box::pin(self.date_by_content(entry, &known)).await?;
+            if entry.folder == DONE && read_times.is_reused(&entry.name) {
+                Box::pin(self.date_by_content(entry, &read_times)).await?;
             }
         }
-        let asked = &self.asked;
+        let scope = &self.asked;
         entries.retain(|entry| {
-            let named = asked.file.as_ref().is_none_or(|file| matches(file, &entry.original_name()));
-            named && asked.since.is_none_or(|since| entry.at >= since)
+            let named = scope.file.as_ref().is_none_or(|file| matches(file, &entry.original_name()));
+            named && scope.since.is_none_or(|since| entry.at >= since)
         });
         entries.sort_by(|one, other| other.cmp(one));
         Ok(entries)
@@ -125,36 +125,36 @@ impl FileRereader {
 
     /// Corrects the read time of a file by its content digest. Once `retention.files` has removed the first file of a name, a
     /// later file is archived under that name.
-    async fn date_by_content(&mut self, entry: &mut ArchivedFile, known: &ReadTimes) -> Result<(), Error> {
+    async fn date_by_content(&mut self, entry: &mut ArchivedFile, read_times: &ReadTimes) -> Result<(), Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
         let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, move || reader::stamp_and_digest(&folder, &name)).await;
         // An unreadable file is reported later, when the reread reaches it.
         let Ok((_, content)) = found else { return Ok(()) };
         let digest = self.files.seen.digest(&entry.name, &content).await.map_err(|error| database_error(&error))?;
-        entry.at = entry.at.max(known.time_by_digest(&digest).unwrap_or_default());
+        entry.at = entry.at.max(read_times.time_by_digest(&digest).unwrap_or_default());
         Ok(())
     }
 
     async fn latest_excluded_read(&mut self, entries: &[ArchivedFile]) -> Result<i64, Error> {
-        let seen = &self.files.seen;
+        let history = &self.files.seen;
         let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
-        let rows = seen.store.read(sql, &[seen.system.as_str().into()]).await.map_err(|error| database_error(&error))?;
+        let rows = history.store.read(sql, &[history.system.as_str().into()]).await.map_err(|error| database_error(&error))?;
         let listed: HashSet<String> = entries.iter().map(ArchivedFile::original_name).collect();
-        let is_read = |row: &&store::Row| row.str(0) == seen.object && listed.contains(row.str(1));
+        let is_read = |row: &&store::Row| row.str(0) == history.object && listed.contains(row.str(1));
         Ok(rows.iter().filter(|row| !is_read(row)).map(|row| row.int(2)).max().unwrap_or_default())
     }
 
     /// Reads a batch from the open file, or else from the next file.
     async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
-        let mut place: RereadCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
+        let mut cursor: RereadCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
         if self.left.is_none() {
             self.fetch().await?;
             let entries = self.list().await?;
             self.beside = self.latest_excluded_read(&entries).await?;
             self.left = Some(entries);
         }
-        if let (Some(entry), Some(state)) = (place.file.clone(), place.state.take()) {
+        if let (Some(entry), Some(state)) = (cursor.file.clone(), cursor.state.take()) {
             self.taken = Some(entry.clone());
             if self.files.open.is_none() {
                 self.switch_folder(&entry);
@@ -162,10 +162,10 @@ impl FileRereader {
             let batch = self.files.continue_file(state, max).await?;
             return self.adjust_batch(entry, batch).await;
         }
-        while let Some(entry) = self.next(&place) {
+        while let Some(entry) = self.next(&cursor) {
             self.taken = Some(entry.clone());
-            let Some(picked) = self.start_file(&entry, true).await? else { return self.wait_for_name(entry, place) };
-            place.file = Some(entry.clone());
+            let Some(picked) = self.start_file(&entry, true).await? else { return self.wait_for_name(entry, cursor) };
+            cursor.file = Some(entry.clone());
             let batch = match picked {
                 NextFile::Nothing => continue,
                 NextFile::Refused(state) => reader::rejected_file_batch(&self.files.seen.object, state),
@@ -175,7 +175,7 @@ impl FileRereader {
         }
         // A dry run stores no position.
         self.files.release_if_read();
-        Ok(Batch { next: place.position(), ..Batch::default() })
+        Ok(Batch { next: cursor.position(), ..Batch::default() })
     }
 
     /// Waits for a file's name to become free in the drop folder.
@@ -183,17 +183,18 @@ impl FileRereader {
     /// The position is stored first. Otherwise a rejected file that was moved back would take the name again on each attempt.
     /// After the deadline the file is skipped and reported, so that a file stuck in the drop folder cannot block this and all
     /// later rereads.
-    fn wait_for_name(&mut self, entry: ArchivedFile, place: RereadCursor) -> Result<Batch, Error> {
+    fn wait_for_name(&mut self, entry: ArchivedFile, cursor: RereadCursor) -> Result<Batch, Error> {
         self.taken = None;
         let now = clock::millis();
-        match place.waits.filter(|(waiting, _)| *waiting == entry) {
+        match cursor.waits.filter(|(waiting, _)| *waiting == entry) {
             None => {
-                let patience = i64::try_from(self.settle.saturating_add(NAME_WAIT_TIMEOUT).as_millis()).unwrap_or(i64::MAX);
-                let place = RereadCursor { file: place.file, state: None, waits: Some((entry, now.saturating_add(patience))) };
-                Ok(Batch { next: place.position(), more: true, ..Batch::default() })
+                let timeout_ms = i64::try_from(self.settle.saturating_add(NAME_WAIT_TIMEOUT).as_millis()).unwrap_or(i64::MAX);
+                let cursor =
+                    RereadCursor { file: cursor.file, state: None, waits: Some((entry, now.saturating_add(timeout_ms))) };
+                Ok(Batch { next: cursor.position(), more: true, ..Batch::default() })
             }
             Some((_, until)) if now < until => {
-                Err(Error::AwaitsTurn(Fault::new(FOLDER, "a file of the same name waits in the drop folder")))
+                Err(Error::AwaitsTurn(Fault::new(FOLDER, "a file with the same name is waiting in the drop folder")))
             }
             Some(_) => Ok(skipped_file_batch(entry)),
         }
@@ -209,8 +210,8 @@ impl FileRereader {
     /// Adjusts a batch for the reread: restores the original file name, disables deletions and sets the reread's own
     /// position.
     async fn adjust_batch(&mut self, entry: ArchivedFile, mut batch: Batch) -> Result<Batch, Error> {
-        let own = entry.original_name();
-        let name = |file: &str| file.replacen(&entry.name, &own, 1);
+        let original = entry.original_name();
+        let name = |file: &str| file.replacen(&entry.name, &original, 1);
         for row in &mut batch.rows {
             row.file = name(&row.file);
         }
@@ -228,8 +229,8 @@ impl FileRereader {
         }
         // A duplicate file gets the read time of its original.
         let digest = state.as_ref().map_or("", |state| state.digest.as_str());
-        let noted = self.files.seen.find_record(digest).await.map_err(|error| database_error(&error))?;
-        let at = noted.map_or(entry.at, |noted| noted.at);
+        let record = self.files.seen.find_record(digest).await.map_err(|error| database_error(&error))?;
+        let at = record.map_or(entry.at, |record| record.at);
         batch.first_read = Some(source::FirstRead { at, is_overtaken: self.beside >= entry.at });
         if state.as_ref().is_some_and(|state| state.stage == FileStage::Gone) {
             batch.bad.clear();
@@ -284,8 +285,8 @@ impl Source for FileRereader {
     /// Moves archived files that the database does not know back to the drop folder. Only files with unknown names are
     /// opened, because new files wait meanwhile and the archive may be large.
     async fn put_back(&mut self) -> Result<(), Error> {
-        let (mut entries, known) = self.list_stored_files().await?;
-        entries.retain(|entry| entry.folder == DONE && known.time_by_name(&entry.name).is_none());
+        let (mut entries, read_times) = self.list_stored_files().await?;
+        entries.retain(|entry| entry.folder == DONE && read_times.time_by_name(&entry.name).is_none());
         entries.sort();
         for entry in entries {
             self.taken = Some(entry.clone());

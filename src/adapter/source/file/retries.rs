@@ -67,9 +67,9 @@ mod tests {
     use base::error::Fault;
 
     #[test]
-    fn only_a_file_that_fails_again_on_the_disk_loses_its_turn() {
-        let mut tries = FileRetries::default();
-        for (file, code, passes) in [
+    fn file_is_skipped_only_after_a_second_disk_error() {
+        let mut retries = FileRetries::default();
+        for (file, code, is_skipped) in [
             (Some("a"), UNREACHABLE, false),
             (Some("a"), FOLDER, false),
             (None, FOLDER, false),
@@ -78,12 +78,12 @@ mod tests {
             (Some("b"), FOLDER, false),
             (Some("a"), FOLDER, true),
         ] {
-            tries.taken = file.map(str::to_owned);
-            assert_eq!(tries.should_skip(&Error::Unreachable(Fault::new(code, "it failed"))), passes, "{file:?} {code}");
+            retries.taken = file.map(str::to_owned);
+            assert_eq!(retries.should_skip(&Error::Unreachable(Fault::new(code, "it failed"))), is_skipped, "{file:?} {code}");
         }
-        tries.retain_waiting(&["b".to_owned()]);
-        assert_eq!(tries.failed, BTreeSet::from(["b".to_owned()]));
+        retries.retain_waiting(&["b".to_owned()]);
+        assert_eq!(retries.failed, BTreeSet::from(["b".to_owned()]));
         let files = ["b", "c"].map(str::to_owned);
-        assert_eq!([0, 1, 2].map(|count| tries.have_failed(&files[..count])), [false, true, false]);
+        assert_eq!([0, 1, 2].map(|count| retries.have_failed(&files[..count])), [false, true, false]);
     }
 }

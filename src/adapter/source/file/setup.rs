@@ -69,11 +69,11 @@ pub fn open_for_reread(
     source: &toml::Table,
     objects: &[ObjectOptions],
     context: &SourceContext,
-    asked: &RereadScope,
+    scope: &RereadScope,
 ) -> Result<Sources, Vec<Fault>> {
     let made = build_sources(system, source, objects, context)?;
-    let again = |source: FileSource| Box::new(reread::FileRereader::new(source, asked)) as Box<dyn Source>;
-    Ok(made.into_iter().map(|(name, source)| (name, again(source))).collect())
+    let to_rereader = |source: FileSource| Box::new(reread::FileRereader::new(source, scope)) as Box<dyn Source>;
+    Ok(made.into_iter().map(|(name, source)| (name, to_rereader(source))).collect())
 }
 
 fn build_sources(
@@ -86,9 +86,9 @@ fn build_sources(
     let settle =
         options::parse_duration_millis(given.settle.as_deref().unwrap_or("2s")).and_then(|millis| u64::try_from(millis).ok());
     let Some(settle) = settle else {
-        return Err(vec![options::invalid_option("settle", "is no length of time").expected("for example `2s`")]);
+        return Err(vec![options::invalid_option("settle", "is not a valid duration").expected("for example `2s`")]);
     };
-    let place = given.to_target()?;
+    let target = given.to_target()?;
     let mut made = build_per_object(objects, |object| {
         let mut table = object.source_specific();
         table.insert("key".to_owned(), object.key.clone().into());
@@ -100,8 +100,8 @@ fn build_sources(
         };
         let (inbox, settle) = (context.inbox.join(system.as_str()), Duration::from_millis(settle));
         let folder = DropFolder::new(inbox.clone(), globs, settle).with_sidecar(format.companion());
-        let remote = place.clone().map(|place| SftpFetcher {
-            place,
+        let remote = target.clone().map(|target| SftpFetcher {
+            place: target,
             store: context.store.clone(),
             system: system.clone(),
             inbox,
@@ -113,14 +113,14 @@ fn build_sources(
             again: false,
             left: Arc::default(),
         });
-        let seen = history(system, object, &table, context);
+        let file_history = history(system, object, &table, context);
         Ok(FileSource {
             attempts_in: Some(folder.clone()),
             attempt: None,
             reservation: None,
             options: table,
             folder,
-            seen,
+            seen: file_history,
             others: Vec::new(),
             kin: SiblingObjects::default(),
             format,

@@ -20,15 +20,15 @@ impl FileSource {
     /// same series replaces the record, but that of another county does not.
     pub(super) async fn record_unread_sheets(&mut self, file: &str, digest: &str) -> Result<(), Error> {
         let name = file.to_lowercase();
-        let fits = |reading: &&WorkbookSelection| reading.globs.iter().any(|glob| glob::matches(glob, &name));
-        let objects: Vec<_> = self.workbooks.iter().filter(fits).map(|reading| reading.options.clone()).collect();
+        let fits = |selection: &&WorkbookSelection| selection.globs.iter().any(|glob| glob::matches(glob, &name));
+        let objects: Vec<_> = self.workbooks.iter().filter(fits).map(|selection| selection.options.clone()).collect();
         if objects.is_empty() {
             return Ok(());
         }
-        let notes = format!("{}{SHEETS}", self.seen.object);
+        let prefix = format!("{}{SHEETS}", self.seen.object);
         // Hash the name, because it may contain a person's name.
-        let own = format!("{notes}{}", hexed(&sha256(series_key(file).concat().as_bytes())[..8]));
-        // Set aside the attempt of a later file, which may be in progress.
+        let record_key = format!("{prefix}{}", hexed(&sha256(series_key(file).concat().as_bytes())[..8]));
+        // Save and restore the attempt of a later file, which may be in progress.
         let later = self.attempt.take();
         let unread = self.unread_sheets(file, digest, objects).await;
         self.attempt = later;
@@ -36,13 +36,13 @@ impl FileSource {
         let (store, system, now) = (&self.seen.store, self.seen.system.as_str(), clock::millis());
         let sql =
             "DELETE FROM source_columns WHERE system = $1 AND (object = $2 OR substr(object, 1, length($3)) = $3 AND at < $4)";
-        let args = [system.into(), own.as_str().into(), notes.into(), (now - RETENTION_MS).into()];
+        let args = [system.into(), record_key.as_str().into(), prefix.into(), (now - RETENTION_MS).into()];
         store.write(sql, &args).await.map_err(|error| database_error(&error))?;
         if unread.is_empty() {
             return Ok(());
         }
         let numbers: Vec<String> = unread.iter().map(ToString::to_string).collect();
-        let args = [system.into(), own.into(), serde_json::json!(numbers).to_string().into(), now.into()];
+        let args = [system.into(), record_key.into(), serde_json::json!(numbers).to_string().into(), now.into()];
         let sql = "INSERT INTO source_columns (system, object, columns, at) VALUES ($1, $2, $3, $4) \
                    ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
         store.write(sql, &args).await.map(drop).map_err(|error| database_error(&error))

@@ -99,7 +99,7 @@ impl FilePosition {
     pub fn load_id(&self) -> String {
         match self.turn {
             0 => self.digest.split('/').next().unwrap_or_default().to_owned(),
-            turn => hex::encode(Sha256::digest(format!("{}~{turn}", self.digest))),
+            repeat => hex::encode(Sha256::digest(format!("{}~{repeat}", self.digest))),
         }
     }
 
@@ -135,8 +135,15 @@ pub struct FileRecord {
 
 impl FileRecord {
     fn decode(row: &store::Row) -> Self {
-        let turns = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
-        Self { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), turns, repeated: row.text(5) }
+        let repeats = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
+        Self {
+            file: row.text(0),
+            digest: row.text(1),
+            at: row.int(2),
+            records: row.int(3),
+            turns: repeats,
+            repeated: row.text(5),
+        }
     }
 }
 
@@ -170,14 +177,14 @@ impl FileHistory {
         let sql = "SELECT file FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
         let first = if self.name_counts { self.store.read(sql, &self.key(content)).await? } else { Vec::new() };
         Ok(match first.first().and_then(|first| name::distinguishing_numbers(file, first.str(0))) {
-            Some(news) => format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {news}")))),
+            Some(numbers) => format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {numbers}")))),
             None => content.to_owned(),
         })
     }
 
     /// Returns how many times a content has been read again, or `None` if it was never read.
     pub async fn repeat_count(&self, digest: &str) -> Result<Option<u32>, Error> {
-        Ok(self.find_record(digest).await?.map(|noted| noted.turns))
+        Ok(self.find_record(digest).await?.map(|record| record.turns))
     }
 
     pub async fn find_record(&self, digest: &str) -> Result<Option<FileRecord>, Error> {
@@ -190,13 +197,13 @@ impl FileHistory {
         self.recent(object, HISTORY_DEPTH).await
     }
 
-    /// Like [`Self::latest`], limited to `most` files.
-    pub async fn recent(&self, object: &str, most: i64) -> Result<Vec<FileRecord>, Error> {
+    /// Like [`Self::latest`], with at most `limit` files.
+    pub async fn recent(&self, object: &str, limit: i64) -> Result<Vec<FileRecord>, Error> {
         // The last condition matches that of the partial index.
         let sql = format!(
             "SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND length(file) > 0 ORDER BY at DESC LIMIT $3"
         );
-        let rows = self.store.read(&sql, &[self.system.as_str().into(), object.into(), most.into()]).await?;
+        let rows = self.store.read(&sql, &[self.system.as_str().into(), object.into(), limit.into()]).await?;
         Ok(rows.iter().map(FileRecord::decode).collect())
     }
 
@@ -233,7 +240,7 @@ impl FileHistory {
     /// Returns the lowest repeat count under which no row of this content has been counted. Restarting an interrupted file
     /// under its old count would count its rows twice.
     pub async fn first_unused_repeat(&self, digest: &str) -> Result<u32, Error> {
-        Ok(self.repeat_count(&interrupted_marker(digest)).await?.map_or(0, |turn| turn + 1))
+        Ok(self.repeat_count(&interrupted_marker(digest)).await?.map_or(0, |repeat| repeat + 1))
     }
 
     pub async fn count_duplicate(&self, digest: &str) -> Result<(), Error> {

@@ -20,26 +20,26 @@ static FOLDER_PERMITS: Mutex<BTreeMap<PathBuf, Arc<Semaphore>>> = Mutex::new(BTr
 /// For each file, a token for the call that has timed out. It is cancelled when the call returns.
 static TIMED_OUT_CALLS: Mutex<BTreeMap<String, CancellationToken>> = Mutex::new(BTreeMap::new());
 
-fn folder_semaphore(folder: &Path, most: usize) -> Arc<Semaphore> {
+fn folder_semaphore(folder: &Path, max_threads: usize) -> Arc<Semaphore> {
     let mut all = FOLDER_PERMITS.lock().unwrap_or_else(PoisonError::into_inner);
-    Arc::clone(all.entry(folder.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(most))))
+    Arc::clone(all.entry(folder.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(max_threads))))
 }
 
-/// Runs `work` on one of a folder's `most` threads. The timeout includes the wait for a thread.
+/// Runs `work` on one of a folder's `max_threads` threads. The timeout includes the wait for a thread.
 ///
 /// # Errors
 /// The outer error is the timeout, after which the work may still complete. The inner error is a panic.
 pub async fn run<T: Send + 'static>(
     folder: &Path,
-    most: usize,
+    max_threads: usize,
     limit: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Result<T, JoinError>, Elapsed> {
-    let places = folder_semaphore(folder, most);
+    let permits = folder_semaphore(folder, max_threads);
     let done = async move {
-        let place = places.acquire_owned().await;
+        let permit = permits.acquire_owned().await;
         let holding = move || {
-            let _place = place;
+            let _permit = permit;
             work()
         };
         tokio::task::spawn_blocking(holding).await
@@ -52,25 +52,25 @@ pub async fn run<T: Send + 'static>(
 pub(super) async fn run_on<T: Send + 'static>(
     file: String,
     folder: &Path,
-    most: usize,
+    max_threads: usize,
     limit: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Result<T, JoinError>, Elapsed> {
-    let before = TIMED_OUT_CALLS.lock().unwrap_or_else(PoisonError::into_inner).get(&file).cloned();
-    if let Some(before) = before {
-        tokio::time::timeout(limit, before.cancelled()).await?;
+    let previous = TIMED_OUT_CALLS.lock().unwrap_or_else(PoisonError::into_inner).get(&file).cloned();
+    if let Some(previous) = previous {
+        tokio::time::timeout(limit, previous.cancelled()).await?;
     }
-    let back = CancellationToken::new();
-    let guard = back.clone().drop_guard();
+    let returned = CancellationToken::new();
+    let guard = returned.clone().drop_guard();
     let guarded = move || {
         let _guard = guard;
         work()
     };
-    let done = run(folder, most, limit, guarded).await;
+    let done = run(folder, max_threads, limit, guarded).await;
     if done.is_err() {
-        let mut late = TIMED_OUT_CALLS.lock().unwrap_or_else(PoisonError::into_inner);
-        late.retain(|_, call| !call.is_cancelled());
-        late.entry(file).or_insert(back);
+        let mut timed_out = TIMED_OUT_CALLS.lock().unwrap_or_else(PoisonError::into_inner);
+        timed_out.retain(|_, call| !call.is_cancelled());
+        timed_out.entry(file).or_insert(returned);
     }
     done
 }
@@ -83,12 +83,12 @@ mod tests {
 
     const MOST: usize = 2;
 
-    /// Every try took another thread, until none was left for anybody.
+    /// Without the limit, every retry would leak another thread.
     #[tokio::test]
-    async fn a_folder_that_hangs_keeps_few_threads_and_stops_no_other() {
+    async fn hung_folder_uses_few_threads_and_blocks_no_other_folder() {
         let (hangs, other, long) = (Path::new("hangs"), Path::new("other"), Duration::from_secs(60));
         let (share, begun) = (Arc::new(tokio::sync::Mutex::new(())), Arc::new(AtomicUsize::new(0)));
-        let away = share.lock().await;
+        let hang = share.lock().await;
         for _ in 0..3 * MOST {
             let (share, begun) = (Arc::clone(&share), Arc::clone(&begun));
             let work = move || {
@@ -98,23 +98,23 @@ mod tests {
             assert!(run(hangs, MOST, Duration::from_millis(10), work).await.is_err());
         }
         assert_eq!(run(other, MOST, long, || 1).await.unwrap().unwrap(), 1);
-        drop(away);
+        drop(hang);
         assert_eq!(run(hangs, MOST, long, || 2).await.unwrap().unwrap(), 2);
         assert!(begun.load(Ordering::Relaxed) <= MOST);
     }
 
-    /// Its tries took all threads of its folder, and no other file was read.
+    /// Its retries must not take all the threads of its folder.
     #[tokio::test]
-    async fn a_file_that_hangs_stops_no_other_of_its_folder() {
+    async fn hung_file_blocks_no_other_file_in_its_folder() {
         let (folder, long, share) = (Path::new("one hangs"), Duration::from_secs(60), Arc::new(tokio::sync::Mutex::new(())));
-        let away = share.lock().await;
+        let hang = share.lock().await;
         for _ in 0..3 * MOST {
             let share = Arc::clone(&share);
             let work = move || drop(share.blocking_lock());
             assert!(run_on("a".to_owned(), folder, MOST, Duration::from_millis(10), work).await.is_err());
         }
         assert_eq!(run_on("b".to_owned(), folder, MOST, long, || 1).await.unwrap().unwrap(), 1);
-        drop(away);
+        drop(hang);
         assert_eq!(run_on("a".to_owned(), folder, MOST, long, || 2).await.unwrap().unwrap(), 2);
     }
 }

@@ -32,20 +32,20 @@ impl FileSource {
     ///
     /// All files of one poll share a single quiet period, so that a stream of such files cannot starve other objects.
     pub(super) async fn wait_if_truncated(&mut self, name: &str) -> Result<bool, Error> {
-        let left = quiet_period(self.folder.settle()).saturating_sub(self.folder.unchanged_for(name).max(self.waits.spent));
+        let remaining = quiet_period(self.folder.settle()).saturating_sub(self.folder.unchanged_for(name).max(self.waits.spent));
         // A file fetched by SFTP no longer grows.
-        if left.is_zero() || self.remote.is_some() || !self.format.may_be_cut() {
+        if remaining.is_zero() || self.remote.is_some() || !self.format.may_be_cut() {
             return Ok(true);
         }
         let (folder, file) = (self.folder.clone(), name.to_owned());
         // The next step reports an unreadable file.
-        let look = move || Ok(folder.open(&file).is_ok_and(|(file, _)| looks_truncated(file)));
-        if !blocking_on_file(self.folder.path(), self.folder.file_identity(name), STEP_TIMEOUT, look).await? {
+        let check = move || Ok(folder.open(&file).is_ok_and(|(file, _)| looks_truncated(file)));
+        if !blocking_on_file(self.folder.path(), self.folder.file_identity(name), STEP_TIMEOUT, check).await? {
             return Ok(true);
         }
         let started = Instant::now();
         // The step that follows notices a file that has changed.
-        self.await_complete(name, left).await?;
+        self.await_complete(name, remaining).await?;
         self.waits.spent += started.elapsed();
         Ok(!self.waits.stop.is_cancelled())
     }
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_last_line_that_differs_from_the_others_looks_cut() {
+    fn only_an_unterminated_last_line_looks_truncated() {
         for text in ["A\n12", "A\r\n12", "A\0\n\x001\0", "A\n12\0\0"] {
             assert!(ends_mid_line(text.as_bytes()), "{text:?}");
         }

@@ -49,7 +49,8 @@ pub(super) struct Endpoint {
     pub(super) expired: Vec<String>,
     /// The JSON pointer to the total number of rows.
     pub(super) total: Option<String>,
-    /// Where the link to the next page is: a JSON pointer, the name of a header, or `none`. By default, at any conventional place.
+    /// The location of the next-page link: a JSON pointer, a header name, or `none`. By default, any conventional location is
+    /// used.
     pub(super) link: Option<String>,
     /// Detects failures reported in the body when `good` is not configured.
     #[serde(skip)]
@@ -59,7 +60,7 @@ pub(super) struct Endpoint {
 impl Endpoint {
     /// Returns whether the adapter configures where the links are. Paging then uses links only.
     pub(super) fn names_link(&self) -> bool {
-        self.link.as_deref().is_some_and(|place| place != link::OFF)
+        self.link.as_deref().is_some_and(|location| location != link::OFF)
     }
 }
 
@@ -79,27 +80,32 @@ fn first_page() -> u64 {
 /// Validates the paging and status options: required pairs, conflicts and JSON pointer syntax.
 pub(super) fn validate_paging_options(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
     if endpoint.cursor.is_some() != endpoint.next.is_some() {
-        faults.push(options::invalid_option("cursor", "and `next` belong together").expected("a parameter and a JSON pointer"));
+        faults.push(
+            options::invalid_option("cursor", "must be set together with `next`").expected("a parameter and a JSON pointer"),
+        );
     }
     if endpoint.cursor.is_some() && endpoint.offset.is_some() {
-        faults.push(options::invalid_option("offset", "and `cursor` are two ways to ask for pages").expected("one of them"));
+        faults.push(options::invalid_option("offset", "cannot be combined with `cursor`").expected("one of them"));
     }
     if endpoint.names_link() && (endpoint.cursor.is_some() || endpoint.offset.is_some()) {
         faults.push(options::invalid_option("link", "cannot be combined with `cursor` or `offset`").expected("one of them"));
     }
-    if endpoint.link.as_deref().is_some_and(|place| !place.starts_with('/') && HeaderName::try_from(place).is_err()) {
+    if endpoint.link.as_deref().is_some_and(|location| !location.starts_with('/') && HeaderName::try_from(location).is_err()) {
         faults.push(
             options::invalid_option("link", "is neither a JSON pointer nor a header name").expected("for example `/paging/more`"),
         );
     }
     if endpoint.first_offset > u64::from(endpoint.offset.is_some()) {
         faults.push(
-            options::invalid_option("first_offset", "says where `offset` begins").expected("0 or 1, together with `offset`"),
+            options::invalid_option("first_offset", "sets the first value of `offset`")
+                .expected("0 or 1, together with `offset`"),
         );
     }
     if endpoint.code.is_some() == (endpoint.expired.is_empty() && endpoint.good.is_empty()) {
         let list = if endpoint.good.is_empty() { "expired" } else { "good" };
-        faults.push(options::invalid_option(list, "and `code` belong together").expected("a JSON pointer and a list of codes"));
+        faults.push(
+            options::invalid_option(list, "must be set together with `code`").expected("a JSON pointer and a list of codes"),
+        );
     }
     let pointers = [
         ("items", Some(&endpoint.items)),
@@ -109,7 +115,7 @@ pub(super) fn validate_paging_options(endpoint: &Endpoint, faults: &mut Vec<Faul
     ];
     for (name, pointer) in pointers {
         if pointer.is_some_and(|pointer| !pointer.is_empty() && !pointer.starts_with('/')) {
-            faults.push(options::invalid_option(name, "is no JSON pointer").expected("for example `/data/list`"));
+            faults.push(options::invalid_option(name, "is not a JSON pointer").expected("for example `/data/list`"));
         }
     }
 }

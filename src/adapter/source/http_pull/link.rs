@@ -90,7 +90,7 @@ fn looks_like_url(text: &str) -> bool {
     text.contains('?') || text.contains("://") || (text.starts_with(['/', '.']) && !text.ends_with('='))
 }
 
-/// Returns the target of `rel="next"` in the `NextLink` headers (RFC 8288).
+/// Returns the target of `rel="next"` in the `Link` headers (RFC 8288).
 fn in_link_header(headers: &HeaderMap) -> Option<String> {
     headers.get_all(LINK).iter().find_map(|value| {
         let value = String::from_utf8_lossy(value.as_bytes());

@@ -45,18 +45,18 @@ const STARTS: [&str; 2] = ["startrow", "startindex"];
 /// # Errors
 /// The request failed or the response is unusable.
 pub async fn sample_endpoint(url: &Url, shown: &str, header: Option<&str>, token: Option<&str>) -> Result<ObjectSample, Error> {
-    let refused = |fault: Fault| Error::Refused(fault);
-    let key = token
+    let rejected = |fault: Fault| Error::Refused(fault);
+    let auth = token
         .map(|token| AuthHeader::new(header, token))
         .transpose()
-        .map_err(refused)?
+        .map_err(rejected)?
         .map_or(ClientAuth::None, ClientAuth::Fixed);
-    let client = Client::new(RetryingClient::new("", None).map_err(refused)?, key);
-    let ask = HttpRequest { url: url.clone(), shown, post: None, reads: &[200] };
+    let client = Client::new(RetryingClient::new("", None).map_err(rejected)?, auth);
+    let request = HttpRequest { url: url.clone(), shown, post: None, reads: &[200] };
     let read = |_: u16, _: &HeaderMap, bytes: Option<Vec<u8>>| {
         bytes.map_or_else(|| ResponseOutcome::Lasting(too_large()), ResponseOutcome::Done)
     };
-    let body = client.fetch(&ask, &read).await?;
+    let body = client.fetch(&request, &read).await?;
     let mut options = infer_paging_options(url);
     let document = serde_json::from_slice(bom::strip_utf8_bom(&body)).unwrap_or_default();
     options.extend(total(&document, "", MAX_SEARCH_DEPTH).map(|pointer| ("total".to_owned(), pointer.into())));
@@ -116,9 +116,9 @@ fn infer_paging_options(url: &Url) -> toml::Table {
 /// Returns whether a path contains a fixed day, month or year, which every poll would send unchanged.
 pub fn has_time(path: &str) -> bool {
     let is_year = |value: &str| value.parse::<u16>().is_ok_and(|year| (1900..2100).contains(&year));
-    let (place, query) = path.split_once('?').unwrap_or((path, ""));
+    let (base_path, query) = path.split_once('?').unwrap_or((path, ""));
     let mut pairs = form_urlencoded::parse(query.as_bytes());
-    place.split('/').any(is_time)
+    base_path.split('/').any(is_time)
         || pairs.any(|(name, value)| is_time(&value) || (is_one_of(&normalize_name(&name), YEARS) && is_year(&value)))
 }
 
@@ -155,9 +155,9 @@ fn take_parameter(pairs: &mut Vec<(String, String)>, fits: impl Fn(&str, i64) ->
 }
 
 /// Finds the JSON pointer to the total number of rows.
-fn total(value: &Value, pointer: &str, deeper: usize) -> Option<String> {
+fn total(value: &Value, pointer: &str, depth_left: usize) -> Option<String> {
     let (fields, rows) = (value.as_object()?, longest_list(value));
-    let here = fields.iter().find(|(name, value)| {
+    let found = fields.iter().find(|(name, value)| {
         let name = normalize_name(name);
         // Java services serialize long integers as strings.
         let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
@@ -166,14 +166,15 @@ fn total(value: &Value, pointer: &str, deeper: usize) -> Option<String> {
         number.is_some() && TOTALS.contains(&name.as_str()) && !is_of_page
     });
     let at = |name: &str| format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"));
-    here.map(|(name, _)| at(name))
-        .or_else(|| fields.iter().filter(|_| deeper > 0).find_map(|(name, value)| total(value, &at(name), deeper - 1)))
+    found
+        .map(|(name, _)| at(name))
+        .or_else(|| fields.iter().filter(|_| depth_left > 0).find_map(|(name, value)| total(value, &at(name), depth_left - 1)))
 }
 
 /// Infers the options `code` and `good` from a response that has rows. Without them, a server failure looks like the end of
 /// the rows.
-fn infer_success_options(answer: &Value) -> toml::Table {
-    let mut fields = answer.as_object().into_iter().flatten().filter(|_| longest_list(answer) > 0);
+fn infer_success_options(response: &Value) -> toml::Table {
+    let mut fields = response.as_object().into_iter().flatten().filter(|_| longest_list(response) > 0);
     let found = fields.find_map(|(name, value)| {
         let code = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let is_good = matches!(code.as_str(), "1" | "200") || (!code.is_empty() && code.bytes().all(|digit| digit == b'0'));
@@ -199,16 +200,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_tells_how_its_pages_are_asked_for() {
+    fn paging_options_are_inferred_from_the_url() {
         let options = infer_paging_options(&"http://host/api/list?type=A&pageNo=0&pageSize=50".parse().unwrap());
         let expected = "first_page = 0\npage = 'pageNo'\npage_size = 50\npath = '/api/list?type=A'\nsize = 'pageSize'";
         assert_eq!(options, expected.parse().unwrap());
         assert_eq!(infer_paging_options(&"http://host/list".parse().unwrap()), "path = '/list'".parse().unwrap());
     }
 
-    /// They stayed in the path, and every page was the first.
+    /// If left in the path, they would make every request return the first page.
     #[test]
-    fn current_and_offsets_are_known() {
+    fn current_and_offset_parameters_are_recognised() {
         for (query, expected) in [
             ("personType=1&current=1&size=20", "path = '/a?personType=1'\npage = 'current'\nsize = 'size'"),
             ("current=1&length=3&pageNo=1&size=20", "path = '/a?current=1&length=3'\npage = 'pageNo'\nsize = 'size'"),
@@ -229,9 +230,9 @@ mod tests {
         assert!(!infer_paging_options(&"http://host/a?startRow=1&endRow=20".parse().unwrap()).contains_key("offset"));
     }
 
-    /// It stayed in the path without a word: every poll read all since that day, or nothing after it.
+    /// A time that stays in the path unnoticed makes every poll read everything since that day, or nothing after it.
     #[test]
-    fn a_time_becomes_since_or_is_noticed() {
+    fn time_parameter_becomes_since_or_is_flagged() {
         for (query, since, is_left) in [
             ("updated_since=2026-01-01&areaCode=220104003001&deptId=10001&no=2026", Some("updated_since"), false),
             ("startGxsj=20260101000000", Some("startGxsj"), false),
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_all_rows_is_found() {
+    fn total_row_count_is_found() {
         assert_eq!(
             total(&json!({ "code": 0, "data": { "total_count": 7, "list": [] } }), "", 3).as_deref(),
             Some("/data/total_count")
@@ -258,20 +259,20 @@ mod tests {
         assert_eq!(total(&json!([{ "total": 7 }]), "", 3), None);
     }
 
-    /// A last page that failed looked like the end, and a full load deleted its rows.
+    /// Otherwise a failed last page would look like the end, and a full load would delete its rows.
     #[test]
-    fn the_code_of_an_answer_with_rows_is_the_good_one() {
-        let answer = json!({ "code": 200, "data": { "total": "94", "records": [{}] } });
-        assert_eq!(infer_success_options(&answer), "code = '/code'\ngood = ['200']".parse().unwrap());
-        assert_eq!(total(&answer, "", 3).as_deref(), Some("/data/total"));
+    fn code_of_a_response_with_rows_is_the_success_code() {
+        let response = json!({ "code": 200, "data": { "total": "94", "records": [{}] } });
+        assert_eq!(infer_success_options(&response), "code = '/code'\ngood = ['200']".parse().unwrap());
+        assert_eq!(total(&response, "", 3).as_deref(), Some("/data/total"));
         for other in [json!({ "code": "220102", "rows": [{}] }), json!({ "code": 200, "rows": [] }), json!([{ "code": 0 }])] {
             assert!(infer_success_options(&other).is_empty(), "{other}");
         }
     }
 
-    /// Of a server that gives fewer rows than it is asked for, the first page alone was read.
+    /// Otherwise only the first page would be read from a server that returns fewer rows than requested.
     #[test]
-    fn the_rows_of_one_page_are_no_total() {
+    fn page_row_count_is_not_taken_for_the_total() {
         assert_eq!(total(&json!({ "count": 2, "total": 7, "list": [{}, {}] }), "", 3).as_deref(), Some("/total"));
         assert_eq!(total(&json!({ "count": 2, "data": { "list": [{}, {}] } }), "", 3), None);
         assert_eq!(total(&json!({ "count": 7, "results": [{}, {}] }), "", 3).as_deref(), Some("/count"));

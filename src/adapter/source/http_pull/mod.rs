@@ -70,9 +70,9 @@ pub fn open(
 ) -> Result<Sources, Vec<Fault>> {
     let given: Options = source_options(source)?;
     let base = parse_http_url("base", &given.base).map_err(|fault| vec![fault])?;
-    let line = RetryingClient::new(system.as_str(), given.timeout.as_deref()).map_err(|fault| vec![fault])?;
+    let transport = RetryingClient::new(system.as_str(), given.timeout.as_deref()).map_err(|fault| vec![fault])?;
     let has_login = given.token.is_some() || base.password().is_some();
-    let key = AuthOptions {
+    let auth = AuthOptions {
         token: given.token,
         token_header: given.token_header,
         token_url: given.token_url,
@@ -81,18 +81,18 @@ pub fn open(
         client_auth: given.client_auth,
         scope: given.scope,
     };
-    let client = Client::new(line, key.into_auth().map_err(|fault| vec![fault])?);
+    let client = Client::new(transport, auth.into_auth().map_err(|fault| vec![fault])?);
     let made = build_per_object(objects, |object| {
         let mut table = object.source_specific();
         let loads = Loads::of_table(&object.name, &mut table)?;
         let endpoint: Endpoint = options::read(&table)?;
         let mut faults = Vec::new();
         // Errors and logs show the path with its variables unexpanded, because a variable may hold a token.
-        let real = secrets::try_expand(&endpoint.path, env);
-        if real.is_none() {
-            tracing::warn!(system = %system, object = %object.name, "`path` names a variable that is not set; it is sent as it is written");
+        let expanded = secrets::try_expand(&endpoint.path, env);
+        if expanded.is_none() {
+            tracing::warn!(system = %system, object = %object.name, "`path` refers to a variable that is not set, so it is sent unexpanded");
         }
-        let path = real.as_deref().unwrap_or(&endpoint.path);
+        let path = expanded.as_deref().unwrap_or(&endpoint.path);
         let url = base.join(path).ok().filter(|url| url.origin() == base.origin());
         if url.is_none() {
             faults.push(options::invalid_option("path", "must be a path below `base`"));
@@ -100,7 +100,9 @@ pub fn open(
         let overlap = PagingPlan::check(endpoint.overlap.as_deref(), endpoint.page_size, &object.key, &mut faults);
         validate_paging_options(&endpoint, &mut faults);
         if endpoint.updated_format.is_some_and(|kind| kind.is_counter() || kind == WatermarkFormat::Text) {
-            faults.push(options::invalid_option("updated_format", "is no time").expected("`unix`, `unix_ms` or `timestamp`"));
+            faults.push(
+                options::invalid_option("updated_format", "is not a time format").expected("`unix`, `unix_ms` or `timestamp`"),
+            );
         }
         let (true, Some(url)) = (faults.is_empty(), url) else { return Err(faults) };
         // Identify the account by the expanded path, so that a corrected token is tried at once.
@@ -143,16 +145,16 @@ mod tests {
 
     use super::*;
 
-    /// It had to sit out the wait of the wrong one.
+    /// It must not wait for the backoff of the wrong token.
     #[tokio::test]
     async fn a_corrected_token_in_a_path_is_tried_at_once() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, (note, asked)) = (listener.local_addr().unwrap(), mpsc::channel());
+        let (address, (sender, requests)) = (listener.local_addr().unwrap(), mpsc::channel());
         std::thread::spawn(move || {
             for mut stream in listener.incoming().map(Result::unwrap) {
                 let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map(Result::unwrap);
                 while !lines.next().unwrap().is_empty() {}
-                note.send(()).unwrap();
+                sender.send(()).unwrap();
                 stream.write_all(b"HTTP/1.1 401 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
             }
         });
@@ -163,13 +165,13 @@ mod tests {
             let env = BTreeMap::from([("LIST_KEY".to_owned(), key.to_owned())]);
             let (_, mut list) = open(&"shelter".into(), &source, &objects, &env).unwrap().remove(0);
             assert!(list.read(&crate::source::Position::default(), 10).await.is_err());
-            assert_eq!(asked.try_iter().count() > 0, is_tried, "{key}");
+            assert_eq!(requests.try_iter().count() > 0, is_tried, "{key}");
         }
     }
 
-    /// A server's own `${…}` was taken for a missing secret, and a source that had been read was not opened any more.
+    /// A server's own `${…}` must not be mistaken for a missing secret.
     #[test]
-    fn a_path_may_hold_what_only_looks_like_a_variable() {
+    fn path_may_contain_text_that_looks_like_a_variable() {
         let source = toml::from_str("base = 'http://127.0.0.1'").unwrap();
         let options = toml::from_str("path = '/list?$top=5&unit=${hub.no.such}'\nupdated = 'at'").unwrap();
         let object = ObjectOptions { name: "a".to_owned(), key: vec!["no".to_owned()], options };

@@ -32,9 +32,9 @@ pub(super) struct JsonPages {
 
 #[async_trait]
 impl PageFetcher for JsonPages {
-    async fn page(&self, since: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
+    async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         let endpoint = &self.endpoint;
-        match (mark, &endpoint.offset) {
+        match (page_ref, &endpoint.offset) {
             (PageRef::Number(page), Some(name)) => self.by_offset(since, name, *page).await,
             (PageRef::Number(page), None) => self.by_number(since, *page).await,
             (PageRef::Cursor(cursor), _) => {
@@ -60,12 +60,12 @@ impl JsonPages {
 
     async fn fetch(&self, url: Url, request: PageRequestKind) -> Result<(Page, NextLink), Error> {
         let reads: &[u16] = if request == PageRequestKind::Continuation { &[200, 204, 400, 410] } else { &[200, 204, 404] };
-        let ask = HttpRequest { url, shown: &self.endpoint.path, post: None, reads };
+        let http_request = HttpRequest { url, shown: &self.endpoint.path, post: None, reads };
         let read = |status: u16, headers: &HeaderMap, bytes: Option<Vec<u8>>| self.endpoint.read(status, headers, bytes, request);
-        let response = self.client.fetch(&ask, &read).await?;
+        let response = self.client.fetch(&http_request, &read).await?;
         // Some servers report an expired token with status 200.
         if matches!(response, (Page::Spoiled(_), _)) && self.client.renew().await {
-            return self.client.fetch(&ask, &read).await;
+            return self.client.fetch(&http_request, &read).await;
         }
         Ok(response)
     }
@@ -142,15 +142,15 @@ impl JsonPages {
     fn only_increments_page(&self, link: &Url, since: Option<&str>, number: u64) -> bool {
         let numbered = self.numbered_url(since, number + 1);
         link.query_pairs().any(|(name, _)| name == self.endpoint.page)
-            && link.query_pairs().all(|pair| numbered.query_pairs().any(|own| own == pair))
+            && link.query_pairs().all(|pair| numbered.query_pairs().any(|candidate| candidate == pair))
     }
 
     /// Adds the parameters of `path` that come from variables, such as an access token, if the link omits them.
     fn with_secrets(&self, mut link: Url) -> Url {
-        let written = self.endpoint.path.split_once('?').map_or("", |(_, query)| query);
-        for (name, _) in form_urlencoded::parse(written.as_bytes()).filter(|(_, value)| value.contains("${")) {
+        let raw_query = self.endpoint.path.split_once('?').map_or("", |(_, query)| query);
+        for (name, _) in form_urlencoded::parse(raw_query.as_bytes()).filter(|(_, value)| value.contains("${")) {
             let is_omitted = link.query_pairs().all(|(other, _)| other != name);
-            if let Some((_, value)) = self.url.query_pairs().find(|(own, _)| is_omitted && *own == name) {
+            if let Some((_, value)) = self.url.query_pairs().find(|(key, _)| is_omitted && *key == name) {
                 link.query_pairs_mut().append_pair(&name, &value);
             }
         }
@@ -172,7 +172,7 @@ impl JsonPages {
         loop {
             let url = self.page_url(since, Some((name, at.saturating_add(self.endpoint.first_offset).to_string())), end - at);
             let is_uncounted = total.is_some_and(|total| total < rows.len() as u64);
-            let answer = match self.fetch_page(url, at == 0).await {
+            let response = match self.fetch_page(url, at == 0).await {
                 // Some servers report the total only on the first page, and reject an offset past their last row.
                 Err(Error::Refused(fault)) if is_uncounted && !is_auth_failure(&fault) => {
                     let total = self.fetch_total(since, name).await?;
@@ -182,23 +182,23 @@ impl JsonPages {
                         Err(Error::Refused(fault))
                     };
                 }
-                answer => answer?,
+                response => response?,
             };
-            let (mut more, told, is_in_doubt) = match answer {
-                Page::Rows(more, NextPage::Numbered { total: told }) => (more, told, false),
-                Page::Rows(more, NextPage::InDoubt { total: told }) => (more, told, true),
+            let (mut more, reported, is_in_doubt) = match response {
+                Page::Rows(more, NextPage::Numbered { total: reported }) => (more, reported, false),
+                Page::Rows(more, NextPage::InDoubt { total: reported }) => (more, reported, true),
                 Page::Beyond if !rows.is_empty() => (Vec::new(), None, true),
                 other => return Ok(other),
             };
             // An empty response may be a failure with a wrong total, so prefer the earlier total.
-            total = if more.is_empty() { total.or(told) } else { told };
+            total = if more.is_empty() { total.or(reported) } else { reported };
             // Surplus rows belong to the next page, which would otherwise seem to repeat this one.
             more.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
             at = at.saturating_add(more.len() as u64);
-            let is_whole = more.is_empty() || at >= end || is_reached(total, at, more.len() as u64);
+            let is_complete = more.is_empty() || at >= end || is_reached(total, at, more.len() as u64);
             bytes += more.iter().filter_map(|(_, row)| row.as_ref().ok()).map(weight).sum::<usize>();
             rows.extend(more);
-            if is_whole {
+            if is_complete {
                 return Ok(Page::Rows(
                     rows,
                     if is_in_doubt { NextPage::InDoubt { total } } else { NextPage::Numbered { total } },
@@ -219,11 +219,11 @@ impl JsonPages {
         })
     }
 
-    /// Builds the URL of a page. `place` is the name and value of the parameter that selects the page.
-    fn page_url(&self, since: Option<&str>, place: Option<(&str, String)>, size: u64) -> Url {
+    /// Builds the URL of a page. `selector` is the name and value of the parameter that selects the page.
+    fn page_url(&self, since: Option<&str>, selector: Option<(&str, String)>, size: u64) -> Url {
         let mut url = self.url.clone();
         let mut query = url.query_pairs_mut();
-        if let Some((name, value)) = place {
+        if let Some((name, value)) = selector {
             query.append_pair(name, &value);
         }
         query.append_pair(&self.endpoint.size, &size.to_string());

@@ -102,7 +102,7 @@ impl Endpoint {
         if self.has_code(document, &self.good) {
             return Ok(());
         }
-        let fault = Fault::new(soap::RETURN_CODE, "the answer has no return code of success");
+        let fault = Fault::new(soap::RETURN_CODE, "the response does not have a success code");
         let fault = fault.at_pointer(self.code.clone().unwrap_or_default()).expected(format!("`{}`", self.good.join("`, `")));
         Err(fault.hint("check the token and the parameters, or ask the operator of the service"))
     }
@@ -114,11 +114,11 @@ impl Endpoint {
 
     /// Extracts the rows of a page with their errors, or rejects the page if its structure is wrong.
     fn rows(&self, document: Value, faults: Vec<Fault>) -> Page {
-        let mut of_rows = BTreeMap::<usize, Vec<Fault>>::new();
+        let mut row_faults = BTreeMap::<usize, Vec<Fault>>::new();
         for fault in faults {
             let pointer = fault.place.pointer.clone().unwrap_or_default();
             match jsonfile::row_of(&fault, &self.items) {
-                Some(row) => of_rows.entry(row).or_default().push(fault),
+                Some(row) => row_faults.entry(row).or_default().push(fault),
                 // The error affects the array of rows itself.
                 None if format!("{}/", self.items).starts_with(&format!("{pointer}/")) => {
                     return Page::Spoiled(vec![fault]);
@@ -128,12 +128,13 @@ impl Endpoint {
         }
         if document.pointer(&self.items).is_some_and(is_numbered) {
             let fault = Fault::new(jsonfile::SHAPE, "the rows are numbered members of an object").at_pointer(self.items.clone());
-            let hint = "PHP writes a list with gaps so: have the service pass it through `array_values`";
+            let hint = "PHP writes a list with gaps this way: ask the service to pass it through `array_values`";
             return Page::Spoiled(vec![fault.expected("an array of objects").hint(hint)]);
         }
         let object = document.pointer(&self.items).filter(|rows| !self.is_row(rows)).and_then(Value::as_object);
         if object.is_some_and(|fields| !fields.is_empty()) {
-            let fault = Fault::new(jsonfile::SHAPE, "there is an object in place of the rows").at_pointer(self.items.clone());
+            let fault =
+                Fault::new(jsonfile::SHAPE, "there is an object instead of an array of rows").at_pointer(self.items.clone());
             return Page::Spoiled(vec![fault.expected("an array of objects; check `items`")]);
         }
         // Many servers write `null` or `{}` for "no rows".
@@ -150,7 +151,7 @@ impl Endpoint {
             Err(fault) => return Page::Spoiled(vec![fault]),
         };
         let row = |(at, data): (usize, Value)| -> PageRow {
-            let bad = of_rows.remove(&at).map(|faults| BadRow { number: at as u64 + 1, faults, raw: Vec::new() });
+            let bad = row_faults.remove(&at).map(|faults| BadRow { number: at as u64 + 1, faults, raw: Vec::new() });
             (fingerprint("", &data), bad.map_or(Ok(data), Err))
         };
         Page::Rows(rows.into_iter().enumerate().map(row).collect(), next)
@@ -198,9 +199,10 @@ pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value,
 mod tests {
     use super::*;
 
-    /// The pointers said `*` for the name of the array: no row had the fault, and one of two amounts went on as if it were the only one.
+    /// Error pointers mask Chinese names as `*`. The error must still reach its row, or one of two duplicate amounts would be
+    /// accepted.
     #[test]
-    fn a_fault_costs_its_row_under_a_chinese_name_too() {
+    fn json_error_rejects_its_row_under_a_chinese_key() {
         let options = toml::from_str("path = 'list'\nupdated = 'at'\nitems = '/数据'").unwrap();
         let object = ObjectOptions { options, ..ObjectOptions::default() };
         let read = |page: &str| rows_of(&object, page.as_bytes());
@@ -208,9 +210,13 @@ mod tests {
         assert!(rows[0].is_ok());
         let fault = &rows[1].as_ref().unwrap_err()[0];
         assert_eq!((fault.code, fault.place.pointer.as_deref()), (json::DUPLICATE_KEY, Some("/数据/1/*")));
-        assert_eq!(read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code, json::DUPLICATE_KEY, "which are the rows?");
-        let beside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
-        assert!(beside[0].is_ok(), "what stands beside the rows costs none");
+        assert_eq!(
+            read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code,
+            json::DUPLICATE_KEY,
+            "a duplicate rows array is ambiguous"
+        );
+        let outside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
+        assert!(outside[0].is_ok(), "errors outside the rows reject no row");
     }
 
     fn page(text: &str) -> Result<usize, Vec<Fault>> {
@@ -218,20 +224,19 @@ mod tests {
         rows_of(&ObjectOptions { options, ..ObjectOptions::default() }, text.as_bytes()).map(|rows| rows.len())
     }
 
-    /// No page of such a service was read.
     #[test]
-    fn an_answer_may_begin_with_byte_order_marks() {
+    fn response_may_begin_with_byte_order_marks() {
         assert_eq!(page("\u{feff}\u{feff}{\"d\": [{}, {}]}"), Ok(2));
     }
 
     #[test]
-    fn rows_that_were_serialised_twice_are_called_so() {
+    fn double_serialised_rows_get_a_specific_error() {
         assert!(page(r#"{"d": "[{}]"}"#).unwrap_err()[0].message.contains("within a text"));
     }
 
-    /// It was one bad row, and `since` moved past the rows in it.
+    /// If it counted as one bad row, `since` would move past the rows in it.
     #[test]
-    fn a_list_of_php_with_gaps_spoils_its_page() {
+    fn php_list_with_gaps_rejects_its_page() {
         assert!(page(r#"{"d": {"0": {}, "2": {}}}"#).unwrap_err()[0].message.contains("numbered"));
         assert_eq!(page(r#"{"d": {"0": 1, "at": {}}}"#), Ok(1));
     }

@@ -32,20 +32,25 @@ pub async fn read_limited(body: Body, limit: usize) -> Result<Bytes, BodyError> 
     read_with_timeouts(body, limit, IDLE_TIMEOUT, TOTAL_TIMEOUT).await
 }
 
-async fn read_with_timeouts(body: Body, limit: usize, silence: Duration, time: Duration) -> Result<Bytes, BodyError> {
-    let until = Instant::now() + time;
-    let (mut parts, mut whole) = (body.into_data_stream(), Vec::new());
+async fn read_with_timeouts(
+    body: Body,
+    limit: usize,
+    idle_timeout: Duration,
+    total_timeout: Duration,
+) -> Result<Bytes, BodyError> {
+    let until = Instant::now() + total_timeout;
+    let (mut parts, mut bytes) = (body.into_data_stream(), Vec::new());
     while let Some(part) =
-        timeout_at(until.min(Instant::now() + silence), parts.next()).await.map_err(|_| BodyError::BrokenOff)?
+        timeout_at(until.min(Instant::now() + idle_timeout), parts.next()).await.map_err(|_| BodyError::BrokenOff)?
     {
         let part = part.map_err(|_| BodyError::BrokenOff)?;
-        if whole.len() + part.len() > limit {
+        if bytes.len() + part.len() > limit {
             tokio::spawn(tokio::time::timeout(LINGER, async move { while let Some(Ok(_)) = parts.next().await {} }));
             return Err(BodyError::TooLarge);
         }
-        whole.extend_from_slice(&part);
+        bytes.extend_from_slice(&part);
     }
-    Ok(Bytes::from(whole))
+    Ok(Bytes::from(bytes))
 }
 
 #[cfg(test)]
@@ -54,13 +59,12 @@ mod tests {
 
     use super::*;
 
-    /// Such a sender was waited for without end.
     #[tokio::test]
-    async fn a_body_that_stalls_has_broken_off() {
+    async fn stalled_body_times_out() {
         let short = Duration::from_millis(10);
-        for (silence, time) in [(short, TOTAL_TIMEOUT), (IDLE_TIMEOUT, short)] {
+        for (idle_timeout, total_timeout) in [(short, TOTAL_TIMEOUT), (IDLE_TIMEOUT, short)] {
             let body = Body::from_stream(stream::iter([Ok::<_, std::io::Error>("{")]).chain(stream::pending()));
-            let read = tokio::time::timeout(LINGER, read_with_timeouts(body, 100, silence, time)).await;
+            let read = tokio::time::timeout(LINGER, read_with_timeouts(body, 100, idle_timeout, total_timeout)).await;
             assert_eq!(read.unwrap(), Err(BodyError::BrokenOff));
         }
     }

@@ -62,12 +62,13 @@ impl PushEndpoint {
         let path = table.path.clone().unwrap_or_else(|| object.to_owned());
         let last = path.strip_prefix(&format!("/in/{system}/")).unwrap_or(&path).to_owned();
         if last.is_empty() || last.contains('/') {
-            faults
-                .push(options::invalid_option("path", "is no address of this system").expected(format!("`/in/{system}/<name>`")));
+            faults.push(
+                options::invalid_option("path", "is not a URL path of this system").expected(format!("`/in/{system}/<name>`")),
+            );
         }
         let form = form(&table).map_err(|more| faults.extend(more));
-        let header = |own: &Option<String>, all: &Option<String>, default: &str| {
-            own.as_ref().or(all.as_ref()).map_or_else(|| default.to_owned(), Clone::clone)
+        let header = |of_object: &Option<String>, of_source: &Option<String>, default: &str| {
+            of_object.as_ref().or(of_source.as_ref()).map_or_else(|| default.to_owned(), Clone::clone)
         };
         let skew = table.skew.as_ref().or(source.skew.as_ref());
         let signature = Signature {
@@ -77,7 +78,7 @@ impl PushEndpoint {
             skew: skew_millis(skew).map_err(|fault| faults.push(fault)).unwrap_or(SKEW),
         };
         let id_header = header(&table.id_header, &source.id_header, "x-delivery-id");
-        let counts_on_id = AtomicBool::new(table.id_header.is_some() || source.id_header.is_some());
+        let warn_missing_id = AtomicBool::new(table.id_header.is_some() || source.id_header.is_some());
         match form {
             Ok(form) if faults.is_empty() => Ok((
                 last,
@@ -86,7 +87,7 @@ impl PushEndpoint {
                     signature,
                     id_header,
                     refusals: RejectionLog::default(),
-                    counts_on_id,
+                    counts_on_id: warn_missing_id,
                     form,
                     key: table.key,
                 },
@@ -123,21 +124,24 @@ impl PushEndpoint {
     /// The request is not rejected, because it may be a heartbeat with a number. The whole body is kept, because the sender
     /// will not repeat it.
     fn renamed_rows_dead_letter(&self, body: &[u8]) -> Option<BadRow> {
-        let BodyFormat::Xml(rules, around) = &self.form else { return None };
-        let (what, hint) = if xml::document(body, &rules.clone().with_key_fields(&self.key)).ok()?.seems_renamed {
-            ("an element of another name", "if the sender has renamed its rows, correct `rows` and have the delivery sent again")
-        } else if xml::document(body, around.as_ref()?)
+        let BodyFormat::Xml(rules, parent_rules) = &self.form else { return None };
+        let (candidate, hint) = if xml::document(body, &rules.clone().with_key_fields(&self.key)).ok()?.seems_renamed {
+            (
+                "an element with a different name",
+                "if the sender has renamed its rows, correct `rows` and ask it to resend the delivery",
+            )
+        } else if xml::document(body, parent_rules.as_ref()?)
             .ok()?
             .rows
             .into_iter()
             .flatten()
-            .any(|one| self.contains_row(&one.data.into_json()))
+            .any(|element| self.contains_row(&element.data.into_json()))
         {
-            ("the element around them, or its text,", "have the rows sent again as elements at `rows`, or correct `rows`")
+            ("their parent element, or its text,", "ask the sender to resend the rows as elements at `rows`, or correct `rows`")
         } else {
             return None;
         };
-        let fault = Fault::new(xml::PATH, format!("the body has no rows, but {what} has the fields of `key`"));
+        let fault = Fault::new(xml::PATH, format!("the body has no rows, but {candidate} has the fields of `key`"));
         let faults = vec![fault.in_file(format!("/in/{}", self.object)).hint(hint)];
         let origin = format!("push/{}#0", hex::encode(&Sha256::digest(body)[..16]));
         Some(BadRow { object: self.object.clone(), origin, faults, raw: STANDARD.encode(body) })
@@ -149,8 +153,8 @@ impl PushEndpoint {
         let is_named = |name: &str| text.is_some_and(|text| text.contains(name.rsplit(['.', '@']).next().unwrap_or(name)));
         // An element with only the key fields is more likely an empty request with a serial number.
         let elements = list.as_object().map_or(0, |members| members.keys().filter(|name| !name.starts_with('@')).count());
-        let is_own = |name: &str| elements > self.key.len() && jsonfile::field(list, name).is_some();
-        !self.key.is_empty() && self.key.iter().all(|name| is_own(name) || is_named(name))
+        let is_child = |name: &str| elements > self.key.len() && jsonfile::field(list, name).is_some();
+        !self.key.is_empty() && self.key.iter().all(|name| is_child(name) || is_named(name))
     }
 }
 
@@ -171,14 +175,14 @@ pub(super) fn rows(table: &ObjectTable, body: &[u8]) -> Result<Vec<Value>, Vec<F
 
 /// Returns the accepted signing secrets. An object with its own secret does not accept those of the source.
 fn secrets(table: &ObjectTable, source: &Options) -> Result<Vec<String>, Fault> {
-    let own = table.secret.is_some();
-    let (now, next) = if own { (&table.secret, &table.secret_next) } else { (&source.secret, &source.secret_next) };
-    if !own && table.secret_next.is_some() {
-        return Err(options::invalid_option("secret_next", "needs a `secret` beside it"));
+    let has_own = table.secret.is_some();
+    let (current, next) = if has_own { (&table.secret, &table.secret_next) } else { (&source.secret, &source.secret_next) };
+    if !has_own && table.secret_next.is_some() {
+        return Err(options::invalid_option("secret_next", "requires `secret` in the same table"));
     }
-    let secrets: Vec<String> = [now, next].into_iter().flatten().filter(|secret| !secret.is_empty()).cloned().collect();
-    if now.is_none() || secrets.is_empty() {
-        return Err(options::invalid_option("secret", "is missing, for the source or for this object"));
+    let secrets: Vec<String> = [current, next].into_iter().flatten().filter(|secret| !secret.is_empty()).cloned().collect();
+    if current.is_none() || secrets.is_empty() {
+        return Err(options::invalid_option("secret", "must be set for the source or for this object"));
     }
     if secrets.iter().any(|secret| secret.len() < 16) {
         return Err(options::invalid_option("secret", "is too short").expected("at least 16 bytes"));
@@ -193,25 +197,25 @@ fn skew_millis(skew: Option<&toml::Value>) -> Result<i64, Fault> {
         Some(value) => value.as_str().and_then(options::parse_duration_millis),
     };
     let good = given.filter(|skew| (1..=LONGEST_SKEW).contains(skew));
-    good.ok_or_else(|| options::invalid_option("skew", "must be a time of at most an hour"))
+    good.ok_or_else(|| options::invalid_option("skew", "must be a duration of at most one hour"))
 }
 
 fn form(table: &ObjectTable) -> Result<BodyFormat, Vec<Fault>> {
     let of_xml = [table.rows.is_some(), table.encoding.is_some(), table.declared.is_some(), !table.lists.is_empty()];
     match table.format.as_deref() {
         None | Some("json") => match of_xml.iter().position(|given| *given) {
-            Some(at) => Err(vec![options::invalid_option(XML_OPTIONS[at], "is of use with `format = \"xml\"` only")]),
+            Some(at) => Err(vec![options::invalid_option(XML_OPTIONS[at], "applies only to `format = \"xml\"`")]),
             None => Ok(BodyFormat::Json(table.items.clone().unwrap_or_default())),
         },
         Some("xml") => {
             if table.items.is_some() {
-                return Err(vec![options::invalid_option("items", "is of use with JSON only; XML has `rows`")]);
+                return Err(vec![options::invalid_option("items", "applies only to JSON (use `rows` for XML)")]);
             }
             let mut rules = toml::Table::new();
             let texts = [("rows", &table.rows), ("encoding", &table.encoding), ("declared", &table.declared)];
             rules.extend(texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text.clone()?.into()))));
             rules.insert("lists".to_owned(), table.lists.clone().into());
-            let around = table.rows.as_deref().and_then(|rows| rows.rsplit_once('/')).and_then(|(list, _)| {
+            let parent_rules = table.rows.as_deref().and_then(|rows| rows.rsplit_once('/')).and_then(|(list, _)| {
                 let mut rules = rules.clone();
                 rules.insert("rows".to_owned(), list.into());
                 XmlRules::new(&rules).ok().map(Box::new)
@@ -219,9 +223,9 @@ fn form(table: &ObjectTable) -> Result<BodyFormat, Vec<Fault>> {
             if let Some(siblings) = &table.siblings {
                 rules.insert(xml::SIBLINGS.to_owned(), siblings.clone().into());
             }
-            Ok(BodyFormat::Xml(XmlRules::new(&rules)?, around))
+            Ok(BodyFormat::Xml(XmlRules::new(&rules)?, parent_rules))
         }
-        Some(other) => Err(vec![options::unknown_name(options::BAD_OPTION, "format of a push", other, &["json", "xml"])]),
+        Some(other) => Err(vec![options::unknown_name(options::BAD_OPTION, "push format", other, &["json", "xml"])]),
     }
 }
 
@@ -259,7 +263,9 @@ fn xml_rows(rules: &XmlRules, body: &[u8]) -> Result<Vec<(Value, RowMetadata)>, 
     faults.truncate(20);
     // Replace the decoder's hint, which assumes a file that is kept and whose other rows are read.
     for fault in faults.iter_mut().filter(|fault| fault.code == xml::PATH) {
-        fault.hint = Some("nothing was taken: send the rows again as expected, or have the hub's adapter corrected".to_owned());
+        fault.hint = Some(
+            "nothing was accepted: resend the rows in the expected form, or ask for the hub's adapter to be corrected".to_owned(),
+        );
     }
     if faults.is_empty() { Ok(rows) } else { Err(Problem(StatusCode::BAD_REQUEST, faults)) }
 }
@@ -276,26 +282,26 @@ fn check_row_limit(rows: usize) -> Result<(), Problem> {
 mod tests {
     use super::*;
 
-    /// As `new StreamWriter(stream, Encoding.UTF8)` sends it: it was called no JSON.
+    /// `new StreamWriter(stream, Encoding.UTF8)` writes one.
     #[test]
     fn a_body_may_begin_with_a_byte_order_mark() {
         let rows = json_rows("", "\u{feff}[{}]".as_bytes(), &Limits::default());
         assert_eq!(rows.ok().map(|rows| rows.len()), Some(1));
     }
 
-    /// Samples had `%header`, and in what was really pushed it was null.
+    /// Pushed rows get `%header`, as samples do.
     #[test]
-    fn rows_of_xml_have_the_texts_before_them() {
+    fn pushed_xml_rows_have_header_values() {
         let source: Options = toml::from_str("secret = 'sixteen bytes or more'").unwrap();
         let table = toml::from_str("format = 'xml'\nrows = 'msg/row'").unwrap();
-        let (_, dialect) = PushEndpoint::new(&System::from("hotline"), "call", table, &source).unwrap();
-        let batch = dialect.parse_batch("1", b"<msg><op>delete</op><row><no>1</no></row></msg>", &Limits::default()).unwrap();
+        let (_, endpoint) = PushEndpoint::new(&System::from("hotline"), "call", table, &source).unwrap();
+        let batch = endpoint.parse_batch("1", b"<msg><op>delete</op><row><no>1</no></row></msg>", &Limits::default()).unwrap();
         assert_eq!(batch.rows[0].meta["header"]["op"], "delete");
     }
 
-    /// The sender was told of `adapter reread`, though the hub keeps nothing of a refused delivery.
+    /// The hint must not suggest `adapter reread`, because the hub keeps nothing of a rejected delivery.
     #[test]
-    fn a_list_of_another_name_is_to_be_sent_again_unless_an_object_names_it() {
+    fn renamed_list_must_be_resent_unless_another_object_reads_it() {
         let rows = |siblings: &[&str]| {
             let mut table: ObjectTable = toml::from_str("format = 'xml'\nrows = 'msg/row'").unwrap();
             table.siblings = Some(siblings.iter().map(|rows| (*rows).to_owned()).collect());
@@ -305,42 +311,42 @@ mod tests {
         assert!(rows(&["msg/row", "msg/device"]).unwrap().is_empty());
     }
 
-    /// A proxy dropped the header, and nothing told that bodies were compared instead.
+    /// A proxy may drop the header, and the hub then deduplicates by body instead.
     #[test]
-    fn an_id_that_the_adapter_names_is_missed_once() {
+    fn missing_id_header_is_warned_about_once() {
         let missed = |source: &str, object: &str| {
             let source: Options = toml::from_str(&format!("secret = 'sixteen bytes or more'\n{source}")).unwrap();
             let system = System::from("hotline");
-            let (_, dialect) = PushEndpoint::new(&system, "call", toml::from_str(object).unwrap(), &source).unwrap();
-            [dialect.should_warn_missing_id(), dialect.should_warn_missing_id()]
+            let (_, endpoint) = PushEndpoint::new(&system, "call", toml::from_str(object).unwrap(), &source).unwrap();
+            [endpoint.should_warn_missing_id(), endpoint.should_warn_missing_id()]
         };
         let named = "id_header = 'msg_id'";
         assert_eq!([missed(named, ""), missed("", named), missed("", "")], [[true, false], [true, false], [false, false]]);
     }
 
-    /// It passed for a heartbeat, and was in no book.
+    /// It must not pass for a heartbeat, which reconciliation would never see.
     #[test]
-    fn a_single_row_of_another_name_is_kept() {
+    fn single_renamed_row_is_dead_lettered() {
         let source: Options = toml::from_str("secret = 'sixteen bytes or more'").unwrap();
         let mut table: ObjectTable = toml::from_str("format = 'xml'\nrows = 'msg/row'").unwrap();
         (table.siblings, table.key) = (Some(vec!["msg/row".to_owned()]), vec!["no".to_owned()]);
-        let (_, dialect) = PushEndpoint::new(&System::from("hotline"), "call", table, &source).unwrap();
-        let bad = |body: &str| dialect.parse_batch("1", body.as_bytes(), &Limits::default()).unwrap().bad;
+        let (_, endpoint) = PushEndpoint::new(&System::from("hotline"), "call", table, &source).unwrap();
+        let bad = |body: &str| endpoint.parse_batch("1", body.as_bytes(), &Limits::default()).unwrap().bad;
         let body = "<msg><call><no>1</no></call></msg>";
-        let kept = bad(body).remove(0);
-        assert_eq!((kept.faults[0].code, kept.raw), (xml::PATH, STANDARD.encode(body)));
-        assert_ne!(kept.origin, bad(&body.replace('1', "2"))[0].origin);
+        let dead_letter = bad(body).remove(0);
+        assert_eq!((dead_letter.faults[0].code, dead_letter.raw), (xml::PATH, STANDARD.encode(body)));
+        assert_ne!(dead_letter.origin, bad(&body.replace('1', "2"))[0].origin);
         for inner in ["<no>1</no><text>x</text>", "&lt;row>&lt;no>1&lt;/no>&lt;/row>", r#"<![CDATA[[{"no":1}]]]>"#] {
             assert_eq!(bad(&format!("<msg>{inner}</msg>")).len(), 1, "{inner}");
         }
-        for beat in [
+        for heartbeat in [
             "<msg/>",
             "<msg>no news</msg>",
             "<msg at='2'><no>1</no></msg>",
             "<msg><state><at>1</at></state></msg>",
             "<msg><heartbeat><no>1</no></heartbeat></msg>",
         ] {
-            assert!(bad(beat).is_empty(), "{beat}");
+            assert!(bad(heartbeat).is_empty(), "{heartbeat}");
         }
     }
 }

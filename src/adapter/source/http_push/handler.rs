@@ -57,19 +57,19 @@ pub fn routes(sources: Vec<PushSource>, intake: Arc<dyn Intake>) -> Router {
 
 /// Returns the 404 response for any URL below `/in` that no adapter serves.
 pub fn not_found_response() -> Response {
-    let fault = Fault::new(UNKNOWN, "no deliveries are taken here").expected("`/in/<system>/<object>`, without `/` at its end");
-    Problem::one(StatusCode::NOT_FOUND, fault.hint("check the address")).into_response()
+    let fault = Fault::new(UNKNOWN, "no push endpoint at this URL").expected("`/in/<system>/<object>`, without a trailing `/`");
+    Problem::one(StatusCode::NOT_FOUND, fault.hint("check the URL")).into_response()
 }
 
 async fn receive(
-    State(door): State<Arc<PushState>>,
+    State(state): State<Arc<PushState>>,
     Path((system, object)): Path<(String, String)>,
     headers: HeaderMap,
     body: Body,
 ) -> Response {
-    let found = door.sources.get(&system).and_then(|source| Some((source, source.objects.get(&object)?)));
-    let Some((source, dialect)) = found else { return not_found_response() };
-    match source.receive(&*door.intake, dialect, &headers, body).await {
+    let found = state.sources.get(&system).and_then(|source| Some((source, source.objects.get(&object)?)));
+    let Some((source, endpoint)) = found else { return not_found_response() };
+    match source.receive(&*state.intake, endpoint, &headers, body).await {
         Ok(repeat) => (StatusCode::ACCEPTED, axum::Json(json!({ "accepted": true, "repeat": repeat }))).into_response(),
         Err(problem) => problem.into_response(),
     }
@@ -80,51 +80,52 @@ impl PushSource {
     async fn receive(
         &self,
         intake: &dyn Intake,
-        dialect: &PushEndpoint,
+        endpoint: &PushEndpoint,
         headers: &HeaderMap,
         body: Body,
     ) -> Result<bool, Problem> {
-        let note = |sender: SenderAuth, problem: &Problem| {
-            dialect.refusals.log_rejection(&self.system, &dialect.object, sender, problem, Instant::now());
+        let log_rejection = |sender: SenderAuth, problem: &Problem| {
+            endpoint.refusals.log_rejection(&self.system, &endpoint.object, sender, problem, Instant::now());
         };
         let _reading = acquire_permits(&BODY_PERMITS, 1).await?;
-        let body = read_signed_body(dialect, headers, body).await.inspect_err(|problem| note(SenderAuth::Anybody, problem))?;
-        self.ingest_once(intake, dialect, headers, body).await.inspect_err(|problem| note(SenderAuth::Proven, problem))
+        let body =
+            read_signed_body(endpoint, headers, body).await.inspect_err(|problem| log_rejection(SenderAuth::Anybody, problem))?;
+        self.ingest_once(intake, endpoint, headers, body).await.inspect_err(|problem| log_rejection(SenderAuth::Proven, problem))
     }
 
     async fn ingest_once(
         &self,
         intake: &dyn Intake,
-        dialect: &PushEndpoint,
+        endpoint: &PushEndpoint,
         headers: &HeaderMap,
         body: Bytes,
     ) -> Result<bool, Problem> {
-        let object = dialect.object.as_str();
+        let object = endpoint.object.as_str();
         let limits = Limits::default();
         let digest = hex::encode(Sha256::digest(&body));
-        let id = signature::header(headers, &dialect.id_header).filter(|id| id.len() <= 200);
-        if id.is_none() && dialect.should_warn_missing_id() {
-            tracing::warn!(code = %NO_ID, system = %self.system, object, "a delivery has no usable `id_header`, so its body tells what is a repeat; a proxy may drop the header");
+        let id = signature::header(headers, &endpoint.id_header).filter(|id| id.len() <= 200);
+        if id.is_none() && endpoint.should_warn_missing_id() {
+            tracing::warn!(code = %NO_ID, system = %self.system, object, "a delivery has no usable `id_header`, so duplicates are detected by body (a proxy may be dropping the header)");
         }
         let delivery = id.unwrap_or(&digest);
         // A sender's id may contain personal data, so only its hash goes into the database and the row origins.
         let hash = Sha256::digest(delivery);
-        let _alone =
+        let _delivery_lock =
             acquire_permits(&DELIVERY_LOCKS[usize::from(u16::from_be_bytes([hash[0], hash[1]])) % DELIVERY_LOCKS.len()], 1)
                 .await?;
         let delivery = hex::encode(&hash[..16]);
-        if let Some(before) =
+        if let Some(stored_digest) =
             idempotency::stored_digest(&self.store, &self.system, object, &delivery).await.map_err(unavailable)?
         {
-            if before == digest {
+            if stored_digest == digest {
                 return Ok(true);
             }
-            let fault =
-                Fault::new(REUSED_ID, "this delivery id was used for another body").hint("give every delivery an id of its own");
+            let fault = Fault::new(REUSED_ID, "this delivery id was already used for a different body")
+                .hint("use a unique id for each delivery");
             return Err(Problem::one(StatusCode::CONFLICT, fault));
         }
-        let _taking = acquire_permits(&MEMORY_PERMITS, body.len() / 1024 + 1).await?;
-        let batch = dialect.parse_batch(&delivery, &body, &limits)?;
+        let _memory = acquire_permits(&MEMORY_PERMITS, body.len() / 1024 + 1).await?;
+        let batch = endpoint.parse_batch(&delivery, &body, &limits)?;
         let (rows, is_read) = (batch.rows.len(), batch.bad.is_empty());
         match tokio::time::timeout(INTAKE_TIMEOUT, intake.accept(&self.system, batch)).await {
             Ok(Ok(_)) => {}
@@ -133,7 +134,7 @@ impl PushSource {
             Err(_) => {
                 return Err(Problem::one(
                     StatusCode::SERVICE_UNAVAILABLE,
-                    Fault::new(NOT_ACCEPTED, "the hub did not take it in time"),
+                    Fault::new(NOT_ACCEPTED, "the hub timed out while storing the delivery"),
                 ));
             }
         }
@@ -142,41 +143,41 @@ impl PushSource {
         if is_read {
             idempotency::add(&self.store, &self.system, object, &delivery, &digest).await.map_err(unavailable)?;
         }
-        tracing::debug!(system = %self.system, object, rows, "took a delivery");
+        tracing::debug!(system = %self.system, object, rows, "accepted a delivery");
         Ok(false)
     }
 }
 
 /// Reads the body and returns it if its signature is valid.
-async fn read_signed_body(dialect: &PushEndpoint, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+async fn read_signed_body(endpoint: &PushEndpoint, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
     let limits = Limits::default();
     let body = match tokio::time::timeout(BODY_TIMEOUT, read_limited(body, limits.bytes)).await {
         Ok(Ok(body)) => body,
-        Ok(Err(why)) => return Err(body_problem(why, &limits)),
+        Ok(Err(error)) => return Err(body_problem(error, &limits)),
         Err(_) => {
             return Err(Problem::one(StatusCode::REQUEST_TIMEOUT, Fault::new(BROKEN_OFF, "the body did not arrive in time")));
         }
     };
-    dialect.signature.check(headers, &body).map_err(|fault| Problem::one(StatusCode::UNAUTHORIZED, fault))?;
+    endpoint.signature.check(headers, &body).map_err(|fault| Problem::one(StatusCode::UNAUTHORIZED, fault))?;
     Ok(body)
 }
 
 /// Acquires `needed` permits, or fails with 503 after a timeout. This keeps memory from growing with the number of senders.
-async fn acquire_permits(places: &'static Semaphore, needed: usize) -> Result<SemaphorePermit<'static>, Problem> {
-    let busy = || Problem::one(StatusCode::SERVICE_UNAVAILABLE, Fault::new(NOT_ACCEPTED, "too many deliveries at once"));
-    let places = places.acquire_many(u32::try_from(needed).unwrap_or(u32::MAX));
-    tokio::time::timeout(INTAKE_TIMEOUT, places).await.ok().and_then(Result::ok).ok_or_else(busy)
+async fn acquire_permits(permits: &'static Semaphore, needed: usize) -> Result<SemaphorePermit<'static>, Problem> {
+    let busy = || Problem::one(StatusCode::SERVICE_UNAVAILABLE, Fault::new(NOT_ACCEPTED, "too many concurrent deliveries"));
+    let permits = permits.acquire_many(u32::try_from(needed).unwrap_or(u32::MAX));
+    tokio::time::timeout(INTAKE_TIMEOUT, permits).await.ok().and_then(Result::ok).ok_or_else(busy)
 }
 
-fn body_problem(why: BodyError, limits: &Limits) -> Problem {
-    if why == BodyError::TooLarge {
+fn body_problem(error: BodyError, limits: &Limits) -> Problem {
+    if error == BodyError::TooLarge {
         let fault = Fault::new(json::TOO_LARGE, "the body is too large").expected(format!("at most {} bytes", limits.bytes));
         return Problem::one(StatusCode::PAYLOAD_TOO_LARGE, fault.hint("send fewer rows in one delivery"));
     }
-    Problem::one(StatusCode::BAD_REQUEST, Fault::new(BROKEN_OFF, "the body broke off"))
+    Problem::one(StatusCode::BAD_REQUEST, Fault::new(BROKEN_OFF, "the body was interrupted"))
 }
 
 fn unavailable(error: store::Error) -> Problem {
-    tracing::warn!(error = %error.fault(), "a delivery could not be looked up");
-    Problem::one(StatusCode::SERVICE_UNAVAILABLE, Fault::new(NOT_ACCEPTED, "the hub cannot take deliveries now"))
+    tracing::warn!(error = %error.fault(), "cannot look up a delivery");
+    Problem::one(StatusCode::SERVICE_UNAVAILABLE, Fault::new(NOT_ACCEPTED, "the hub cannot accept deliveries right now"))
 }

@@ -153,9 +153,10 @@ pub fn open(
     })?;
     let mut faults = Vec::new();
     let mut by_path = BTreeMap::new();
-    for (name, (path, dialect)) in made {
-        if by_path.insert(path, dialect).is_some() {
-            faults.push(options::invalid_option("path", "is that of another object").at_pointer(format!("/object/{name}")));
+    for (name, (path, push_endpoint)) in made {
+        if by_path.insert(path, push_endpoint).is_some() {
+            faults
+                .push(options::invalid_option("path", "is already used by another object").at_pointer(format!("/object/{name}")));
         }
     }
     if !faults.is_empty() {

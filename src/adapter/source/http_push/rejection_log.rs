@@ -35,21 +35,21 @@ impl RejectionLog {
         now: Instant,
     ) -> bool {
         let Some(fault) = problem.1.first().filter(|_| problem.0.is_client_error()) else { return false };
-        let is_proven = sender == SenderAuth::Proven;
-        if is_proven {
+        let is_authenticated = sender == SenderAuth::Proven;
+        if is_authenticated {
             record::source_failed(system);
         }
-        let quiet = Duration::from_secs(if is_proven { 60 } else { 3600 });
-        let (mut told, reason) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (sender, fault.code.to_string()));
-        if told.get(&reason).is_some_and(|then| now.saturating_duration_since(*then) < quiet) {
+        let interval = Duration::from_secs(if is_authenticated { 60 } else { 3600 });
+        let (mut logged, reason) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (sender, fault.code.to_string()));
+        if logged.get(&reason).is_some_and(|logged_at| now.saturating_duration_since(*logged_at) < interval) {
             return false;
         }
-        told.insert(reason, now);
-        drop(told);
-        if is_proven {
-            tracing::warn!(code = %fault.code, system = %system, object, "a pushed delivery was refused, and is not kept");
+        logged.insert(reason, now);
+        drop(logged);
+        if is_authenticated {
+            tracing::warn!(code = %fault.code, system = %system, object, "a pushed delivery was rejected and is not stored");
         } else {
-            tracing::info!(code = %fault.code, system = %system, object, "a push of an unproven sender was turned away");
+            tracing::info!(code = %fault.code, system = %system, object, "a push from an unauthenticated sender was rejected");
         }
         true
     }
@@ -65,18 +65,17 @@ mod tests {
     };
     use base::error::{Code, Fault};
 
-    /// Only the sender knew of them.
     #[test]
-    fn a_reason_is_told_once_a_minute_and_that_of_anybody_once_an_hour() {
-        let (refusals, system, start) = (RejectionLog::default(), System::from("hotline"), Instant::now());
-        let is_told = |sender: SenderAuth, status: StatusCode, code: Code, seconds: u64| {
+    fn logs_a_code_once_a_minute_or_hourly_if_unauthenticated() {
+        let (log, system, start) = (RejectionLog::default(), System::from("hotline"), Instant::now());
+        let is_logged = |sender: SenderAuth, status: StatusCode, code: Code, seconds: u64| {
             let problem = Problem::one(status, Fault::new(code, "no"));
-            refusals.log_rejection(&system, "call", sender, &problem, start + Duration::from_secs(seconds))
+            log.log_rejection(&system, "call", sender, &problem, start + Duration::from_secs(seconds))
         };
-        let told = [0, 3599, 3600].map(|seconds| is_told(SenderAuth::Anybody, StatusCode::UNAUTHORIZED, SIGNATURE, seconds));
-        assert_eq!(told, [true, false, true]);
-        let told = [0, 59, 60].map(|seconds| is_told(SenderAuth::Proven, StatusCode::CONFLICT, REUSED_ID, seconds));
-        assert_eq!(told, [true, false, true]);
-        assert!(!is_told(SenderAuth::Proven, StatusCode::SERVICE_UNAVAILABLE, NOT_ACCEPTED, 60));
+        let logged = [0, 3599, 3600].map(|seconds| is_logged(SenderAuth::Anybody, StatusCode::UNAUTHORIZED, SIGNATURE, seconds));
+        assert_eq!(logged, [true, false, true]);
+        let logged = [0, 59, 60].map(|seconds| is_logged(SenderAuth::Proven, StatusCode::CONFLICT, REUSED_ID, seconds));
+        assert_eq!(logged, [true, false, true]);
+        assert!(!is_logged(SenderAuth::Proven, StatusCode::SERVICE_UNAVAILABLE, NOT_ACCEPTED, 60));
     }
 }

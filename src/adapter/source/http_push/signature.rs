@@ -31,11 +31,11 @@ impl Signature {
             let fault = Fault::new(SIGNATURE, format!("the header `{}` is missing or unreadable", self.header));
             with_proxy_hint(fault.expected(expected), &self.header)
         })?;
-        let mut good = subtle::Choice::from(0);
+        let mut is_valid = subtle::Choice::from(0);
         for secret in &self.secrets {
-            good |= sign(secret, timestamp, body).ct_eq(&sent);
+            is_valid |= sign(secret, timestamp, body).ct_eq(&sent);
         }
-        if !bool::from(good) {
+        if !bool::from(is_valid) {
             return Err(
                 Fault::new(SIGNATURE, "the signature is wrong").hint("sign the exact bytes of the body with the agreed secret")
             );
@@ -43,8 +43,10 @@ impl Signature {
         let distance = millis(timestamp).map(|sent| (clock::millis() - sent).abs());
         if distance.is_none_or(|distance| distance > self.skew) {
             let fault = Fault::new(SKEW, "the timestamp is unreadable or too far from the hub's clock");
-            let expected = format!("seconds since 1970, at most {} s off", self.skew / 1000);
-            return Err(fault.expected(expected).hint("synchronise the clock by NTP and sign every try anew"));
+            let expected = format!("seconds since 1970, within {} s of the hub's clock", self.skew / 1000);
+            return Err(fault
+                .expected(expected)
+                .hint("synchronise the clock with NTP, and sign each retry with a new timestamp"));
         }
         Ok(())
     }
@@ -100,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn both_secrets_and_both_encodings_are_good() {
+    fn accepts_both_secrets_and_both_encodings() {
         let now = clock::now().unix_timestamp().to_string();
         for secret in ["old-secret-old-secret", "new-secret-new-secret"] {
             let bytes = sign(secret, &now, b"{}");
@@ -111,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_that_proxies_drop_is_known() {
+    fn header_name_with_an_underscore_gets_a_proxy_hint() {
         let hint = |signature: Signature| signature.check(&headers("1", "zz"), b"{}").unwrap_err().hint.unwrap_or_default();
         assert!(hint(Signature { header: "app_sign".into(), ..signature() }).contains("underscores_in_headers"));
         assert!(hint(Signature { timestamp_header: "app_time".into(), ..signature() }).contains("underscores_in_headers"));

@@ -40,8 +40,10 @@ impl RejectionStore {
 
 /// Returns the hint text that explains how to end the backoff. It is empty outside a polling loop, where a restart ends it.
 pub(super) fn reset_hint() -> String {
-    let say = |book: &RejectionStore| format!("`civilhub adapter read-now {}` ends the wait, a restart does not; ", book.system);
-    CURRENT_STORE.try_with(say).unwrap_or_default()
+    let hint = |rejections: &RejectionStore| {
+        format!("`civilhub adapter read-now {}` ends the backoff, but a restart does not; ", rejections.system)
+    };
+    CURRENT_STORE.try_with(hint).unwrap_or_default()
 }
 
 /// Loads the last rejection of an account with its remaining backoff, which is zero if an operator has since requested a poll
@@ -49,49 +51,49 @@ pub(super) fn reset_hint() -> String {
 ///
 /// Requests for other systems must not count. A job that makes one before each start would get this account locked.
 pub(super) async fn load_rejection(name: &str) -> Option<Box<LoginRejection>> {
-    let book = CURRENT_STORE.try_with(RejectionStore::clone).ok()?;
+    let rejections = CURRENT_STORE.try_with(RejectionStore::clone).ok()?;
     let sql = "SELECT fault, earlier, at, wait_ms, COALESCE((SELECT turn_at FROM control WHERE kind = 'adapter' AND name = $2), 0) \
                FROM login_refused WHERE account = $1";
-    let args: [Arg; 2] = [book.hash.hex(name).into(), book.system.as_str().into()];
-    let rows = book.store.read(sql, &args).await;
-    let rows = rows.inspect_err(|error| tracing::debug!(%error, "earlier refusals of a login are not known")).ok()?;
+    let args: [Arg; 2] = [rejections.hash.hex(name).into(), rejections.system.as_str().into()];
+    let rows = rejections.store.read(sql, &args).await;
+    let rows = rows.inspect_err(|error| tracing::debug!(%error, "cannot load earlier login rejections")).ok()?;
     let row = rows.first()?;
-    let (at, wait, asked, now) = (row.int(2), row.int(3), row.int(4), clock::millis());
+    let (at, wait, requested_at, now) = (row.int(2), row.int(3), row.int(4), clock::millis());
     // If the clock was set back, skip the backoff. Otherwise each start would wait in full, and no poll request would be
     // newer than the rejection.
-    let left = if asked >= at || now < at { 0 } else { at + wait - now };
+    let remaining = if requested_at >= at || now < at { 0 } else { at + wait - now };
     Some(Box::new(LoginRejection {
         fault: serde_json::from_str(row.str(0)).ok()?,
         before: usize::try_from(row.int(1)).unwrap_or_default(),
         at: Instant::now(),
-        wait: Duration::from_millis(u64::try_from(left).unwrap_or_default()),
+        wait: Duration::from_millis(u64::try_from(remaining).unwrap_or_default()),
     }))
 }
 
 /// Stores a rejection that has just happened.
-pub(super) async fn save_rejection(name: &str, refused: &LoginRejection) {
-    let Ok(book) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
-    let mut fault = refused.fault.clone();
+pub(super) async fn save_rejection(name: &str, rejection: &LoginRejection) {
+    let Ok(rejections) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
+    let mut fault = rejection.fault.clone();
     fault.message = redact_numbers(&fault.message);
     let sql = "INSERT INTO login_refused (account, fault, earlier, at, wait_ms) VALUES ($1, $2, $3, $4, $5) ON CONFLICT (account) \
                DO UPDATE SET fault = excluded.fault, earlier = excluded.earlier, at = excluded.at, wait_ms = excluded.wait_ms";
     let args: [Arg; 5] = [
-        book.hash.hex(name).into(),
+        rejections.hash.hex(name).into(),
         serde_json::to_string(&fault).unwrap_or_default().into(),
-        i64::try_from(refused.before).unwrap_or_default().into(),
+        i64::try_from(rejection.before).unwrap_or_default().into(),
         clock::millis().into(),
-        i64::try_from(refused.wait.as_millis()).unwrap_or_default().into(),
+        i64::try_from(rejection.wait.as_millis()).unwrap_or_default().into(),
     ];
-    if let Err(error) = book.store.write(sql, &args).await {
-        tracing::warn!(system = %book.system, %error, "a refused login could not be noted: a restart tries it at once");
+    if let Err(error) = rejections.store.write(sql, &args).await {
+        tracing::warn!(system = %rejections.system, %error, "cannot store a login rejection, so a restart will retry the login at once");
     }
 }
 
 /// Deletes the stored rejection after a successful login.
 pub(super) async fn clear_rejection(name: &str) {
-    let Ok(book) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
-    let args: [Arg; 1] = [book.hash.hex(name).into()];
-    if let Err(error) = book.store.write("DELETE FROM login_refused WHERE account = $1", &args).await {
-        tracing::debug!(%error, "the refusals of a login are forgotten after the next start");
+    let Ok(rejections) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
+    let args: [Arg; 1] = [rejections.hash.hex(name).into()];
+    if let Err(error) = rejections.store.write("DELETE FROM login_refused WHERE account = $1", &args).await {
+        tracing::debug!(%error, "cannot delete the stored login rejection, it will be cleared after the next start");
     }
 }

@@ -21,6 +21,6 @@ pub fn byte_offset(reader: &Reader<&[u8]>) -> usize {
 /// Returns the raw value of the attribute with this local name.
 pub fn attribute<'a>(start: &'a BytesStart<'_>, name: &str) -> Option<Cow<'a, str>> {
     let mut attributes = start.attributes();
-    let found = attributes.with_checks(false).map_while(Result::ok).find(|one| one.key.local_name().into_inner() == name);
-    found.map(|one| one.value)
+    let found = attributes.with_checks(false).map_while(Result::ok).find(|attr| attr.key.local_name().into_inner() == name);
+    found.map(|attr| attr.value)
 }

@@ -115,15 +115,15 @@ fn first_page() -> u64 {
     1
 }
 
-/// Creates the SOAP sources of one system. `written` is `source` before its secrets were resolved. Defaults are in
+/// Creates the SOAP sources of one system. `unresolved` is `source` before its secrets were resolved. Defaults are in
 /// parentheses.
 ///
 /// - Source: `url`, `namespace`, `version` (`1.1` or `1.2`), `timeout` (`60s`), `token` and `token_header`. `qualified` puts
 ///   parameters in the namespace, and `parameters` are sent with every operation.
 /// - Request: `operation`, `action` and `parameters`. Each parameter is `{ name, value }` and may use `{page}`, `{size}` and
 ///   `{since}`.
-/// - Response: `rows`, `lists`, `code`, `good` (`00000`), `busy`, `empty`, `denied` and `total`. `payload` is the path below
-///   the body to the embedded document, or empty if the rows are elements.
+/// - Response: `rows`, `lists`, `code`, `good` (`00000`), `busy`, `empty`, `denied` and `total`. `payload` is the path below the
+///   body to the embedded document, or empty if the rows are elements.
 /// - Polling: `updated`, `since_start`, `page_size` (100), `first_page` (1), `ends_short` and `overlap` (`5m`).
 ///
 /// # Errors
@@ -132,16 +132,16 @@ pub fn open(
     system: &System,
     source: &toml::Table,
     objects: &[ObjectOptions],
-    written: &toml::Table,
+    unresolved: &toml::Table,
 ) -> Result<Sources, Vec<Fault>> {
-    let given = read_options(source, written)?;
+    let given = read_options(source, unresolved)?;
     let mut faults = Vec::new();
     let url = parse_http_url("url", &given.url).map_err(|fault| faults.push(fault));
-    let line = RetryingClient::new(system.as_str(), given.timeout.as_deref()).map_err(|fault| faults.push(fault));
+    let transport = RetryingClient::new(system.as_str(), given.timeout.as_deref()).map_err(|fault| faults.push(fault));
     let token = given.token.as_deref().map(|token| AuthHeader::new(given.token_header.as_deref(), token)).transpose();
     let token = token.map_err(|fault| faults.push(fault));
-    let (Ok(url), Ok(line), Ok(token)) = (url, line, token) else { return Err(faults) };
-    let client = Client::new(line, token.map_or(ClientAuth::None, ClientAuth::Fixed));
+    let (Ok(url), Ok(transport), Ok(token)) = (url, transport, token) else { return Err(faults) };
+    let client = Client::new(transport, token.map_or(ClientAuth::None, ClientAuth::Fixed));
     let all: Vec<String> = objects.iter().filter_map(|object| object.options.get("rows")?.as_str()).map(str::to_owned).collect();
     let made = build_per_object(objects, |object| {
         let mut table = object.source_specific();
@@ -161,26 +161,35 @@ pub fn open(
         // Most server faults have nothing to do with the login. A constant that may just be a district code does not justify
         // backing off after them.
         let has_secret =
-            has_key || has_parameter(Parameter::is_password) || source.get("parameters") != written.get("parameters");
+            has_key || has_parameter(Parameter::is_password) || source.get("parameters") != unresolved.get("parameters");
         let account = match &operation.denied {
             Some(denied) => (has_login || !denied.is_empty()).then(|| Account::for_request_auth(source, object, is_auth_failure)),
             None => has_login.then(|| Account::for_request_auth(source, object, may_be_wrong_password)),
         };
-        let (reader, doubted) = (Arc::new(reader), account.clone().filter(|_| has_secret && operation.denied.is_none()));
-        let (of, has_warned) = ((system.clone(), object.name.clone()), AtomicBool::new(false));
-        let service =
-            SoapPages { url: url.clone(), client: client.clone(), template, reader, operation, doubted, of, has_warned };
+        let (reader, unverified_account) =
+            (Arc::new(reader), account.clone().filter(|_| has_secret && operation.denied.is_none()));
+        let (log_names, has_warned) = ((system.clone(), object.name.clone()), AtomicBool::new(false));
+        let service = SoapPages {
+            url: url.clone(),
+            client: client.clone(),
+            template,
+            reader,
+            operation,
+            doubted: unverified_account,
+            of: log_names,
+            has_warned,
+        };
         Ok(Sweep::new(plan, service).with_account(account))
     })?;
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
 }
 
 /// Parses the source options, and records which parts of each parameter are literal and not from a secret.
-fn read_options(source: &toml::Table, written: &toml::Table) -> Result<Options, Vec<Fault>> {
+fn read_options(source: &toml::Table, unresolved: &toml::Table) -> Result<Options, Vec<Fault>> {
     let mut given: Options = source_options(source)?;
-    let written = written.get("parameters").and_then(toml::Value::as_array).into_iter().flatten();
-    for (parameter, written) in given.parameters.iter_mut().zip(written) {
-        let value = written.get("value").and_then(toml::Value::as_str).unwrap_or_default();
+    let unresolved = unresolved.get("parameters").and_then(toml::Value::as_array).into_iter().flatten();
+    for (parameter, unresolved) in given.parameters.iter_mut().zip(unresolved) {
+        let value = unresolved.get("value").and_then(toml::Value::as_str).unwrap_or_default();
         parameter.written = Some(secrets::literal_parts(value));
     }
     Ok(given)
@@ -190,8 +199,8 @@ fn read_options(source: &toml::Table, written: &toml::Table) -> Result<Options, 
 ///
 /// Each service has its own code for that. A needless backoff costs minutes, while a locked account costs days. An earlier
 /// success proves nothing, because the password may have expired.
-fn may_be_wrong_password(refusal: &Fault) -> bool {
-    is_auth_failure(refusal) || [SOAP_FAULT, RETURN_CODE].contains(&refusal.code)
+fn may_be_wrong_password(fault: &Fault) -> bool {
+    is_auth_failure(fault) || [SOAP_FAULT, RETURN_CODE].contains(&fault.code)
 }
 
 fn template(given: &Options, operation: &Operation) -> Result<RequestTemplate, Vec<Fault>> {
@@ -227,8 +236,8 @@ pub fn rows_of(options: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Decod
 }
 
 fn plan(system: &System, object: &ObjectOptions, operation: &Operation, overlap: i64) -> PagingPlan {
-    let asking = operation.parameters.iter().filter(|parameter| !parameter.is_password());
-    let parameters: Vec<_> = asking.map(|parameter| (&parameter.name, &parameter.value)).collect();
+    let without_passwords = operation.parameters.iter().filter(|parameter| !parameter.is_password());
+    let parameters: Vec<_> = without_passwords.map(|parameter| (&parameter.name, &parameter.value)).collect();
     PagingPlan {
         system: system.clone(),
         object: object.name.clone(),

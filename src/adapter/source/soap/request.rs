@@ -42,7 +42,7 @@ impl Parameter {
 
     /// Returns whether the parameter has the same non-empty value in every request.
     pub(super) fn is_fixed(&self) -> bool {
-        !self.value.is_empty() && !placeholders(&self.literal_value()).any(|place| PLACEHOLDERS.contains(&place))
+        !self.value.is_empty() && !placeholders(&self.literal_value()).any(|name| PLACEHOLDERS.contains(&name))
     }
 
     /// Returns whether the parameter is constant and named like a password.
@@ -78,16 +78,16 @@ impl RequestTemplate {
     ) -> Result<Self, Vec<Fault>> {
         let mut faults = Vec::new();
         if !is_name(operation) {
-            faults.push(options::invalid_option("operation", "is no name of XML"));
+            faults.push(options::invalid_option("operation", "is not a valid XML name"));
         }
         for parameter in &parameters {
             if !parameter.name.split('/').all(is_name) {
-                faults.push(options::invalid_option("parameters", format!("`{}` is no name of XML", parameter.name)));
+                faults.push(options::invalid_option("parameters", format!("`{}` is not a valid XML name", parameter.name)));
             }
-            if placeholders(&parameter.literal_value()).any(|place| !PLACEHOLDERS.contains(&place)) {
+            if placeholders(&parameter.literal_value()).any(|name| !PLACEHOLDERS.contains(&name)) {
                 // Do not quote the value, which may be a password.
                 let fault =
-                    options::invalid_option("parameters", format!("nothing stands for what `{}` has in braces", parameter.name));
+                    options::invalid_option("parameters", format!("`{}` has an unknown placeholder in braces", parameter.name));
                 faults.push(fault.expected("`{page}`, `{size}` or `{since}`"));
             }
         }
@@ -128,10 +128,10 @@ impl RequestTemplate {
         let mut open = Vec::new();
         let (page, size) = (page.to_string(), size.to_string());
         for parameter in &self.parameters {
-            let mut around: Vec<&str> = parameter.name.split('/').collect();
-            let name = around.pop().unwrap_or_default();
-            text.push_str(&transition_tags(&open, &around));
-            open = around;
+            let mut parents: Vec<&str> = parameter.name.split('/').collect();
+            let name = parents.pop().unwrap_or_default();
+            text.push_str(&transition_tags(&open, &parents));
+            open = parents;
             let value = parameter.filled(|part| part.replace("{page}", &page).replace("{size}", &size).replace("{since}", since));
             text.push_str(&format!("<{name}>{}</{name}>", escape(value)));
         }
@@ -152,7 +152,8 @@ const SOAP_12: &str = "http://www.w3.org/2003/05/soap-envelope";
 fn headers(version: &str, action: &str) -> Result<HeaderMap, Fault> {
     let mut headers = HeaderMap::new();
     let value = |text: String| {
-        HeaderValue::try_from(text).map_err(|_| options::invalid_option("action", "has characters no header may have"))
+        HeaderValue::try_from(text)
+            .map_err(|_| options::invalid_option("action", "contains characters that are not allowed in a header"))
     };
     match version {
         "1.1" => {
@@ -162,7 +163,7 @@ fn headers(version: &str, action: &str) -> Result<HeaderMap, Fault> {
         "1.2" => {
             drop(headers.insert("content-type", value(format!("application/soap+xml; charset=utf-8; action=\"{action}\""))?))
         }
-        _ => return Err(options::invalid_option("version", "is no version of SOAP").expected("`1.1` or `1.2`")),
+        _ => return Err(options::invalid_option("version", "is not a SOAP version").expected("`1.1` or `1.2`")),
     }
     Ok(headers)
 }
@@ -189,22 +190,22 @@ mod tests {
         Some(RequestTemplate::new("urn:s", "1.1", false, "g", None, parameters.collect()).ok()?.fill(7, 2, "").1)
     }
 
-    /// A part of a password stood in the log.
+    /// The text in braces may be part of a password.
     #[test]
-    fn what_stands_in_braces_is_not_told() {
+    fn unknown_placeholder_error_does_not_quote_the_value() {
         for value in ["a{hush}b", r#"{"pwd": "{hush}"}"#] {
             let parameters = [("login", value), ("no", "{page}")];
             let parameters =
                 parameters.map(|(name, value)| Parameter { name: name.to_owned(), value: value.to_owned(), written: None });
-            let said =
+            let message =
                 format!("{:?}", RequestTemplate::new("urn:s", "1.1", false, "g", None, parameters.to_vec()).err().unwrap());
-            assert!(said.contains("`login`") && !said.contains("hush"), "{said}");
+            assert!(message.contains("`login`") && !message.contains("hush"), "{message}");
         }
     }
 
-    /// The page was put into the password, and the login refused.
+    /// Substituting the page into a password would make the login fail.
     #[test]
-    fn a_secret_is_sent_as_it_is_unless_it_is_the_query() {
+    fn placeholders_in_a_secret_are_kept_unless_it_is_the_query() {
         for (written, value, other, sent) in [
             ("${PWD}", "a{page}{since}", "{page}", "a{page}{since}"),
             ("u:${PWD}:{page}:${KEY}:{size}", "u:{page}:{page}:{size}:{size}", "", "u:{page}:7:{size}:2"),
@@ -219,7 +220,7 @@ mod tests {
         }
     }
 
-    /// An operation that takes an object, as most in Java do, could not be called.
+    /// Most Java operations take an object.
     #[test]
     fn parameters_may_be_fields_of_an_object() {
         let sent = body(&["head/user", "key", "q/since", "q/paging/no", "q/paging/size"]).unwrap();

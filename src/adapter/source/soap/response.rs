@@ -23,7 +23,7 @@ pub enum SoapResponse {
     Document(Document),
     /// There is nothing at `payload`, or the list is null. This is either the end of the pages or the given error.
     Blank(Fault),
-    /// A failure reported by the service. `lasting` is true if the request is to blame, so that a retry will not help.
+    /// A failure reported by the service. `permanent` is true if the request is at fault, so that a retry will not help.
     Fault {
         lasting: bool,
         fault: Fault,
@@ -60,8 +60,8 @@ impl ResponseParser {
     pub(super) fn new(operation: &Operation) -> Result<Self, Vec<Fault>> {
         let Operation { rows, lists, code, total, empty, busy, .. } = operation;
         // A busy response would otherwise be taken for the end of the pages.
-        if empty.iter().any(|one| code.is_none() || busy.contains(one)) {
-            return Err(vec![options::invalid_option("empty", "needs `code`, and return codes that are not in `busy`")]);
+        if empty.iter().any(|candidate| code.is_none() || busy.contains(candidate)) {
+            return Err(vec![options::invalid_option("empty", "requires `code`, and must not share return codes with `busy`")]);
         }
         let payload = operation.payload.clone().unwrap_or_else(|| format!("{}Response/return", operation.operation));
         let table = |rows: &str, lists: &[String]| {
@@ -91,7 +91,7 @@ impl ResponseParser {
     /// The response cannot be read at all.
     pub fn read(&self, bytes: &[u8]) -> Result<SoapResponse, Fault> {
         // Replace the decoder's hint, which assumes a file with a charset option.
-        let hint = "the service must answer in UTF-8, or in GBK and say so in `Content-Type` or the XML declaration";
+        let hint = "the service must respond in UTF-8, or in GBK declared in `Content-Type` or the XML declaration";
         self.parse(bytes).map_err(|fault| if [ENCODING, xml::DECLARED].contains(&fault.code) { fault.hint(hint) } else { fault })
     }
 
@@ -100,7 +100,7 @@ impl ResponseParser {
             // Resolve references only if the payload is not found in place.
             RowLocation::Text(payload, rules) => match self.text(bytes, payload, rules) {
                 Err(fault) if fault.code == SHAPE => self.text(to_literal_xml(bytes)?.ok_or(fault)?.as_bytes(), payload, rules),
-                answer => answer,
+                response => response,
             },
             RowLocation::Elements(elements) => {
                 self.elements(to_literal_xml(bytes)?.as_deref().map_or(bytes, str::as_bytes), elements)
@@ -164,13 +164,13 @@ impl ResponseParser {
             return Ok(soap_fault(&self.operation, fault));
         }
         let document = document?;
-        if let Some(answer) = self.busy_or_denied(&document) {
-            return Ok(answer);
+        if let Some(response) = self.busy_or_denied(&document) {
+            return Ok(response);
         }
         let status = Status::of_fields(&document.header);
-        let answer = elements.classify_empty(document, &body)?;
+        let response = elements.classify_empty(document, &body)?;
         self.check_status(status, false)?;
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns whether a document without its list has a return code from `empty`. A code element that occurs twice may be a
@@ -188,8 +188,8 @@ impl ResponseParser {
     /// Other codes count only in a known structure. They may be a column of renamed rows, and a rejection may be mistaken for
     /// the end of the pages.
     fn busy_or_denied(&self, document: &Document) -> Option<SoapResponse> {
-        let (lasting, fault) = check_return_code(&self.operation, document)?;
-        (!lasting || fault.code == DENIED).then_some(SoapResponse::Fault { lasting, fault })
+        let (permanent, fault) = check_return_code(&self.operation, document)?;
+        (!permanent || fault.code == DENIED).then_some(SoapResponse::Fault { lasting: permanent, fault })
     }
 }
 
@@ -198,7 +198,10 @@ pub(super) fn check_return_code(operation: &Operation, document: &Document) -> O
     let name = operation.code.as_ref()?;
     let Some(code) = document.header.get(name).and_then(|code| code.as_str()).map(str::trim).filter(|code| !code.is_empty())
     else {
-        return Some((true, Fault::new(SHAPE, "the answer has no return code").at_column(name).hint("compare `code` with it")));
+        return Some((
+            true,
+            Fault::new(SHAPE, "the response has no return code").at_column(name).hint("compare `code` with the response"),
+        ));
     };
     if operation.good.iter().chain(&operation.empty).any(|good| good == code) {
         return None;
@@ -208,10 +211,10 @@ pub(super) fn check_return_code(operation: &Operation, document: &Document) -> O
     }
     // Quote the code only if it is short and plain. Anything else may contain sensitive data.
     let plain = code.len() <= 12 && code.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-' || c == b'_');
-    let shown = if plain { format!("`{code}`") } else { "that is none".to_owned() };
-    let fault = Fault::new(RETURN_CODE, format!("the service answered with the return code {shown}")).at_column(name);
+    let shown = if plain { format!("`{code}`") } else { "(not shown, unexpected format)".to_owned() };
+    let fault = Fault::new(RETURN_CODE, format!("the service responded with the return code {shown}")).at_column(name);
     let fault = fault.expected(format!("`{}`", operation.good.join("`, `")));
-    let hint = "look it up in the service's list of codes; one for no data belongs into `empty`";
+    let hint = "look it up in the service's list of codes. A code that means no data belongs in `empty`";
     Some((!operation.busy.iter().any(|busy| busy == code), fault.hint(hint)))
 }
 
@@ -231,13 +234,15 @@ fn value_at_path<'a>(body: &'a Value, path: &[String]) -> Option<&'a Value> {
 }
 
 fn missing_payload_error() -> Fault {
-    let fault = Fault::new(SHAPE, "the answer has no content where the adapter expects it");
-    let fault = fault.expected("an envelope with a text at `payload`");
-    fault.hint("compare `payload` with an answer of the service; if the rows are elements of it, set `payload = \"\"`")
+    let fault = Fault::new(SHAPE, "the response has no content where the adapter expects it");
+    let fault = fault.expected("an envelope with a string at `payload`");
+    fault.hint(
+        "compare `payload` with a response from the service. If the rows are elements of the envelope, set `payload = \"\"`",
+    )
 }
 
 fn login_rejected_error() -> Fault {
-    Fault::new(DENIED, "the service refused the login").hint("check user and password, and that the account is not locked")
+    Fault::new(DENIED, "the service rejected the login").hint("check user and password, and that the account is not locked")
 }
 
 /// Classifies a SOAP fault by its code. The fault text may contain sensitive data and is never passed on.
@@ -247,20 +252,21 @@ fn soap_fault(operation: &Operation, fault: &Value) -> SoapResponse {
     let code = code.rsplit(':').next().unwrap_or_default();
     let text = fault.get("faultstring").or_else(|| fault.get("Reason")?.get("Text")).map(text_of).and_then(Value::as_str);
     // Do not search the text for numeric codes such as `1`, which occur in too many messages.
-    let is_said = |one: &str| one.chars().any(char::is_alphabetic) && text.is_some_and(|text| text.contains(one));
+    let is_in_text = |denied: &str| denied.chars().any(char::is_alphabetic) && text.is_some_and(|text| text.contains(denied));
     // SOAP 1.2 has five fixed codes. The service's own code is in the subcode.
-    let own = fault.pointer("/Code/Subcode/Value").map(text_of).and_then(Value::as_str).unwrap_or_default();
-    let own = own.trim().rsplit(':').next().unwrap_or_default();
-    let is_code = |one: &str| !one.is_empty() && (one == code || one == own);
-    if operation.denied.iter().flatten().any(|one| is_code(one.as_str()) || is_said(one.as_str())) {
+    let subcode = fault.pointer("/Code/Subcode/Value").map(text_of).and_then(Value::as_str).unwrap_or_default();
+    let subcode = subcode.trim().rsplit(':').next().unwrap_or_default();
+    let is_code = |denied: &str| !denied.is_empty() && (denied == code || denied == subcode);
+    if operation.denied.iter().flatten().any(|denied| is_code(denied.as_str()) || is_in_text(denied.as_str())) {
         return SoapResponse::Fault { lasting: true, fault: login_rejected_error() };
     }
     let local = code.split('.').next().unwrap_or_default();
     let known =
         ["Client", "Sender", "VersionMismatch", "MustUnderstand", "Server", "Receiver"].into_iter().find(|name| *name == local);
-    let lasting = matches!(known, Some("Client" | "Sender" | "VersionMismatch" | "MustUnderstand"));
-    let shown = known.map_or_else(|| "of no known code".to_owned(), |known| format!("`{known}`"));
-    let fault = Fault::new(SOAP_FAULT, format!("the service answered with a SOAP fault {shown}"));
-    let hint = if lasting { "check operation, namespace and parameters" } else { "the service itself failed: ask its operator" };
-    SoapResponse::Fault { lasting, fault: fault.hint(hint) }
+    let permanent = matches!(known, Some("Client" | "Sender" | "VersionMismatch" | "MustUnderstand"));
+    let shown = known.map_or_else(|| "with an unknown code".to_owned(), |known| format!("`{known}`"));
+    let fault = Fault::new(SOAP_FAULT, format!("the service responded with a SOAP fault {shown}"));
+    let hint =
+        if permanent { "check operation, namespace and parameters" } else { "the service itself failed: ask its operator" };
+    SoapResponse::Fault { lasting: permanent, fault: fault.hint(hint) }
 }

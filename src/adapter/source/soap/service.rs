@@ -50,8 +50,8 @@ pub(super) struct SoapPages {
 
 #[async_trait]
 impl PageFetcher for SoapPages {
-    async fn page(&self, since: Option<&str>, mark: &PageRef) -> Result<Page, Error> {
-        let page = if let PageRef::Number(page) = mark { *page } else { self.operation.first_page };
+    async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
+        let page = if let PageRef::Number(page) = page_ref { *page } else { self.operation.first_page };
         page_or_end(page, self.operation.first_page, |page| self.fetch_page(since, page)).await
     }
 }
@@ -66,13 +66,13 @@ type PageOrBlank = Result<Page, Fault>;
 async fn page_or_end<F: Future<Output = Result<PageOrBlank, Error>>>(
     page: u64,
     first: u64,
-    ask: impl Fn(u64) -> F,
+    fetch: impl Fn(u64) -> F,
 ) -> Result<Page, Error> {
-    let fault = match ask(page).await? {
+    let fault = match fetch(page).await? {
         Ok(page) => return Ok(page),
         Err(fault) => fault,
     };
-    let is_end = page > first && ask(page + 1).await?.is_err();
+    let is_end = page > first && fetch(page + 1).await?.is_err();
     Ok(if is_end { Page::Rows(Vec::new(), NextPage::InDoubt { total: None }) } else { Page::Spoiled(vec![fault]) })
 }
 
@@ -80,12 +80,12 @@ impl SoapPages {
     async fn fetch_page(&self, since: Option<&str>, page: u64) -> Result<PageOrBlank, Error> {
         let post = self.template.fill(page, self.operation.page_size, since.unwrap_or_default());
         // A SOAP fault has status 500, or 400 for a sender fault in SOAP 1.2.
-        let ask =
+        let request =
             HttpRequest { url: self.url.clone(), shown: &self.operation.operation, post: Some(post), reads: &[200, 400, 500] };
         let read = |status: u16, headers: &HeaderMap, bytes: Option<Vec<u8>>| {
             self.read(status, headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default(), bytes)
         };
-        self.client.fetch(&ask, &read).await
+        self.client.fetch(&request, &read).await
     }
 
     fn read(&self, status: u16, content_type: &str, bytes: Option<Vec<u8>>) -> ResponseOutcome<PageOrBlank> {
@@ -95,8 +95,8 @@ impl SoapPages {
         let Some(bytes) = bytes else { return ResponseOutcome::Done(Ok(Page::Spoiled(vec![too_large()]))) };
         let document = match multipart::envelope(content_type, &bytes).and_then(|envelope| self.reader.read(&envelope)) {
             Ok(SoapResponse::Document(document)) if status == 200 => document,
-            Ok(SoapResponse::Fault { lasting, fault }) => {
-                return if lasting { ResponseOutcome::Lasting(fault) } else { self.classify_server_fault(fault) };
+            Ok(SoapResponse::Fault { lasting: permanent, fault }) => {
+                return if permanent { ResponseOutcome::Lasting(fault) } else { self.classify_server_fault(fault) };
             }
             Ok(SoapResponse::Blank(fault)) if status == 200 => return ResponseOutcome::Done(Err(fault)),
             Err(fault) if status == 200 => return ResponseOutcome::Done(Ok(Page::Spoiled(vec![fault]))),
@@ -130,7 +130,7 @@ impl SoapPages {
     fn classify_server_fault(&self, fault: Fault) -> ResponseOutcome<PageOrBlank> {
         if fault.code == SOAP_FAULT && self.doubted.as_ref().is_some_and(|account| !account.has_worked()) {
             return ResponseOutcome::Lasting(
-                fault.hint("check the password, which has not worked yet; else ask the service's operator"),
+                fault.hint("check the password, which has never worked. If it is correct, contact the service's operator"),
             );
         }
         ResponseOutcome::Passing(fault)
@@ -149,9 +149,9 @@ impl SoapPages {
                 Err(bad) => (fingerprint(&String::from_utf8_lossy(&bad.raw), &serde_json::Value::Null), Err(bad)),
             }
         };
-        let facts =
+        let metadata =
             document.rows.iter().map(|row| row.as_ref().map_or_else(|_| empty_metadata(), |row| Arc::clone(&row.meta))).collect();
-        Page::WithFacts(document.rows.into_iter().map(row).collect(), facts, NextPage::Numbered { total })
+        Page::WithFacts(document.rows.into_iter().map(row).collect(), metadata, NextPage::Numbered { total })
     }
 }
 
@@ -165,9 +165,9 @@ mod tests {
         ResponseParser::new(&operation).unwrap()
     }
 
-    /// It was a page that cannot be read, and the service was not given time.
+    /// A busy response must be retried, not treated as an unreadable page.
     #[test]
-    fn a_busy_service_need_not_write_its_list() {
+    fn busy_code_is_recognised_without_the_list_element() {
         let reader = reader("code = 'code'\nbusy = ['9']");
         let read = |code: &str| {
             let text = format!("<![CDATA[<D><code>{code}</code></D>]]>");
@@ -177,15 +177,15 @@ mod tests {
         assert!(read("00000").is_err() && read("1").is_err());
     }
 
-    /// Outside `good` such a code was taken for a refused login, and within it the answer was a page that cannot be read.
+    /// Such a code is neither a rejected login nor an unreadable page.
     #[test]
-    fn a_code_for_no_data_is_an_empty_page() {
+    fn no_data_code_is_an_empty_page() {
         let options = "operation = 'g'\nrows = 'D/list/r'\nupdated = 't'\ncode = 'code'\nempty = ['7']";
         let object = crate::source::ObjectOptions { options: options.parse().unwrap(), ..Default::default() };
         let rows = |content: &str| {
-            let answer =
+            let response =
                 format!("<Envelope><Body><gResponse><return><![CDATA[<D>{content}</D>]]></return></gResponse></Body></Envelope>");
-            super::super::rows_of(&object, answer.as_bytes()).ok().map(|rows| rows.len())
+            super::super::rows_of(&object, response.as_bytes()).ok().map(|rows| rows.len())
         };
         assert_eq!((rows("<code>7</code><text>none</text>"), rows("<code>7</code><list/>")), (Some(0), Some(0)));
         assert_eq!(rows("<code>7</code><list><r no='1'/></list>"), Some(1));
@@ -199,12 +199,12 @@ mod tests {
         }
     }
 
-    /// JAX-WS writes no `return` for a null. That was a page that cannot be read, so that no sweep was ever whole.
+    /// JAX-WS writes no `return` for a null. If that were an unreadable page, no sweep would ever complete.
     #[test]
-    fn a_text_that_is_left_out_is_a_blank_answer() {
+    fn omitted_payload_is_a_blank_response() {
         let is_blank = |options: &str, body: &str| {
-            let answer = format!("<S:Envelope xmlns:S='x'><S:Body>{body}</S:Body></S:Envelope>");
-            matches!(reader(options).read(answer.as_bytes()), Ok(SoapResponse::Blank(_)))
+            let response = format!("<S:Envelope xmlns:S='x'><S:Body>{body}</S:Body></S:Envelope>");
+            matches!(reader(options).read(response.as_bytes()), Ok(SoapResponse::Blank(_)))
         };
         let (null, deep) = ("<ns2:gResponse xmlns:ns2='http://svc/'/>", "payload = 'gResponse/return/data'");
         assert!(is_blank("", null) && is_blank(deep, null));
@@ -214,33 +214,33 @@ mod tests {
         }
     }
 
-    /// An empty `return` behind the last page was a page that cannot be read, so that no sweep was ever whole.
+    /// If an empty `return` after the last page were an unreadable page, no sweep would ever complete.
     #[tokio::test]
-    async fn two_blank_answers_behind_the_first_page_are_the_end() {
+    async fn two_blank_responses_after_the_first_page_are_the_end() {
         let reader = reader("");
-        let answer = reader.read(b"<Envelope><Body><gResponse><return/></gResponse></Body></Envelope>");
-        let Ok(SoapResponse::Blank(blank)) = answer else { panic!("not blank") };
-        let ask = |page: u64| {
-            let heard =
+        let response = reader.read(b"<Envelope><Body><gResponse><return/></gResponse></Body></Envelope>");
+        let Ok(SoapResponse::Blank(blank)) = response else { panic!("not blank") };
+        let fetch = |page: u64| {
+            let result =
                 if page == 4 { Ok(Page::Rows(Vec::new(), NextPage::Numbered { total: None })) } else { Err(blank.clone()) };
-            std::future::ready(Ok::<PageOrBlank, Error>(heard))
+            std::future::ready(Ok::<PageOrBlank, Error>(result))
         };
-        assert!(matches!(page_or_end(1, 1, ask).await, Ok(Page::Spoiled(_))));
-        assert!(matches!(page_or_end(3, 1, ask).await, Ok(Page::Spoiled(_))));
-        assert!(matches!(page_or_end(5, 1, ask).await, Ok(Page::Rows(_, NextPage::InDoubt { .. }))));
+        assert!(matches!(page_or_end(1, 1, fetch).await, Ok(Page::Spoiled(_))));
+        assert!(matches!(page_or_end(3, 1, fetch).await, Ok(Page::Spoiled(_))));
+        assert!(matches!(page_or_end(5, 1, fetch).await, Ok(Page::Rows(_, NextPage::InDoubt { .. }))));
     }
 
-    /// Nothing came any more, and the source looked well. The page stays an empty one: a summary looks the same.
+    /// Renamed rows must not go unnoticed. The page still counts as empty, because a summary looks the same.
     #[test]
-    fn rows_of_another_name_are_noticed_and_spoil_no_page() {
+    fn renamed_rows_are_flagged_without_rejecting_the_page() {
         let table: toml::Table = "operation = 'g'\nrows = 'D/list/r'\nupdated = 't'\ncode = 'code'".parse().unwrap();
         let mut operation: Operation = crate::decode::options::read(&table).unwrap();
         (operation.key, operation.siblings) = (vec!["no".to_owned()], Some(vec!["D/list/r".to_owned(), "D/list/s".to_owned()]));
         let reader = ResponseParser::new(&operation).unwrap();
         let seems_renamed = |list: &str| {
             let text = format!("<![CDATA[<D><code>00000</code><list>{list}</list></D>]]>");
-            let answer = format!("<Envelope><Body><gResponse><return>{text}</return></gResponse></Body></Envelope>");
-            let Ok(SoapResponse::Document(document)) = reader.read(answer.as_bytes()) else { panic!("no page: {list}") };
+            let response = format!("<Envelope><Body><gResponse><return>{text}</return></gResponse></Body></Envelope>");
+            let Ok(SoapResponse::Document(document)) = reader.read(response.as_bytes()) else { panic!("no page: {list}") };
             assert!(document.rows.is_empty(), "{list}");
             document.seems_renamed
         };

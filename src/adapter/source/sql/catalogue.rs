@@ -68,12 +68,12 @@ pub fn columns(dialect: Dialect) -> Option<CatalogQuery> {
         }
         Dialect::Generic => return None,
     };
-    let asks = match dialect {
+    let params = match dialect {
         Dialect::Postgres | Dialect::Kingbase => CatalogParams::TableSchemaTable,
         Dialect::Mssql => CatalogParams::Whole,
         _ => CatalogParams::TableSchema,
     };
-    Some(CatalogQuery { sql, asks })
+    Some(CatalogQuery { sql, asks: params })
 }
 
 /// Returns the query that lists the tables the account may read, or `None` for a generic ODBC database.
@@ -130,8 +130,8 @@ pub fn key(dialect: Dialect) -> Option<CatalogQuery> {
         }
         Dialect::Generic => return None,
     };
-    let asks = if dialect == Dialect::Mssql { CatalogParams::Whole } else { CatalogParams::TableSchema };
-    Some(CatalogQuery { sql, asks })
+    let params = if dialect == Dialect::Mssql { CatalogParams::Whole } else { CatalogParams::TableSchema };
+    Some(CatalogQuery { sql, asks: params })
 }
 
 /// Returns the statements that set up a session: China time zone, read-only mode, full float precision and a server-side

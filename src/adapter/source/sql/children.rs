@@ -89,19 +89,19 @@ impl ChildTable {
         let (Some(table), Some(parent)) = (&self.table, &self.parent) else { return Ok(()) };
         let parents: BTreeSet<String> = rows.iter().map(|row| text(row, parent)).filter(|value| !value.is_empty()).collect();
         let parents: Vec<String> = parents.into_iter().collect();
-        let (mut families, mut open) = (ChildrenByParent::new(), vec![parents.as_slice()]);
+        let (mut by_parent, mut pending) = (ChildrenByParent::new(), vec![parents.as_slice()]);
         let join = Join { dialect: table.dialect, from: &self.parent_kind, to: table.kind(&self.on) };
-        while let Some(parents) = open.pop().filter(|parents| !parents.is_empty()) {
+        while let Some(parents) = pending.pop().filter(|parents| !parents.is_empty()) {
             let children = fetch_matching_rows(connection, table, &self.on, &join.all_spellings(parents)).await?;
             match self.group_by_parent(join, parents, children) {
-                Some(found) => families.extend(found),
-                None => open.extend(parents.chunks(parents.len().div_ceil(2))),
+                Some(found) => by_parent.extend(found),
+                None => pending.extend(parents.chunks(parents.len().div_ceil(2))),
             }
         }
         for row in rows {
-            let mut family = families.get(&text(row, parent)).cloned().unwrap_or_default();
-            family.sort_by_cached_key(Value::to_string);
-            row[self.name.as_str()] = Value::Array(family);
+            let mut nested = by_parent.get(&text(row, parent)).cloned().unwrap_or_default();
+            nested.sort_by_cached_key(Value::to_string);
+            row[self.name.as_str()] = Value::Array(nested);
         }
         Ok(())
     }
@@ -109,25 +109,26 @@ impl ChildTable {
     /// Groups children by parent. Returns `None` if a child's parent is ambiguous, in which case the caller queries fewer
     /// parents at once.
     fn group_by_parent(&self, join: Join<'_>, parents: &[String], children: Vec<RowData>) -> Option<ChildrenByParent> {
-        let mut alike = HashMap::<String, Vec<&String>>::new();
+        let mut candidates = HashMap::<String, Vec<&String>>::new();
         for parent in parents {
             // The spellings of one value differ only in their padding.
             if let Some(spelling) = join.spellings(parent).first() {
-                alike.entry(normalize_for_join(spelling)).or_default().push(parent);
+                candidates.entry(normalize_for_join(spelling)).or_default().push(parent);
             }
         }
-        let (mut families, is_text) = (ChildrenByParent::new(), self.table.as_ref().is_some_and(|table| table.is_text(&self.on)));
+        let (mut by_parent, is_text) =
+            (ChildrenByParent::new(), self.table.as_ref().is_some_and(|table| table.is_text(&self.on)));
         for child in children {
             let value = text(&child, &self.on);
-            let parent = match (parents, alike.get(&normalize_for_join(&value)).map(Vec::as_slice).unwrap_or_default()) {
+            let parent = match (parents, candidates.get(&normalize_for_join(&value)).map(Vec::as_slice).unwrap_or_default()) {
                 // MySQL converts any string to a number, usually 0, and so returns false matches.
                 (_, []) if value.parse::<Decimal>().is_ok() && !is_text => continue,
                 ([only], _) | (_, &[only]) => only,
                 (_, several) => several.iter().find(|parent| ***parent == value)?,
             };
-            families.entry(parent.clone()).or_default().push(child.into_json());
+            by_parent.entry(parent.clone()).or_default().push(child.into_json());
         }
-        Some(families)
+        Some(by_parent)
     }
 
     /// Returns the forms in which values of `on` may appear in the parent's column.
@@ -160,7 +161,7 @@ pub async fn fetch_matching_rows(
     if found.rows.len() > MAX_CHILD_ROWS || !found.complete {
         let fault =
             Fault::new(TOO_MANY_CHILDREN, format!("one page of rows has more than {MAX_CHILD_ROWS} child rows, or 16 MiB"));
-        return Err(Error::Refused(fault.in_file(table.name.clone()).hint("make the child table an object of its own")));
+        return Err(Error::Refused(fault.in_file(table.name.clone()).hint("configure the child table as a separate object")));
     }
     Ok(table.rows(found.rows))
 }

@@ -55,20 +55,24 @@ impl Connection {
     /// Validates the URL without connecting. `dialect` selects the SQL dialect behind ODBC or a compatible protocol.
     pub fn new(url: &str, dialect: Option<Dialect>) -> Result<Self, Fault> {
         if let Some(text) = url.strip_prefix("odbc:") {
-            let finds_out = dialect.is_none();
+            let detects_dialect = dialect.is_none();
             let dialect = dialect.unwrap_or(Dialect::Generic);
             if dialect == Dialect::Sqlite {
                 return Err(
                     options::invalid_option("dialect", "SQLite is read without ODBC").expected("a URL beginning with `sqlite:`")
                 );
             }
-            return Ok(Self { road: Driver::Odbc(Odbc::new(text, dialect, finds_out)?), dialect, finds_out });
+            return Ok(Self {
+                road: Driver::Odbc(Odbc::new(text, dialect, detects_dialect)?),
+                dialect,
+                finds_out: detects_dialect,
+            });
         }
         let native = Dialect::from_url(url)
             .ok_or_else(|| options::invalid_option("url", "unknown kind of database").expected(SUPPORTED_URLS))?;
         let dialect = dialect.unwrap_or(native);
         if !dialect.is_compatible_with(native) {
-            let fault = options::invalid_option("dialect", "is not spoken by a database of such a `url`");
+            let fault = options::invalid_option("dialect", "is not compatible with the database type in `url`");
             return Err(fault
                 .expected("`kingbase`, `opengauss` with `postgres:`, `mysql-5.1`, `oceanbase` with `mysql:`, any with `odbc:`"));
         }
@@ -81,9 +85,8 @@ impl Connection {
             );
         }
         if dialect != Dialect::Sqlite && multi_host_url::split_hosts(url).len() > 1 {
-            return Err(
-                options::invalid_option("url", "names several servers").hint("name one, or a name that leads to the one in use")
-            );
+            return Err(options::invalid_option("url", "names several servers")
+                .hint("specify one server, or a host name that resolves to the active one"));
         }
         let native = NativeDriver::new(url, dialect).ok_or_else(|| invalid_url_error(url))?;
         Ok(Self { road: Driver::Native(native), dialect, finds_out: false })
@@ -101,15 +104,15 @@ impl Connection {
     ///
     /// Results are never combined. A row committed between two queries could belong to the first, and the second would move
     /// the cursor past it.
-    pub async fn fetch_page(&self, beginnings: Vec<Query>, columns: usize, limit: usize) -> Result<QueryResult, Error> {
-        let mut answer = QueryResult::empty();
-        for query in beginnings {
-            answer = self.fetch(query, columns).await?;
-            if !answer.complete || answer.rows.len() >= limit {
+    pub async fn fetch_page(&self, queries: Vec<Query>, columns: usize, limit: usize) -> Result<QueryResult, Error> {
+        let mut result = QueryResult::empty();
+        for query in queries {
+            result = self.fetch(query, columns).await?;
+            if !result.complete || result.rows.len() >= limit {
                 break;
             }
         }
-        Ok(answer)
+        Ok(result)
     }
 
     /// Determines the actual dialect: from the ODBC driver if none is configured, and from the server version for MySQL.
@@ -136,7 +139,7 @@ impl Connection {
         };
         let real = found.first().and_then(|row| row.get(2)).map(str::to_owned).ok_or_else(|| {
             let hides_views = matches!(dialect, Dialect::Postgres | Dialect::Kingbase);
-            let views = if hides_views { "; a materialized view is read through a plain view on it" } else { "" };
+            let views = if hides_views { " (a materialized view must be read through a plain view on it)" } else { "" };
             let fault = Fault::new(TABLE, format!("there is no table `{name}`"));
             Error::Refused(fault.hint(format!("check `table`, and that the account may read it{views}")))
         })?;
@@ -181,8 +184,8 @@ impl Connection {
 /// URLs have their mode validated before connecting.
 fn invalid_url_error(url: &str) -> Fault {
     match url.parse::<MySqlConnectOptions>().err().and_then(|error| multi_host_url::explain_tls_error(&error.to_string())) {
-        Some(why) => options::invalid_option("url", why).hint(multi_host_url::CORRECT_ADDRESS),
-        None => options::invalid_option("url", "cannot be read").expected(SUPPORTED_URLS),
+        Some(reason) => options::invalid_option("url", reason).hint(multi_host_url::CORRECT_ADDRESS),
+        None => options::invalid_option("url", "is not a valid URL").expected(SUPPORTED_URLS),
     }
 }
 
@@ -193,12 +196,12 @@ fn unnumbered(sql: &str) -> String {
 
 /// Builds the retryable error for an unavailable database.
 pub fn unreachable(message: String) -> Error {
-    Error::Unreachable(Fault::new(UNREACHABLE, message).hint("check `url`, the network and that the database runs"))
+    Error::Unreachable(Fault::new(UNREACHABLE, message).hint("check `url`, the network, and that the database is running"))
 }
 
 /// Builds the error for a login that the database rejected with `code`.
 pub fn login_refused(code: &str) -> Error {
-    let fault = Fault::new(LOGIN_REFUSED, format!("the database does not let the hub in, {code}"));
+    let fault = Fault::new(LOGIN_REFUSED, format!("the database rejected the login, {code}"));
     Error::Refused(
         fault.hint(
             "check user and password in `url`, and that the account is not locked and may use this database from this machine",
@@ -210,25 +213,24 @@ pub fn login_refused(code: &str) -> Error {
 mod tests {
     use super::*;
 
-    /// It was read as port 12 of a host `reader`.
+    /// Otherwise the URL would be read as port 12 of a host `reader`.
     #[test]
-    fn a_password_that_is_not_encoded_is_refused() {
+    fn unencoded_password_is_rejected() {
         let fault = Connection::new("postgres://reader:12#hush@127.0.0.1/db", None).err().unwrap();
-        let said = format!("{fault:?}");
-        assert!(said.contains("%23") && !said.contains("hush"), "{said}");
+        let message = format!("{fault:?}");
+        assert!(message.contains("%23") && !message.contains("hush"), "{message}");
         assert!(Connection::new("postgres://reader:12%23hush@127.0.0.1/db", None).is_ok());
     }
 
-    /// It "cannot be read", and was to begin with `mysql:`.
     #[test]
-    fn a_mode_that_mysql_lacks_is_named() {
+    fn unsupported_mysql_ssl_mode_error_lists_the_valid_modes() {
         let fault = Connection::new("mysql://reader:hush@127.0.0.1/db?ssl-mode=verify-full", None).err().unwrap();
         assert!(fault.message.contains("`VERIFY_IDENTITY`") && !format!("{fault:?}").contains("hush"), "{fault:?}");
     }
 
-    /// With ports it "cannot be read"; without them `a,b` was looked up as one name.
+    /// The error must say so, with or without ports.
     #[test]
-    fn several_servers_are_refused_as_such() {
+    fn url_with_several_servers_is_rejected() {
         for url in ["postgres://reader@a:5432,b:5432/db", "postgres://reader@a,b/db", "mysql://reader@a:3306,b:3306/db"] {
             assert!(Connection::new(url, None).err().unwrap().message.contains("several servers"), "{url}");
         }

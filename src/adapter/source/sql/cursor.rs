@@ -82,8 +82,9 @@ impl PollState {
     pub fn from_json(json: &Value) -> Self {
         // `high` without a row comes from an earlier HTTP source of this object. It would exceed every counter and prevent
         // any overlap, so discard it.
-        let is_own = |stored: &StoredPollState| stored.high.is_none() || stored.last.is_some() || stored.watermark.is_some();
-        let Some(stored) = StoredPollState::deserialize(json).ok().filter(is_own) else { return Self::default() };
+        let is_sql_position =
+            |stored: &StoredPollState| stored.high.is_none() || stored.last.is_some() || stored.watermark.is_some();
+        let Some(stored) = StoredPollState::deserialize(json).ok().filter(is_sql_position) else { return Self::default() };
         let cursor = match (stored.watermark, stored.key) {
             (None, _) => Cursor::Start,
             (Some(mark), None) => Cursor::From(mark),
@@ -111,9 +112,9 @@ impl PollState {
     /// optional schema prefix are ignored.
     pub fn for_column(self, table: &str, watermark: &str) -> Self {
         let name = format!("{table}.{watermark}").to_lowercase();
-        let is_same = |known: &str| known.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
-        let place = if self.by.as_deref().is_none_or(is_same) { self } else { Self { is_sought: true, ..Self::default() } };
-        Self { by: Some(name), ..place }
+        let is_same = |stored: &str| stored.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
+        let state = if self.by.as_deref().is_none_or(is_same) { self } else { Self { is_sought: true, ..Self::default() } };
+        Self { by: Some(name), ..state }
     }
 
     /// Binds the position to a watermark format and key, and resets it if they have changed.
@@ -122,14 +123,14 @@ impl PollState {
     /// cursor contains a key.
     pub fn for_format(self, kind: WatermarkFormat, key: &[String]) -> Self {
         let (key, has_key) = (key.join(",").to_lowercase(), matches!(self.cursor, Cursor::After(..)));
-        let is_same = self.format.as_ref().is_none_or(|known| known.0 == kind && (known.1 == key || !has_key));
-        let place = if is_same { self } else { Self { by: self.by, is_sought: true, ..Self::default() } };
-        Self { format: Some((kind, key)), ..place }
+        let is_same = self.format.as_ref().is_none_or(|stored| stored.0 == kind && (stored.1 == key || !has_key));
+        let state = if is_same { self } else { Self { by: self.by, is_sought: true, ..Self::default() } };
+        Self { format: Some((kind, key)), ..state }
     }
 
     /// Returns a position as if everything before the time or counter value `since` had been read.
-    pub fn since(kind: WatermarkFormat, since: &str, known: &Position) -> Option<Position> {
-        let like = Self::from_position(known).last.map(|(mark, _)| mark).unwrap_or_default();
+    pub fn since(kind: WatermarkFormat, since: &str, poll_position: &Position) -> Option<Position> {
+        let like = Self::from_position(poll_position).last.map(|(mark, _)| mark).unwrap_or_default();
         // A source learns only at its first read that its integers are row versions.
         let is_version = |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         let has_letters = [since, like.as_str()].iter().any(|text| text.parse::<u64>().is_err());
@@ -177,10 +178,10 @@ impl PollState {
     }
 
     /// Advances the cursor past a row. Returns true if the row has not been emitted with this content before.
-    pub fn advance(&mut self, kind: WatermarkFormat, mark: &str, key: &[String], print: u64) -> bool {
+    pub fn advance(&mut self, kind: WatermarkFormat, mark: &str, key: &[String], fingerprint: u64) -> bool {
         self.alike = if matches!(&self.cursor, Cursor::After(known, _) if known == mark) { self.alike + 1 } else { 1 };
         match &mut self.cursor {
-            Cursor::After(known, known_key) => overwrite(known, known_key, mark, key),
+            Cursor::After(cursor_mark, cursor_values) => overwrite(cursor_mark, cursor_values, mark, key),
             cursor => *cursor = Cursor::After(mark.to_owned(), key.to_vec()),
         }
         if kind == WatermarkFormat::Text {
@@ -193,17 +194,17 @@ impl PollState {
             self.high = Some(units);
             self.set_last_row(mark, key);
         }
-        self.window.insert(units, print)
+        self.window.insert(units, fingerprint)
     }
 
     /// Records a row without moving the cursor. Returns true if it has not been emitted with this content before.
-    pub fn insert_if_new(&mut self, kind: WatermarkFormat, mark: &str, print: u64) -> bool {
-        self.window.insert(kind.parse_units(mark).or(self.high).unwrap_or_default(), print)
+    pub fn insert_if_new(&mut self, kind: WatermarkFormat, mark: &str, fingerprint: u64) -> bool {
+        self.window.insert(kind.parse_units(mark).or(self.high).unwrap_or_default(), fingerprint)
     }
 
     fn set_last_row(&mut self, mark: &str, key: &[String]) {
-        let (known, known_key) = self.last.get_or_insert_default();
-        overwrite(known, known_key, mark, key);
+        let (last_mark, last_key) = self.last.get_or_insert_default();
+        overwrite(last_mark, last_key, mark, key);
     }
 
     /// Returns the highest watermark, capped at the current time. Rows from a fast clock must not hide later rows with
@@ -213,16 +214,16 @@ impl PollState {
         Some(if kind.is_counter() { high } else { high.min(clock::now().unix_timestamp() * 1000) })
     }
 
-    /// Migrates a position from the previous release, whose window covered only the `asked` overlap, even in the middle of a
+    /// Migrates a position from the previous release, whose window covered only the `configured` overlap, even in the middle of a
     /// run.
     ///
-    /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show
-    /// as a gap in reconciliation.
-    pub fn migrate_overlap(&mut self, kind: WatermarkFormat, asked: i64, overlap: i64) {
-        let (Some(reached), Some(newest)) = (self.reached(kind, asked), self.newest(kind)) else { return };
-        let (known, is_released) = (reached.min(newest.saturating_sub(asked)), !self.checked.contains('/'));
-        if is_released && known > newest.saturating_sub(overlap) {
-            self.floor = self.floor.max(Some(known));
+    /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show as a
+    /// gap in reconciliation.
+    pub fn migrate_overlap(&mut self, kind: WatermarkFormat, configured: i64, overlap: i64) {
+        let (Some(reached), Some(newest)) = (self.reached(kind, configured), self.newest(kind)) else { return };
+        let (covered_from, is_previous_release) = (reached.min(newest.saturating_sub(configured)), !self.checked.contains('/'));
+        if is_previous_release && covered_from > newest.saturating_sub(overlap) {
+            self.floor = self.floor.max(Some(covered_from));
         }
     }
 
@@ -231,11 +232,12 @@ impl PollState {
     /// Rows that it has read are not read again, unless the last one is in the future and would hide correctly timestamped
     /// rows.
     pub fn migrate_fractional_times(&mut self, kind: WatermarkFormat) {
-        let (WatermarkFormat::Unix | WatermarkFormat::UnixMillis, Some(known), Some((mark, key))) = (kind, self.high, &self.last)
+        let (WatermarkFormat::Unix | WatermarkFormat::UnixMillis, Some(stored_high), Some((mark, key))) =
+            (kind, self.high, &self.last)
         else {
             return;
         };
-        if let Some(high) = kind.parse_units(mark).filter(|high| *high > known && *high <= clock::millis()) {
+        if let Some(high) = kind.parse_units(mark).filter(|high| *high > stored_high && *high <= clock::millis()) {
             self.cursor = Cursor::After(mark.clone(), key.clone());
             (self.high, self.floor) = (Some(high), Some(next_watermark(kind, high)));
         }
@@ -267,8 +269,8 @@ impl PollState {
         if kind.is_counter() || from >= now - overlap - MAX_CLOCK_LAG_MS {
             self.unseen.add_range(wanted..from, now);
         }
-        let looked_back = if from <= high { kind.format_units(from, mark) } else { None };
-        self.cursor = match looked_back {
+        let start = if from <= high { kind.format_units(from, mark) } else { None };
+        self.cursor = match start {
             Some(text) => Cursor::From(text),
             None => Cursor::After(mark.clone(), key.clone()),
         };
@@ -311,9 +313,9 @@ fn to_source_format(kind: WatermarkFormat, since: &str, like: &str) -> Option<St
 }
 
 /// Overwrites a watermark and key in place, to avoid allocating for each row.
-fn overwrite(known: &mut String, known_key: &mut Vec<String>, mark: &str, key: &[String]) {
-    mark.clone_into(known);
-    key.clone_into(known_key);
+fn overwrite(target_mark: &mut String, target_key: &mut Vec<String>, mark: &str, key: &[String]) {
+    mark.clone_into(target_mark);
+    key.clone_into(target_key);
 }
 
 #[cfg(test)]
@@ -321,11 +323,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_written_as_the_source_writes_it() {
-        let known = |mark: &str| {
-            let mut place = PollState::default();
-            place.advance(WatermarkFormat::Text, mark, &["1".to_owned()], 1);
-            place.position()
+    fn since_is_converted_to_the_source_format() {
+        let position_at = |mark: &str| {
+            let mut state = PollState::default();
+            state.advance(WatermarkFormat::Text, mark, &["1".to_owned()], 1);
+            state.position()
         };
         for (kind, since, like, expected) in [
             (WatermarkFormat::Digits, "2017-07-03", "20170701090000", "20170703000000"),
@@ -337,7 +339,7 @@ mod tests {
             (WatermarkFormat::Integer, "0000000000000100", "00000000000007d1", "0000000000000100"),
             (WatermarkFormat::RowVersion, "0x7d1", "0x0000000000000001", "0x00000000000007D1"),
         ] {
-            let Cursor::From(mark) = PollState::from_position(&PollState::since(kind, since, &known(like)).unwrap()).cursor
+            let Cursor::From(mark) = PollState::from_position(&PollState::since(kind, since, &position_at(like)).unwrap()).cursor
             else {
                 panic!("{since}")
             };
@@ -348,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_position_is_written_as_it_was_read() {
+    fn stored_position_round_trips() {
         let plain = serde_json::json!({"watermark": "7", "key": ["1"], "last": ["7", ["1"]], "high": 7, "floor": null,
             "checked": "2017-07-03", "window": {"7": "0123456789abcdef"}});
         let mut full = plain.clone();
@@ -359,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_only_written_otherwise_keeps_its_place() {
+    fn position_survives_a_change_of_case_or_schema_prefix() {
         for (was, is, keeps) in [
             ("pay", "PAY", true),
             ("pay", "dbo.pay", true),
@@ -368,19 +370,19 @@ mod tests {
             ("pay", "repay", false),
         ] {
             let stored = PollState::starting_at(Some("7".to_owned())).for_column(was, "T").position();
-            let place = PollState::from_position(&stored).for_column(is, "t");
-            assert_eq!((place.cursor != Cursor::Start, place.is_sought), (keeps, !keeps), "{was} {is}");
+            let state = PollState::from_position(&stored).for_column(is, "t");
+            assert_eq!((state.cursor != Cursor::Start, state.is_sought), (keeps, !keeps), "{was} {is}");
         }
     }
 
     #[test]
-    fn a_mass_update_is_read_again_unless_it_is_long_past() {
+    fn mass_update_is_reread_unless_it_is_old() {
         let after = |rows: usize, seconds: i64| {
-            let mut place = PollState::default();
+            let mut state = PollState::default();
             (0..rows as u64)
-                .for_each(|row| _ = place.advance(WatermarkFormat::Unix, &seconds.to_string(), &[row.to_string()], row));
-            place.rewind(WatermarkFormat::Unix, 0);
-            PollState::from_position(&place.position())
+                .for_each(|row| _ = state.advance(WatermarkFormat::Unix, &seconds.to_string(), &[row.to_string()], row));
+            state.rewind(WatermarkFormat::Unix, 0);
+            PollState::from_position(&state.position())
                 .due_reread(WatermarkFormat::Unix, 0)
                 .and_then(|since| to_source_format(WatermarkFormat::Unix, &since, ""))
         };
@@ -389,52 +391,52 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_is_known_by_the_position_until_it_is_passed() {
+    fn tie_count_is_stored_in_the_position_until_passed() {
         for kind in [WatermarkFormat::Integer, WatermarkFormat::Text] {
-            let mut place = PollState::default();
+            let mut state = PollState::default();
             let mut read = |mark: &str, rows: std::ops::Range<u64>| {
-                rows.for_each(|row| _ = place.advance(kind, mark, &[row.to_string()], row));
-                place.trim(kind, 1000);
-                place = PollState::from_position(&std::mem::take(&mut place).position());
-                place.has_many_ties()
+                rows.for_each(|row| _ = state.advance(kind, mark, &[row.to_string()], row));
+                state.trim(kind, 1000);
+                state = PollState::from_position(&std::mem::take(&mut state).position());
+                state.has_many_ties()
             };
             let many = CAPACITY as u64 + 1;
-            let known = [read("7", 0..2), read("7", 2..many), read("7", many..many + 2), read("8", 0..2)];
-            assert_eq!(known, [false, true, true, false], "{kind:?}");
+            let results = [read("7", 0..2), read("7", 2..many), read("7", many..many + 2), read("8", 0..2)];
+            assert_eq!(results, [false, true, true, false], "{kind:?}");
         }
     }
 
-    /// Each parent that `touch` had brought stayed in the position, which every batch writes.
+    /// Otherwise every parent found through `touch` would stay in the position, which every batch writes.
     #[test]
-    fn the_window_has_its_limit_under_a_text_too() {
-        let mut place = PollState::default();
-        (0..=CAPACITY as u64).for_each(|row| _ = place.insert_if_new(WatermarkFormat::Text, "a", row));
-        place.rewind(WatermarkFormat::Text, 0);
-        assert_eq!(place.window.oldest(), None);
+    fn window_capacity_applies_to_text_watermarks() {
+        let mut state = PollState::default();
+        (0..=CAPACITY as u64).for_each(|row| _ = state.insert_if_new(WatermarkFormat::Text, "a", row));
+        state.rewind(WatermarkFormat::Text, 0);
+        assert_eq!(state.window.oldest(), None);
     }
 
-    /// An audit beside a run of pages told of rows that the next poll would find.
+    /// An audit during a run of pages must not report rows that the next poll will find.
     #[test]
-    fn a_run_of_pages_has_not_passed_its_overlap() {
-        let mut place = PollState::default();
-        place.advance(WatermarkFormat::Integer, "5000", &["1".to_owned()], 1);
-        assert_eq!(place.reached(WatermarkFormat::Integer, 1000), Some(4000));
-        place.rewind(WatermarkFormat::Integer, 1000);
-        assert_eq!(place.reached(WatermarkFormat::Integer, 1000), Some(4000));
+    fn reached_allows_for_the_overlap_during_a_run() {
+        let mut state = PollState::default();
+        state.advance(WatermarkFormat::Integer, "5000", &["1".to_owned()], 1);
+        assert_eq!(state.reached(WatermarkFormat::Integer, 1000), Some(4000));
+        state.rewind(WatermarkFormat::Integer, 1000);
+        assert_eq!(state.reached(WatermarkFormat::Integer, 1000), Some(4000));
     }
 
     #[test]
-    fn a_wider_overlap_gives_no_forgotten_row_again_unless_it_was_asked_for() {
+    fn wider_overlap_re_emits_forgotten_rows_only_if_configured() {
         let (kind, key, minutes, days) = (WatermarkFormat::Timestamp, ["1".to_owned()], 300_000, 2 * clock::DAY_MS);
-        let from = |before: i64, asked: i64, newest: &str| {
-            let mut place = PollState::default();
-            place.advance(kind, "2017-07-03 09:00:00", &key, 1);
-            place.rewind(kind, before);
-            place.migrate_overlap(kind, asked, days);
-            let mut place = PollState::from_position(&place.position());
-            place.advance(kind, newest, &key, 1);
-            place.rewind(kind, days);
-            let Cursor::From(mark) = place.cursor else { panic!("it does not look back") };
+        let from = |old_overlap: i64, configured: i64, newest: &str| {
+            let mut state = PollState::default();
+            state.advance(kind, "2017-07-03 09:00:00", &key, 1);
+            state.rewind(kind, old_overlap);
+            state.migrate_overlap(kind, configured, days);
+            let mut state = PollState::from_position(&state.position());
+            state.advance(kind, newest, &key, 1);
+            state.rewind(kind, days);
+            let Cursor::From(mark) = state.cursor else { panic!("the cursor did not rewind") };
             mark
         };
         assert_eq!(from(minutes, minutes, "2017-07-03 09:00:00"), "2017-07-03 08:55:00");
@@ -443,67 +445,67 @@ mod tests {
         assert_eq!(from(days, minutes, "2017-07-03 09:00:00"), "2017-07-01 09:00:00");
     }
 
-    /// The released version was stopped between two pages, and the end of the run gave two days of rows again.
+    /// If the released version stopped between two pages, ending that run must not emit two days of rows again.
     #[test]
-    fn a_run_of_the_released_version_ends_within_what_it_remembered() {
+    fn run_from_the_previous_release_rewinds_only_within_its_window() {
         for (checked, expected) in [("2017-07-03", "2017-07-03 08:55:00"), ("2017-07-03/0", "2017-07-01 09:00:00")] {
-            let mut place = PollState { checked: checked.to_owned(), ..PollState::default() };
-            place.advance(WatermarkFormat::Timestamp, "2017-07-03 09:00:00", &["1".to_owned()], 1);
-            place.migrate_overlap(WatermarkFormat::Timestamp, 300_000, 2 * clock::DAY_MS);
-            place.rewind(WatermarkFormat::Timestamp, 2 * clock::DAY_MS);
-            assert_eq!(place.cursor, Cursor::From(expected.to_owned()));
+            let mut state = PollState { checked: checked.to_owned(), ..PollState::default() };
+            state.advance(WatermarkFormat::Timestamp, "2017-07-03 09:00:00", &["1".to_owned()], 1);
+            state.migrate_overlap(WatermarkFormat::Timestamp, 300_000, 2 * clock::DAY_MS);
+            state.rewind(WatermarkFormat::Timestamp, 2 * clock::DAY_MS);
+            assert_eq!(state.cursor, Cursor::From(expected.to_owned()));
         }
     }
 
     #[test]
-    fn a_row_of_tomorrow_does_not_hide_those_of_today() {
-        let (now, mut place) = (clock::now().unix_timestamp(), PollState::default());
+    fn future_dated_row_does_not_hide_todays_rows() {
+        let (now, mut state) = (clock::now().unix_timestamp(), PollState::default());
         let (ahead, key) = ((now + 50_000).to_string(), ["1".to_owned()]);
-        assert!(place.advance(WatermarkFormat::Unix, &ahead, &key, 1));
-        place.rewind(WatermarkFormat::Unix, 300_000);
-        let Cursor::From(mark) = &place.cursor else { panic!("it does not look back") };
+        assert!(state.advance(WatermarkFormat::Unix, &ahead, &key, 1));
+        state.rewind(WatermarkFormat::Unix, 300_000);
+        let Cursor::From(mark) = &state.cursor else { panic!("the cursor did not rewind") };
         assert!((now - 300..now - 200).contains(&mark.parse::<i64>().unwrap()), "{mark}");
-        assert!(!place.advance(WatermarkFormat::Unix, &ahead, &key, 1), "it is still known");
+        assert!(!state.advance(WatermarkFormat::Unix, &ahead, &key, 1), "it is still in the window");
     }
 
     #[test]
-    fn only_past_times_with_decimals_go_on_behind_the_last_row() {
+    fn only_past_fractional_times_resume_after_the_last_row() {
         let ahead = format!("{}.5", clock::now().unix_timestamp() + 50_000);
-        for (kind, mark, high, goes_on) in [
+        for (kind, mark, high, resumes) in [
             (WatermarkFormat::Unix, "1499043660.5", 0_i64, true),
             (WatermarkFormat::Unix, "1499043660.5", 1_499_000_000_000, true),
             (WatermarkFormat::Unix, "1499043660.5", 1_499_043_660_000, false),
             (WatermarkFormat::Unix, ahead.as_str(), 0, false),
             (WatermarkFormat::RowVersion, "00000000000007d1", 0, false),
         ] {
-            let mut place = PollState::from_json(&serde_json::json!({"watermark": "0", "last": [mark, ["2"]], "high": high}));
-            place.migrate_fractional_times(kind);
-            assert_eq!(matches!(place.cursor, Cursor::After(..)), goes_on, "{mark} {high}");
+            let mut state = PollState::from_json(&serde_json::json!({"watermark": "0", "last": [mark, ["2"]], "high": high}));
+            state.migrate_fractional_times(kind);
+            assert_eq!(matches!(state.cursor, Cursor::After(..)), resumes, "{mark} {high}");
         }
     }
 
-    /// Rows that were committed late were passed over for good. What was read meanwhile would be counted twice from the start.
+    /// Without a rewind, late commits would be missed forever. Restarting from the beginning would count rows twice.
     #[test]
-    fn a_table_that_was_an_interface_looks_back() {
+    fn position_left_by_an_http_source_still_rewinds() {
         let former = serde_json::json!({"newest": "2017-07-03 09:00:00", "high": 1_499_043_600_000_i64});
         let polled = serde_json::json!({"watermark": "4999", "key": ["1"], "last": null, "high": 1_499_043_600_000_i64});
         for (stored, cursor) in [(former, Cursor::Start), (polled, Cursor::After("4999".to_owned(), vec!["1".to_owned()]))] {
-            let mut place = PollState::from_json(&stored);
-            assert_eq!(place.cursor, cursor);
-            place.advance(WatermarkFormat::Integer, "5000", &["1".to_owned()], 1);
-            place.rewind(WatermarkFormat::Integer, 1000);
-            assert_eq!(place.cursor, Cursor::From("4000".to_owned()));
+            let mut state = PollState::from_json(&stored);
+            assert_eq!(state.cursor, cursor);
+            state.advance(WatermarkFormat::Integer, "5000", &["1".to_owned()], 1);
+            state.rewind(WatermarkFormat::Integer, 1000);
+            assert_eq!(state.cursor, Cursor::From("4000".to_owned()));
         }
     }
 
-    /// With the next change, the poll went back to the second of a mass update and gave all that it had forgotten again.
+    /// Going back to the second of a mass update would emit all its forgotten rows again.
     #[test]
-    fn no_poll_goes_back_into_a_forgotten_second() {
-        let mut place = PollState::default();
-        (0..=CAPACITY as u64).for_each(|row| _ = place.advance(WatermarkFormat::Unix, "1499043600", &[row.to_string()], row));
-        place.rewind(WatermarkFormat::Unix, 300_000);
-        place.advance(WatermarkFormat::Unix, "1499043605", &["1".to_owned()], 1);
-        place.rewind(WatermarkFormat::Unix, 300_000);
-        assert_eq!(place.cursor, Cursor::From("1499043601".to_owned()));
+    fn poll_never_rewinds_into_a_second_dropped_from_the_window() {
+        let mut state = PollState::default();
+        (0..=CAPACITY as u64).for_each(|row| _ = state.advance(WatermarkFormat::Unix, "1499043600", &[row.to_string()], row));
+        state.rewind(WatermarkFormat::Unix, 300_000);
+        state.advance(WatermarkFormat::Unix, "1499043605", &["1".to_owned()], 1);
+        state.rewind(WatermarkFormat::Unix, 300_000);
+        assert_eq!(state.cursor, Cursor::From("1499043601".to_owned()));
     }
 }

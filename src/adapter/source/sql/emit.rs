@@ -27,8 +27,8 @@ const QUICK: std::time::Duration = std::time::Duration::from_millis(50);
 const UNKNOWN: &str = "?";
 
 impl SqlSource {
-    pub(super) fn emit(&self, batch: &mut Batch, mark: &str, key: &[String], print: u64, data: RowData) {
-        let origin = format!("{mark}/{}/{:08x}", masked_key(&key.join(",")), print >> 32);
+    pub(super) fn emit(&self, batch: &mut Batch, mark: &str, key: &[String], fingerprint: u64, data: RowData) {
+        let origin = format!("{mark}/{}/{:08x}", masked_key(&key.join(",")), fingerprint >> 32);
         let (object, file) = (self.object.clone(), self.name.clone());
         match row_fault(&data) {
             None => batch.rows.push(Row { object, origin, file, number: 0, data, meta: empty_metadata() }),
@@ -40,63 +40,68 @@ impl SqlSource {
     ///
     /// It runs once a day. For text timestamps it also runs when a poll `begins`, as often as its cost allows. It never fails
     /// a read: if the day's first count fails, that is reported and not retried.
-    pub(super) async fn report_unreadable(&mut self, table: &Table, begins: bool, place: &mut PollState, batch: &mut Batch) {
+    pub(super) async fn report_unreadable(&mut self, table: &Table, begins: bool, state: &mut PollState, batch: &mut Batch) {
         let (today, texts) = (clock::iso_date(clock::today()), self.has_text_times(table));
-        let is_due = !place.checked.ends_with(UNKNOWN) && self.check_at.is_none_or(|at| at <= Instant::now());
-        let again = texts && begins && is_due;
-        if place.checked.starts_with(&today) && !again {
+        let is_due = !state.checked.ends_with(UNKNOWN) && self.check_at.is_none_or(|at| at <= Instant::now());
+        let should_recheck = texts && begins && is_due;
+        if state.checked.starts_with(&today) && !should_recheck {
             return;
         }
         let started = Instant::now();
         let query = query::count_unreadable(table, &self.watermark, self.tomorrow().as_deref(), texts);
-        let answer = self.connection.fetch(query, 1).await;
+        let result = self.connection.fetch(query, 1).await;
         self.check_at = Some(started.elapsed()).filter(|took| *took > QUICK).map(|took| Instant::now() + took * CHECK_SHARE);
-        let count = answer.as_ref().map_or(UNKNOWN, |answer| answer.value().unwrap_or_default());
-        if let Err(error) = &answer {
-            tracing::warn!(system = %self.system, object = %self.object, %error, "rows without a usable watermark are not counted");
-            if place.checked.starts_with(&format!("{today}/")) {
+        let count = result.as_ref().map_or(UNKNOWN, |result| result.value().unwrap_or_default());
+        if let Err(error) = &result {
+            tracing::warn!(system = %self.system, object = %self.object, %error, "cannot count the rows without a usable watermark");
+            if state.checked.starts_with(&format!("{today}/")) {
                 return;
             }
         }
-        let told = format!("{today}/{count}");
-        if std::mem::replace(&mut place.checked, told.clone()) == told || count == "0" {
+        let report = format!("{today}/{count}");
+        if std::mem::replace(&mut state.checked, report.clone()) == report || count == "0" {
             return;
         }
-        let fault = match &answer {
+        let fault = match &result {
             Ok(_) => {
-                tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark");
+                tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark are skipped");
                 unusable_watermark_error(count, texts)
             }
-            Err(Error::Unreachable(why) | Error::Refused(why) | Error::AwaitsTurn(why)) => count_failed_error(why),
+            Err(Error::Unreachable(cause) | Error::Refused(cause) | Error::AwaitsTurn(cause)) => count_failed_error(cause),
         };
         let faults = vec![fault.in_file(self.name.clone()).at_column(self.watermark.clone())];
-        batch.bad.push(BadRow { object: self.object.clone(), origin: format!("unreadable/{told}"), faults, raw: String::new() });
+        batch.bad.push(BadRow {
+            object: self.object.clone(),
+            origin: format!("unreadable/{report}"),
+            faults,
+            raw: String::new(),
+        });
     }
 }
 
 fn unusable_watermark_error(count: &str, texts: bool) -> Fault {
-    let why = if texts { ", or a time in a column of text that is written otherwise and cannot be ordered" } else { "" };
+    let text_case = if texts { ", or a text timestamp in a format that cannot be ordered" } else { "" };
     let expected =
         if texts { "a time such as 2017-07-03 09:00:00, not later than tomorrow" } else { "a watermark not later than tomorrow" };
-    let message = format!("{count} rows have no watermark or one in the future{why}; they are not read");
-    let hint = "correct the rows in the source system, or `watermark_format` if the column is written otherwise";
+    let message = format!("{count} rows are skipped because they have no watermark or one in the future{text_case}");
+    let hint = "correct the rows in the source system, or `watermark_format` if the column uses another format";
     Fault::new(UNREADABLE_WATERMARK, message).expected(expected).hint(hint)
 }
 
-fn count_failed_error(why: &Fault) -> Fault {
-    let message = format!("rows without a usable watermark, which are not read, could not be counted today: {}", why.message);
+fn count_failed_error(cause: &Fault) -> Fault {
+    let message = format!("cannot count today's rows that are skipped for lack of a usable watermark: {}", cause.message);
     Fault::new(UNREADABLE_WATERMARK, message).hint("put an index on the watermark, or look for such rows in the source system")
 }
 
 fn row_fault(data: &RowData) -> Option<Fault> {
     if data.weight() > ROW_BYTES {
-        return Some(Fault::new(ROW_TOO_LONG, "the row is larger than 1 MiB").hint("leave large columns out by `columns`"));
+        return Some(Fault::new(ROW_TOO_LONG, "the row is larger than 1 MiB").hint("use `columns` to exclude large columns"));
     }
     let clean = |text: &str| !text.contains('\0') && !text.contains(NOT_UTF8);
     if data.cells().is_some_and(|cells| clean(cells.texts().all())) {
         return None;
     }
-    let nul = find(data, '\0').map(|column| Fault::new(NUL, "a value holds the character U+0000").at_column(column));
+    let nul = find(data, '\0').map(|column| Fault::new(NUL, "a value contains the character U+0000").at_column(column));
     nul.or_else(|| {
         let fault = Fault::new(ENCODING, "a value is not in the charset of its column").at_column(find(data, NOT_UTF8)?);
         Some(fault.hint("correct the row in the source system, or set the charset of its connection"))

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_taken_back_through_both_latin_ones() {
+    fn gbk_is_recovered_from_iso_8859_1_and_windows_1252() {
         for text in ["张三", "王€1", "冎", "a", ""] {
             let (bytes, ..) = GB18030.encode(text);
             let iso: String = bytes.iter().map(|byte| char::from(*byte)).collect();
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_latin_one_is_not_guessed() {
+    fn text_that_is_not_gbk_in_latin_1_is_marked_invalid() {
         for text in ["张三", "ÿ", "Õ"] {
             assert_eq!(read(Dialect::MySql, text), NOT_UTF8.to_string(), "{text}");
         }

@@ -19,22 +19,23 @@ impl SqlSource {
     pub(super) async fn list_page(
         &mut self,
         table: &Table,
-        place: &mut PollState,
+        state: &mut PollState,
         batch: &mut Batch,
         max: usize,
     ) -> Result<bool, Error> {
-        if place.rest.is_none() && self.set_upper_bound(table, place).await? && self.read_page(table, place, batch, max).await? {
+        if state.rest.is_none() && self.set_upper_bound(table, state).await? && self.read_page(table, state, batch, max).await? {
             return Ok(true);
         }
-        let why = match self.list_remaining_keys(table, place, batch, max).await {
+        let cause = match self.list_remaining_keys(table, state, batch, max).await {
             Ok(more) => return Ok(more),
             Err(error) => error.fault(),
         };
         // Retry if the database is unavailable. If it responds, each retry would scan the table and fail again, blocking all
         // later reads of the system. So end the list, and add a bad row that holds back its deletions.
         self.connection.table(&self.name).await?;
-        let message = format!("rows without a usable watermark could not be listed, and count as gone: {}", why.message);
-        let hint = "put an index on the watermark; release no held load before the source system is known to have no such rows";
+        let message = format!("cannot list the rows without a usable watermark, so they count as vanished: {}", cause.message);
+        let hint =
+            "put an index on the watermark. Do not release a held load until you know that the source system has no such rows";
         let fault = Fault::new(UNREADABLE_WATERMARK, message).in_file(self.name.clone()).hint(hint);
         let origin = format!("unlisted/{}", clock::iso_date(clock::today()));
         batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
@@ -47,16 +48,16 @@ impl SqlSource {
     async fn list_remaining_keys(
         &self,
         table: &Table,
-        place: &mut PollState,
+        state: &mut PollState,
         batch: &mut Batch,
         max: usize,
     ) -> Result<bool, Error> {
         let keys = table.clone().retain_columns(&self.key, std::slice::from_ref(&self.watermark))?;
-        let (watermark, after) = ((self.watermark.as_str(), self.has_text_times(table)), place.rest.take().unwrap_or_default());
-        let query = query::remaining_rows(&keys, watermark, &self.key, &place.cursor, &after, max);
-        let answer = self.connection.fetch(query, keys.columns.len()).await?;
-        let full = answer.rows.len() >= max || !answer.complete;
-        let mut rows = keys.rows(answer.rows);
+        let (watermark, after) = ((self.watermark.as_str(), self.has_text_times(table)), state.rest.take().unwrap_or_default());
+        let query = query::remaining_rows(&keys, watermark, &self.key, &state.cursor, &after, max);
+        let result = self.connection.fetch(query, keys.columns.len()).await?;
+        let full = result.rows.len() >= max || !result.complete;
+        let mut rows = keys.rows(result.rows);
         if full {
             keys.end_page(&self.connection, &self.key, &mut rows, None).await?;
         }
@@ -65,7 +66,7 @@ impl SqlSource {
         if full && last == after {
             return Err(stuck_page_error(&self.name));
         }
-        place.rest = Some(last);
+        state.rest = Some(last);
         Ok(full)
     }
 }
@@ -77,9 +78,9 @@ mod tests {
     use super::super::{UNREADABLE_WATERMARK, UpperBound, tests::source_on, text};
     use crate::source::{Position, Source};
 
-    /// Such rows were taken for gone: a release deleted their records, and those that changed during the list were not even held.
+    /// Rows without a usable watermark, and rows that change during the scan, must not count as vanished.
     #[tokio::test]
-    async fn a_list_has_every_row_that_is_there() {
+    async fn deletion_scan_reports_every_existing_row() {
         let make = "CREATE TABLE t (ID INTEGER, T TEXT); \
                     WITH n(v) AS (VALUES (1), (2), (3), (4), (5), (6)) INSERT INTO t SELECT v, '2017-07-0' || v || ' 09:00:00' FROM n; \
                     INSERT INTO t VALUES (7, NULL), (8, '2999-01-01 09:00:00'), (9, '07/03/2017'), (NULL, NULL), (NULL, NULL)";
@@ -98,7 +99,7 @@ mod tests {
             let (mut rows, mut keys) = (BTreeSet::new(), BTreeSet::new());
             while more {
                 let batch = source.read(&position, 2).await.unwrap();
-                assert!(batch.bad.is_empty(), "they are not counted");
+                assert!(batch.bad.is_empty(), "a deletion scan does not report unreadable watermarks");
                 rows.extend(batch.rows.iter().map(|row| text(&row.data, "ID")));
                 keys.extend(batch.present.iter().map(|row| text(row, "ID")));
                 (position, more) = (batch.next, batch.more);
@@ -108,10 +109,10 @@ mod tests {
         }
     }
 
-    /// The list was tried for ever, and every later reading of its system waited behind it.
+    /// Retrying forever would block every later read of the system.
     #[tokio::test]
-    async fn a_list_whose_other_rows_are_not_told_ends_and_is_held() {
-        // The view fails at the row that no page has.
+    async fn deletion_scan_ends_with_a_bad_row_if_the_key_query_fails() {
+        // The view fails on the row that no page returns.
         let make = "CREATE TABLE u (ID INTEGER, T TEXT); CREATE VIEW t AS SELECT abs(ID) AS ID, T FROM u; \
                     INSERT INTO u VALUES (1, '2017-07-03 09:00:00'), (-9223372036854775807 - 1, NULL)";
         let folder = tempfile::tempdir().unwrap();

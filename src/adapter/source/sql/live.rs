@@ -21,15 +21,15 @@ const NAMES: usize = 60;
 pub async fn sample_tables(source: &toml::Table, wanted: &[String]) -> Result<Vec<ObjectSample>, Vec<Fault>> {
     let given: Options = source_options(source)?;
     let connection = Connection::new(&given.url, given.dialect).map_err(|fault| vec![fault])?;
-    let seen = async {
+    let sample_all = async {
         let only = if wanted.is_empty() { vec![only_table(&connection).await?] } else { Vec::new() };
-        let mut shown = Vec::new();
+        let mut samples = Vec::new();
         for name in wanted.iter().chain(&only) {
-            shown.push(sample_table(&connection, name).await?);
+            samples.push(sample_table(&connection, name).await?);
         }
-        Ok(shown)
+        Ok(samples)
     };
-    seen.await.map_err(|error: Error| vec![error.fault()])
+    sample_all.await.map_err(|error: Error| vec![error.fault()])
 }
 
 async fn only_table(connection: &Connection) -> Result<String, Error> {
@@ -37,22 +37,22 @@ async fn only_table(connection: &Connection) -> Result<String, Error> {
     if let [name] = &names[..] {
         return Ok(name.clone());
     }
-    let fault = Fault::new(TABLE, "it is not said which tables are meant").hint("name them with --table");
+    let fault = Fault::new(TABLE, "no tables were selected").hint("name them with --table");
     let more = if names.len() > NAMES { format!(", and {} more", names.len() - NAMES) } else { String::new() };
-    let known = names.iter().take(NAMES).map(String::as_str).collect::<Vec<_>>().join(", ");
-    Err(Error::Refused(if known.is_empty() { fault } else { fault.expected(format!("some of {known}{more}")) }))
+    let listed = names.iter().take(NAMES).map(String::as_str).collect::<Vec<_>>().join(", ");
+    Err(Error::Refused(if listed.is_empty() { fault } else { fault.expected(format!("one or more of {listed}{more}")) }))
 }
 
 async fn sample_table(connection: &Connection, name: &str) -> Result<ObjectSample, Error> {
     if let Some(fault) = check_name("table", name, true) {
-        return Err(Error::Refused(fault.hint("make a view with such a name")));
+        return Err(Error::Refused(fault.hint("create a view with a valid name")));
     }
     let table = connection.table(name).await?;
     let key = connection.key(name).await?;
-    let answer = connection.fetch(query::sample_rows(&table, ROWS), table.columns.len()).await?;
+    let result = connection.fetch(query::sample_rows(&table, ROWS), table.columns.len()).await?;
     let version = table.columns.iter().find(|column| table.has_row_versions(&column.name)).map(|column| column.name.clone());
     let names = table.columns.iter().map(|column| column.name.clone()).collect();
-    let rows = table.rows(answer.rows).into_iter().map(map::data::RowData::into_json).collect();
+    let rows = table.rows(result.rows).into_iter().map(map::data::RowData::into_json).collect();
     let bare = name.rsplit('.').next().unwrap_or(name).to_owned();
     let options = toml::Table::from_iter([("table".to_owned(), name.into())]);
     Ok(ObjectSample { name: bare, options, key, version, rows: SampleRows::Table(names, rows) })

@@ -215,7 +215,7 @@ impl SqlSource {
 
 /// Requires a key, because paging needs it to order rows with equal watermarks.
 fn check_key(key: &[String]) -> Option<Fault> {
-    let message = "names the columns that identify a row; needed to page through equal watermarks";
+    let message = "must list the columns that identify a row, which paging needs for rows with equal watermarks";
     key.is_empty().then(|| options::invalid_option("key", message))
 }
 
@@ -226,15 +226,17 @@ fn check_settled(connection: &Connection, kind: WatermarkFormat) -> Option<Fault
         return Some(settled_unsupported_error());
     }
     (!kind.is_counter()).then(|| {
-        options::invalid_option("upper", "`settled` needs a watermark that counts changes")
+        options::invalid_option("upper", "`settled` requires a watermark that is a change counter")
             .expected("`integer` or `rowversion` as `watermark_format`")
-            .hint("with any other watermark leave `upper` out, and let `overlap` find what is committed late")
+            .hint("with any other watermark, omit `upper` and use `overlap` to catch late commits")
     })
 }
 
 fn settled_unsupported_error() -> Fault {
-    let fault = options::invalid_option("upper", "this database does not say which changes are not committed yet");
-    fault.expected("`max`, or none and an `overlap`").hint("PostgreSQL and its kin do; behind ODBC name them by `dialect`")
+    let fault = options::invalid_option("upper", "this database does not report which changes are still uncommitted");
+    fault
+        .expected("`max`, or no `upper` and an `overlap`")
+        .hint("PostgreSQL and compatible databases do. When using ODBC, set `dialect` for them")
 }
 
 /// Returns whether an object's watermark is a change counter instead of a time.
@@ -247,27 +249,27 @@ pub(crate) fn has_counter(options: &toml::Table) -> bool {
 
 /// Parses the `overlap` option into watermark units: milliseconds or counts.
 fn overlap(kind: WatermarkFormat, given: Option<&toml::Value>) -> Result<i64, Fault> {
-    let wrong = || {
-        options::invalid_option("overlap", "is no length for this watermark")
+    let invalid = || {
+        options::invalid_option("overlap", "is not a valid length for this watermark")
             .expected("for example `\"5m\"`, or a number of units")
     };
     match (kind, given) {
         (WatermarkFormat::Text, None) => Ok(0),
         (WatermarkFormat::Text, Some(_)) => {
-            Err(options::invalid_option("overlap", "a watermark of format `text` has no measure; leave it out"))
+            Err(options::invalid_option("overlap", "does not apply to a watermark of format `text`, so omit it"))
         }
         (_, None) if kind.is_counter() => Ok(1000),
         (_, Some(toml::Value::Integer(count))) if kind.is_counter() && *count >= 0 => Ok(*count),
-        (_, Some(_)) if kind.is_counter() => Err(wrong()),
+        (_, Some(_)) if kind.is_counter() => Err(invalid()),
         (_, None) => Ok(300_000),
         (_, Some(toml::Value::Integer(seconds))) if (0..=86_400 * 31).contains(seconds) => Ok(seconds * 1000),
-        (_, Some(toml::Value::String(text))) => options::parse_duration_millis(text).ok_or_else(wrong),
-        (_, Some(_)) => Err(wrong()),
+        (_, Some(toml::Value::String(text))) => options::parse_duration_millis(text).ok_or_else(invalid),
+        (_, Some(_)) => Err(invalid()),
     }
 }
 
-fn check_name(what: &str, name: &str, schema: bool) -> Option<Fault> {
-    let fault = || Fault::new(IDENTIFIER, format!("`{}` is no {what} name", name.escape_debug()));
+fn check_name(kind: &str, name: &str, schema: bool) -> Option<Fault> {
+    let fault = || Fault::new(IDENTIFIER, format!("`{}` is not a valid {kind} name", name.escape_debug()));
     (!dialect::valid_identifier(name, schema)).then(|| fault().expected("letters, digits, `_`, `$` and `#`"))
 }
 

@@ -57,7 +57,7 @@ const CANCEL_CHECK_STEPS: i32 = 50_000;
 /// PostgreSQL's SQLSTATE for a missing comparison operator. [`INCOMPARABLE`] is the hint for it.
 const NO_OPERATOR: &str = "42883";
 const INCOMPARABLE: &str =
-    "the type of a column of `key`, `watermark` or `on` cannot be compared: read a view that casts it to text";
+    "a column in `key`, `watermark` or `on` has a type that cannot be compared: read a view that casts it to text";
 
 /// A connection pool shared by its clones. It is created at the first query, so that options can be validated without an
 /// async runtime.
@@ -89,8 +89,8 @@ struct ConnectionGuard<DB: Database>(PoolConnection<DB>, Duration);
 
 impl<DB: Database> Drop for ConnectionGuard<DB> {
     fn drop(&mut self) {
-        let (back, limit) = (Box::pin(self.0.return_to_pool()), self.1);
-        tokio::spawn(async move { tokio::time::timeout(limit, back).await });
+        let (release, limit) = (Box::pin(self.0.return_to_pool()), self.1);
+        tokio::spawn(async move { tokio::time::timeout(limit, release).await });
     }
 }
 
@@ -148,33 +148,33 @@ impl NativeDriver {
 
     /// Runs a query whose columns are all strings. Stops early with `complete` set to false if the result exceeds 16 MiB.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
-        let (sql, is_kept) = (AssertSqlSafe(query.sql), query.args.len() <= MAX_CACHED_PARAMS);
+        let (sql, is_cached) = (AssertSqlSafe(query.sql), query.args.len() <= MAX_CACHED_PARAMS);
         let work = async {
             match self.pool() {
                 Pool::Sqlite(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<Sqlite>(sql), |statement, arg| statement.bind(arg));
-                    let given_up = CancellationToken::new();
-                    let _waiting = given_up.clone().drop_guard();
-                    let mut connection = acquire_cancellable(pool, given_up).await.map_err(|error| classify(&error))?;
-                    collect(statement.persistent(is_kept).fetch(&mut *connection), |row| sqlite::texts(row, columns)).await
+                    let cancel = CancellationToken::new();
+                    let _waiting = cancel.clone().drop_guard();
+                    let mut connection = acquire_cancellable(pool, cancel).await.map_err(|error| classify(&error))?;
+                    collect(statement.persistent(is_cached).fetch(&mut *connection), |row| sqlite::texts(row, columns)).await
                 }
                 Pool::MySql(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<MySql>(sql), |statement, arg| statement.bind(arg));
                     let connection = self.account.log_in(acquire(pool)).await?;
-                    let mut lent = ConnectionGuard(connection, RELEASE_TIMEOUT);
-                    collect(statement.persistent(is_kept).fetch(&mut *lent.0), |row| mysql::texts(row, columns)).await
+                    let mut guard = ConnectionGuard(connection, RELEASE_TIMEOUT);
+                    collect(statement.persistent(is_cached).fetch(&mut *guard.0), |row| mysql::texts(row, columns)).await
                 }
                 Pool::Any(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<Any>(sql), |statement, arg| statement.bind(arg));
                     let connection = self.account.log_in(acquire(pool)).await?;
-                    let mut lent = ConnectionGuard(connection, STATEMENT_TIMEOUT);
-                    collect(statement.persistent(is_kept).fetch(&mut *lent.0), |row| row_to_strings(row, columns)).await
+                    let mut guard = ConnectionGuard(connection, STATEMENT_TIMEOUT);
+                    collect(statement.persistent(is_cached).fetch(&mut *guard.0), |row| row_to_strings(row, columns)).await
                 }
             }
         };
         match tokio::time::timeout(STATEMENT_TIMEOUT, work).await {
             Ok(done) => done,
-            Err(_) => Err(unreachable(format!("the database did not answer within {} s", STATEMENT_TIMEOUT.as_secs()))),
+            Err(_) => Err(unreachable(format!("the database did not respond within {} s", STATEMENT_TIMEOUT.as_secs()))),
         }
     }
 }
@@ -203,17 +203,17 @@ fn acquire<DB: Database>(pool: &sqlx::Pool<DB>) -> BoxFuture<'_, Result<PoolConn
     })
 }
 
-/// Acquires an SQLite connection whose queries are interrupted when `given_up` is cancelled.
+/// Acquires an SQLite connection whose queries are interrupted when `cancel` is cancelled.
 ///
-/// SQLite runs on its own thread and would otherwise continue. While it reads, the legacy system cannot write to a file that
-/// is not in WAL mode.
+/// SQLite runs on its own thread and would otherwise continue. While it reads, the legacy system cannot write to a file that is
+/// not in WAL mode.
 fn acquire_cancellable(
     pool: &SqlitePool,
-    given_up: CancellationToken,
+    cancel: CancellationToken,
 ) -> BoxFuture<'_, Result<PoolConnection<Sqlite>, sqlx::Error>> {
     Box::pin(async move {
         let mut connection = pool.acquire().await?;
-        connection.lock_handle().await?.set_progress_handler(CANCEL_CHECK_STEPS, move || !given_up.is_cancelled());
+        connection.lock_handle().await?.set_progress_handler(CANCEL_CHECK_STEPS, move || !cancel.is_cancelled());
         Ok(connection)
     })
 }
@@ -222,17 +222,17 @@ async fn collect<R>(
     mut rows: impl Stream<Item = Result<R, sqlx::Error>> + Unpin,
     texts: impl Fn(&R) -> Result<PackedStrings, sqlx::Error>,
 ) -> Result<QueryResult, Error> {
-    let (mut answer, mut bytes) = (QueryResult::empty(), 0);
+    let (mut result, mut bytes) = (QueryResult::empty(), 0);
     while let Some(row) = rows.try_next().await.map_err(|error| classify(&error))? {
         let row = texts(&row).map_err(|error| classify(&error))?;
         bytes += row.all().len();
-        answer.rows.push(row);
+        result.rows.push(row);
         if bytes > BATCH_BYTES {
-            answer.complete = false;
+            result.complete = false;
             break;
         }
     }
-    Ok(answer)
+    Ok(result)
 }
 
 /// Reads a row whose values the database has cast to strings. MariaDB gives some of them a binary type.
@@ -264,28 +264,29 @@ fn classify(error: &sqlx::Error) -> Error {
         return Error::Refused(Fault::new(code, cause.to_string()).hint(cause.cure()));
     }
     if matches!(error, sqlx::Error::Configuration(_) | sqlx::Error::Io(_) | sqlx::Error::Tls(_))
-        && let Some(why) = multi_host_url::explain_tls_error(&error.to_string())
+        && let Some(reason) = multi_host_url::explain_tls_error(&error.to_string())
     {
         return Error::Unreachable(
-            Fault::new(UNREACHABLE, format!("`url` cannot be used: {why}")).hint(multi_host_url::CORRECT_ADDRESS),
+            Fault::new(UNREACHABLE, format!("`url` cannot be used: {reason}")).hint(multi_host_url::CORRECT_ADDRESS),
         );
     }
     match error {
         sqlx::Error::Database(database) => {
             let code = database.code().unwrap_or_default().into_owned();
-            let lasting = ["28", "42", "3D", "3F"].iter().any(|class| code.len() == 5 && code.starts_with(class))
+            let is_permanent = ["28", "42", "3D", "3F"].iter().any(|class| code.len() == 5 && code.starts_with(class))
                 || code == "1"
                 || code == "26";
-            if lasting {
-                let fault = Fault::new(REFUSED, format!("the database refused the statement, code {code}"));
-                let hint = if code == NO_OPERATOR { INCOMPARABLE } else { "check the account's rights, `table` and `columns`" };
+            if is_permanent {
+                let fault = Fault::new(REFUSED, format!("the database rejected the statement, code {code}"));
+                let hint =
+                    if code == NO_OPERATOR { INCOMPARABLE } else { "check the account's permissions, `table` and `columns`" };
                 return Error::Refused(fault.hint(hint));
             }
             unreachable(format!("the database failed, code {code}"))
         }
         sqlx::Error::PoolTimedOut => unreachable(format!("no connection within {} s", CONNECT_TIMEOUT.as_secs())),
         sqlx::Error::Io(error) => unreachable(match multi_host_url::certificate_rejection(&error.to_string()) {
-            Some(why) => format!("the certificate of the server is not accepted: {why}"),
+            Some(reason) => format!("the server's certificate was rejected: {reason}"),
             None => format!("the connection failed: {}", error.kind()),
         }),
         // The server may be starting, or out of connections.
@@ -293,9 +294,9 @@ fn classify(error: &sqlx::Error) -> Error {
             Error::Unreachable(Fault::new(UNREACHABLE, multi_host_url::UNREADABLE).hint(multi_host_url::READ_THE_LOG))
         }
         sqlx::Error::Tls(_) => unreachable("the TLS connection failed".to_owned()),
-        sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) => {
-            Error::Refused(Fault::new(REFUSED, "a value of the database is not text").hint("leave the column out by `columns`"))
-        }
+        sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) => Error::Refused(
+            Fault::new(REFUSED, "a database value cannot be read as text").hint("use `columns` to exclude the column"),
+        ),
         _ => unreachable("the database client failed".to_owned()),
     }
 }
@@ -306,39 +307,37 @@ mod tests {
 
     use super::*;
 
-    /// The client was said to have failed.
     #[test]
-    fn a_refusal_in_gbk_leads_to_the_log_of_the_server() {
+    fn non_utf_8_server_error_points_to_the_server_log() {
         let error = sqlx::Error::Protocol("Postgres returned a non-UTF-8 string for its error message.".to_owned());
         std::assert_matches!(classify(&error), Error::Unreachable(fault) if fault.message == multi_host_url::UNREADABLE);
     }
 
-    /// The client was said to have failed.
     #[test]
-    fn a_misspelt_mode_is_named_with_those_that_there_are() {
+    fn misspelt_ssl_mode_error_lists_the_valid_modes() {
         let error = "verify_full".parse::<sqlx::postgres::PgSslMode>().unwrap_err();
         std::assert_matches!(classify(&error), Error::Unreachable(fault) if fault.message.contains("`verify-full`"));
     }
 
-    /// A file that another has locked stands for a server that is silent.
+    /// A file locked by another connection simulates an unresponsive server.
     #[tokio::test]
-    async fn a_connection_that_stays_silent_gives_up_its_place() {
+    async fn unresponsive_connection_frees_its_pool_slot() {
         sqlx::any::install_default_drivers();
         let dir = tempfile::tempdir().unwrap();
         let url = format!("sqlite://{}?mode=rwc", dir.path().join("old.db").display());
         let pool = AnyPoolOptions::new().max_connections(2).connect(&url).await.unwrap();
-        let moment = Duration::from_millis(100);
-        let (mut holder, mut lent) = (pool.acquire().await.unwrap(), ConnectionGuard(pool.acquire().await.unwrap(), moment));
-        sqlx::query("PRAGMA busy_timeout = 60000").execute(&mut *lent.0).await.unwrap();
+        let short = Duration::from_millis(100);
+        let (mut holder, mut guard) = (pool.acquire().await.unwrap(), ConnectionGuard(pool.acquire().await.unwrap(), short));
+        sqlx::query("PRAGMA busy_timeout = 60000").execute(&mut *guard.0).await.unwrap();
         sqlx::query("BEGIN IMMEDIATE").execute(&mut *holder).await.unwrap();
-        assert!(tokio::time::timeout(moment, sqlx::query("BEGIN IMMEDIATE").execute(&mut *lent.0)).await.is_err());
-        drop(lent);
+        assert!(tokio::time::timeout(short, sqlx::query("BEGIN IMMEDIATE").execute(&mut *guard.0)).await.is_err());
+        drop(guard);
         pool.acquire().await.unwrap();
     }
 
-    /// It ran on, and the system could not write its own file.
+    /// Otherwise the legacy system could not write to its own file.
     #[tokio::test]
-    async fn a_statement_that_is_given_up_lets_go_of_its_file() {
+    async fn cancelled_statement_releases_its_file_lock() {
         let dir = tempfile::tempdir().unwrap();
         let url = format!("sqlite://{}?mode=rwc", dir.path().join("old.db").display());
         let mut system = sqlx::SqliteConnection::connect(&url).await.unwrap();
@@ -353,7 +352,7 @@ mod tests {
         };
         tokio::select! {
             biased;
-            _ = Box::pin(native.fetch(endless, 1)) => panic!("it has ended before it held the file"),
+            _ = Box::pin(native.fetch(endless, 1)) => panic!("the query ended before it locked the file"),
             () = is_held => {}
         }
         sqlx::raw_sql("PRAGMA busy_timeout = 20000; UPDATE t SET a = 2").execute(&mut system).await.unwrap();
@@ -361,7 +360,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lists_of_parents_are_not_kept_prepared() {
+    async fn statements_with_many_parameters_are_not_cached() {
         let native = NativeDriver::new("sqlite:?mode=memory", Dialect::Sqlite).unwrap();
         for count in 40..80 {
             let sql = format!("SELECT '7' IN ({})", vec!["?"; count].join(", "));

@@ -85,16 +85,16 @@ impl Table {
         connection: &Connection,
         (watermark, texts): (&str, bool),
         key: &[String],
-        (cursor, is_in_crowd): (&Cursor, bool),
+        (cursor, has_many_ties): (&Cursor, bool),
         upper: Option<&str>,
         limit: usize,
     ) -> Result<(Vec<RowData>, bool), Error> {
         let mut table = Cow::Borrowed(self);
         loop {
-            let page = query::page_prefixes(&table, (watermark, texts), key, (cursor, is_in_crowd), upper, limit);
-            let answer = connection.fetch_page(page, self.columns.len(), limit).await?;
-            let full = answer.rows.len() >= limit || !answer.complete;
-            let rows = self.rows(answer.rows);
+            let page = query::page_prefixes(&table, (watermark, texts), key, (cursor, has_many_ties), upper, limit);
+            let result = connection.fetch_page(page, self.columns.len(), limit).await?;
+            let full = result.rows.len() >= limit || !result.complete;
+            let rows = self.rows(result.rows);
             if !table.order.may_skip(cursor, &rows, watermark) {
                 return Ok((rows, full));
             }
@@ -104,13 +104,13 @@ impl Table {
 
     /// Reuses the probed order of the previous definition if it is still valid. A table is reloaded after each failure, which
     /// should not trigger another full column scan.
-    pub fn keep_order(&mut self, former: Option<Self>, watermark: &str) {
-        if let Some(former) = former
-            && former.order.is_measured
-            && former.order.measure_at.is_some_and(|at| at > Instant::now())
-            && former.kind(watermark) == self.kind(watermark)
+    pub fn keep_order(&mut self, previous: Option<Self>, watermark: &str) {
+        if let Some(previous) = previous
+            && previous.order.is_measured
+            && previous.order.measure_at.is_some_and(|at| at > Instant::now())
+            && previous.kind(watermark) == self.kind(watermark)
         {
-            self.order = former.order;
+            self.order = previous.order;
         }
     }
 
@@ -120,9 +120,9 @@ impl Table {
             (kind != WatermarkFormat::Text && self.is_declared_enum(watermark)).then(|| watermark.to_owned());
         if matches!(self.dialect, Dialect::Generic | Dialect::Dameng) && self.order.is_null_first.is_none() {
             let usual = !self.order.is_null_last(self.dialect);
-            let answer = connection.fetch(query::null_order_probe(self, watermark), 1).await;
+            let result = connection.fetch(query::null_order_probe(self, watermark), 1).await;
             self.order.is_null_first =
-                answer.map_or(Some(usual), |answer| answer.rows.first().map(|first| first.get(0).is_none()));
+                result.map_or(Some(usual), |result| result.rows.first().map(|first| first.get(0).is_none()));
         }
         if self.dialect == Dialect::Generic {
             // The string functions of a generic database are unknown.
@@ -140,7 +140,7 @@ impl Table {
             let Ok(lengths) = lengths else {
                 tracing::warn!(
                     file = %self.name,
-                    "the lengths of the counters in a column of text are not known; longer ones may have to wait"
+                    "cannot determine the lengths of the counters in a text column, so longer ones may be delayed"
                 );
                 return;
             };
@@ -181,21 +181,21 @@ mod tests {
     };
     use crate::source::{ObjectOptions, Source};
 
-    /// Where the look at the whole column ran out of time, no row of the table came any more.
+    /// A timeout of the length probe must not stop the table from being read.
     #[tokio::test]
-    async fn lengths_that_are_not_told_leave_counters_as_they_are() {
+    async fn failed_length_probe_leaves_counters_unpadded() {
         let folder = tempfile::tempdir().unwrap();
         let connection = Connection::new(&format!("sqlite://{}", folder.path().join("none.db").display()), None).unwrap();
         let (columns, order) = (vec![Column { name: "T".into(), kind: "TEXT".into(), gbk: false }], SortProfile::default());
         let mut table = Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order };
         table.probe_order(&connection, "T", WatermarkFormat::Integer).await;
         assert!(table.order.measure_at.is_some() && table.order.is_unknown && !table.order.is_padded("T"));
-        assert!(!table.order.is_measured, "a database that was away is asked again when it is back");
+        assert!(!table.order.is_measured, "an unavailable database is probed again once it is back");
     }
 
-    /// As a text `9900` follows `990`, and the next poll began there.
+    /// In string order `9900` follows `990`, and the next poll would start there.
     #[tokio::test]
-    async fn no_counter_is_passed_over_while_their_lengths_are_unknown() {
+    async fn no_counter_is_skipped_while_the_lengths_are_unknown() {
         use sqlx::Connection as _;
         let folder = tempfile::tempdir().unwrap();
         let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
@@ -216,16 +216,16 @@ mod tests {
                 let batch = source.read(&position, 2).await.unwrap();
                 read.extend(batch.rows.iter().map(|row| row.data.text("T").unwrap().to_owned()));
                 position = batch.next;
-                // The lengths are told, in the middle of a run.
+                // Force a new length probe in the middle of a run.
                 source.table = None;
             }
             assert_eq!(read, ["990", "991", "1000", "1001", "1002", "5000", "9900"], "{from:?}");
         }
     }
 
-    /// A table that is too large to tell its lengths would give no page without its index either.
+    /// A table too large to probe could not return a page without its index either.
     #[test]
-    fn counters_of_one_length_keep_their_index_while_the_lengths_are_unknown() {
+    fn equal_length_counters_use_the_index_while_lengths_are_unknown() {
         let order = SortProfile { measure_at: Some(Instant::now()), is_unknown: true, ..SortProfile::default() };
         for (cursor, counters) in [
             (Cursor::From("4000".into()), ["4000", "5000"]),
@@ -238,9 +238,9 @@ mod tests {
         }
     }
 
-    /// While a page failed, each try read the whole column.
+    /// Otherwise each retry of a failing page would scan the whole column.
     #[test]
-    fn lengths_outlast_a_failure_until_they_are_due() {
+    fn probed_lengths_survive_a_failure_until_the_next_probe_is_due() {
         let table = |kind: &str, order| {
             let columns = vec![Column { name: "T".into(), kind: kind.into(), gbk: false }];
             Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order }
@@ -249,17 +249,17 @@ mod tests {
             [("TEXT", true, 9, true), ("TEXT", true, 0, false), ("TEXT", false, 9, false), ("INTEGER", true, 9, false)]
         {
             let measure_at = Some(Instant::now() + std::time::Duration::from_secs(hours * 3600));
-            let former =
+            let previous =
                 table("TEXT", SortProfile { padded: Some("T".into()), measure_at, is_measured, ..SortProfile::default() });
             let mut table = table(kind, SortProfile::default());
-            table.keep_order(Some(former), "T");
+            table.keep_order(Some(previous), "T");
             assert_eq!((table.order.measure_at.is_some(), table.order.is_padded("T")), (is_kept, is_kept));
         }
     }
 
-    /// With `ORDER_BY_NULLS_FLAG = 1`, as it is set for systems that come from Oracle, keys with a NULL were passed over.
+    /// Systems migrated from Oracle set `ORDER_BY_NULLS_FLAG = 1`. Keys with a NULL must not be skipped there.
     #[tokio::test]
-    async fn dameng_is_asked_where_null_sorts() {
+    async fn dameng_null_order_is_probed() {
         let folder = tempfile::tempdir().unwrap();
         let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1)";
         let (source, _database) = super::super::tests::source_on(folder.path(), make, "integer").await;
@@ -269,16 +269,16 @@ mod tests {
         assert!(SortProfile { is_null_first: Some(false), ..SortProfile::default() }.is_null_last(Dialect::Dameng));
     }
 
-    /// Behind a NULL at the edge of a page, all other rows of its watermark were passed over.
+    /// With the wrong assumption, a NULL at a page boundary would skip all other rows of its watermark.
     #[test]
-    fn a_database_that_is_not_known_may_sort_null_first() {
-        for (is_null_first, behind) in [(true, "AND source.\"K\" IS NOT NULL"), (false, "AND 1 = 0")] {
+    fn generic_database_may_sort_null_first() {
+        for (is_null_first, expected) in [(true, "AND source.\"K\" IS NOT NULL"), (false, "AND 1 = 0")] {
             let order = SortProfile { is_null_first: Some(is_null_first), ..SortProfile::default() };
             let table =
                 Table { dialect: Dialect::Generic, numbered: false, name: "t".into(), columns: Vec::new(), folded: false, order };
             let cursor = Cursor::After("7".into(), vec![query::NULL.into()]);
             let page = query::page(&table, ("T", false), &["K".into()], &cursor, None, 10);
-            assert!(page.sql.contains(behind), "{}", page.sql);
+            assert!(page.sql.contains(expected), "{}", page.sql);
         }
     }
 }

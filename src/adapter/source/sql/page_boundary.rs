@@ -26,15 +26,16 @@ pub(super) fn cursor_key(row: &RowData, key: &[String]) -> Vec<String> {
 
 /// Builds the error for a full page that does not advance the cursor.
 pub(super) fn stuck_page_error(table: &str) -> Error {
-    let fault = Fault::new(STUCK, "a page of rows does not get past its watermark").in_file(table.to_owned());
-    Error::Refused(
-        fault.hint("the key must be unique, and key and watermark exact as texts: no floats, no characters that arrive as `?`"),
-    )
+    let fault = Fault::new(STUCK, "a page of rows does not advance past its watermark").in_file(table.to_owned());
+    Error::Refused(fault.hint(
+        "the key must be unique, and the key and watermark must convert to text exactly: no floats, and no characters \
+             that arrive as `?`",
+    ))
 }
 
 /// Counts the leading columns in which the database may consider two rows equal.
 fn common_prefix_len(row: &[String], other: &[String]) -> usize {
-    row.iter().zip(other).take_while(|(ours, its)| normalize_for_join(ours) == normalize_for_join(its)).count()
+    row.iter().zip(other).take_while(|(left, right)| normalize_for_join(left) == normalize_for_join(right)).count()
 }
 
 impl Table {
@@ -51,8 +52,8 @@ impl Table {
             return Ok(());
         }
         let texts: Vec<Vec<String>> = rows.iter().chain(&next).map(|row| cursor_key(row, columns)).collect();
-        if let Some(edge) = self.last_safe_row(columns, &texts, true) {
-            rows.truncate(edge + 1);
+        if let Some(boundary) = self.last_safe_row(columns, &texts, true) {
+            rows.truncate(boundary + 1);
             return Ok(());
         }
         // A page of a single row cannot be shortened.
@@ -64,11 +65,11 @@ impl Table {
         if !found.rows.is_empty() {
             return Ok(());
         }
-        for edge in std::iter::once(last).chain(self.last_safe_row(columns, &texts, false)) {
-            let behind = self.first_row_after(connection, columns, &texts[edge]).await?;
+        for boundary in std::iter::once(last).chain(self.last_safe_row(columns, &texts, false)) {
+            let next_row = self.first_row_after(connection, columns, &texts[boundary]).await?;
             // Repeated rows are deduplicated, so the next page only has to start later than this one.
-            if behind.is_some_and(|row| row != texts[0] && texts.contains(&row)) {
-                rows.truncate(edge + 1);
+            if next_row.is_some_and(|row| row != texts[0] && texts.contains(&row)) {
+                rows.truncate(boundary + 1);
                 return Ok(());
             }
         }
@@ -79,9 +80,9 @@ impl Table {
     /// also be past the first row.
     fn last_safe_row(&self, columns: &[String], texts: &[Vec<String>], must_advance: bool) -> Option<usize> {
         texts.windows(2).rposition(|pair| match self.reliable_columns(columns, &pair[0]) {
-            Some(placing) => {
-                common_prefix_len(&pair[0], &pair[1]) < placing
-                    && (!must_advance || common_prefix_len(&pair[0], &texts[0]) < placing)
+            Some(reliable) => {
+                common_prefix_len(&pair[0], &pair[1]) < reliable
+                    && (!must_advance || common_prefix_len(&pair[0], &texts[0]) < reliable)
             }
             None => common_prefix_len(&pair[0], &pair[1]) < columns.len(),
         })
@@ -110,8 +111,8 @@ impl Table {
         }
         let cursor = query::Cursor::After(mark.clone(), after.to_vec());
         let page = query::page(self, (column.as_str(), false), key, &cursor, None, 1);
-        let answer = connection.fetch(page, self.columns.len()).await?;
-        Ok(self.rows(answer.rows).first().map(|first| cursor_key(first, columns)))
+        let result = connection.fetch(page, self.columns.len()).await?;
+        Ok(self.rows(result.rows).first().map(|first| cursor_key(first, columns)))
     }
 
     /// Returns whether a value may contain a character that failed charset conversion. SQLite and PostgreSQL never substitute
@@ -136,23 +137,23 @@ impl SqlSource {
     pub(super) fn trim_trailing_ties(
         &self,
         rows: &mut Vec<RowData>,
-        place: &mut PollState,
+        state: &mut PollState,
         batch: &mut Batch,
     ) -> Option<RowData> {
         let [_, .., last] = rows.as_slice() else { return None };
         let order = |row: &RowData| -> Vec<String> {
             std::iter::once(&self.watermark).chain(&self.key).map(|column| normalize_for_join(&text(row, column))).collect()
         };
-        let (edge, mark) = (order(last), text(last, &self.watermark));
-        if let Some(other) = rows.iter().rposition(|row| order(row) != edge) {
+        let (last_values, mark) = (order(last), text(last, &self.watermark));
+        if let Some(other) = rows.iter().rposition(|row| order(row) != last_values) {
             return rows.drain(other + 1..).next();
         }
         rows.pop();
-        let print = fingerprint(&edge.join("\u{1f}"), &Value::Null);
-        if place.insert_if_new(self.kind, &mark, print) {
-            let fault = Fault::new(STUCK, "more rows than a page holds have one watermark and key; the others are not read");
-            let fault = fault.in_file(self.name.clone()).hint("correct `key`, then `civilhub adapter reread`");
-            let origin = format!("alike/{mark}/{print:016x}");
+        let hash = fingerprint(&last_values.join("\u{1f}"), &Value::Null);
+        if state.insert_if_new(self.kind, &mark, hash) {
+            let fault = Fault::new(STUCK, "more rows share one watermark and key than fit in a page, so the rest are skipped");
+            let fault = fault.in_file(self.name.clone()).hint("correct `key`, then run `civilhub adapter reread`");
+            let origin = format!("alike/{mark}/{hash:016x}");
             batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
         }
         None

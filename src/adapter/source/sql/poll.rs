@@ -30,10 +30,10 @@ impl SqlSource {
             Some(table) if self.is_amid => table,
             // Reload the definition at each poll. A changed column type causes no query error, and would be read and sorted
             // as the old type.
-            known => {
-                self.former = known.clone().or_else(|| self.former.take());
+            cached => {
+                self.former = cached.clone().or_else(|| self.former.take());
                 let found = self.look_up().await?;
-                known.filter(|known| known.columns == found.columns).unwrap_or(found)
+                cached.filter(|cached| cached.columns == found.columns).unwrap_or(found)
             }
         };
         table.probe_order(&self.connection, &self.watermark, self.kind).await;
@@ -87,9 +87,9 @@ impl SqlSource {
     }
 
     /// Returns the upper watermark limit of the next page: tomorrow, or the run's bound if that is earlier.
-    fn upper(&self, place: &PollState) -> Option<String> {
+    fn upper(&self, state: &PollState) -> Option<String> {
         let tomorrow = self.tomorrow();
-        let Some(bound) = &place.bound else { return tomorrow };
+        let Some(bound) = &state.bound else { return tomorrow };
         let units = |text: &str| self.kind.parse_units(text);
         match tomorrow {
             Some(tomorrow) if units(&tomorrow) < units(bound) => Some(tomorrow),
@@ -98,8 +98,8 @@ impl SqlSource {
     }
 
     /// Sets the upper bound at the start of a run. Returns false if the table has no rows to bound.
-    pub(super) async fn set_upper_bound(&self, table: &Table, place: &mut PollState) -> Result<bool, Error> {
-        let (Some(upper), None) = (self.upper, &place.bound) else { return Ok(true) };
+    pub(super) async fn set_upper_bound(&self, table: &Table, state: &mut PollState) -> Result<bool, Error> {
+        let (Some(upper), None) = (self.upper, &state.bound) else { return Ok(true) };
         let query = match upper {
             UpperBound::Max => query::max_watermark(table, &self.watermark),
             UpperBound::Settled => {
@@ -108,39 +108,39 @@ impl SqlSource {
                 query::Query { sql: sql.to_owned(), args: Vec::new() }
             }
         };
-        let answer = self.connection.fetch(query, 1).await?;
-        place.bound = match (upper, answer.value().and_then(|text| text.parse().ok())) {
+        let result = self.connection.fetch(query, 1).await?;
+        state.bound = match (upper, result.value().and_then(|text| text.parse().ok())) {
             (UpperBound::Settled, Some(number)) => self.kind.format_units(number, "0x"),
-            _ => answer.value().map(str::to_owned),
+            _ => result.value().map(str::to_owned),
         };
-        Ok(place.bound.is_some())
+        Ok(state.bound.is_some())
     }
 
     /// Reads pages until one contains new or changed rows, and returns them as a batch.
     async fn read_until_change(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let table = self.table().await?;
-        let mut place =
+        let mut state =
             PollState::from_position(position).for_column(&self.name, &self.watermark).for_format(self.kind, &self.key);
-        place.migrate_fractional_times(self.kind);
+        state.migrate_fractional_times(self.kind);
         if self.has_text_times(&table) {
-            place.migrate_overlap(self.kind, self.overlap, self.overlap(&table));
+            state.migrate_overlap(self.kind, self.overlap, self.overlap(&table));
         }
         let mut batch = Batch { again: self.states.wanted.clone(), ..Batch::default() };
-        let begins = !matches!(place.cursor, query::Cursor::After(..));
+        let begins = !matches!(state.cursor, query::Cursor::After(..));
         let read = async {
             if self.is_list {
-                batch.more = self.list_page(&table, &mut place, &mut batch, max).await?;
+                batch.more = self.list_page(&table, &mut state, &mut batch, max).await?;
                 return Ok(());
             }
-            self.init_child_cursor(&mut place).await?;
+            self.init_child_cursor(&mut state).await?;
             for _ in 0..MAX_PAGES_PER_READ {
                 // A new run begins after a page of changed children.
-                if !self.set_upper_bound(&table, &mut place).await? {
+                if !self.set_upper_bound(&table, &mut state).await? {
                     break;
                 }
-                batch.more = self.read_page(&table, &mut place, &mut batch, max).await?;
+                batch.more = self.read_page(&table, &mut state, &mut batch, max).await?;
                 if !batch.more {
-                    batch.more = self.poll_changed_children(&table, &mut place, &mut batch, max).await?;
+                    batch.more = self.poll_changed_children(&table, &mut state, &mut batch, max).await?;
                 }
                 if !batch.more || !batch.rows.is_empty() || !batch.bad.is_empty() {
                     break;
@@ -148,24 +148,24 @@ impl SqlSource {
             }
             Ok(())
         };
-        let done: Result<(), Error> = read.await;
-        if let Err(error) = done {
+        let result: Result<(), Error> = read.await;
+        if let Err(error) = result {
             // The table may have been changed: look it up again next time.
             self.former = self.table.take();
             return Err(error);
         }
         self.is_amid = batch.more;
-        if place.is_sought {
+        if state.is_sought {
             // Most of these rows were read before and would be counted twice. Drop them and request a reread, which publishes
             // only changes.
-            place.is_sought = batch.more;
+            state.is_sought = batch.more;
             batch = Batch { more: batch.more, again: (!batch.more).then(String::new), ..Batch::default() };
         }
         if !self.is_list {
             // Do this after the pages. A failed read discards its position, and each retry would scan the whole table again.
-            self.report_unreadable(&table, begins, &mut place, &mut batch).await;
+            self.report_unreadable(&table, begins, &mut state, &mut batch).await;
         }
-        batch.next = place.position();
+        batch.next = state.position();
         batch.load = self.loads.as_ref().map(Loads::changes);
         Ok(batch)
     }
@@ -174,30 +174,30 @@ impl SqlSource {
     pub(super) async fn read_page(
         &mut self,
         table: &Table,
-        place: &mut PollState,
+        state: &mut PollState,
         batch: &mut Batch,
         max: usize,
     ) -> Result<bool, Error> {
-        let (watermark, upper) = ((self.watermark.as_str(), self.has_text_times(table)), self.upper(place));
-        let from = (&place.cursor, place.has_many_ties());
+        let (watermark, upper) = ((self.watermark.as_str(), self.has_text_times(table)), self.upper(state));
+        let from = (&state.cursor, state.has_many_ties());
         let (mut rows, full) = table.page(&self.connection, watermark, &self.key, from, upper.as_deref(), max + 1).await?;
         if full {
-            let next = self.trim_trailing_ties(&mut rows, place, batch);
+            let next = self.trim_trailing_ties(&mut rows, state, batch);
             let columns = [std::slice::from_ref(&self.watermark), self.key.as_slice()].concat();
             table.end_page(&self.connection, &columns, &mut rows, next).await?;
         }
         for child in &self.children {
             child.nest(&self.connection, &mut rows).await?;
         }
-        let before = place.cursor.clone();
+        let previous_cursor = state.cursor.clone();
         self.states.start_page();
         for data in rows {
             let mark = text(&data, &self.watermark);
             let key: Vec<String> = self.key.iter().map(|column| text(&data, column)).collect();
-            let print = fingerprint(&key.join("\u{1f}"), &data);
-            let has_changed = self.states.has_changed(&mark, &key, print);
-            if place.advance(self.kind, &mark, &cursor_key(&data, &self.key), print) {
-                self.emit(batch, &mark, &key, print, data);
+            let hash = fingerprint(&key.join("\u{1f}"), &data);
+            let has_changed = self.states.has_changed(&mark, &key, hash);
+            if state.advance(self.kind, &mark, &cursor_key(&data, &self.key), hash) {
+                self.emit(batch, &mark, &key, hash, data);
             } else if has_changed && batch.again.is_none() {
                 batch.again = self
                     .kind
@@ -206,14 +206,14 @@ impl SqlSource {
                 self.states.wanted.clone_from(&batch.again);
             }
         }
-        if full && place.cursor == before {
+        if full && state.cursor == previous_cursor {
             return Err(stuck_page_error(&self.name));
         }
         if full || self.is_list {
-            place.trim(self.kind, self.overlap(table));
+            state.trim(self.kind, self.overlap(table));
         } else {
-            place.rewind(self.kind, self.overlap(table));
-            batch.again = batch.again.take().or_else(|| place.due_reread(self.kind, self.overlap(table)));
+            state.rewind(self.kind, self.overlap(table));
+            batch.again = batch.again.take().or_else(|| state.due_reread(self.kind, self.overlap(table)));
         }
         Ok(full)
     }
@@ -229,16 +229,16 @@ impl Source for SqlSource {
         self.states.wanted = None;
     }
 
-    fn since(&self, since: &str, known: &Position) -> Option<Position> {
-        PollState::since(self.kind, since, known)
+    fn since(&self, since: &str, poll_position: &Position) -> Option<Position> {
+        PollState::since(self.kind, since, poll_position)
     }
 
     fn place(&self, row: &Row) -> Option<i64> {
         self.kind.parse_units(row.data.text(&self.watermark)?)
     }
 
-    fn reached(&self, known: &Position) -> Option<i64> {
-        PollState::from_position(known).reached(self.kind, self.overlap(self.table.as_ref()?))
+    fn reached(&self, poll_position: &Position) -> Option<i64> {
+        PollState::from_position(poll_position).reached(self.kind, self.overlap(self.table.as_ref()?))
     }
 
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {

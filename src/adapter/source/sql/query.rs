@@ -57,17 +57,17 @@ pub fn page_prefixes(
     table: &Table,
     (watermark, texts): (&str, bool),
     key: &[String],
-    (cursor, is_in_crowd): (&Cursor, bool),
+    (cursor, has_many_ties): (&Cursor, bool),
     upper: Option<&str>,
     limit: usize,
 ) -> Vec<Query> {
     let mut statements = vec![page(table, (watermark, texts), key, cursor, upper, limit)];
     // MySQL seeks to the key by itself, and may choose a worse plan for a prefix query.
-    let helps = is_in_crowd && !matches!(table.dialect, Dialect::MySql | Dialect::OldMySql);
-    let is_sought = |column: &str| !table.is_untyped(column) && !table.order.is_padded(column);
-    let (Cursor::After(mark, after), true) = (cursor, helps && is_sought(watermark)) else { return statements };
+    let helps = has_many_ties && !matches!(table.dialect, Dialect::MySql | Dialect::OldMySql);
+    let can_seek = |column: &str| !table.is_untyped(column) && !table.order.is_padded(column);
+    let (Cursor::After(mark, after), true) = (cursor, helps && can_seek(watermark)) else { return statements };
     for (at, (column, value)) in key.iter().zip(after).enumerate() {
-        if value == NULL || !is_sought(column) {
+        if value == NULL || !can_seek(column) {
             continue;
         }
         let mut builder = ConditionBuilder::of(table);
@@ -179,13 +179,13 @@ pub fn null_order_probe(table: &Table, column: &str) -> Query {
     Query { sql, args: Vec::new() }
 }
 
-fn count(table: &Table, what: &str, condition: &str) -> String {
+fn count(table: &Table, expression: &str, condition: &str) -> String {
     let text = match table.dialect {
         Dialect::Sqlite | Dialect::Postgres | Dialect::Kingbase => "TEXT",
         Dialect::MySql | Dialect::OldMySql => "CHAR",
         _ => "VARCHAR(20)",
     };
-    format!("SELECT CAST(COUNT({what}) AS {text}) FROM {} WHERE {condition}", table.relation())
+    format!("SELECT CAST(COUNT({expression}) AS {text}) FROM {} WHERE {condition}", table.relation())
 }
 
 /// Builds the query for the child rows of a page of parents.
@@ -235,16 +235,16 @@ mod tests {
         assert_eq!(query.args.len(), 4);
     }
 
-    /// SQL Server refused every page of a table that is polled by its own number.
+    /// SQL Server rejects a repeated column in `ORDER BY`.
     #[test]
-    fn a_watermark_that_is_the_key_is_sorted_by_once() {
+    fn watermark_that_is_the_key_appears_once_in_order_by() {
         let query = page(&table(Dialect::Mssql), ("ID", false), &["ID".into()], &Cursor::Start, None, 10);
         assert!(query.sql.ends_with("ORDER BY source.[ID]"), "{}", query.sql);
     }
 
-    /// Each page walked the index from its first entry.
+    /// Otherwise each page would scan the index from its first entry.
     #[tokio::test]
-    async fn a_watermark_without_a_type_is_sought_in_its_index() {
+    async fn untyped_watermark_uses_an_index_seek() {
         use sqlx::{AssertSqlSafe, Connection, Row, SqliteConnection};
         let mut db = SqliteConnection::connect("sqlite::memory:").await.unwrap();
         sqlx::raw_sql("CREATE TABLE t (ID, T); CREATE INDEX changes ON t (T, ID)").execute(&mut db).await.unwrap();
@@ -257,16 +257,16 @@ mod tests {
         assert!(steps[0].starts_with("SEARCH"), "{steps:?}");
     }
 
-    /// Sorted as texts, all rows behind the cursor were sorted for each page.
+    /// Sorting as text would sort all rows after the cursor for each page.
     #[test]
-    fn an_enum_keeps_the_order_of_its_index() {
+    fn enum_column_is_sorted_in_index_order() {
         let mut table = table(Dialect::MySql);
         table.columns[0].kind = "enum".to_owned();
         let query = page(&table, ("T", false), &["ID".into()], &Cursor::Start, None, 10);
         assert!(query.sql.ends_with("ORDER BY source.`T`, source.`ID` LIMIT 10"), "{}", query.sql);
     }
 
-    /// SQL Server compared the bytes with the text of their hexadecimal digits, so pages skipped rows and children were not found.
+    /// Comparing the bytes with their hex text would skip rows and miss children.
     #[test]
     fn sql_server_compares_varbinary_with_bytes() {
         let mut table = Table { numbered: false, ..table(Dialect::Mssql) };
@@ -287,10 +287,10 @@ mod tests {
     }
 
     #[test]
-    fn lower_case_columns_are_called_as_the_adapter_calls_them() {
+    fn lowercase_columns_are_aliased_to_the_adapter_spelling() {
         for (dialect, from) in [
             (Dialect::Postgres, "FROM (SELECT \"id\" AS \"ID\", \"t\" AS \"T\" FROM \"s\".\"t\") source WHERE"),
-            // Old servers copied the whole table for each page.
+            // No subquery here, because old servers would copy the whole table for each page.
             (Dialect::MySql, "FROM `s`.`t` source WHERE source.`T`"),
             (Dialect::OldMySql, "FROM `s`.`t` source WHERE source.`T`"),
         ] {
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_bound_never_written() {
+    fn values_are_always_bound_as_parameters() {
         let evil = "'; DROP TABLE t; --".to_owned();
         for dialect in [Dialect::Sqlite, Dialect::Postgres, Dialect::MySql, Dialect::Oracle, Dialect::Mssql, Dialect::Generic] {
             let table = table(dialect);

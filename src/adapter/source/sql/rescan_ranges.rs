@@ -52,20 +52,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stretch_is_read_again_once_when_it_has_waited() {
-        let mut unseen = RescanRanges::default();
+    fn range_is_reread_once_after_its_wait() {
+        let mut ranges = RescanRanges::default();
         let mut poll = |now| {
-            unseen.add_range(5..9, now);
-            unseen.take_due(100, now)
+            ranges.add_range(5..9, now);
+            ranges.take_due(100, now)
         };
         assert_eq!([0, 99, 100, 101, 500].map(&mut poll), [None, None, Some(5), None, None]);
     }
 
     #[test]
-    fn what_is_noted_meanwhile_has_its_whole_time_too() {
-        let mut unseen = RescanRanges::default();
-        unseen.add_range(5..9, 0);
-        unseen.add_range(20..30, 90);
-        assert_eq!([100, 189, 200, 900].map(|now| unseen.take_due(100, now)), [Some(5), None, Some(9), None]);
+    fn range_added_meanwhile_waits_the_full_time() {
+        let mut ranges = RescanRanges::default();
+        ranges.add_range(5..9, 0);
+        ranges.add_range(20..30, 90);
+        assert_eq!([100, 189, 200, 900].map(|now| ranges.take_due(100, now)), [Some(5), None, Some(9), None]);
     }
 }

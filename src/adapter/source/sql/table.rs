@@ -137,7 +137,7 @@ impl Table {
         let similar = nearest(first, self.columns.iter().map(|column| &column.name));
         let hint = similar
             .map_or_else(|| MISSING_COLUMN_HINT.to_owned(), |similar| format!("did you mean `{similar}`? {MISSING_COLUMN_HINT}"));
-        let message = format!("the table has no column `{}`, which the mapping program reads", missing.join("`, `"));
+        let message = format!("the table has no column `{}`, which the mapping script reads", missing.join("`, `"));
         Err(Error::Refused(Fault::new(TABLE, message).in_file(self.name.clone()).at_column(*first).hint(hint)))
     }
 
@@ -179,8 +179,8 @@ impl Table {
     /// Converts query results into rows for the mapping script.
     pub fn rows(&self, rows: Vec<PackedStrings>) -> Vec<RowData> {
         let names = self.names();
-        let as_they_are = self.columns.iter().all(|column| !column.gbk && !self.dialect.needs_normalizing(&column.kind));
-        let row = |texts: PackedStrings| if as_they_are { texts } else { self.normalize_row(&texts) };
+        let is_unchanged = self.columns.iter().all(|column| !column.gbk && !self.dialect.needs_normalizing(&column.kind));
+        let row = |texts: PackedStrings| if is_unchanged { texts } else { self.normalize_row(&texts) };
         rows.into_iter().map(|texts| Cells::new(&names, row(texts)).into()).collect()
     }
 

@@ -1,5 +1,5 @@
-//! The SQL for each server of the period, kept in `tests/golden/sql`: a change shows in every file that it touches.
-//! `GOLDEN=write` writes them anew.
+//! Golden tests of the SQL for each supported server, stored in `tests/golden/sql`. A change shows up in every file that it
+//! affects. `GOLDEN=write` regenerates the files.
 
 use std::{fs, path::Path};
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::source::{Error, ObjectOptions, Position, Source};
 
-/// The file, what is spoken, the version that the server tells, and its types for a key, a time, an amount and a counter.
+/// The golden file name, the dialect, the server's version string, and its types for a key, a time, an amount and a counter.
 const SERVERS: [(&str, Dialect, &str, [&str; 4]); 13] = [
     ("mysql-5.1", Dialect::MySql, "5.1.73-community", ["int", "datetime", "decimal", "bigint"]),
     ("mysql-5.5", Dialect::MySql, "5.5.62-log", ["int", "datetime", "decimal", "bigint"]),
@@ -32,17 +32,19 @@ const SERVERS: [(&str, Dialect, &str, [&str; 4]); 13] = [
 fn statements(dialect: Dialect, version: &str, kinds: [&str; 4]) -> Vec<Query> {
     let column = |(name, kind): (&str, &str)| Column { name: name.to_owned(), kind: kind.to_owned(), gbk: false };
     let columns = ["ID", "MOD_TIME", "JE", "RV"].into_iter().zip(kinds).map(column).collect();
-    let spoken = dialect.for_server_version(version);
+    let detected = dialect.for_server_version(version);
     let numbered = matches!(dialect, Dialect::Sqlite | Dialect::Postgres | Dialect::Kingbase);
     let mut table =
-        Table { dialect: spoken, numbered, name: "dibao.T_HJXX".into(), columns, folded: false, order: SortProfile::default() };
+        Table { dialect: detected, numbered, name: "dibao.T_HJXX".into(), columns, folded: false, order: SortProfile::default() };
     let (key, time) = (["ID".to_owned()], "2017-07-03 09:00:00".to_owned());
     let after = Cursor::After(time.clone(), vec!["7".into()]);
     let counted = Cursor::After("00000000000007D1".into(), vec!["7".into()]);
     let plain = |sql: &str| Query { sql: sql.to_owned(), args: Vec::new() };
-    let mut all: Vec<Query> = catalogue::session(spoken, version).iter().map(|sql| plain(sql)).collect();
-    all.extend(catalogue::tables(spoken).map(plain));
-    all.extend([catalogue::columns(spoken), catalogue::key(spoken)].into_iter().flatten().map(|catalogue| plain(catalogue.sql)));
+    let mut all: Vec<Query> = catalogue::session(detected, version).iter().map(|sql| plain(sql)).collect();
+    all.extend(catalogue::tables(detected).map(plain));
+    all.extend(
+        [catalogue::columns(detected), catalogue::key(detected)].into_iter().flatten().map(|catalogue| plain(catalogue.sql)),
+    );
     all.push(query::sample_rows(&table, 500));
     all.push(query::page(&table, ("MOD_TIME", false), &key, &Cursor::Start, None, 512));
     all.extend(query::page_prefixes(&table, ("MOD_TIME", false), &key, (&after, true), Some(&time), 512));
@@ -51,11 +53,11 @@ fn statements(dialect: Dialect, version: &str, kinds: [&str; 4]) -> Vec<Query> {
     all.push(query::count_unreadable(&table, "MOD_TIME", Some(&time), false));
     all.push(query::remaining_rows(&table, ("MOD_TIME", false), &key, &after, &["7".to_owned()], 512));
     all.push(query::children(&table, "ID", &["7".into(), "8".into()], 20_000));
-    all.extend(spoken.committed_counter_sql().map(plain));
-    if matches!(spoken, Dialect::Generic | Dialect::Dameng) {
+    all.extend(detected.committed_counter_sql().map(plain));
+    if matches!(detected, Dialect::Generic | Dialect::Dameng) {
         all.push(query::null_order_probe(&table, "RV"));
     }
-    if spoken != Dialect::Generic {
+    if detected != Dialect::Generic {
         all.push(query::count_lengths(&table, "RV"));
         table.order.padded = Some("RV".to_owned());
         all.push(query::max_watermark(&table, "RV"));
@@ -64,7 +66,7 @@ fn statements(dialect: Dialect, version: &str, kinds: [&str; 4]) -> Vec<Query> {
 }
 
 #[test]
-fn each_server_gets_the_sql_that_it_understands() {
+fn sql_for_each_server_matches_its_golden_file() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/sql");
     for (name, dialect, version, kinds) in SERVERS {
         let shown = |query: &Query| {
@@ -74,7 +76,7 @@ fn each_server_gets_the_sql_that_it_understands() {
         };
         let text: String = statements(dialect, version, kinds).iter().map(shown).collect();
         let file = folder.join(format!("{name}.sql"));
-        if std::env::var("GOLDEN").is_ok_and(|word| word == "write") {
+        if std::env::var("GOLDEN").is_ok_and(|value| value == "write") {
             fs::create_dir_all(&folder).unwrap();
             fs::write(&file, &text).unwrap();
         }
@@ -82,27 +84,26 @@ fn each_server_gets_the_sql_that_it_understands() {
     }
 }
 
-/// What a server of a time did not know yet is in none of its statements.
 #[test]
-fn no_server_is_asked_for_what_came_later() {
+fn old_servers_get_no_syntax_from_later_versions() {
     let all = |name: &str| {
         let (_, dialect, version, kinds) = SERVERS.into_iter().find(|(known, ..)| *known == name).unwrap();
         statements(dialect, version, kinds).into_iter().map(|query| query.sql).collect::<Vec<_>>().join("\n")
     };
-    for (name, words) in [
+    for (name, keywords) in [
         ("mysql-5.1", &["READ ONLY", "DATETIME(6)"][..]),
         ("mysql-5.5", &["READ ONLY", "DATETIME(6)"]),
         ("oracle-9i-to-19c", &["FETCH FIRST", "LIMIT"]),
         ("sql-server-2000-to-2022", &["FETCH FIRST", "OFFSET", "TOP (", "SCHEMA_NAME()", "DATETIME2"]),
     ] {
         let text = all(name);
-        words.iter().for_each(|word| assert!(!text.contains(word), "{name}: {word}"));
+        keywords.iter().for_each(|keyword| assert!(!text.contains(keyword), "{name}: {keyword}"));
     }
     assert!(all("mysql-5.6").contains("READ ONLY") && all("mariadb-10").contains("DATETIME(6)"));
 }
 
 #[test]
-fn a_dialect_goes_with_its_url() {
+fn dialect_must_be_compatible_with_the_url() {
     use super::connection::Connection;
     let open = |url: &str, dialect: Dialect| Connection::new(url, Some(dialect)).map(|connection| connection.dialect);
     assert_eq!(open("postgres://u@127.0.0.1:1/x", Dialect::Kingbase).ok(), Some(Dialect::Kingbase));
@@ -113,9 +114,9 @@ fn a_dialect_goes_with_its_url() {
     assert_eq!(named, [Some(Dialect::Mssql), Some(Dialect::Oracle), Some(Dialect::MySql), None, None]);
 }
 
-/// A pilot in another database had counters; the row versions of production came as hexadecimal, and were none.
+/// An adapter developed against integer counters may get hexadecimal row versions in production.
 #[test]
-fn row_versions_are_known_by_their_column() {
+fn row_versions_are_detected_by_column_type() {
     let column = Column { name: "rv".into(), kind: "timestamp".into(), gbk: false };
     let table = |dialect| Table {
         dialect,
@@ -128,9 +129,9 @@ fn row_versions_are_known_by_their_column() {
     assert!(table(Dialect::Mssql).has_row_versions("rv") && !table(Dialect::Postgres).has_row_versions("rv"));
 }
 
-/// To SQL Server a time without a zone is one of Greenwich, to Oracle one of the session.
+/// SQL Server takes a time without a zone as UTC, and Oracle as session time.
 #[test]
-fn a_column_with_zones_is_compared_with_a_time_that_has_one() {
+fn zoned_column_is_compared_with_a_zoned_time() {
     for (dialect, kind) in [(Dialect::Mssql, "datetimeoffset"), (Dialect::Oracle, "TIMESTAMP(6) WITH TIME ZONE")] {
         assert_eq!(dialect.format_argument(kind, "2017-07-03 09:00:00"), "2017-07-03 09:00:00.000+08:00");
         assert_eq!(dialect.format_argument(kind, "2017-07-03 01:00:00.1234567 +00:00"), "2017-07-03 01:00:00.1234567 +00:00");
@@ -138,9 +139,9 @@ fn a_column_with_zones_is_compared_with_a_time_that_has_one() {
     assert_eq!(Dialect::Mssql.format_argument("datetime2", "2017-07-03 09:00:00"), "2017-07-03 09:00:00");
 }
 
-/// From every row, with NULL in either column of the key, and with pages that any of the statements fills.
+/// Starts from every row, with NULL in either key column, and with page sizes that each of the queries can fill.
 #[tokio::test]
-async fn a_page_in_a_crowd_has_the_same_rows() {
+async fn prefix_queries_return_the_same_page_among_many_ties() {
     use sqlx::Connection as _;
     let folder = tempfile::tempdir().unwrap();
     let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
@@ -156,32 +157,32 @@ async fn a_page_in_a_crowd_has_the_same_rows() {
     for (at, row) in all.iter().enumerate() {
         let cursor = Cursor::After(super::text(row, "T"), super::page_boundary::cursor_key(row, &key));
         for limit in [2, 6] {
-            let beginnings = query::page_prefixes(&table, ("T", false), &key, (&cursor, true), Some("2"), limit);
-            assert_eq!(beginnings.len(), 1 + key.iter().filter(|column| row.text(column).is_some()).count());
-            let page = table.rows(connection.fetch_page(beginnings, 3, limit).await.unwrap().rows);
+            let queries = query::page_prefixes(&table, ("T", false), &key, (&cursor, true), Some("2"), limit);
+            assert_eq!(queries.len(), 1 + key.iter().filter(|column| row.text(column).is_some()).count());
+            let page = table.rows(connection.fetch_page(queries, 3, limit).await.unwrap().rows);
             assert_eq!(page, all[at + 1..all.len().min(at + 1 + limit)], "{cursor:?}");
         }
     }
 }
 
-/// Joined answers would pass over a row that is committed between their statements.
+/// Combining results would skip a row that is committed between two statements.
 #[tokio::test]
-async fn a_page_is_the_answer_of_one_statement() {
+async fn page_comes_from_a_single_statement() {
     let connection = super::connection::Connection::new("sqlite:?mode=memory", None).unwrap();
     for (limit, expected) in [(1, "narrow"), (2, "whole")] {
-        let statements = ["narrow", "whole"].map(|word| Query { sql: format!("SELECT '{word}'"), args: Vec::new() });
-        let answer = connection.fetch_page(statements.to_vec(), 1, limit).await.unwrap();
-        assert_eq!((answer.rows.len(), answer.value()), (1, Some(expected)));
+        let statements = ["narrow", "whole"].map(|label| Query { sql: format!("SELECT '{label}'"), args: Vec::new() });
+        let result = connection.fetch_page(statements.to_vec(), 1, limit).await.unwrap();
+        assert_eq!((result.rows.len(), result.value()), (1, Some(expected)));
     }
 }
 
-/// Where the count ran out of time no row came any more, and each try went through the whole table; so did each try of a page.
+/// A count that times out must neither block rows nor scan the whole table on every retry.
 #[tokio::test]
-async fn a_count_that_fails_is_told_once_a_day_and_holds_up_no_row() {
+async fn failed_count_is_reported_once_a_day_and_blocks_no_row() {
     use sqlx::Connection as _;
     let folder = tempfile::tempdir().unwrap();
     let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
-    // `abs` fails at the least number: for the pages at N, for the count at the row that no page comes to.
+    // `abs` fails on the smallest integer: on N for the pages, and on the row that no page returns for the count.
     let make = "CREATE TABLE t (ID INTEGER, T TEXT, N INTEGER); CREATE INDEX changes ON t (T, ID);
                 INSERT INTO t VALUES (1, '2017-07-03 09:00:00', -9223372036854775808), (-9223372036854775808, NULL, 0);
                 CREATE VIEW v AS SELECT ID, T, abs(N) AS N FROM t WHERE abs(ID) > 0";
@@ -201,17 +202,20 @@ async fn a_count_that_fails_is_told_once_a_day_and_holds_up_no_row() {
     assert_eq!((first.rows.len(), first.bad.len()), (1, 1));
     let fault = &first.bad[0].faults[0];
     assert!(fault.code == super::UNREADABLE_WATERMARK && fault.message.contains("could not be counted"), "{fault}");
-    assert!(super::cursor::PollState::from_position(&first.next).checked.contains('/'), "it is no place of the released version");
+    assert!(
+        super::cursor::PollState::from_position(&first.next).checked.contains('/'),
+        "the position does not have the released version's format"
+    );
 
-    // A second count would tell of this row.
+    // A second count would report this row.
     sqlx::raw_sql("UPDATE t SET ID = 2 WHERE T IS NULL").execute(&mut database).await.unwrap();
     let second = open().read(&first.next, 9).await.unwrap();
     assert!(second.bad.is_empty() || base::clock::today() != today);
 }
 
-/// After a mass update the next poll began a millisecond behind it, which Oracle refuses for a `DATE` (ORA-01830).
+/// After a mass update the next poll starts one millisecond later, which Oracle rejects for a `DATE` (ORA-01830).
 #[test]
-fn a_date_of_oracle_is_compared_with_whole_seconds() {
+fn oracle_date_is_compared_with_whole_seconds() {
     for (value, argument) in [("2017-07-03 09:00:59.001", "2017-07-03 09:01:00"), ("2017-07-03 09:00:59", "2017-07-03 09:00:59")]
     {
         assert_eq!(Dialect::Oracle.format_argument("DATE", value), argument);
@@ -219,7 +223,7 @@ fn a_date_of_oracle_is_compared_with_whole_seconds() {
     }
 }
 
-/// A source on a table `t` of SQLite that these statements make, and a connection that may write.
+/// Returns a source for the SQLite table `t` that the statements create, and a writable connection.
 pub(super) async fn source_on(folder: &Path, make: &'static str, format: &str) -> (super::SqlSource, sqlx::SqliteConnection) {
     use sqlx::Connection as _;
     let url = format!("sqlite://{}?mode=rwc", folder.join("old.db").display());
@@ -231,45 +235,45 @@ pub(super) async fn source_on(folder: &Path, make: &'static str, format: &str) -
     (super::SqlSource::new(&base::envelope::System::from("dibao"), &connection, &object).unwrap(), database)
 }
 
-/// Gives it the rows of a table `c` as children.
+/// Adds the table `c` as a child table.
 fn with_child(source: &mut super::SqlSource) {
     let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
     source.children = vec![super::ChildTable::new(&child).unwrap()];
 }
 
-/// As after a change of its adapter, by which a column of these children brings their parents.
+/// Sets `touch` to a column of the child table, as an adapter change would.
 fn touched_by(source: &mut super::SqlSource, touch: &str) {
     with_child(source);
     (source.touch, source.table) = (Some(super::ChildWatermark::new(touch, &source.children).unwrap()), None);
 }
 
-/// An empty statement was sent, and the database was said to be away.
+/// The error must name the option, not report the database as unavailable.
 #[tokio::test]
-async fn a_dialect_that_turns_out_to_know_no_settled_end_is_told() {
+async fn settled_bound_is_rejected_if_the_detected_dialect_lacks_it() {
     let folder = tempfile::tempdir().unwrap();
     let (mut source, _database) = source_on(folder.path(), "CREATE TABLE t (ID INTEGER, T INTEGER)", "integer").await;
     source.upper = Some(super::UpperBound::Settled);
-    let Err(Error::Refused(fault)) = source.read(&Position::default(), 9).await else { panic!("it is not refused") };
+    let Err(Error::Refused(fault)) = source.read(&Position::default(), 9).await else { panic!("the read was not rejected") };
     assert!(fault.to_string().contains("`dialect`"), "{fault}");
 }
 
-/// Beside a time the end lay in 1970: the table seemed empty for ever, without a fault.
+/// With a time watermark the bound would lie in 1970, and the table would silently seem empty.
 #[tokio::test]
-async fn a_settled_end_needs_a_counter() {
+async fn settled_bound_requires_a_counter_watermark() {
     let connection = super::connection::Connection::new("postgres://reader@127.0.0.1/old", None).unwrap();
     for (format, counts) in [("timestamp", false), ("unix", false), ("text", false), ("integer", true), ("rowversion", true)] {
         let options = format!("table = 't'\nwatermark = 'T'\nwatermark_format = '{format}'\nupper = 'settled'").parse().unwrap();
         let object = ObjectOptions { name: "T".into(), key: vec!["ID".into()], options };
         let faults =
             super::SqlSource::new(&base::envelope::System::from("dibao"), &connection, &object).err().unwrap_or_default();
-        let told: Vec<bool> = faults.iter().map(|fault| fault.message.contains("counts changes")).collect();
-        assert_eq!(told, if counts { vec![] } else { vec![true] }, "{format}");
+        let reported: Vec<bool> = faults.iter().map(|fault| fault.message.contains("counts changes")).collect();
+        assert_eq!(reported, if counts { vec![] } else { vec![true] }, "{format}");
     }
 }
 
-/// They had no place: a small table was read whole at each poll, and in a large one no poll looked back.
+/// If they could not be parsed, a small table would be read whole on each poll, and a large one would get no overlap.
 #[tokio::test]
-async fn times_since_1970_may_have_decimals() {
+async fn unix_times_may_have_decimals() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T REAL); INSERT INTO t VALUES (1, 1499043000.25), (2, 1499043660.5)";
     let (mut source, mut database) = source_on(folder.path(), make, "unix").await;
@@ -285,9 +289,8 @@ async fn times_since_1970_may_have_decimals() {
     assert_eq!((late.rows.len(), source.read(&late.next, 9).await.unwrap().rows.len()), (1, 0));
 }
 
-/// The rows were said to be wrong.
 #[tokio::test]
-async fn milliseconds_that_are_taken_for_seconds_lead_to_the_option() {
+async fn milliseconds_read_as_seconds_hint_at_watermark_format() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1499043660123)";
     let (mut source, _database) = source_on(folder.path(), make, "unix").await;
@@ -295,9 +298,9 @@ async fn milliseconds_that_are_taken_for_seconds_lead_to_the_option() {
     assert!(batch.bad[0].faults[0].to_string().contains("`watermark_format`"));
 }
 
-/// The place in milliseconds lay behind every counter: no row came any more, and nothing told of it.
+/// A position in milliseconds would lie after every counter, and silently stop all rows.
 #[tokio::test]
-async fn another_format_has_the_table_read_again_and_is_followed() {
+async fn changed_format_requests_a_reread_and_keeps_polling() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1499043660)";
     let (mut source, _database) = source_on(folder.path(), make, "unix").await;
@@ -312,22 +315,22 @@ async fn another_format_has_the_table_read_again_and_is_followed() {
     assert_eq!((next.rows.len(), next.again), (1, None));
 }
 
-/// The value of the first key was held against the second: rows of that watermark with a lower one never came.
+/// Comparing the old key's value with the new key would skip rows of that watermark.
 #[tokio::test]
-async fn another_key_in_the_middle_of_a_poll_has_the_table_read_again() {
-    for (max, again) in [(2, Some("")), (9, None)] {
+async fn key_change_during_a_poll_requests_a_reread() {
+    for (max, expected) in [(2, Some("")), (9, None)] {
         let folder = tempfile::tempdir().unwrap();
         let make = "CREATE TABLE t (ID INTEGER, T INTEGER, B INTEGER); INSERT INTO t VALUES (1, 7, 3), (2, 7, 2), (3, 7, 1)";
         let (mut source, _database) = source_on(folder.path(), make, "integer").await;
         let first = source.read(&Position::default(), max).await.unwrap();
         (source.key, source.table) = (vec!["B".to_owned()], None);
-        assert_eq!(source.read(&first.next, 9).await.unwrap().again.as_deref(), again, "{max}");
+        assert_eq!(source.read(&first.next, 9).await.unwrap().again.as_deref(), expected, "{max}");
     }
 }
 
-/// The place among the values of the first column lay behind all of the second: no row came any more.
+/// A position in the old column could lie after all values of the new one.
 #[tokio::test]
-async fn another_watermark_has_the_table_read_again_and_is_followed() {
+async fn changed_watermark_requests_a_reread_and_keeps_polling() {
     let folder = tempfile::tempdir().unwrap();
     let make =
         "CREATE TABLE t (ID INTEGER, T INTEGER, RV INTEGER); INSERT INTO t VALUES (1, 9001, 1), (2, 9002, 2), (3, 9003, 3)";
@@ -346,19 +349,19 @@ async fn another_watermark_has_the_table_read_again_and_is_followed() {
     assert_eq!((next.rows.len(), next.again), (1, None));
 }
 
-/// The place among the values of the first column lay behind all of the second: no child brought its parent any more.
+/// A position in the old column could lie after all values of the new one.
 #[tokio::test]
-async fn another_touch_has_the_table_read_again_and_is_followed() {
+async fn changed_touch_requests_a_reread_and_keeps_polling() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1), (2, 2); \
                 CREATE TABLE c (ID INTEGER, A INTEGER, B INTEGER); INSERT INTO c VALUES (1, 9000, 1)";
     let (mut source, mut database) = source_on(folder.path(), make, "integer").await;
     source.overlap = 0;
     let mut position = Position::default();
-    for (touch, again) in [("c.A", None), ("c.A", None), ("c.B", Some(""))] {
+    for (touch, expected) in [("c.A", None), ("c.A", None), ("c.B", Some(""))] {
         touched_by(&mut source, touch);
         let batch = source.read(&position, 9).await.unwrap();
-        assert_eq!(batch.again.as_deref(), again, "{touch}");
+        assert_eq!(batch.again.as_deref(), expected, "{touch}");
         position = batch.next;
     }
     sqlx::raw_sql("UPDATE c SET B = 2").execute(&mut database).await.unwrap();
@@ -366,9 +369,9 @@ async fn another_touch_has_the_table_read_again_and_is_followed() {
     assert_eq!((next.rows.len(), next.again), (1, None));
 }
 
-/// As a text it lay before the place of the poll, and its parent never came.
+/// In string order the later change lies before the poll position.
 #[tokio::test]
-async fn a_later_change_of_a_child_may_be_the_smaller_text() {
+async fn later_child_change_is_found_even_if_it_sorts_earlier() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '2017-01-01 09:00:00'), (2, '2017-07-01 09:00:00'); \
                 CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c VALUES (2, '2017-07-03T09:00:00')";
@@ -381,9 +384,9 @@ async fn a_later_change_of_a_child_may_be_the_smaller_text() {
     assert_eq!([first.rows.len(), next.rows.len(), after.rows.len()], [2, 1, 0]);
 }
 
-/// A family that was dated months ahead came by its member, and the end of its aid was old news then.
+/// Emitting a future-dated family for a member's change would make its next real change stale.
 #[tokio::test]
-async fn a_child_brings_no_parent_that_pages_leave_out() {
+async fn child_change_emits_no_parent_with_an_unusable_watermark() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '20170101090000'), (2, NULL), (3, '20990101090000'); \
                 CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c SELECT ID, '20170703090000' FROM t";
@@ -392,9 +395,9 @@ async fn a_child_brings_no_parent_that_pages_leave_out() {
     assert_eq!(source.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }
 
-/// The parents of the latest children came once more and were a gap in the books; those of earlier children never came.
+/// Emitting parents again would show as a gap in reconciliation, and only a reread finds those of earlier children.
 #[tokio::test]
-async fn a_touch_that_is_added_has_the_table_read_again_and_repeats_nothing() {
+async fn adding_touch_requests_a_reread_and_repeats_no_row() {
     let folder = tempfile::tempdir().unwrap();
     let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '20170101090000'), (2, '20170201090000'), (3, '20170701090000'); \
                 CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c VALUES (1, '20170703085900'), (2, '20170703090000')";
@@ -402,19 +405,18 @@ async fn a_touch_that_is_added_has_the_table_read_again_and_repeats_nothing() {
     with_child(&mut source);
     let mut position = source.read(&Position::default(), 9).await.unwrap().next;
     touched_by(&mut source, "c.A");
-    for again in [Some(""), None] {
+    for expected in [Some(""), None] {
         let batch = source.read(&position, 9).await.unwrap();
-        assert_eq!((batch.rows.len(), batch.again.as_deref()), (0, again));
+        assert_eq!((batch.rows.len(), batch.again.as_deref()), (0, expected));
         position = batch.next;
     }
     sqlx::raw_sql("UPDATE c SET A = '20170704090000' WHERE ID = 1").execute(&mut database).await.unwrap();
     assert_eq!(source.read(&position, 9).await.unwrap().rows.len(), 1);
 }
 
-/// A corrected member stayed wrong in its household; members and items stayed in the county that their family or request had by mistake.
-/// A report kept the sums and the verdict of an item that was corrected.
+/// A correction in a parent or child table must reach the records that are built from the other table.
 #[tokio::test]
-async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {
+async fn shipped_adapters_follow_a_correction_in_the_joined_table() {
     let dibao = "CREATE TABLE DB_FAMILY (FAMILY_ID TEXT, MOD_TIME TEXT); \
                  INSERT INTO DB_FAMILY VALUES ('1', '20170101090000'), ('2', '20170701090000'); \
                  CREATE TABLE DB_MEMBER (MEMBER_ID TEXT, FAMILY_ID TEXT, MOD_TIME TEXT); \
@@ -443,9 +445,9 @@ async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {
     }
 }
 
-/// SQLite gave the former name as the value of every row: a mark of deletion was none any more.
+/// SQLite treats an unknown quoted name as a string, and would return it as the value of every row.
 #[tokio::test]
-async fn a_column_that_is_renamed_gives_no_row() {
+async fn renamed_column_fails_the_read() {
     for make in [
         "CREATE TABLE t (ID INTEGER, T INTEGER, GONE TEXT); INSERT INTO t VALUES (1, 1, 'Y')",
         "CREATE TABLE t (id INTEGER, t INTEGER, gone TEXT); INSERT INTO t VALUES (1, 1, 'Y')",
@@ -458,7 +460,7 @@ async fn a_column_that_is_renamed_gives_no_row() {
 
         sqlx::raw_sql("ALTER TABLE t RENAME COLUMN GONE TO ended").execute(&mut database).await.unwrap();
         assert!(source.read(&first.next, 9).await.is_err(), "{make}");
-        let Err(Error::Refused(fault)) = source.read(&first.next, 9).await else { panic!("it is not refused") };
+        let Err(Error::Refused(fault)) = source.read(&first.next, 9).await else { panic!("the read was not rejected") };
         assert_eq!(fault.code, super::TABLE);
     }
 }

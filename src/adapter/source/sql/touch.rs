@@ -34,11 +34,11 @@ impl ChildWatermark {
         let found = given.rsplit_once('.').and_then(|(table, column)| {
             Some((children.iter().position(|child| child.table_name.eq_ignore_ascii_case(table))?, column))
         });
-        let wrong = || {
-            options::invalid_option("touch", "names no column of a child table")
-                .expected("`<table>.<column>`, the table one of `children`")
+        let invalid = || {
+            options::invalid_option("touch", "does not name a column of a child table")
+                .expected("`<table>.<column>`, where the table is one of `children`")
         };
-        let (child, column) = found.ok_or_else(wrong)?;
+        let (child, column) = found.ok_or_else(invalid)?;
         Ok(Self { child, column: column.to_owned(), table: None })
     }
 
@@ -60,16 +60,16 @@ impl ChildWatermark {
 
 impl SqlSource {
     /// Initializes the cursor for child changes, if the position has none.
-    pub(super) async fn init_child_cursor(&self, place: &mut PollState) -> Result<(), Error> {
+    pub(super) async fn init_child_cursor(&self, state: &mut PollState) -> Result<(), Error> {
         let Some((touch, table)) = self.touch.as_ref().and_then(|touch| Some((touch, touch.table.as_ref()?))) else {
             return Ok(());
         };
-        if place.touched.is_null() {
+        if state.touched.is_null() {
             let newest = self.connection.fetch(query::max_watermark(table, &touch.column), 1).await?;
-            let is_added = !place.checked.is_empty();
-            let mut begun = PollState::starting_at(newest.value().filter(|_| !is_added).map(str::to_owned));
-            begun.is_sought = is_added;
-            place.touched = begun.for_column(&self.children[touch.child].table_name, &touch.column).position().0;
+            let is_added = !state.checked.is_empty();
+            let mut child_state = PollState::starting_at(newest.value().filter(|_| !is_added).map(str::to_owned));
+            child_state.is_sought = is_added;
+            state.touched = child_state.for_column(&self.children[touch.child].table_name, &touch.column).position().0;
         }
         Ok(())
     }
@@ -78,55 +78,55 @@ impl SqlSource {
     pub(super) async fn poll_changed_children(
         &self,
         table: &Table,
-        place: &mut PollState,
+        state: &mut PollState,
         batch: &mut Batch,
         max: usize,
     ) -> Result<bool, Error> {
-        let Some((touch, marks)) = self.touch.as_ref().and_then(|touch| Some((touch, touch.table.as_ref()?))) else {
+        let Some((touch, child_table)) = self.touch.as_ref().and_then(|touch| Some((touch, touch.table.as_ref()?))) else {
             return Ok(false);
         };
         let child = &self.children[touch.child];
-        let mut seen = PollState::from_json(&place.touched).for_column(&child.table_name, &touch.column);
-        let from = (&seen.cursor, seen.has_many_ties());
+        let mut child_state = PollState::from_json(&state.touched).for_column(&child.table_name, &touch.column);
+        let from = (&child_state.cursor, child_state.has_many_ties());
         let on = std::slice::from_ref(&child.on);
-        let (mut rows, full) = marks.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
+        let (mut rows, full) = child_table.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
         if full {
-            marks.end_page(&self.connection, &[touch.column.clone(), child.on.clone()], &mut rows, None).await?;
+            child_table.end_page(&self.connection, &[touch.column.clone(), child.on.clone()], &mut rows, None).await?;
         }
         let mut parents = BTreeSet::new();
         // The next page starts after all children with the last row's time and parent, so fetch the rest of them now.
         let last = rows.last().filter(|_| full).map(|row| (text(row, &touch.column), text(row, &child.on)));
         if let Some((mark, parent)) = last.filter(|(_, parent)| !parent.is_empty()) {
-            let siblings = fetch_matching_rows(&self.connection, marks, &child.on, &[parent]).await?;
+            let siblings = fetch_matching_rows(&self.connection, child_table, &child.on, &[parent]).await?;
             rows.extend(siblings.into_iter().filter(|row| text(row, &touch.column) == mark));
         }
         for row in rows {
             let key = text(&row, &child.on);
             let at = cursor_key(&row, std::slice::from_ref(&child.on));
-            if seen.advance(self.kind, &text(&row, &touch.column), &at, fingerprint(&key, &row)) && !key.is_empty() {
+            if child_state.advance(self.kind, &text(&row, &touch.column), &at, fingerprint(&key, &row)) && !key.is_empty() {
                 parents.insert(key);
             }
         }
-        let overlap = self.overlap_of(marks, &touch.column);
-        if seen.is_sought {
+        let overlap = self.overlap_of(child_table, &touch.column);
+        if child_state.is_sought {
             // These parents may have been read before `touch` was set, and would be counted twice. A reread will publish only
             // the changed ones.
             parents.clear();
         }
         if full {
-            seen.trim(self.kind, overlap);
-        } else if seen.is_sought {
-            seen.rewind(self.kind, overlap);
+            child_state.trim(self.kind, overlap);
+        } else if child_state.is_sought {
+            child_state.rewind(self.kind, overlap);
             // That reread also covers any range that this run's window could not hold.
-            seen.due_reread(self.kind, 0);
-            (seen.is_sought, batch.again) = (false, Some(String::new()));
+            child_state.due_reread(self.kind, 0);
+            (child_state.is_sought, batch.again) = (false, Some(String::new()));
         } else {
-            seen.rewind(self.kind, overlap);
+            child_state.rewind(self.kind, overlap);
             // Going back is safe, because a repeated parent is counted once.
-            seen.due_reread(self.kind, overlap).inspect(|since| seen.go_back(self.kind, since));
+            child_state.due_reread(self.kind, overlap).inspect(|since| child_state.go_back(self.kind, since));
         }
-        place.touched = seen.position().0;
-        self.emit_parents(table, child, parents, place, batch).await?;
+        state.touched = child_state.position().0;
+        self.emit_parents(table, child, parents, state, batch).await?;
         Ok(full)
     }
 
@@ -136,7 +136,7 @@ impl SqlSource {
         table: &Table,
         child: &ChildTable,
         parents: BTreeSet<String>,
-        place: &mut PollState,
+        state: &mut PollState,
         batch: &mut Batch,
     ) -> Result<(), Error> {
         let Some(column) = child.parent.as_ref().filter(|_| !parents.is_empty()) else { return Ok(()) };
@@ -153,9 +153,9 @@ impl SqlSource {
             if mark.is_empty() || (tomorrow.is_some() && self.kind.parse_units(&mark) > tomorrow) {
                 continue;
             }
-            let print = fingerprint(&key.join("\u{1f}"), &data);
-            if place.insert_if_new(self.kind, &mark, print) {
-                self.emit(batch, &mark, &key, print, data);
+            let hash = fingerprint(&key.join("\u{1f}"), &data);
+            if state.insert_if_new(self.kind, &mark, hash) {
+                self.emit(batch, &mark, &key, hash, data);
             }
         }
         Ok(())

@@ -40,8 +40,8 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(line: RetryingClient, key: ClientAuth) -> Self {
-        Self { line, key }
+    pub fn new(transport: RetryingClient, auth: ClientAuth) -> Self {
+        Self { line: transport, key: auth }
     }
 
     /// Sends the request and returns the response as parsed by `read`. A token that the server no longer accepts is renewed
@@ -49,10 +49,10 @@ impl Client {
     ///
     /// # Errors
     /// `Unreachable` after five failed attempts, or `Refused` at once for a permanent error in the status or body.
-    pub async fn fetch<T>(&self, ask: &HttpRequest<'_>, read: &ResponseReader<'_, T>) -> Result<T, Error> {
+    pub async fn fetch<T>(&self, request: &HttpRequest<'_>, read: &ResponseReader<'_, T>) -> Result<T, Error> {
         if let ClientAuth::Granted(grant) = &self.key {
             let token = grant.token(&self.line).await?;
-            match self.line.send_with_retries(ask, Some(&token), read).await {
+            match self.line.send_with_retries(request, Some(&token), read).await {
                 Ok(Reply::Read(value)) => return Ok(value),
                 Ok(Reply::Unauthorized) => grant.invalidate(&token).await,
                 Err(error) => {
@@ -64,10 +64,10 @@ impl Client {
                 }
             }
             let token = grant.token(&self.line).await?;
-            return self.line.send_with_retries(ask, Some(&token), read).await?.or_refused(ask);
+            return self.line.send_with_retries(request, Some(&token), read).await?.or_refused(request);
         }
         let token = if let ClientAuth::Fixed(token) = &self.key { Some(token) } else { None };
-        self.line.send_with_retries(ask, token, read).await?.or_refused(ask)
+        self.line.send_with_retries(request, token, read).await?.or_refused(request)
     }
 
     /// Discards the cached token. Returns false if the client has no renewable token.
@@ -90,7 +90,7 @@ pub fn parse_http_url(option: &str, text: &str) -> Result<Url, Fault> {
         return Err(options::invalid_option(option, "has `#`, `/` or `?` in its password").hint(multi_host_url::ENCODE_PASSWORD));
     }
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && url.host().is_some());
-    url.ok_or_else(|| options::invalid_option(option, "is no address").expected("a URL with `http` or `https`"))
+    url.ok_or_else(|| options::invalid_option(option, "is not a valid URL").expected("a URL with `http` or `https`"))
 }
 
 #[cfg(test)]
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_that_is_not_encoded_is_refused() {
+    fn unencoded_password_is_rejected() {
         assert!(parse_http_url("base", "http://reader:12#cd@127.0.0.1/").unwrap_err().hint.unwrap().contains("%23"));
     }
 }

@@ -39,9 +39,9 @@ impl RepeatedRows {
             self.stretch += 1;
             time.clone_into(&mut self.time);
         }
-        let Some((before, stretch)) = self.places.insert(row, (page, self.stretch)) else { return };
-        self.has_twins |= before == page;
-        self.tied += u64::from(stretch == self.stretch);
+        let Some((previous_page, run)) = self.places.insert(row, (page, self.stretch)) else { return };
+        self.has_twins |= previous_page == page;
+        self.tied += u64::from(run == self.stretch);
         self.rows.insert(row);
     }
 
@@ -89,9 +89,9 @@ pub struct LastPageDetector {
 }
 
 impl LastPageDetector {
-    /// Records the page with this 1-based number, which returned `rows` of the `asked` rows.
-    pub fn observe(&mut self, number: u64, (rows, asked): (u64, u64), total: Option<u64>) {
-        (self.short, self.empty, self.as_long) = (rows < asked, rows == 0, rows > 0 && rows == self.longest);
+    /// Records the page with this 1-based number, which returned `rows` of the `requested` rows.
+    pub fn observe(&mut self, number: u64, (rows, requested): (u64, u64), total: Option<u64>) {
+        (self.short, self.empty, self.as_long) = (rows < requested, rows == 0, rows > 0 && rows == self.longest);
         self.longest = self.longest.max(rows);
         self.unread = rows > 0 && total.is_some_and(|total| number.saturating_mul(self.longest) < total);
         self.has_length |= self.as_long;
@@ -107,8 +107,8 @@ impl LastPageDetector {
     }
 
     /// Records a page that has a cursor to a next one.
-    pub fn observe_cursor_page(&mut self, rows: u64, asked: u64) {
-        self.looks_last = rows == 0 || (rows < asked && rows != self.longest);
+    pub fn observe_cursor_page(&mut self, rows: u64, requested: u64) {
+        self.looks_last = rows == 0 || (rows < requested && rows != self.longest);
         self.longest = self.longest.max(rows);
     }
 
@@ -125,31 +125,31 @@ impl LastPageDetector {
 
     /// Returns the total if the finished pages fall short of it by a page or a tenth. A smaller gap may be rows that the
     /// server counts but hides.
-    pub fn total_if_short(&self, asked: u64) -> Option<u64> {
-        let (total, length) = (self.total?, if self.has_length { self.longest } else { asked });
+    pub fn total_if_short(&self, requested: u64) -> Option<u64> {
+        let (total, length) = (self.total?, if self.has_length { self.longest } else { requested });
         let given = self.first?.saturating_sub(1).saturating_mul(length).saturating_add(self.given);
         let missing = total.saturating_sub(given);
         (self.is_cut || (missing > TOTAL_TOLERANCE && missing >= length.min(total / 10))).then_some(total)
     }
 
-    /// Returns the total if every row returned so far counts towards it. Pages that exceed the total or the `asked` size
+    /// Returns the total if every row returned so far counts towards it. Pages that exceed the total or the `requested` size
     /// overlap without losing rows.
-    pub fn total_if_consistent(&self, asked: u64) -> Option<u64> {
+    pub fn total_if_consistent(&self, requested: u64) -> Option<u64> {
         let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(self.given);
-        self.total.filter(|total| given <= *total && self.longest <= asked)
+        self.total.filter(|total| given <= *total && self.longest <= requested)
     }
 
     /// Records a page's rows, and returns whether it is non-empty and contains only rows seen before.
-    pub fn repeats(&mut self, prints: impl ExactSizeIterator<Item = u64>) -> bool {
-        let (known, is_empty) = (self.rows.len(), prints.len() == 0);
-        self.rows.extend(prints);
+    pub fn repeats(&mut self, fingerprints: impl ExactSizeIterator<Item = u64>) -> bool {
+        let (known, is_empty) = (self.rows.len(), fingerprints.len() == 0);
+        self.rows.extend(fingerprints);
         !is_empty && self.rows.len() == known
     }
 
     /// Returns whether a rejected request for the next page may mean that there is none. Some services treat paging past the
     /// end as an error.
-    pub fn may_mean_end(&self, refusal: &Fault) -> bool {
-        self.short && !self.has_link && !is_auth_failure(refusal) && !(self.as_long && self.unread)
+    pub fn may_mean_end(&self, rejection: &Fault) -> bool {
+        self.short && !self.has_link && !is_auth_failure(rejection) && !(self.as_long && self.unread)
     }
 
     /// Returns whether the total confirms that no page is left.

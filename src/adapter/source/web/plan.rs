@@ -53,13 +53,13 @@ impl PagingPlan {
     /// Validates the options common to all paged sources, appending errors to `faults`. Returns the overlap in milliseconds.
     pub fn check(overlap: Option<&str>, page_size: u64, key: &[String], faults: &mut Vec<Fault>) -> i64 {
         if page_size == 0 || page_size > 1000 {
-            faults.push(options::invalid_option("page_size", "must be 1 to 1000"));
+            faults.push(options::invalid_option("page_size", "must be between 1 and 1000"));
         }
         if key.is_empty() {
-            faults.push(options::invalid_option("key", "names the fields that identify a row"));
+            faults.push(options::invalid_option("key", "must list the fields that identify a row"));
         }
         options::parse_duration_millis(overlap.unwrap_or("5m")).unwrap_or_else(|| {
-            faults.push(options::invalid_option("overlap", "is no length of time").expected("for example `5m`"));
+            faults.push(options::invalid_option("overlap", "is not a valid duration").expected("for example `5m`"));
             0
         })
     }

@@ -26,7 +26,9 @@ impl StatusCheck {
         if has_failed {
             // The code and the message are not quoted: they may contain anything.
             let fault = Fault::new(RETURN_CODE, "the response reports a failure");
-            return Err(fault.hint("ask the operator of the service; if such a response means success, set `code` and `good`"));
+            return Err(
+                fault.hint("contact the operator of the service. If such a response means success, set `code` and `good`")
+            );
         }
         if has_rows {
             *success = Some(status);

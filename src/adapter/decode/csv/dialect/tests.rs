@@ -14,7 +14,7 @@ use base::error::Code;
 const BARE: &str = "header = false\ncolumns = ['A', 'B', 'C']\n";
 const DUMP: &str = "delimiter = \"\\t\"\nbackslash = true\nquotes = false\n";
 
-/// The values of a file, which must be the same in both charsets. In GBK the second byte of 錦 is a backslash.
+/// Returns the values of a file, which must be the same in both charsets. In GBK the second byte of 錦 is a backslash.
 fn values(options: &str, text: &str) -> Value {
     let rows = read(options, &gb(text));
     assert_eq!(read(&format!("encoding = 'UTF-8'\n{options}"), text.as_bytes()), rows, "{text}");
@@ -26,9 +26,9 @@ fn lists(rows: Vec<Result<Value, (u64, Code)>>) -> Value {
     rows.into_iter().map(Result::unwrap).map(|row| json!([row["A"], row["B"], row["C"]])).collect()
 }
 
-/// In the forms of MariaDB 10.11 and PostgreSQL.
+/// Uses the export formats of MariaDB 10.11 and PostgreSQL.
 #[test]
-fn one_table_is_the_same_from_every_database() {
+fn all_database_export_dialects_decode_to_the_same_rows() {
     assert_eq!(gb("錦"), b"\xe5\\");
     let table = json!([["R1", "王錦", null], ["R2", "a\"b,c", "錦\n乙\t丙"], ["R3", "\\N", "C:\\new\\"], ["R4", "\"甲", "錦"]]);
     let outfile = "R1\t王錦\t\\N\nR2\ta\"b,c\t錦\\\n乙\\\t丙\nR3\t\\\\N\tC:\\\\new\\\\\nR4\t\"甲\t錦\n";
@@ -61,7 +61,7 @@ fn escapes_and_other_null_markers_need_an_option() {
 }
 
 #[test]
-fn what_a_client_prints_around_the_rows_is_passed_over() {
+fn report_mode_skips_lines_around_the_rows() {
     for text in [
         "A   |B     |C    \r\n----|------|-----\r\nR1  |张三  | NULL\r\nR2  |-     |   -5\r\n\r\n(2 行受影响)\r\n",
         "SQL> select * from t;\n\nA |B   |  C\n--|----|---\nR1|张三|NULL\n\nA |B   |  C\n--|----|---\nR2|-   | -5\n\n\
@@ -74,7 +74,7 @@ fn what_a_client_prints_around_the_rows_is_passed_over() {
 }
 
 #[test]
-fn a_report_that_lacks_rows_is_refused() {
+fn report_with_missing_rows_is_rejected() {
     let options = "report = true\ntrailer = 'count'";
     for (rows, expected) in [
         ("1,2\n3,4\n(2 rows)\nA,B\n5,6\n(1 row)\n", Ok(3)),
@@ -92,9 +92,9 @@ fn a_report_that_lacks_rows_is_refused() {
     assert!(Csv::new(&"trailer = 'count'".parse().unwrap()).is_err());
 }
 
-/// The lines of a long remark are no rows, whatever they look like.
+/// The continuation lines of a long field are not parsed as rows, even if they look like rows.
 #[test]
-fn a_bad_row_of_a_dump_stops_only_itself() {
+fn bad_row_in_a_dump_does_not_affect_other_rows() {
     let long = "R\tS\tT\\\n".repeat(100);
     let text = format!("1\t2\t{long}R\tS\tT\n1\t2\n1\t2\t3\\0\n1\t2\t3\\\n\n1\t2\t3\\\n");
     let whole = Ok(json!({"A": "1", "B": "2", "C": "3\n"}));
@@ -103,7 +103,7 @@ fn a_bad_row_of_a_dump_stops_only_itself() {
 }
 
 #[test]
-fn a_refusal_names_the_option_that_is_missing() {
+fn error_hint_names_the_missing_option() {
     for (line, option) in [
         ("R1,\"a\\\"b,c\",1", Some("`backslash = true`")),
         ("R1,\"甲,1", Some("`quotes = false`")),
@@ -119,7 +119,7 @@ fn a_refusal_names_the_option_that_is_missing() {
 
 proptest::proptest! {
     #[test]
-    fn what_mysql_writes_is_read_back(
+    fn mysql_output_round_trips(
         rows in proptest::collection::vec(proptest::array::uniform2("[nN0錦,\"\\\\\n]{0,6}"), 1..5),
         quotes in proptest::bool::ANY,
     ) {

@@ -8,15 +8,15 @@ use map::data::PackedStrings;
 /// Splits a record into fields. `count` is only a capacity hint. `="2201…"` and `'2201…`, which make Excel keep long numbers
 /// as text, are unwrapped. An unquoted [`NULL`] is null.
 pub fn fields(mut text: String, delimiter: u8, count: usize) -> PackedStrings {
-    let (mut places, mut at, end) = (Vec::with_capacity(count), 0, text.len());
+    let (mut ranges, mut at, end) = (Vec::with_capacity(count), 0, text.len());
     loop {
-        let (place, next) = field(&mut text, at..end, delimiter);
+        let (range, next) = field(&mut text, at..end, delimiter);
         // The value of a quoted field starts after its quote.
-        let is_null = place.start == at && &text[place.clone()] == NULL;
-        places.push((!is_null).then(|| unwrap_excel(&text, place)));
+        let is_null = range.start == at && &text[range.clone()] == NULL;
+        ranges.push((!is_null).then(|| unwrap_excel(&text, range)));
         match next {
             Some(next) => at = next,
-            None => return PackedStrings::from_ranges(text, places),
+            None => return PackedStrings::from_ranges(text, ranges),
         }
     }
 }
@@ -36,10 +36,10 @@ fn field(text: &mut String, part: Range<usize>, delimiter: u8) -> (Range<usize>,
         return (start..close, (close + 1 < part.end).then_some(close + 2));
     }
     // The field has an escaped quote or text after the closing quote. Append its unescaped value to the record's buffer.
-    let (whole, next) = unescape_quoted(&text[start..part.end], char::from(delimiter));
+    let (unescaped, next) = unescape_quoted(&text[start..part.end], char::from(delimiter));
     let next = next.map(|next| start + next);
     let begin = text.len();
-    text.push_str(&whole);
+    text.push_str(&unescaped);
     (begin..text.len(), next)
 }
 
@@ -65,11 +65,11 @@ fn unescape_quoted(text: &str, delimiter: char) -> (String, Option<usize>) {
 }
 
 /// Returns the byte range of a field without Excel's `="…"` wrapper or leading apostrophe.
-pub fn unwrap_excel(text: &str, place: Range<usize>) -> Range<usize> {
-    let field = &text.as_bytes()[place.clone()];
+pub fn unwrap_excel(text: &str, range: Range<usize>) -> Range<usize> {
+    let field = &text.as_bytes()[range.clone()];
     match field {
-        [b'=', b'"', .., b'"'] => place.start + 2..place.end - 1,
-        [b'\'', digit, ..] if digit.is_ascii_digit() => place.start + 1..place.end,
-        _ => place,
+        [b'=', b'"', .., b'"'] => range.start + 2..range.end - 1,
+        [b'\'', digit, ..] if digit.is_ascii_digit() => range.start + 1..range.end,
+        _ => range,
     }
 }

@@ -1,4 +1,4 @@
-//! Workbooks for which the library took gigabytes or hours. Where it got no memory, the process ended.
+//! Workbooks that would make `calamine` use gigabytes of memory or hours of time. A failed allocation aborts the process.
 
 use super::*;
 
@@ -8,29 +8,30 @@ fn record(kind: u16, content: &[u8]) -> Vec<u8> {
     [&kind.to_le_bytes()[..], &u16::try_from(content.len()).unwrap().to_le_bytes()[..], content].concat()
 }
 
-/// Records between those that begin and end a part of the stream.
+/// Wraps records in the BOF and EOF records of a substream.
 fn part(records: &[u8]) -> Vec<u8> {
     [record(0x0809, &[0, 6, 0, 0]), records.to_vec(), record(0x000a, &[])].concat()
 }
 
-/// A cell with the text `A` in the first row, and `7` below it.
+/// Builds a label cell: `A` in the first row, and `7` in any other.
 fn label(row: u16, column: u16) -> Vec<u8> {
     let text = [0, 0, 1, 0, 0, if row == 0 { b'A' } else { b'7' }];
     record(0x0204, &[&row.to_le_bytes()[..], &column.to_le_bytes()[..], &text[..]].concat())
 }
 
-/// A workbook with the records of one sheet, and an entry for each of `places`, which are counted from their beginning.
-fn xls(head: &[u8], cells: &[u8], places: &[usize]) -> Vec<u8> {
-    let begin = part(head).len() + 13 * places.len();
+/// Builds a workbook with the records of one sheet, and a sheet entry for each of `offsets`, relative to the start of those
+/// records.
+fn xls(head: &[u8], cells: &[u8], offsets: &[usize]) -> Vec<u8> {
+    let begin = part(head).len() + 13 * offsets.len();
     let mut head = head.to_vec();
-    for place in places {
-        head.extend(record(0x0085, &[&u32::try_from(begin + place).unwrap().to_le_bytes()[..], &b"\0\0\x01\0S"[..]].concat()));
+    for offset in offsets {
+        head.extend(record(0x0085, &[&u32::try_from(begin + offset).unwrap().to_le_bytes()[..], &b"\0\0\x01\0S"[..]].concat()));
     }
     xls::pack_compound_file([part(&head), part(cells)].concat()).unwrap().into_inner()
 }
 
 #[test]
-fn an_xls_is_counted_as_the_library_reads_it() {
+fn xls_limits_are_counted_as_calamine_reads() {
     let rows = [label(0, 0), label(1, 0)].concat();
     let strings = record(0x00fc, &[&b"--------\xe8\x03\0"[..], &[b'a'; 1000][..]].concat());
     let short = record(0x00fc, &[&b"--------\x3c\0\0"[..], &[b'a'; 60][..]].concat());
@@ -49,23 +50,23 @@ fn an_xls_is_counted_as_the_library_reads_it() {
         ("a declared length", xls(&[], &record(0x0204, b"\0\0\0\0\0\0\xff\xff\0A"), &[0]), limit),
         ("empty records of texts", xls(&[strings, record(0x003c, &[]).repeat(20_000)].concat(), &rows, &[0]), broken),
     ];
-    for (what, book, expected) in cases {
-        assert_eq!(verify("columns = ['A']\ninflated_limit = 100000", &book), expected, "{what}");
+    for (name, book, expected) in cases {
+        assert_eq!(verify("columns = ['A']\ninflated_limit = 100000", &book), expected, "{name}");
     }
 }
 
-/// The library fails on each of these, so it has not seen them.
+/// `calamine` fails on each of these, so success proves that they were hidden from it.
 #[test]
-fn sizes_names_and_tokens_of_an_xls_do_not_count() {
+fn xls_dimensions_names_and_formula_tokens_are_hidden() {
     let size = record(0x0200, &[0, 0, 0, 0, 3, 0, 0, 0x7f, 0, 0, 0, 1, 0, 0]);
     let formula = record(0x0006, &[&[1_u8, 0, 0, 0, 0, 0][..], &3.0_f64.to_le_bytes()[..], &[0xff; 9][..]].concat());
     let book = xls(&record(0x0018, &[]), &[size, label(0, 0), formula].concat(), &[0]);
     assert_eq!(read("columns = ['A']", &book), [Ok(json!({"A": "3"}))]);
 }
 
-/// The library took the first stream of that name, wherever it lay: unscanned, and with the rows of another workbook.
+/// `calamine` takes the first stream of that name in any directory, which would bypass the scan.
 #[test]
-fn a_workbook_inside_an_xls_is_not_read() {
+fn workbook_embedded_in_an_xls_is_not_read() {
     let limits = Limits::of(&Options::default());
     let mut file = cfb::CompoundFile::create_with_version(cfb::Version::V3, Cursor::new(Vec::new())).unwrap();
     file.create_storage("/MBD1").unwrap();
@@ -76,7 +77,7 @@ fn a_workbook_inside_an_xls_is_not_read() {
 }
 
 #[test]
-fn what_an_xlsx_declares_and_repeats_is_counted() {
+fn xlsx_declared_counts_and_repeated_styles_are_limited() {
     let strings = |attributes: &str| raw(&sheet(""), &[("xl/sharedStrings.xml", format!("<sst {attributes}/>").as_bytes())]);
     let (name, styles) = ("n".repeat(2000), "<xf/>".repeat(100));
     let styles =
@@ -92,13 +93,13 @@ fn what_an_xlsx_declares_and_repeats_is_counted() {
 }
 
 #[test]
-fn a_look_keeps_neither_far_cells_nor_long_texts() {
+fn preview_drops_far_cells_and_truncates_long_text() {
     let long = "a".repeat(400);
     let cells = format!(r#"<row r="2"><c r="A2" t="inlineStr"><is><t>{long}</t></is></c><c r="XFD2"/></row>"#);
     assert_eq!(preview::first_rows(&raw(&sheet(&cells), &[]), 2).unwrap()[0][1], [&long[..300]]);
 }
 
-/// A workbook with other text in one of its parts.
+/// Returns a copy of a workbook with text replaced in one part.
 pub(super) fn changed(book: &[u8], part: &str, from: &str, to: &str) -> Vec<u8> {
     let (mut archive, mut zip) = (zip::ZipArchive::new(Cursor::new(book)).unwrap(), ZipWriter::new(Cursor::new(Vec::new())));
     for index in 0..archive.len() {
@@ -112,9 +113,9 @@ pub(super) fn changed(book: &[u8], part: &str, from: &str, to: &str) -> Vec<u8> 
     zip.finish().unwrap().into_inner()
 }
 
-/// The part was read once for each of them, beyond all limits, and its rows came as often.
+/// A shared part would be read once per sheet, bypassing the limits and duplicating its rows.
 #[test]
-fn sheets_share_neither_part_nor_name() {
+fn sheets_sharing_a_part_or_name_are_rejected() {
     let mut book = rust_xlsxwriter::Workbook::new();
     for _ in 0..2 {
         book.add_worksheet().write(0, 0, "A").unwrap().write(1, 0, 7).unwrap();

@@ -1,8 +1,8 @@
-//! Sheets as offices lay them out, and what their web systems export.
+//! Sheets as county offices lay them out, and as their web systems export them.
 
 use super::*;
 
-/// Each row as its fields `names`, with `|` between them; a row that is refused as its code.
+/// Returns each row as its fields `names` joined by `|`, or the error code of a rejected row.
 fn fields(options: &str, text: &str, names: &[&str]) -> Vec<Result<String, Code>> {
     let join =
         |row: serde_json::Value| names.iter().map(|name| row[*name].as_str().unwrap_or_default()).collect::<Vec<_>>().join("|");
@@ -13,9 +13,9 @@ fn good(rows: &[&str]) -> Vec<Result<String, Code>> {
     rows.iter().map(|row| Ok((*row).to_owned())).collect()
 }
 
-/// Both were passed over: an amount that all get is their mean, and a colon made a remark of a row.
+/// An amount that everyone gets equals the mean, and a colon can make a row look like a remark.
 #[test]
-fn a_person_is_neither_a_total_nor_a_remark() {
+fn person_is_not_mistaken_for_a_total_or_remark() {
     let options = "columns = ['编号', '姓名']\nkey = ['编号']";
     let same = "编号,项目,姓名,金额\n1,累计结余,张三,300\n2,累计结余,李四,300\n3,合计,,600\n";
     assert_eq!(fields(options, same, &["姓名"]), good(&["张三", "李四"]));
@@ -23,16 +23,15 @@ fn a_person_is_neither_a_total_nor_a_remark() {
     assert_eq!(fields(options, late, &["姓名"]), [Ok("张三".to_owned()), Err(NO_RECORD)]);
 }
 
-/// He was passed over, for he gets what the one above him gets.
+/// The person also gets the same amount as the row above.
 #[test]
-fn a_name_that_ends_as_a_total_does_is_told_by_its_identity_number() {
+fn name_that_looks_like_a_total_is_recognised_by_its_id_number() {
     let text = "编号,姓名,身份证号,金额\n11,张三,220171197001010053,300\n12,鄂小计,220171200909090027,300\n13,总合计,,600\n";
     assert_eq!(fields("columns = ['编号', '姓名']\nkey = ['编号']", text, &["姓名"]), good(&["张三", "鄂小计"]));
 }
 
-/// Without a number he was passed over.
 #[test]
-fn a_name_that_ends_as_a_total_does_is_told_by_its_surname() {
+fn name_that_looks_like_a_total_is_recognised_by_its_surname() {
     let options = "columns = ['编号', '姓名']\nkey = ['编号']";
     let text = "编号,姓名,金额\n11,张三,300\n12,李合计,300\n,王小计,300\n,镇合计,900\n";
     assert_eq!(fields(options, text, &["姓名"]), good(&["张三", "李合计", "王小计"]));
@@ -42,7 +41,6 @@ fn a_name_that_ends_as_a_total_does_is_told_by_its_surname() {
     }
 }
 
-/// The first was refused, of the second the spouse was read as the head, and the third had no header.
 #[test]
 fn a_header_may_have_groups_and_three_lines() {
     let both = "编号,户主,,配偶,\n,姓名,年龄,姓名,年龄\n1,张三,40,李四,41\n";
@@ -62,9 +60,9 @@ fn a_year_may_name_a_column() {
     assert_eq!(read("columns = ['2017']", &raw(&sheet(rows), &[])), [Ok(json!({"2017": "480"}))]);
 }
 
-/// Its header became a record, and what was deducted from its people was what they were paid.
+/// Otherwise the second header would become a record, and deductions would be read as payments.
 #[test]
-fn a_second_list_has_its_own_order_of_columns() {
+fn second_list_uses_its_own_column_order() {
     let text = "编号,补贴,扣款\nR1,300,1\n制表人：李明,,\n编号,扣款,补贴\nR2,2,200\n";
     assert_eq!(fields("columns = ['编号', '补贴']\nkey = ['编号']", text, &["补贴", "扣款"]), good(&["300|1", "200|2"]));
     for [first, second] in [["BH,BT,KK", "bh,kk,bt"], ["bh,bt,kk", "BH,KK,BT"]] {
@@ -73,9 +71,9 @@ fn a_second_list_has_its_own_order_of_columns() {
     }
 }
 
-/// A download that broke off gave the rows before the break, and the last of them without its amount.
+/// An interrupted download must not yield a partial list.
 #[test]
-fn a_page_that_is_cut_off_is_refused() {
+fn truncated_html_or_xml_is_rejected() {
     let page = "<table><tr><td>NO</td><td>JE</td></tr><tr><td>A</td><td>12";
     let book = "<Workbook><Worksheet ss:Name='S'><Table><Row><Cell><Data>NO</Data></Cell></Row>";
     for (text, end) in [(page, "</table>"), (page, "</body>"), (book, "</Table></Worksheet></Workbook>")] {
@@ -84,9 +82,9 @@ fn a_page_that_is_cut_off_is_refused() {
     }
 }
 
-/// From the 10,001st row on, each value was read as that of the column before its own.
+/// A capped row span would shift all values by one column from the 10,001st row on.
 #[test]
-fn a_cell_of_a_page_reaches_over_all_its_rows() {
+fn html_rowspan_is_not_capped() {
     for span in [10_002, u32::MAX] {
         let page =
             format!("<table><tr><td>XZ<td>NO<td>JE<tr><td rowspan={span}>T<td>A<td>5{}</table>", "<tr><td>A<td>5".repeat(10_001));
@@ -95,9 +93,9 @@ fn a_cell_of_a_page_reaches_over_all_its_rows() {
     }
 }
 
-/// Below a title of two rows the whole list was lost without a word, and below a record of two rows the next one.
+/// Otherwise the rows below a title or record that spans two rows would be lost.
 #[test]
-fn a_row_that_is_all_merged_with_the_one_above_counts() {
+fn fully_merged_row_still_counts_as_a_row() {
     let page = "<table><tr><td colspan=2 rowspan=2>T</td></tr><tr height=18></tr><tr><td>NO<td>JE\
                 <tr><td rowspan=3>A<td rowspan=3>5<tr><tr><tr><td rowspan=2>B<td>6</tr></tr><tr><td>7</table>";
     assert_eq!(fields("columns = ['NO']", page, &["NO", "JE"]), good(&["A|5", "B|6", "|7"]));
@@ -106,9 +104,9 @@ fn a_row_that_is_all_merged_with_the_one_above_counts() {
     assert_eq!(fields("columns = ['NO']", book, &["NO"]), good(&["A"]));
 }
 
-/// Each member got the amount of the household.
+/// Otherwise each member would get the amount of the household.
 #[test]
-fn a_cell_of_a_page_is_filled_down_only_where_the_adapter_says_so() {
+fn html_rowspan_is_filled_down_only_when_configured() {
     let page = "<table><tr><td>JE<td>NO<tr><td rowspan=2>900<td>A<tr><td>B</table>";
     for (merged, second) in [("", "|B"), ("merged = 'first'", "|B"), ("merged = 'fill'", "900|B")] {
         assert_eq!(fields(&format!("columns = ['NO']\n{merged}"), page, &["JE", "NO"]), good(&["900|A", second]), "{merged}");
@@ -116,7 +114,7 @@ fn a_cell_of_a_page_is_filled_down_only_where_the_adapter_says_so() {
 }
 
 #[test]
-fn cells_of_a_page_are_what_excel_makes_of_them() {
+fn html_cells_are_interpreted_as_excel_does() {
     for (cell, expected) in [
         ("<td>=\"0123\"", Ok("0123")),
         ("<td>220171197001010053&#9;", Ok("220171197001010053")),
@@ -148,13 +146,13 @@ fn cells_of_a_page_are_what_excel_makes_of_them() {
 }
 
 #[test]
-fn a_signature_below_names_and_figures_is_no_record() {
+fn signature_below_names_and_numbers_is_skipped() {
     let text = "乡镇,人数,金额\n甲乡,3,60\n乙乡,4,70\n制表人：李明,,\n";
     assert_eq!(fields("columns = ['乡镇']\nkey = ['乡镇']", text, &["乡镇"]), good(&["甲乡", "乙乡"]));
 }
 
 #[test]
-fn a_total_may_have_a_key_and_a_record_the_name_of_a_column() {
+fn keyed_totals_and_values_equal_to_column_names_are_classified() {
     let options = "columns = ['编号']\nkey = ['编号']";
     let total = "编号,乡镇,单位,金额\n11,甲乡,甲院,300\n12,乙乡,乙院,200\n13,全县合计,民政局,500\n";
     assert_eq!(fields(options, total, &["编号"]), good(&["11", "12"]));
@@ -164,9 +162,9 @@ fn a_total_may_have_a_key_and_a_record_the_name_of_a_column() {
     assert_eq!(fields(options, corrected, &["编号"]), good(&["11", "12"]));
 }
 
-/// Every workbook of a program that leaves `=SUM` to Excel gave a dead letter.
+/// Many programs leave `=SUM` for Excel to calculate.
 #[test]
-fn a_total_needs_no_computed_sum() {
+fn total_with_an_uncalculated_sum_is_skipped() {
     let last = |label: &str| {
         let mut book = rust_xlsxwriter::Workbook::new();
         let sheet = book.add_worksheet();
@@ -181,7 +179,7 @@ fn a_total_needs_no_computed_sum() {
 }
 
 #[test]
-fn a_month_that_was_typed_into_a_cell_for_days_is_no_day() {
+fn month_typed_into_a_date_cell_is_not_a_date_serial() {
     let (mut book, day) = (rust_xlsxwriter::Workbook::new(), rust_xlsxwriter::Format::new().set_num_format("yyyy-mm-dd"));
     let sheet = book.add_worksheet().write(0, 0, "A").unwrap();
     for (row, number) in (1..).zip([2017.7, 201_707.0, 1200.0, 42_919.0, 2_958_465.0]) {
@@ -192,32 +190,32 @@ fn a_month_that_was_typed_into_a_cell_for_days_is_no_day() {
     assert_eq!(read("columns = ['A']\ndates = ['A']", &book.save_to_buffer().unwrap()), expected);
 }
 
-/// 1,200.00 was 1, and a stray quote made one cell of the rows up to the next.
+/// Otherwise 1,200.00 would be read as 1, and a stray quote would swallow the following rows.
 #[test]
-fn a_text_has_the_checks_of_a_csv() {
+fn delimited_text_gets_the_csv_checks() {
     let amounts = |rows: &str| {
         let text = format!("名册\n编号,姓名,金额,备注\nR1,张三,480.00,无\n{rows}");
         fields("columns = ['编号', '金额']\nkey = ['编号']", &text, &["金额"]).split_off(1)
     };
     assert_eq!(amounts("R2,李四,1,200.00,\nR3,王五,5\n"), [Err(csv::FIELD_COUNT), Ok("5".to_owned())]);
     assert_eq!(amounts("R2,\"李四,3,\nR3,王五,5,\"无\"\n"), [Err(csv::QUOTE), Ok("5".to_owned())]);
-    assert_eq!(amounts("R2,李四,4"), [Err(csv::FIELD_COUNT)], "cut off");
+    assert_eq!(amounts("R2,李四,4"), [Err(csv::FIELD_COUNT)], "truncated");
     assert!(amounts("合计,,480.00\n制表人：李明\n").is_empty());
 }
 
-/// Python's xlwt gives every formula an empty text for its result: the amount `=1+2` was none.
+/// Python's xlwt stores an empty string as the result of every formula.
 #[test]
-fn an_empty_result_is_believed_of_a_program_that_computes() {
+fn empty_result_is_trusted_only_from_a_writer_that_calculates() {
     let mut book = include_bytes!("uncomputed.xls").to_vec();
     assert_eq!(read("columns = ['NO']", &book), [Err((2, vec![CELL_ERROR])), Ok(json!({"NO": "B", "JE": "5"}))]);
-    // The usual height of rows becomes an index of them, as Excel writes one.
+    // Turn the default row height record into a row index record, which Excel writes.
     let height = book.windows(4).position(|head| head == [0x25, 0x02, 4, 0]).unwrap();
     book[height..height + 2].copy_from_slice(&[0xd7, 0]);
     assert_eq!(read("columns = ['NO']", &book)[0], Ok(json!({"NO": "A", "JE": null})));
 }
 
 #[test]
-fn the_limit_of_attributes_holds_for_the_shortest() {
+fn attribute_limit_applies_to_the_shortest_attributes() {
     let with = |attributes: &str| {
         let book = raw(&sheet(""), &[("xl/other.xml", format!("<x{attributes}/>").as_bytes())]);
         verify("columns = ['A']\nattribute_limit = 8", &book)
@@ -228,7 +226,7 @@ fn the_limit_of_attributes_holds_for_the_shortest() {
 }
 
 #[test]
-fn a_refused_row_shows_what_could_be_read_of_it() {
+fn rejected_row_keeps_its_readable_values() {
     let mut book = ledger();
     book.push(row("张三", Cell::Number(220_171_197_001_010_053.0), Cell::Blank, Cell::Number(1.0)));
     book.push(row("李四", Cell::Blank, Cell::text("2017年7月3日或者4日"), Cell::Number(2.0)));
@@ -240,7 +238,7 @@ fn a_refused_row_shows_what_could_be_read_of_it() {
 }
 
 #[test]
-fn rows_that_are_kept_from_the_verification_are_those_of_the_same_workbook() {
+fn rows_cached_by_verify_are_used_only_for_the_same_workbook() {
     let all = |format: &Xlsx, text: &str| {
         let mut rows = format.rows(Box::new(Cursor::new(text.to_owned()))).unwrap();
         (std::iter::from_fn(|| rows.next()).collect::<Vec<_>>(), rows.passed_over())
@@ -255,7 +253,7 @@ fn rows_that_are_kept_from_the_verification_are_those_of_the_same_workbook() {
         }
         for _ in 0..2 {
             assert_eq!(all(&format, text), all(&xlsx(options), text));
-            assert!(format.swap_cache(None).is_none(), "what comes after a reading is a new file, also in a benchmark");
+            assert!(format.swap_cache(None).is_none(), "reading the rows clears the cache, also in benchmarks");
         }
     }
 }
@@ -266,17 +264,17 @@ const JEXCEL: &[u8] = include_bytes!("jexcel.xls");
 const POI_XLS: &[u8] = include_bytes!("poi.xls");
 const POI_XLSX: &[u8] = include_bytes!("poi.xlsx");
 
-/// Every workbook of JExcelApi was refused: its directory is out of order, and it names a Western code page.
+/// JExcelApi writes its directory out of order and declares a Western code page.
 #[test]
-fn a_workbook_of_jexcelapi_is_read() {
+fn jexcelapi_workbook_is_read() {
     let rows = read("columns = ['NO']\nsheet = '名单'", JEXCEL);
     assert_eq!(rows[1], Ok(json!({"NO": "王", "JE": "4"})));
     assert_eq!(crate::decode::xlsx::preview::first_rows(JEXCEL, 1).unwrap()[0][0], ["NO", "JE"]);
 }
 
-/// The amount `=1+2` was 0 from Apache POI, and would be 4 from JExcelApi.
+/// For `=1+2`, Apache POI stores the result 0 and JExcelApi stores 4.
 #[test]
-fn a_result_that_java_has_not_computed_is_none() {
+fn uncalculated_formula_from_java_libraries_rejects_its_row() {
     for book in [POI_XLS, POI_XLSX, JEXCEL] {
         assert_eq!(read("columns = ['NO']", book), [Err((2, vec![CELL_ERROR])), Ok(json!({"NO": "王", "JE": "4"}))]);
     }
@@ -287,12 +285,12 @@ fn a_result_that_java_has_not_computed_is_none() {
 }
 
 #[test]
-fn a_zero_of_poi_is_believed_where_something_has_computed() {
+fn poi_zero_is_trusted_once_any_formula_was_calculated() {
     let first = |result: &str, other: &str| {
         let rows = format!(r#"<row r="2"><c r="A2"><f>1-1</f>{result}</c></row>"#);
-        let about = "<Properties><Application>Apache POI</Application></Properties>";
+        let properties = "<Properties><Application>Apache POI</Application></Properties>";
         // The second sheet was removed.
-        let parts = [("docProps/app.xml", about.as_bytes()), ("xl/worksheets/sheet3.xml", other.as_bytes())];
+        let parts = [("docProps/app.xml", properties.as_bytes()), ("xl/worksheets/sheet3.xml", other.as_bytes())];
         read("columns = ['A']", &raw(&sheet(&rows), &parts)).remove(0)
     };
     assert_eq!(first("<v>0.0</v>", "<c/>"), Err((2, vec![CELL_ERROR])));
@@ -301,14 +299,14 @@ fn a_zero_of_poi_is_believed_where_something_has_computed() {
     }
     let mut stream = xls::stream(POI_XLS, &Limits::of(&Options::default())).unwrap();
     assert_eq!(xls_formats::uncomputed_formulas(&stream, 0), [(1, 1)]);
-    // A formula behind the end of the sheet, with another result.
+    // A formula with another result, after the end of the sheet.
     stream.extend([6, 0, 20, 0].into_iter().chain([1; 20]));
     assert!(xls_formats::uncomputed_formulas(&stream, 0).is_empty());
 }
 
-/// The refusal named no option, and only half of the cells could have a text of their own.
+/// The hint must name every limit to raise, and each cell may have its own string.
 #[test]
-fn a_long_list_is_read_or_told_all_its_limits() {
+fn long_list_is_read_or_the_hint_names_all_limits() {
     let book = raw(&sheet(r#"<row r="100001"><c r="A100001"><v>1</v></c></row>"#), &[]);
     assert_eq!(verify("columns = ['A']\nlast_row = 110000", &book), Ok(1));
     assert_eq!(Limits::of(&Options { cell_limit: Some(2_100_000), ..Options::default() }).strings, 2_100_000);
@@ -318,18 +316,18 @@ fn a_long_list_is_read_or_told_all_its_limits() {
     }
 }
 
-/// Programs make a new style for each cell, all of them alike. Such a workbook was taken for a bomb.
+/// Some programs write an identical new style for each cell.
 #[test]
-fn a_style_for_each_cell_is_no_bomb() {
+fn one_style_per_cell_is_not_a_zip_bomb() {
     let style = r#"<xf numFmtId="0" fontId="0" fillId="0" borderId="0" xfId="0" applyBorder="true"><alignment horizontal="center"/></xf>"#;
     let styles = format!("<styleSheet><cellXfs>{}</cellXfs></styleSheet>", style.repeat(10_000));
     let book = raw_styled(&sheet(r#"<row r="2"><c r="A2"><v>1</v></c></row>"#), &styles);
     assert_eq!(verify("columns = ['A']", &book), Ok(1));
 }
 
-/// Only the first was refused: the other relatives of an official were filed under one who has no number.
+/// Otherwise an official's other relatives would be filed under a person without an ID number.
 #[test]
-fn a_merged_cell_that_cannot_be_read_refuses_all_its_rows() {
+fn unreadable_merged_cell_rejects_all_its_rows() {
     let mut book = ledger();
     book.push(row("张三", Cell::Number(220_171_197_001_010_053.0), Cell::Blank, Cell::Number(1.0)));
     book.push(row("李四", Cell::Blank, Cell::Blank, Cell::Number(2.0)));
@@ -339,17 +337,16 @@ fn a_merged_cell_that_cannot_be_read_refuses_all_its_rows() {
     assert_eq!(read(OPTIONS, &bytes(&[book]).unwrap()), [Err((4, vec![DIGITS])), Err((5, vec![DIGITS])), Ok(below)]);
 }
 
-/// October became January where the cell had the format of a date, as most in such a column have.
+/// Most cells in a date column have a date format.
 #[test]
-fn a_month_that_may_have_lost_its_zero_is_refused_in_a_cell_for_days_too() {
+fn ambiguous_numeric_month_is_rejected_in_a_date_formatted_cell() {
     let (mut book, day) = (rust_xlsxwriter::Workbook::new(), rust_xlsxwriter::Format::new().set_num_format("yyyy-mm-dd"));
     book.add_worksheet().write(0, 0, "A").unwrap().write_number_with_format(1, 0, 2017.1, &day).unwrap();
     assert_eq!(read("columns = ['A']\ndates = ['A']", &book.save_to_buffer().unwrap()), [Err((2, vec![DIGITS]))]);
 }
 
-/// A list of 10,000 rows was refused whole for its pivot table or its fonts, whatever the limits, and any for a query.
 #[test]
-fn what_excel_keeps_beside_the_cells_refuses_no_workbook() {
+fn pivot_caches_fonts_and_queries_do_not_reject_a_workbook() {
     let rows = sheet(r#"<row r="2"><c r="A2"><v>1</v></c></row>"#);
     let pivot = format!("<pivotCacheRecords>{}</pivotCacheRecords>", r#"<r><x v="0"/><n v="1"/><m/></r>"#.repeat(70_000));
     let text = r#"<si><r><rPr><sz val="9"/><rFont val="F"/><charset val="134"/></rPr><t>a</t></r><phoneticPr fontId="1"/></si>"#;
@@ -364,9 +361,9 @@ fn what_excel_keeps_beside_the_cells_refuses_no_workbook() {
     }
 }
 
-/// With one column renamed the villages were left out without a word, and the communities were read as villages.
+/// With one column renamed, the villages must not be skipped and the communities read in their place.
 #[test]
-fn a_changed_sheet_of_the_xml_of_2003_is_refused() {
+fn spreadsheetml_sheet_with_a_renamed_column_is_rejected() {
     let sheet = |name: &str, columns: [&str; 3]| {
         let cells: String = columns.iter().flat_map(|column| ["<Cell><Data>", *column, "</Data></Cell>"]).collect();
         format!("<Worksheet ss:Name='{name}'><Table><Row>{cells}</Row><Row><Cell><Data>1</Data></Cell></Row></Table></Worksheet>")
@@ -381,9 +378,9 @@ fn a_changed_sheet_of_the_xml_of_2003_is_refused() {
     }
 }
 
-/// A township that named its columns otherwise was left out without a word, for the name of its sheet fitted.
+/// A township that names its columns differently must not be skipped silently.
 #[test]
-fn a_sheet_that_fits_the_pattern_and_lacks_the_header_is_told() {
+fn matching_sheet_without_the_header_is_reported_as_unread() {
     let township = |name: &str, columns: &[&str]| {
         let mut sheet = Sheet::new(name, &["名册"], columns);
         sheet.push(vec![Cell::text("1"), Cell::text("张三")]);

@@ -96,8 +96,8 @@ impl Header {
     /// Returns the metadata of the next row.
     pub fn facts(&mut self) -> RowMetadata {
         let current = &self.current;
-        let facts = || if current.is_empty() { empty_metadata() } else { json!({ "header": current }).into() };
-        Arc::clone(self.shared.get_or_insert_with(facts))
+        let build = || if current.is_empty() { empty_metadata() } else { json!({ "header": current }).into() };
+        Arc::clone(self.shared.get_or_insert_with(build))
     }
 }
 

@@ -36,7 +36,7 @@ pub struct Walker {
     parent_seen: bool,
     /// The depth of the open row of another object. Damage in it is ignored here, because that object rejects it.
     other_row: Option<usize>,
-    /// Whether a row was found. `nearly` means that an element would have been one but for its depth or letter case.
+    /// Whether a row was found. `near_miss` means that an element would have been one but for its depth or letter case.
     found: bool,
     nearly: bool,
     /// Whether the document is an HTTP body. The caller then handles rows embedded in a string and interprets a body without
@@ -59,7 +59,7 @@ pub struct Walker {
     in_sibling_list: bool,
     /// The name and text of the innermost element outside rows, while it has no children.
     leaf: Option<(String, String)>,
-    /// The number of rows with non-ASCII text. `misfits` counts those that are invalid in the charset.
+    /// The number of rows with non-ASCII text. `undecodable_rows` counts those that are invalid in the charset.
     chinese: u64,
     misfits: u64,
     /// The start tag of the next row.
@@ -173,8 +173,8 @@ impl Walker {
 
     /// Returns an error if the whole document is in another charset. Valid once it has ended.
     pub fn charset_mismatch_error(&self, is_utf8_after_all: bool) -> Option<Fault> {
-        let foreign = self.misfits > 0 && self.misfits == self.chinese;
-        (foreign || is_utf8_after_all).then(|| wrong_charset_error(self.rules.charset))
+        let all_undecodable = self.misfits > 0 && self.misfits == self.chinese;
+        (all_undecodable || is_utf8_after_all).then(|| wrong_charset_error(self.rules.charset))
     }
 }
 
@@ -188,7 +188,7 @@ pub fn parse_failure(stop: Option<StopCause>, error: Option<&Error>, rules: &Xml
             Fault::new(TOO_LARGE, "one tag or text of the document is too large").expected(format!("at most {TOKEN_BYTES} bytes"))
         }
         (Some(StopCause::Input(kind)), _) => Fault::new(UNREADABLE, format!("reading the file failed: {kind}")),
-        (None, Some(Error::IllFormed(_))) => Fault::new(SYNTAX, "tags do not pair, or a tag is not well-formed"),
-        (None, _) => Fault::new(SYNTAX, "this is not XML"),
+        (None, Some(Error::IllFormed(_))) => Fault::new(SYNTAX, "tags are mismatched or malformed"),
+        (None, _) => Fault::new(SYNTAX, "the document is not valid XML"),
     }
 }

@@ -46,17 +46,17 @@ impl Walker {
     }
 
     fn handle_event(&mut self, event: &Event<'_>) -> Result<Step, Fault> {
-        let is_spared = self.other_row.is_some();
+        let in_other_row = self.other_row.is_some();
         if let Some(c) =
-            self.references.process_event(event).or_else(|fault| is_spared.then_some(Some(INVALID_CHAR)).ok_or(fault))?
+            self.references.process_event(event).or_else(|fault| in_other_row.then_some(Some(INVALID_CHAR)).ok_or(fault))?
         {
             self.text(c.encode_utf8(&mut [0; 4]))?;
         }
         match event {
             Event::Decl(declaration) => self.check_declaration(declaration)?,
             Event::DocType(_) => {
-                let fault = Fault::new(DTD, "the document has a DTD, which is not read").expected("XML without `<!DOCTYPE`");
-                return Err(fault.hint("the sender must leave it out; entities other than those of XML are not taken"));
+                let fault = Fault::new(DTD, "the document has a DTD, which is not supported").expected("XML without `<!DOCTYPE`");
+                return Err(fault.hint("ask the sender to omit it. Only the predefined XML entities are supported"));
             }
             Event::Start(start) => return self.open(start),
             Event::End(_) => self.close(),
@@ -70,7 +70,7 @@ impl Walker {
 
     fn check_declaration(&self, declaration: &BytesDecl<'_>) -> Result<(), Fault> {
         if self.begun {
-            return Err(Fault::new(SYNTAX, "an XML declaration stands in the midst of the document"));
+            return Err(Fault::new(SYNTAX, "an XML declaration appears in the middle of the document"));
         }
         let Some(name) = declaration.encoding() else { return Ok(()) };
         let name = name.map_err(|_| Fault::new(SYNTAX, "the XML declaration is not well-formed"))?;
@@ -80,19 +80,19 @@ impl Walker {
         if self.rules.declared_lies || wide || Charset::from_name(Some(&name)) == Ok(expected) {
             return Ok(());
         }
-        let fault = Fault::new(DECLARED, "the document declares another charset than the adapter expects");
-        Err(fault.expected(expected.name()).hint("check `encoding`; if the declaration lies, set `declared = \"ignore\"`"))
+        let fault = Fault::new(DECLARED, "the document declares a different charset than the adapter expects");
+        Err(fault.expected(expected.name()).hint("check `encoding`. If the declaration is wrong, set `declared = \"ignore\"`"))
     }
 
     fn open(&mut self, start: &BytesStart<'_>) -> Result<Step, Fault> {
         if self.depth == 0 && std::mem::replace(&mut self.rooted, true) {
-            return Err(Fault::new(SYNTAX, "the document has a second root"));
+            return Err(Fault::new(SYNTAX, "the document has a second root element"));
         }
         if start.name().as_ref().len() > NAME_BYTES {
             return Err(Fault::new(TOO_LARGE, "the name of an element is too long"));
         }
         if self.depth >= MAX_DOCUMENT_DEPTH {
-            return Err(Fault::new(DEPTH, format!("elements nest deeper than {MAX_DOCUMENT_DEPTH}")));
+            return Err(Fault::new(DEPTH, format!("elements are nested more than {MAX_DOCUMENT_DEPTH} levels deep")));
         }
         let local = start.local_name();
         let name: &str = local.as_ref();
@@ -115,10 +115,10 @@ impl Walker {
         }
         self.renamed |= is_last && !is_child && self.repeats;
         if is_last && is_child {
-            let before = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
+            let previous = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
             // PHP numbers the elements of a list: `row0`, `row1`.
             let is_numbered = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()) == self.rules.path[self.matched];
-            let is_alike = before == self.aside || is_numbered(&before) && is_numbered(name);
+            let is_alike = previous == self.aside || is_numbered(&previous) && is_numbered(name);
             self.repeats = is_alike && self.is_unread(name) && !has_part(name, &MESSAGE_NAMES);
             self.renamed |= self.repeats && start.attributes().next().is_some();
         } else if is_last && is_named {
@@ -164,14 +164,14 @@ impl Walker {
         if self.other_row.is_none() && self.matched < self.depth && self.rules.siblings.iter().flatten().any(is_row) {
             self.other_row = Some(self.depth);
         }
-        let (scope, is_spared, header) = (self.scope(), self.other_row.is_some(), &mut self.header);
-        let kept = attributes(start, |attribute, value| {
-            let value = if is_spared { value.unwrap_or_else(|_| INVALID_CHAR.to_string()) } else { value? };
+        let (scope, in_other_row, header) = (self.scope(), self.other_row.is_some(), &mut self.header);
+        let result = attributes(start, |attribute, value| {
+            let value = if in_other_row { value.unwrap_or_else(|_| INVALID_CHAR.to_string()) } else { value? };
             header.set(scope, format!("{name}@{attribute}"), value);
             Ok(())
         });
         self.leaf = Some((name.to_owned(), String::new()));
-        if is_spared { Ok(()) } else { kept }
+        if in_other_row { Ok(()) } else { result }
     }
 
     /// Returns whether a child of a path element only describes a diffgram. Its columns must not become header values.
@@ -196,16 +196,19 @@ impl Walker {
     ///
     /// Neither the name nor the text is quoted, because they may be personal data.
     pub(super) fn missing_rows_error(&self) -> Option<BadRow> {
-        let (what, cure) = if self.has_other_list() {
-            ("a list of another name", "if the sender has renamed them, correct `rows`, then `civilhub adapter reread`")
+        let (content, hint) = if self.has_other_list() {
+            (
+                "a list with a different name",
+                "if the sender has renamed the rows, correct `rows` and run `civilhub adapter reread`",
+            )
         } else if self.failed && !self.found && !self.is_body {
-            ("an error of its sender", "read the error in the file, and ask the sender for the export again")
+            ("an error report from the sender", "read the error in the file, and ask the sender to export again")
         } else {
             return None;
         };
-        let fault = Fault::new(PATH, format!("the document has no rows, but {what} stands in their place"))
+        let fault = Fault::new(PATH, format!("the document has no rows, and contains {content} instead"))
             .expected(format!("elements `{}`", self.rules.path.join("/")))
-            .hint(cure);
+            .hint(hint);
         Some(BadRow::new(self.number + 1, vec![fault], &[]))
     }
 
@@ -218,7 +221,7 @@ impl Walker {
             // A sender that serializes twice has its rows inside a string.
             let holds_rows = |row: &String| text.trim_start().starts_with('<') && text.contains(&format!("<{row}"));
             self.nearly |= !self.is_body && self.rules.path.last().is_some_and(holds_rows);
-            let is_among = |word: &str, words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word.trim()));
+            let is_among = |value: &str, values: &[&str]| values.iter().any(|known| known.eq_ignore_ascii_case(value.trim()));
             self.failed |= self.matched == self.depth && is_among(&name, &FAILURES) && !is_among(&text, &NO_FAILURE);
             self.header.set(scope, name, text);
         }
@@ -232,7 +235,7 @@ impl Walker {
 
     fn text(&mut self, text: &str) -> Result<(), Fault> {
         if self.depth == 0 && !text.trim().is_empty() {
-            return Err(Fault::new(SYNTAX, "text stands outside the root of the document"));
+            return Err(Fault::new(SYNTAX, "there is text outside the root element"));
         }
         if text.contains(INVALID_CHAR) && self.other_row.is_none() {
             return Err(wrong_charset_error(self.rules.charset));
@@ -247,10 +250,11 @@ impl Walker {
 
     fn end(&self) -> Result<Step, Fault> {
         if self.depth > 0 || !self.rooted {
-            return Err(Fault::new(SYNTAX, "the document ends too early").hint("it was cut, or is empty; ask for it again"));
+            return Err(Fault::new(SYNTAX, "the document ends unexpectedly")
+                .hint("it is truncated or empty, ask the sender to resend it"));
         }
-        let is_astray = !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && !self.found);
-        if is_astray && !self.rules.in_answer {
+        let is_path_missing = !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && !self.found);
+        if is_path_missing && !self.rules.in_answer {
             let fault = Fault::new(PATH, "the document has no rows where the adapter expects them");
             return Err(fault
                 .expected(format!("elements `{}`", self.rules.path.join("/")))

@@ -46,9 +46,9 @@ impl Walker {
             return Ok(None);
         }
         self.number += 1;
-        let fault = Fault::new(PATH, "a row lies deeper than the others, or has their name in another case")
+        let fault = Fault::new(PATH, "a row is nested deeper than the others, or its name differs in case")
             .expected(format!("elements `{}`", rules.path.join("/")))
-            .hint("have the sender write all rows alike; the others are read");
+            .hint("ask the sender to write all rows the same way. The other rows are still read");
         Ok(Some(BadRow::new(self.number, vec![fault], events.tape())))
     }
 
@@ -67,17 +67,20 @@ impl Walker {
         let begin = events.given();
         let mut buffer = std::mem::take(&mut self.buffer);
         loop {
-            let taken = match events.next(&mut buffer, true) {
+            let result = match events.next(&mut buffer, true) {
                 Ok(event) => self.handle_row_event(builder, &event),
                 Err(error) => Err(parse_failure(events.stop(), Some(&error), &rules)),
             };
-            if taken.map_err(|fault| fault.at_row(events.line()))? {
+            if result.map_err(|fault| fault.at_row(events.line()))? {
                 break;
             }
             if events.given() - begin > rules.row_bytes {
                 let fault = Fault::new(ROW_TOO_LONG, "the row is too long");
-                builder
-                    .reject(fault.expected(format!("at most {} bytes", rules.row_bytes)).hint("raise `row_limit` if it is good"));
+                builder.reject(
+                    fault
+                        .expected(format!("at most {} bytes", rules.row_bytes))
+                        .hint("raise `row_limit` if the row is legitimate"),
+                );
             }
         }
         self.buffer = buffer;
@@ -97,7 +100,7 @@ impl Walker {
                     return Err(Fault::new(TOO_LARGE, "the name of an element is too long"));
                 }
                 if builder.depth() + self.depth >= MAX_DOCUMENT_DEPTH {
-                    return Err(Fault::new(DEPTH, format!("elements nest deeper than {MAX_DOCUMENT_DEPTH}")));
+                    return Err(Fault::new(DEPTH, format!("elements are nested more than {MAX_DOCUMENT_DEPTH} levels deep")));
                 }
                 builder.open(start);
             }
@@ -108,9 +111,9 @@ impl Walker {
                 text => builder.text(&text),
             },
             Event::CData(text) => builder.text(&text.xml_content(XML)),
-            Event::Eof => return Err(Fault::new(SYNTAX, "the document ends in the midst of a row")),
-            Event::DocType(_) => return Err(Fault::new(DTD, "the document has a DTD in the midst of a row")),
-            Event::Decl(_) => return Err(Fault::new(SYNTAX, "an XML declaration stands in the midst of a row")),
+            Event::Eof => return Err(Fault::new(SYNTAX, "the document ends in the middle of a row")),
+            Event::DocType(_) => return Err(Fault::new(DTD, "the document has a DTD in the middle of a row")),
+            Event::Decl(_) => return Err(Fault::new(SYNTAX, "an XML declaration appears in the middle of a row")),
             Event::GeneralRef(_) | Event::Empty(_) | Event::Comment(_) | Event::PI(_) => {}
         }
         Ok(false)
@@ -119,9 +122,9 @@ impl Walker {
     fn finish(&mut self, builder: RowBuilder<'_>) -> Result<DecodedRow, Fault> {
         let beyond_ascii = builder.beyond_ascii;
         let row = builder.finish(&mut self.usual);
-        let misfit = row.as_ref().is_err_and(|fault| fault.code == ENCODING);
-        self.chinese += u64::from(beyond_ascii || misfit);
-        self.misfits += u64::from(misfit);
+        let is_undecodable = row.as_ref().is_err_and(|fault| fault.code == ENCODING);
+        self.chinese += u64::from(beyond_ascii || is_undecodable);
+        self.misfits += u64::from(is_undecodable);
         let data = row?;
         if !self.keeps {
             return Ok(DecodedRow { number: self.number, data, meta: empty_metadata() });

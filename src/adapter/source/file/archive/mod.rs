@@ -56,11 +56,12 @@ impl ArchiveLimits {
     /// A limit is not a number, or is given without `archive`.
     pub fn take(table: &mut toml::Table, wanted: bool) -> Result<Self, Vec<Fault>> {
         let names: Vec<String> = table.keys().filter(|name| name.starts_with("archive_")).cloned().collect();
-        let own: toml::Table = names.into_iter().filter_map(|name| table.remove(&name).map(|value| (name, value))).collect();
-        if !wanted && !own.is_empty() {
-            return Err(vec![options::invalid_option("archive", "is missing, but limits of an archive are given")]);
+        let extracted: toml::Table =
+            names.into_iter().filter_map(|name| table.remove(&name).map(|value| (name, value))).collect();
+        if !wanted && !extracted.is_empty() {
+            return Err(vec![options::invalid_option("archive", "is required when archive limits are set")]);
         }
-        let given: Options = options::read(&own)?;
+        let given: Options = options::read(&extracted)?;
         Ok(Self(inflate::Limits {
             entries: given.archive_entries.unwrap_or(1000),
             entry: given.archive_member.unwrap_or(32 << 20),
@@ -97,17 +98,17 @@ impl Archive {
         entries.sort();
         let wanted = |name: &String| self.files.iter().any(|glob| matches(glob, base_name(name)));
         let members: Vec<(String, usize)> = entries.iter().filter(|(name, _)| wanted(name)).cloned().collect();
-        let second = self.inner.companion();
-        let seconds = second.map(|ending| sidecar_indexes(&entries, &members, ending)).unwrap_or_default();
-        Ok(OpenArchive { zip, members, seconds, budget: InflateBudget::new(limits), second })
+        let sidecar_extension = self.inner.companion();
+        let sidecars = sidecar_extension.map(|ending| sidecar_indexes(&entries, &members, ending)).unwrap_or_default();
+        Ok(OpenArchive { zip, members, seconds: sidecars, budget: InflateBudget::new(limits), second: sidecar_extension })
     }
 }
 
-/// Returns the entry index of each member's sidecar file with extension `ending`, taking the first if there are several.
+/// Returns the entry index of each member's sidecar file with the given extension, taking the first if there are several.
 /// `entries` must be sorted.
-fn sidecar_indexes(entries: &[(String, usize)], members: &[(String, usize)], ending: &str) -> Vec<Option<usize>> {
+fn sidecar_indexes(entries: &[(String, usize)], members: &[(String, usize)], extension: &str) -> Vec<Option<usize>> {
     let names: Vec<String> = entries.iter().rev().map(|(name, _)| name.clone()).collect();
-    let pairs = sidecar::SidecarIndex::with_extension(&names, ending);
+    let pairs = sidecar::SidecarIndex::with_extension(&names, extension);
     let entry = |name: &str| entries[entries.partition_point(|(other, _)| other.as_str() < name)].1;
     members.iter().map(|(name, _)| pairs.find(name).map(entry)).collect()
 }
@@ -116,23 +117,23 @@ impl Format for Archive {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
         let mut archive = self.open(input).map_err(|fault| vec![fault])?;
         if archive.members.iter().all(|(name, _)| is_junk_file(name)) {
-            let fault = Fault::new(NO_MATCHING_MEMBER, "no file of the archive is one that is read");
+            let fault = Fault::new(NO_MATCHING_MEMBER, "the archive contains no matching file");
             return Err(vec![fault.expected(self.files.join(", ")).hint("compare the names in the archive with `files`")]);
         }
-        let (mut count, mut refused, mut good) = (0, Vec::new(), false);
+        let (mut count, mut errors, mut any_valid) = (0, Vec::new(), false);
         for index in 0..archive.members.len() {
             if is_junk_file(&archive.members[index].0) {
                 continue;
             }
             let mut member = archive.load(index).map_err(|fault| vec![fault])?;
             match self.inner.verify(&mut member) {
-                Ok(rows) => (count, good) = (count + rows, true),
+                Ok(rows) => (count, any_valid) = (count + rows, true),
                 Err(faults) if resource_exhaustion::fail_if_exhausted(&faults).is_err() => return Err(faults),
-                Err(faults) => refused.extend(faults),
+                Err(faults) => errors.extend(faults),
             }
         }
-        refused.truncate(MAX_REPORTED_ERRORS);
-        if good { Ok(count) } else { Err(refused) }
+        errors.truncate(MAX_REPORTED_ERRORS);
+        if any_valid { Ok(count) } else { Err(errors) }
     }
 
     fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
@@ -170,10 +171,10 @@ struct OpenArchive<R> {
 impl<R: Read + Seek> OpenArchive<R> {
     /// Inflates a member and its sidecar file.
     fn load(&mut self, index: usize) -> Result<Member, Fault> {
-        let (entry, second) = (self.members[index].1, self.seconds.get(index).copied().flatten());
+        let (entry, sidecar) = (self.members[index].1, self.seconds.get(index).copied().flatten());
         let bytes = Cursor::new(Bytes::from(self.inflate(entry)?));
-        let second = second.map(|entry| self.inflate(entry)).transpose()?.map(Bytes::from);
-        Ok(Member { bytes, second: self.second.zip(second) })
+        let sidecar = sidecar.map(|entry| self.inflate(entry)).transpose()?.map(Bytes::from);
+        Ok(Member { bytes, second: self.second.zip(sidecar) })
     }
 
     fn inflate(&mut self, entry: usize) -> Result<Vec<u8>, Fault> {
@@ -202,9 +203,9 @@ impl Seek for Member {
 }
 
 impl Input for Member {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        let second = self.second.as_ref().filter(|(second, _)| *second == ending);
-        Ok(second.map(|(_, bytes)| Box::new(Cursor::new(bytes.clone())) as Box<dyn Input>))
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        let sidecar = self.second.as_ref().filter(|(sidecar, _)| *sidecar == extension);
+        Ok(sidecar.map(|(_, bytes)| Box::new(Cursor::new(bytes.clone())) as Box<dyn Input>))
     }
 }
 

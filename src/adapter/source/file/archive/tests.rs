@@ -42,7 +42,7 @@ fn read(format: &Arc<dyn Format>, bytes: &[u8]) -> Vec<Read> {
 }
 
 #[test]
-fn members_are_read_by_name_and_a_bad_one_stops_only_itself() {
+fn members_are_read_in_name_order_and_a_bad_one_is_isolated() {
     let bytes =
         pack(&[("长春/b.json", b"[{\"a\":3}]"), ("a.json", b"[{\"a\":1},{\"a\":2}]"), ("c.json", b"{"), ("readme.txt", b"x")]);
     assert_eq!(verify(&json(), &bytes), Ok(3));
@@ -53,16 +53,16 @@ fn members_are_read_by_name_and_a_bad_one_stops_only_itself() {
     assert_eq!(verify(&json(), &pack(&[("c.txt", b"{")])), Err(vec![NO_MATCHING_MEMBER]));
 }
 
-/// Each was a dead letter, for which a full load is held.
+/// Each would become a dead letter, which holds a full load.
 #[test]
-fn what_macos_and_office_leave_beside_a_file_is_not_read() {
+fn macos_and_office_junk_files_are_skipped() {
     let bytes = pack(&[("__MACOSX/d/._a.json", b"\0\x05\x16\x07"), ("d/a.json", b"[{}]"), ("d/~$a.json", b"\x05admin")]);
     assert_eq!(verify(&json(), &bytes), Ok(1));
     assert_eq!(read(&json(), &bytes), [(2, "d/a.json".to_owned(), Ok("{}".to_owned()))]);
     assert_eq!(verify(&json(), &pack(&[("._a.json", b"x")])), Err(vec![NO_MATCHING_MEMBER]));
 }
 
-/// Runs out of threads at an empty file.
+/// A format that reports resource exhaustion for an empty file.
 struct Short;
 
 impl Format for Short {
@@ -75,17 +75,17 @@ impl Format for Short {
     }
 }
 
-/// The member passed for a bad one among good ones.
+/// The member must not be treated as a bad one among good ones.
 #[test]
-fn a_shortage_at_one_member_is_that_of_the_archive() {
+fn resource_exhaustion_in_one_member_fails_the_archive() {
     let limits = ArchiveLimits::take(&mut toml::Table::new(), true).unwrap();
     let format: Arc<dyn Format> = Arc::new(Archive::new(Arc::new(Short), vec!["*".to_owned()], limits));
     assert_eq!(verify(&format, &pack(&[("a.xlsx", b"x"), ("b.xlsx", b"")])), Err(vec![resource_exhaustion::RESOURCES_EXHAUSTED]));
 }
 
-/// A table of wide columns that are mostly blank was taken for a bomb.
+/// A table of wide, mostly blank columns compresses very well.
 #[test]
-fn padding_is_no_bomb() {
+fn blank_padding_is_not_a_zip_bomb() {
     let format = |options: &str| -> Arc<dyn Format> {
         let limits = ArchiveLimits::take(&mut options.parse().unwrap(), true).unwrap();
         Arc::new(Archive::new(Arc::new(Short), vec!["*".to_owned()], limits))
@@ -98,7 +98,7 @@ fn padding_is_no_bomb() {
 }
 
 #[test]
-fn names_that_lead_elsewhere_are_refused() {
+fn path_traversal_symlinks_and_nested_archives_are_rejected() {
     for name in ["../a.json", "/a.json", "x/../../a.json", "..\\a.json", "C:\\a.json", "\\\\host\\a.json"] {
         assert_eq!(verify(&json(), &pack(&[("ok.json", b"[]"), (name, b"[]")])), Err(vec![NAME]), "{name}");
     }
@@ -111,16 +111,16 @@ fn names_that_lead_elsewhere_are_refused() {
 }
 
 #[test]
-fn what_comes_out_counts_and_not_what_headers_say() {
+fn limits_apply_to_inflated_bytes_not_declared_sizes() {
     let long = format!("[\"{}\"]", "x".repeat(4 << 20));
     let bomb = pack(&[("a.json", long.as_bytes())]);
     assert_eq!(verify(&json(), &bomb), Err(vec![inflate::LIMIT]));
-    // The directory says the member is small.
-    let mut lying = bomb.clone();
+    // The directory declares a small size for the member.
+    let mut understated = bomb.clone();
     let directory = bomb.windows(4).rposition(|window| window == b"PK\x01\x02").unwrap();
-    lying[directory + 24..directory + 28].copy_from_slice(&10_u32.to_le_bytes());
-    lying[22..26].copy_from_slice(&10_u32.to_le_bytes());
-    let code = verify(&json(), &lying).unwrap_err()[0];
+    understated[directory + 24..directory + 28].copy_from_slice(&10_u32.to_le_bytes());
+    understated[22..26].copy_from_slice(&10_u32.to_le_bytes());
+    let code = verify(&json(), &understated).unwrap_err()[0];
     assert!([inflate::LIMIT, inflate::BROKEN].contains(&code), "{code}");
     let good = pack(&[("a.json", b"[{\"a\":1}]"), ("b.json", b"[]")]);
     for at in [14, 18, 22, 30 + 6] {
@@ -137,7 +137,7 @@ fn what_comes_out_counts_and_not_what_headers_say() {
     assert_eq!(verify(&json(), &pack(&many)), Err(vec![inflate::LIMIT]));
     let mut end = good.clone();
     let at = end.len() - 12;
-    // The highest count says that the true one stands in a record before it.
+    // The maximum count means that the real count is in a preceding Zip64 record.
     for (count, code) in [(u16::MAX - 1, inflate::LIMIT), (u16::MAX, inflate::BROKEN)] {
         end[at..at + 2].copy_from_slice(&count.to_le_bytes());
         assert_eq!(verify(&json(), &end), Err(vec![code]));
@@ -145,12 +145,12 @@ fn what_comes_out_counts_and_not_what_headers_say() {
 }
 
 #[test]
-fn other_ways_to_pack_are_refused_or_read() {
+fn stored_and_zip64_archives_are_read_and_encrypted_ones_rejected() {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     zip.start_file("a.json", SimpleFileOptions::default().compression_method(CompressionMethod::Stored)).unwrap();
     zip.write_all(b"[{\"a\":1}]").unwrap();
     assert_eq!(verify(&json(), &zip.finish().unwrap().into_inner()), Ok(1));
-    // The records for more than 4 GiB, in an archive that does not need them.
+    // Zip64 records in an archive that does not need them.
     let plain = pack(&[("a.json", b"[{\"a\":1}]")]);
     let (files, end) = plain.split_at(plain.len() - 22);
     let both = [files, b"PK\x06\x06", &[0; 52], b"PK\x06\x07", &[0; 16], end].concat();
@@ -163,7 +163,7 @@ fn other_ways_to_pack_are_refused_or_read() {
 }
 
 #[test]
-fn a_table_finds_its_memos_beside_it() {
+fn dbf_member_finds_its_memo_file() {
     const FIELDS: [Field; 2] =
         [Field { name: "XM", kind: b'C', length: 8, decimals: 0 }, Field { name: "BZ", kind: b'M', length: 10, decimals: 0 }];
     let (mut table, mut memos) = (Table::new(&FIELDS), Memos::default());
@@ -183,15 +183,14 @@ fn a_table_finds_its_memos_beside_it() {
     for cut in [0, 511, 512] {
         assert_eq!(verify(&format, &pack(&[("TK1.DBF", &dbf), ("TK1.FPT", &fpt[..cut])])), Err(vec![memo::BROKEN]), "{cut}");
     }
-    // Cut inside the last memo: its row is refused, the others are whole.
+    // Truncated inside the last memo: only that row is rejected.
     let rows = read(&format, &pack(&[("TK1.DBF", &dbf), ("TK1.FPT", &fpt[..512 + 64 + 9])]));
     assert!(rows[0].2.is_ok());
     assert_eq!(rows[3].2, Err(vec![memo::BROKEN]));
 }
 
-/// All entries were gone through for each member.
 #[test]
-fn members_are_paired_at_once() {
+fn members_are_paired_with_their_sidecars() {
     let names = ["A.DBF", "A.FPT", "a.fpt", "b.dbf", "d/b.dbf", "d/b.fpt"];
     let entries: Vec<(String, usize)> = names.map(str::to_owned).into_iter().zip(10..).collect();
     let members = [0, 3, 4].map(|at| entries[at].clone());
@@ -199,7 +198,7 @@ fn members_are_paired_at_once() {
 }
 
 #[test]
-fn gbk_names_and_options() {
+fn gbk_names_are_decoded_and_invalid_options_rejected() {
     assert_eq!(decode_file_name(&GBK.encode("长春市").0).as_deref(), Some("长春市"));
     assert_eq!(decode_file_name(b"\xff\xff"), None);
     let faults = super::super::parse_file_options(&"files = 'x'\nformat = 'json'\narchive_total = 1".parse().unwrap());
@@ -209,9 +208,9 @@ fn gbk_names_and_options() {
     assert_eq!(faults.err().unwrap()[0].code, options::UNKNOWN_OPTION);
 }
 
-/// The parts of a document that lay beside the table were counted as entries.
+/// The parts of a stored document inside the archive do not count as entries.
 #[test]
-fn only_the_entries_of_the_archive_itself_count() {
+fn entry_limit_counts_only_the_archives_own_entries() {
     let document = pack(&[("a.xml", b"x"), ("b.xml", b"x"), ("c.xml", b"x")]);
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, bytes) in [("a.json", b"[{}]".as_slice()), ("note.docx", document.as_slice())] {
@@ -219,8 +218,8 @@ fn only_the_entries_of_the_archive_itself_count() {
         zip.write_all(bytes).unwrap();
     }
     let bytes = zip.finish().unwrap().into_inner();
-    for (most, expected) in [(2, Ok(1)), (1, Err(vec![inflate::LIMIT]))] {
-        let format = archive(&format!("archive = '*.zip'\nfiles = '*.json'\nformat = 'json'\narchive_entries = {most}"));
+    for (limit, expected) in [(2, Ok(1)), (1, Err(vec![inflate::LIMIT]))] {
+        let format = archive(&format!("archive = '*.zip'\nfiles = '*.json'\nformat = 'json'\narchive_entries = {limit}"));
         assert_eq!(verify(&format, &bytes), expected);
     }
 }

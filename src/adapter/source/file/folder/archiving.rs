@@ -77,23 +77,23 @@ impl DropFolder {
         let (archive, mut moved) = (self.child_folder(to), Vec::new());
         let names = archive.names_for(pair, digest)?;
         for ((name, _), new) in pair.iter().zip(&names) {
-            let there = archive.path.join(new);
-            fs::rename(self.checked_path(name)?, &there)?;
-            let now = written(&fs::symlink_metadata(&there)?);
-            moved.push((there, now));
+            let target = archive.path.join(new);
+            fs::rename(self.checked_path(name)?, &target)?;
+            let now = written(&fs::symlink_metadata(&target)?);
+            moved.push((target, now));
         }
-        let looks = || pair.iter().zip(&moved).map(|((_, read), (_, now))| (read, now));
+        let stamps = || pair.iter().zip(&moved).map(|((_, read), (_, now))| (read, now));
         // Where a move is a copy, as on an object store, the mtime changes. Compare the content then.
         let has_content =
             |name: &String| reader::stamp_and_digest(&archive, name).is_ok_and(|(_, found)| found == content_of(digest));
-        let is_read = looks().all(|(read, now)| read == now)
-            || (looks().all(|(read, now)| read.0 == now.0) && names.last().is_some_and(has_content));
+        let is_read = stamps().all(|(read, now)| read == now)
+            || (stamps().all(|(read, now)| read.0 == now.0) && names.last().is_some_and(has_content));
         if is_read {
             return Ok(moved.pop().map(|(file, as_read)| MovedFile { file, as_read, second: moved.pop() }));
         }
         // If the name is taken again, the sender has replaced this file too.
-        for ((name, _), (there, _)) in pair.iter().zip(&moved) {
-            durable::rename_if_free(there, &self.checked_path(name)?)?;
+        for ((name, _), (target, _)) in pair.iter().zip(&moved) {
+            durable::rename_if_free(target, &self.checked_path(name)?)?;
         }
         Ok(None)
     }
@@ -105,33 +105,33 @@ impl DropFolder {
         for (name, _) in pair {
             is_taken |= durable::is_taken(&self.path.join(name))?;
         }
-        let ending = format!(".{}", &digest[..DIGEST_SUFFIX_LEN.min(digest.len())]);
-        Ok(pair.iter().map(|(name, _)| if is_taken { durable::with_suffix(name, &ending) } else { name.clone() }).collect())
+        let suffix = format!(".{}", &digest[..DIGEST_SUFFIX_LEN.min(digest.len())]);
+        Ok(pair.iter().map(|(name, _)| if is_taken { durable::with_suffix(name, &suffix) } else { name.clone() }).collect())
     }
 
     /// Moves a file from this subfolder back to the drop folder, its sidecar first. Returns false if either name is taken
     /// there.
     pub fn send_back(&self, name: &str) -> io::Result<bool> {
-        let home = self.path().parent().unwrap_or_else(|| self.path());
+        let drop_folder = self.path().parent().unwrap_or_else(|| self.path());
         let names: Vec<String> = self.sidecar_name(name)?.into_iter().chain([name.to_owned()]).collect();
-        let own = |name: &String| home.join(original_name(Path::new(name)));
-        if names.iter().any(|name| fs::symlink_metadata(own(name)).is_ok()) {
+        let original_path = |name: &String| drop_folder.join(original_name(Path::new(name)));
+        if names.iter().any(|name| fs::symlink_metadata(original_path(name)).is_ok()) {
             return Ok(false);
         }
         let mut moved: Vec<(&String, SizeAndMtime)> = Vec::new();
         for name in &names {
-            let before = self.stamp(name)?.written();
-            if !durable::rename_if_free(&self.path().join(name), &own(name))? {
+            let stamp = self.stamp(name)?.written();
+            if !durable::rename_if_free(&self.path().join(name), &original_path(name))? {
                 // A file of this name has arrived since the check. Keep the pair together, unless the sender has replaced the
                 // sidecar too.
-                if let Some((second, before)) = moved.pop()
-                    && fs::symlink_metadata(own(second)).is_ok_and(|now| written(&now) == before)
+                if let Some((sidecar, stamp)) = moved.pop()
+                    && fs::symlink_metadata(original_path(sidecar)).is_ok_and(|now| written(&now) == stamp)
                 {
-                    fs::rename(own(second), self.path().join(second))?;
+                    fs::rename(original_path(sidecar), self.path().join(sidecar))?;
                 }
                 return Ok(false);
             }
-            moved.push((name, before));
+            moved.push((name, stamp));
         }
         // The error report is written again if the file is rejected again.
         let _ = fs::remove_file(self.path().join(error_report_name(name)));
@@ -161,13 +161,13 @@ mod tests {
     use super::*;
 
     fn handled(drop: &DropFolder, name: &str, digest: &str) -> FinishedFile {
-        let second = drop.sidecar_name(name).unwrap().map(|second| drop.stamp(&second).unwrap().written());
-        FinishedFile { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap(), second }
+        let sidecar = drop.sidecar_name(name).unwrap().map(|sidecar| drop.stamp(&sidecar).unwrap().written());
+        FinishedFile { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap(), second: sidecar }
     }
 
-    /// It lay in the archive unread, and the books had no gap.
+    /// Otherwise the new file would be archived unread, and reconciliation would show no gap.
     #[test]
-    fn a_file_that_took_the_place_of_one_that_was_read_is_not_put_away() {
+    fn file_that_replaced_a_read_one_is_not_archived() {
         for newer in [["newer", "newer"], ["newer", "old"], ["old", "newer"]] {
             let folder = tempfile::tempdir().unwrap();
             let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
@@ -182,16 +182,16 @@ mod tests {
                 fs::write(file, text).unwrap();
             }
             assert!(drop.move_to_subfolder(&read, ".done").unwrap().is_empty());
-            assert_eq!(waiting(), newer, "it came before the last look");
+            assert_eq!(waiting(), newer, "replaced before the last check");
             assert_eq!(drop.move_checked(&pair, &read[0].digest, ".done").unwrap(), None);
-            assert_eq!(waiting(), newer, "it came between the last look and the move");
+            assert_eq!(waiting(), newer, "replaced between the last check and the move");
             assert_eq!(fs::read_dir(folder.path().join(".done")).unwrap().count(), 0);
         }
     }
 
-    /// On such a share every file was given back, for ever. A new time between look and move stands for it.
+    /// On some shares a move changes the mtime. The test simulates that by changing it between the check and the move.
     #[test]
-    fn a_move_that_sets_the_time_is_judged_by_the_content() {
+    fn move_that_changes_the_mtime_is_verified_by_content() {
         for (memo, is_moved) in [("old", true), ("new", false)] {
             let folder = tempfile::tempdir().unwrap();
             let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
@@ -208,26 +208,30 @@ mod tests {
             write("a.fpt", memo, 2);
             drop.ensure_subfolder(".done").unwrap();
             let moved = drop.move_checked(&pair, &digest, ".done").unwrap();
-            assert_eq!(moved.map(|moved| moved.as_read), is_moved.then_some((3, 2, 0)), "it is watched as it is now");
+            assert_eq!(
+                moved.map(|moved| moved.as_read),
+                is_moved.then_some((3, 2, 0)),
+                "the watcher gets the new size and mtime"
+            );
             assert_eq!(["a.dbf", "a.fpt"].map(|name| folder.path().join(name).exists()), [!is_moved; 2]);
         }
     }
 
-    /// The new memos lay beside the old table, and were read again as its own.
+    /// Otherwise the new memo file would be paired with the old table in a reread.
     #[test]
-    fn a_pair_stays_one_where_only_one_of_its_names_is_taken() {
+    fn pair_gets_the_same_suffix_if_only_one_name_is_taken() {
         let folder = tempfile::tempdir().unwrap();
         let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
         for (names, digest) in [(vec!["a.dbf"], "1111111111111111"), (vec!["a.dbf", "a.fpt"], "2222222222222222")] {
             names.iter().for_each(|name| fs::write(folder.path().join(name), digest).unwrap());
             drop.move_to_subfolder(&[handled(&drop, "a.dbf", digest)], ".done").unwrap();
         }
-        let seconds = ["a.dbf", "a.dbf.2222222222222222"].map(|name| drop.child_folder(".done").sidecar_name(name).unwrap());
-        assert_eq!(seconds, [None, Some("a.fpt.2222222222222222".to_owned())]);
+        let sidecars = ["a.dbf", "a.dbf.2222222222222222"].map(|name| drop.child_folder(".done").sidecar_name(name).unwrap());
+        assert_eq!(sidecars, [None, Some("a.fpt.2222222222222222".to_owned())]);
     }
 
     #[test]
-    fn a_taken_name_in_the_archive_is_kept() {
+    fn archiving_does_not_overwrite_an_existing_name() {
         let folder = tempfile::tempdir().unwrap();
         let drop = DropFolder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
         for digest in ["1111111111111111", "2222222222222222"] {
@@ -238,9 +242,9 @@ mod tests {
         assert!(folder.path().join(".done/a.csv.2222222222222222").exists());
     }
 
-    /// Such a file could not be put away, and none behind it was read.
+    /// A file that cannot be moved would block all later files.
     #[test]
-    fn a_name_of_the_greatest_length_is_refused_twice() {
+    fn maximum_length_name_can_be_quarantined_twice() {
         let folder = tempfile::tempdir().unwrap();
         let drop = DropFolder::new(folder.path().into(), vec!["TK*.csv".into()], Duration::ZERO);
         let name = format!("TK{}.csv", "名".repeat(83));
@@ -254,18 +258,18 @@ mod tests {
     }
 
     #[test]
-    fn files_are_put_away_through_a_link_of_the_operator_alone() {
+    fn archiving_follows_only_a_symlink_owned_by_the_operator() {
         let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let drop = DropFolder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
-        let put_away = |name: &str| {
+        let archive = |name: &str| {
             fs::write(folder.path().join(name), "").unwrap();
             drop.move_to_subfolder(&[handled(&drop, name, "")], ".done").is_ok()
         };
         std::os::unix::fs::symlink(elsewhere.path(), folder.path().join(".done")).unwrap();
-        assert!(put_away("a.csv"));
-        // Only root can give a link away.
+        assert!(archive("a.csv"));
+        // Only root can change the owner of a symlink.
         if std::os::unix::fs::lchown(folder.path().join(".done"), Some(65_533), None).is_ok() {
-            assert!(!put_away("b.csv") && !elsewhere.path().join("b.csv").exists());
+            assert!(!archive("b.csv") && !elsewhere.path().join("b.csv").exists());
         }
     }
 }

@@ -36,37 +36,38 @@ impl DropFolder {
     /// Scans the folder. A file is ready once its stamp has stayed the same across scans for the settle time.
     pub fn scan(&mut self) -> io::Result<ScanResult> {
         permissions::folder_in(&self.path)?;
-        let (names, strays) = self.first_matching_names()?;
-        let ending = self.companion.filter(|_| !names.is_empty());
-        let beside = match ending {
-            Some(ending) => self.list_sidecars(&names, ending)?,
+        let (names, unmatched) = self.first_matching_names()?;
+        let extension = self.companion.filter(|_| !names.is_empty());
+        let sidecar_names = match extension {
+            Some(extension) => self.list_sidecars(&names, extension)?,
             None => Vec::new(),
         };
-        let seconds = SidecarIndex::with_extension(&beside, ending.unwrap_or_default());
-        let (mut looked, mut failed) = (Vec::new(), Vec::new());
+        let sidecars = SidecarIndex::with_extension(&sidecar_names, extension.unwrap_or_default());
+        let (mut scanned, mut failed) = (Vec::new(), Vec::new());
         let mut stamp_of = |name: &str| self.stamp_if_there(name).map_err(|error| failed.push((name.to_owned(), error))).ok()?;
         for name in &names {
             let Some(stamp) = stamp_of(name) else { continue };
-            let second = seconds.find(name).and_then(|second| Some((second.to_owned(), stamp_of(second)?)));
-            let before = self.looked.get(name).filter(|before| before.stamp == stamp && before.second == second);
-            looked.push((name.clone(), before.map(|before| before.since), stamp, second));
+            let sidecar = sidecars.find(name).and_then(|sidecar| Some((sidecar.to_owned(), stamp_of(sidecar)?)));
+            let previous = self.looked.get(name).filter(|previous| previous.stamp == stamp && previous.second == sidecar);
+            scanned.push((name.clone(), previous.map(|previous| previous.since), stamp, sidecar));
         }
-        let ready = self.handle_stat_failures(failed, looked.is_empty())?;
+        let ready = self.handle_stat_failures(failed, scanned.is_empty())?;
         // New files get the same start time, so that they settle together and keep their name order.
         let now = Instant::now();
-        let look = |(name, since, stamp, second)| (name, ScannedFile { stamp, second, since: Option::unwrap_or(since, now) });
-        self.looked = Arc::new(looked.into_iter().map(look).collect());
-        let mut scan = ScanResult { ready, wait: None, strays, open: Vec::new() };
-        for (name, look) in &*self.looked {
-            match self.settle.checked_sub(now.duration_since(look.since)).filter(|left| !left.is_zero()) {
+        let entry =
+            |(name, since, stamp, sidecar)| (name, ScannedFile { stamp, second: sidecar, since: Option::unwrap_or(since, now) });
+        self.looked = Arc::new(scanned.into_iter().map(entry).collect());
+        let mut scan = ScanResult { ready, wait: None, strays: unmatched, open: Vec::new() };
+        for (name, entry) in &*self.looked {
+            match self.settle.checked_sub(now.duration_since(entry.since)).filter(|left| !left.is_zero()) {
                 None => scan.ready.push(name.clone()),
                 Some(left) => scan.wait = Some(scan.wait.map_or(left, |wait| wait.min(left))),
             }
         }
-        let second = |name: &str| self.looked.get(name)?.second.as_ref().map(|(second, _)| second.as_str());
-        let settled = scan.ready.iter().flat_map(|name| second(name).into_iter().chain([name.as_str()]));
+        let sidecar = |name: &str| self.looked.get(name)?.second.as_ref().map(|(sidecar, _)| sidecar.as_str());
+        let settled = scan.ready.iter().flat_map(|name| sidecar(name).into_iter().chain([name.as_str()]));
         let written = self.open_for_writing(&settled.collect());
-        let is_written = |name: &str| written.contains(name) || second(name).is_some_and(|second| written.contains(second));
+        let is_written = |name: &str| written.contains(name) || sidecar(name).is_some_and(|sidecar| written.contains(sidecar));
         (scan.open, scan.ready) = scan.ready.into_iter().partition(|name| is_written(name) && !self.has_marker(name));
         Ok(scan)
     }
@@ -78,8 +79,8 @@ impl DropFolder {
     fn handle_stat_failures(&self, failed: Vec<(String, io::Error)>, are_all: bool) -> io::Result<Vec<String>> {
         let names: Vec<String> = failed.iter().map(|(name, _)| name.clone()).collect();
         let failing = names.iter().cloned().collect();
-        let known = std::mem::replace(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner), failing);
-        if let Some((_, error)) = failed.into_iter().find(|(name, _)| !known.contains(name)) {
+        let previously_failed = std::mem::replace(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner), failing);
+        if let Some((_, error)) = failed.into_iter().find(|(name, _)| !previously_failed.contains(name)) {
             return Err(error);
         }
         if names.is_empty() || !are_all {
@@ -96,17 +97,17 @@ impl DropFolder {
         Ok(fs::read_dir(&self.path)?.filter_map(move |entry| entry.map(name).transpose()))
     }
 
-    /// Lists the sidecar files with extension `ending` that belong to the files in `firsts`.
-    fn list_sidecars(&self, firsts: &[String], ending: &str) -> io::Result<Vec<String>> {
-        let mut ended = Ok(());
-        let all = self.listing()?.map_while(|name| name.map_err(|error| ended = Err(error)).ok());
-        let seconds = SidecarIndex::select_sidecars(all, firsts, ending);
-        ended.map(|()| seconds)
+    /// Lists the sidecar files with the given extension that belong to `main_files`.
+    fn list_sidecars(&self, main_files: &[String], extension: &str) -> io::Result<Vec<String>> {
+        let mut result = Ok(());
+        let all = self.listing()?.map_while(|name| name.map_err(|error| result = Err(error)).ok());
+        let sidecars = SidecarIndex::select_sidecars(all, main_files, extension);
+        result.map(|()| sidecars)
     }
 
     /// Returns the first matching names in sorted order, up to the scan limit, and the number of unmatched files.
     fn first_matching_names(&self) -> io::Result<(Vec<String>, usize)> {
-        let (mut names, mut strays) = (BTreeSet::new(), 0);
+        let (mut names, mut unmatched) = (BTreeSet::new(), 0);
         for name in self.listing()? {
             let name = name?;
             if self.wants(&name) {
@@ -115,10 +116,10 @@ impl DropFolder {
                     names.pop_last();
                 }
             } else {
-                strays += usize::from(self.is_unmatched(&name));
+                unmatched += usize::from(self.is_unmatched(&name));
             }
         }
-        Ok((Vec::from_iter(names), strays))
+        Ok((Vec::from_iter(names), unmatched))
     }
 
     /// Lists the matching files whether or not they have settled, including files whose metadata cannot be read right now.
@@ -153,7 +154,7 @@ impl DropFolder {
             && self.wants(&name)
         {
             let reason = error.kind().to_string();
-            tracing::warn!(code = %FOLDER, reason, "a file with a name in GBK is not read, since it cannot be renamed");
+            tracing::warn!(code = %FOLDER, reason, "a file with a GBK name is skipped because it cannot be renamed");
         }
         renamed.ok()?.then_some(name)
     }
@@ -208,9 +209,9 @@ mod tests {
         assert!(drop.open("link.csv").is_err() && drop.open("../x").is_err() && drop.open("a.csv").is_ok());
     }
 
-    /// It was refused as a damaged workbook, and became a dead letter.
+    /// It would be rejected as a damaged workbook and become a dead letter.
     #[test]
-    fn what_office_keeps_beside_an_open_workbook_is_left_alone() {
+    fn office_lock_file_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
         for name in ["201707.xlsx", "~$201707.xlsx"] {
             fs::write(folder.path().join(name), "x").unwrap();
@@ -219,9 +220,9 @@ mod tests {
         assert_eq!(drop.scan().unwrap().ready, ["201707.xlsx"]);
     }
 
-    /// The bytes of 医院 in GBK are two Cyrillic characters in UTF-8: it was a stray.
+    /// The GBK bytes of 医院 are two Cyrillic characters in UTF-8.
     #[test]
-    fn a_name_in_gbk_that_is_utf_8_too_is_read_as_it_fits() {
+    fn name_valid_as_gbk_and_utf_8_is_decoded_to_match_the_glob() {
         let folder = tempfile::tempdir().unwrap();
         for name in [OsStr::from_bytes(b"\xd2\xbd\xd4\xba1.csv"), OsStr::new("é.csv")] {
             fs::write(folder.path().join(name), "").unwrap();
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_hide_none_that_fits() {
+    fn unmatched_files_do_not_use_up_the_scan_limit() {
         let folder = tempfile::tempdir().unwrap();
         for name in (0..40).map(|number| format!("{number}.ok")).chain(["c.csv", "a.csv", "b.csv", "B.OK"].map(str::to_owned)) {
             fs::write(folder.path().join(name), "").unwrap();
@@ -246,18 +247,19 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_whose_files_cannot_be_looked_at_is_not_empty() {
+    fn folder_whose_files_fail_stat_is_not_treated_as_empty() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(format!("{}.csv", "a".repeat(240))), "").unwrap();
-        // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
+        // Permissions do not apply to root. Instead, this path resolves to the folder but is too long once the file name is
+        // added.
         let long = format!("{}{}", folder.path().display(), "/.".repeat((4000 - folder.path().as_os_str().len()) / 2));
         assert!(fs::read_dir(&long).is_ok());
         let drop = || DropFolder::new(long.as_str().into(), vec!["*.csv".into()], Duration::ZERO);
         let mut alone = drop();
         assert!(alone.scan().is_err());
-        // Every scan failed for it: nothing more was fetched, and later objects waited for good.
+        // The second scan succeeds, so that the file does not block SFTP fetches and later objects forever.
         assert_eq!(alone.scan().unwrap().ready.len(), 1);
-        // After one failed look a later file was read before it.
+        // A single failed stat must not let a later file overtake it.
         fs::write(folder.path().join("b.csv"), "").unwrap();
         let mut both = drop();
         assert_eq!(both.matching_names().unwrap().len(), 2);

@@ -30,8 +30,8 @@ impl DropFolder {
         let name = *files.get(target.file_name()?.to_str()?)?;
         // The permissions of the link show the access mode of the descriptor.
         let is_writable = fs::symlink_metadata(descriptor).ok()?.mode() & 0o200 != 0;
-        let (open, own) = (FileStamp::of(&fs::metadata(descriptor).ok()?), self.stamp(name).ok()?);
-        (is_writable && (open.device, open.inode) == (own.device, own.inode)).then(|| name.to_owned())
+        let (open, expected) = (FileStamp::of(&fs::metadata(descriptor).ok()?), self.stamp(name).ok()?);
+        (is_writable && (open.device, open.inode) == (expected.device, expected.inode)).then(|| name.to_owned())
     }
 }
 

@@ -29,9 +29,9 @@ const MAX_LISTED_NAMES: usize = 8;
 ///
 /// A server has several host keys and presents the first type requested. If the pinned key's type is known, only that type is
 /// requested. Otherwise the types not yet in `shown` are requested.
-pub fn preferred(place: &SftpTarget, shown: &[Algorithm]) -> Preferred {
+pub fn preferred(target: &SftpTarget, shown: &[Algorithm]) -> Preferred {
     let default = Preferred::DEFAULT;
-    let wanted = |algorithm: &&Algorithm| match &place.pinned.algorithm {
+    let wanted = |algorithm: &&Algorithm| match &target.pinned.algorithm {
         Some(pinned) => is_same_key_type(algorithm, pinned),
         None => !shown.iter().any(|shown| is_same_key_type(algorithm, shown)),
     };
@@ -39,7 +39,7 @@ pub fn preferred(place: &SftpTarget, shown: &[Algorithm]) -> Preferred {
     let kex = default.kex.iter().chain(&MORE_EXCHANGES).copied().collect();
     let cipher = default.cipher.iter().chain([&cipher::AES_128_GCM]).copied().collect();
     let mut preferred = Preferred { key: Cow::Owned(key), kex, cipher, ..default };
-    if place.legacy {
+    if target.legacy {
         preferred.kex = preferred.kex.iter().chain(&OLD_EXCHANGES).copied().collect();
         preferred.mac = preferred.mac.iter().chain(&LEGACY_MACS).copied().collect();
         preferred.cipher = preferred.cipher.iter().chain(&OLD_CIPHERS).copied().collect();
@@ -60,28 +60,30 @@ fn is_same_key_type(one: &Algorithm, other: &Algorithm) -> bool {
 
 /// Builds the error for a handshake without a common algorithm.
 pub fn no_common_algorithm_error(kind: AlgorithmKind, ours: &[String], theirs: &[String], legacy: bool) -> Fault {
-    let (what, old): (&str, Vec<&str>) = match kind {
+    let (category, legacy_names): (&str, Vec<&str>) = match kind {
         AlgorithmKind::Kex => ("key exchange", OLD_EXCHANGES.iter().map(AsRef::as_ref).collect()),
         AlgorithmKind::Mac => ("checksum", LEGACY_MACS.iter().map(AsRef::as_ref).collect()),
         AlgorithmKind::Cipher => ("cipher", OLD_CIPHERS.iter().map(AsRef::as_ref).collect()),
-        AlgorithmKind::Key => ("type of host key", vec![]),
+        AlgorithmKind::Key => ("host key type", vec![]),
         AlgorithmKind::Compression => ("compression", vec![]),
     };
     let plain = |name: &&String| name.len() <= 64 && name.bytes().all(|c| c.is_ascii_alphanumeric() || b"-.@_".contains(&c));
     let list = |names: &[String]| names.iter().filter(plain).take(MAX_LISTED_NAMES).cloned().collect::<Vec<_>>().join(", ");
-    let fault =
-        Fault::new(SFTP_HANDSHAKE, format!("the SFTP server has no {what} that the hub takes; it offers {}", list(theirs)));
+    let fault = Fault::new(
+        SFTP_HANDSHAKE,
+        format!("the SFTP server has no {category} that the hub supports (it offers {})", list(theirs)),
+    );
     // The hub offers nothing if the pinned key has an unsupported type.
     let fault = if ours.is_empty() { fault } else { fault.expected(format!("one of {}", list(ours))) };
-    if !legacy && theirs.iter().any(|name| old.contains(&name.as_str())) {
-        return fault.hint("have the server updated; until then `sftp_legacy = true` allows what it offers");
+    if !legacy && theirs.iter().any(|name| legacy_names.contains(&name.as_str())) {
+        return fault.hint("ask for the server to be updated. Until then, `sftp_legacy = true` allows its algorithms");
     }
     match kind {
         AlgorithmKind::Key if theirs.iter().all(|name| name == "ssh-dss") => {
-            fault.hint("DSA is never taken: have the server given a host key of RSA or Ed25519")
+            fault.hint("DSA is not supported: ask for an RSA or Ed25519 host key on the server")
         }
-        AlgorithmKind::Key => fault.hint("compare `sftp_host_key` with the keys of the server: `ssh-keyscan <host>` lists them"),
-        _ => fault.hint("have the server updated"),
+        AlgorithmKind::Key => fault.hint("compare `sftp_host_key` with the server's keys, which `ssh-keyscan <host>` lists"),
+        _ => fault.hint("ask for the server to be updated"),
     }
 }
 
@@ -89,15 +91,15 @@ pub fn no_common_algorithm_error(kind: AlgorithmKind, ours: &[String], theirs: &
 mod tests {
     use super::*;
 
-    /// Sizes that the library does not take would silently become its own.
+    /// Sizes that the library rejects would silently fall back to its defaults.
     #[test]
-    fn no_larger_group_is_asked_for_than_is_needed() {
+    fn preferred_dh_group_size_is_3072() {
         assert_eq!(group().preferred_group_size(), 3072);
     }
 
-    /// It said "expected one of ;", and to compare a key that was the right one.
+    /// The error must not have an empty "expected one of" list, or suggest comparing a correct key.
     #[test]
-    fn a_server_with_nothing_but_dsa_needs_another_key() {
+    fn dsa_only_server_gets_a_hint_to_add_another_host_key() {
         let fault = no_common_algorithm_error(AlgorithmKind::Key, &[], &["ssh-dss".to_owned()], true);
         assert!(fault.expected.is_none() && fault.hint.unwrap().contains("DSA"));
     }

@@ -27,30 +27,30 @@ impl SftpFetcher {
         self.place.remove || (is_full && self.may_be_cut(name))
     }
 
-    /// Waits until a file has its marker, or has kept the size and time of `look` for the quiet period.
+    /// Waits until a file has its marker, or has kept the size and time of `stat` for the quiet period.
     pub(super) async fn await_complete(
         &self,
-        link: &SftpConnection,
+        connection: &SftpConnection,
         file: &SettledFile,
-        look: RemoteStat,
+        stat: RemoteStat,
     ) -> Result<UploadOutcome, Error> {
         loop {
             // The marker is checked first, so that the file cannot grow between the two requests.
-            let marker = match link.stat(&format!("{}{MARKER}", file.path)).await {
+            let marker = match connection.stat(&format!("{}{MARKER}", file.path)).await {
                 Err(Error::Refused(_)) => None,
                 marker => marker?,
             };
-            match link.stat(&file.path).await? {
+            match connection.stat(&file.path).await? {
                 None => return Ok(UploadOutcome::Removed),
-                Some(now) if now != look => return Ok(UploadOutcome::Changed),
+                Some(now) if now != stat => return Ok(UploadOutcome::Changed),
                 Some(_) => {}
             }
-            let left = quiet_period(self.settle).saturating_sub(file.found.since.elapsed());
-            if left.is_zero() || marker.is_some_and(|marker| marker.modified >= look.modified) {
+            let remaining = quiet_period(self.settle).saturating_sub(file.found.since.elapsed());
+            if remaining.is_zero() || marker.is_some_and(|marker| marker.modified >= stat.modified) {
                 return Ok(UploadOutcome::Complete);
             }
             // The requests also keep the session alive.
-            clock::pause(left.min(self.settle.clamp(POLL, Duration::from_secs(10))), &self.stop).await;
+            clock::pause(remaining.min(self.settle.clamp(POLL, Duration::from_secs(10))), &self.stop).await;
             if self.stop.is_cancelled() {
                 return Ok(UploadOutcome::Undecided);
             }

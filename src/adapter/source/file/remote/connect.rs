@@ -29,7 +29,7 @@ pub(super) struct HostKeyVerifier {
 /// The reason why an SSH connection failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
-    #[error("another host key")]
+    #[error("host key mismatch")]
     HostKey(Algorithm),
     #[error("{0}")]
     Ssh(#[from] russh::Error),
@@ -44,37 +44,37 @@ impl client::Handler for HostKeyVerifier {
     }
 }
 
-pub(super) fn account(place: &SftpTarget) -> Account {
-    let server = format!("{}:{}", place.host, place.port);
-    let with = |proof: &str| Account::new(&place.user, &[server.as_str(), proof], |fault| fault.code == SFTP_REFUSED);
-    match &place.login {
+pub(super) fn account(target: &SftpTarget) -> Account {
+    let server = format!("{}:{}", target.host, target.port);
+    let with = |credential: &str| Account::new(&target.user, &[server.as_str(), credential], |fault| fault.code == SFTP_REFUSED);
+    match &target.login {
         Login::Password(password) => with(password),
         Login::Key(key) => with(&key.fingerprint(HashAlg::Sha256).to_string()).with_key(),
     }
 }
 
-pub(super) async fn connect_and_log_in(place: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
-    let mut handle = connect(place).await?;
-    let answer = with_step_timeout(log_in(&mut handle, &place.user, &place.login))
+pub(super) async fn connect_and_log_in(target: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
+    let mut handle = connect(target).await?;
+    let result = with_step_timeout(log_in(&mut handle, &target.user, &target.login))
         .await?
         .map_err(|_| unavailable_error("the login failed"))?;
-    answer.map(|()| handle).map_err(|why| {
-        let fault = Fault::new(SFTP_REFUSED, format!("the SFTP server does not let the hub in: {why}"));
+    result.map(|()| handle).map_err(|reason| {
+        let fault = Fault::new(SFTP_REFUSED, format!("the SFTP server rejected the login: {reason}"));
         Error::Refused(fault.hint("check the user in `sftp`, and `sftp_key` or `sftp_password`"))
     })
 }
 
 /// Performs the SSH handshake and verifies the pinned host key. If only a fingerprint is pinned, tries each key type that the
 /// server has.
-async fn connect(place: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
+async fn connect(target: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
     let mut shown = Vec::new();
     loop {
         let mut config = client::Config::default();
-        (config.inactivity_timeout, config.preferred, config.gex) = (Some(RESPONSE_TIMEOUT), preferred(place, &shown), group());
-        let gate = HostKeyVerifier { pinned: place.pinned.clone() };
-        match with_step_timeout(client::connect(Arc::new(config), (place.host.as_str(), place.port), gate)).await? {
+        (config.inactivity_timeout, config.preferred, config.gex) = (Some(RESPONSE_TIMEOUT), preferred(target, &shown), group());
+        let verifier = HostKeyVerifier { pinned: target.pinned.clone() };
+        match with_step_timeout(client::connect(Arc::new(config), (target.host.as_str(), target.port), verifier)).await? {
             Ok(handle) => return Ok(handle),
-            Err(ConnectError::HostKey(algorithm)) if place.pinned.algorithm.is_none() && shown.len() < MAX_HOST_KEY_TYPES => {
+            Err(ConnectError::HostKey(algorithm)) if target.pinned.algorithm.is_none() && shown.len() < MAX_HOST_KEY_TYPES => {
                 shown.push(algorithm)
             }
             Err(ConnectError::Ssh(russh::Error::NoCommonAlgo { kind: AlgorithmKind::Key, .. })) if !shown.is_empty() => {
@@ -82,7 +82,7 @@ async fn connect(place: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
             }
             Err(ConnectError::HostKey(_)) => return Err(host_key_mismatch()),
             Err(ConnectError::Ssh(russh::Error::NoCommonAlgo { kind, ours, theirs })) => {
-                return Err(Error::Refused(no_common_algorithm_error(kind, &ours, &theirs, place.legacy)));
+                return Err(Error::Refused(no_common_algorithm_error(kind, &ours, &theirs, target.legacy)));
             }
             Err(ConnectError::Ssh(russh::Error::IO(error))) => return Err(unavailable_error(&error.kind().to_string())),
             Err(ConnectError::Ssh(_)) => return Err(unavailable_error("the handshake failed")),
@@ -91,6 +91,10 @@ async fn connect(place: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
 }
 
 fn host_key_mismatch() -> Error {
-    let fault = Fault::new(SFTP_HOST_KEY, "the SFTP server shows another host key than the adapter says");
-    Error::Refused(fault.hint("ask the server's owner on another way; put the new fingerprint into `sftp_host_key`"))
+    let fault = Fault::new(SFTP_HOST_KEY, "the SFTP server's host key does not match the one in the adapter");
+    Error::Refused(
+        fault.hint(
+            "confirm the key with the server's owner over another channel, then put the new fingerprint into `sftp_host_key`",
+        ),
+    )
 }

@@ -28,17 +28,17 @@ pub(super) struct SettledFile {
 impl SftpFetcher {
     /// Downloads a group of files that belong together. Returns false if one changed meanwhile or its name is taken in the
     /// drop folder. The files are then not recorded and are fetched again later.
-    pub(super) async fn download_group(&self, link: &SftpConnection, files: &[SettledFile]) -> Result<bool, Error> {
-        let brought = Box::pin(self.copy_and_rename(link, files)).await;
+    pub(super) async fn download_group(&self, connection: &SftpConnection, files: &[SettledFile]) -> Result<bool, Error> {
+        let downloaded = Box::pin(self.copy_and_rename(connection, files)).await;
         for file in files {
             let _ = std::fs::remove_file(self.temp_path(file));
         }
-        let Some(copies) = brought.map_err(with_blocked_file_hint)? else { return Ok(false) };
-        let mut taken = Ok(true);
-        for (file, (look, digest)) in files.iter().zip(copies) {
-            taken = self.remove_or_record(link, file, look, &digest).await.and(taken);
+        let Some(copies) = downloaded.map_err(with_blocked_file_hint)? else { return Ok(false) };
+        let mut result = Ok(true);
+        for (file, (stat, digest)) in files.iter().zip(copies) {
+            result = self.remove_or_record(connection, file, stat, &digest).await.and(result);
         }
-        taken
+        result
     }
 
     fn temp_path(&self, file: &SettledFile) -> PathBuf {
@@ -48,34 +48,34 @@ impl SftpFetcher {
     /// Copies all files to temporary names and then renames them. Returns the size, mtime and digest of each.
     async fn copy_and_rename(
         &self,
-        link: &SftpConnection,
+        connection: &SftpConnection,
         files: &[SettledFile],
     ) -> Result<Option<Vec<(RemoteStat, String)>>, Error> {
         let mut copies = Vec::new();
         for file in files {
-            let look = file
-                .found
-                .alone
-                .ok_or_else(|| unusable_file_error("lists a file, and does not tell its type, size or time when asked"))?;
-            if self.must_be_complete(&file.name) && self.await_complete(link, file, look).await? != UploadOutcome::Complete {
-                return Ok(None);
-            }
-            let Some(digest) = self.copy(link, &file.path, &self.temp_path(file), look).await? else { return Ok(None) };
-            // A server may remove a file once it is fetched. The copy is then the only one, and is kept.
-            if self.may_be_cut(&file.name)
-                && std::fs::File::open(self.temp_path(file)).is_ok_and(looks_truncated)
-                && matches!(self.await_complete(link, file, look).await?, UploadOutcome::Changed | UploadOutcome::Undecided)
+            let stat = file.found.alone.ok_or_else(|| {
+                unusable_file_error("lists a file but does not return its type, size or time for a stat request")
+            })?;
+            if self.must_be_complete(&file.name) && self.await_complete(connection, file, stat).await? != UploadOutcome::Complete
             {
                 return Ok(None);
             }
-            copies.push((look, digest));
+            let Some(digest) = self.copy(connection, &file.path, &self.temp_path(file), stat).await? else { return Ok(None) };
+            // A server may remove a file once it is fetched. The copy is then the only one, and is kept.
+            if self.may_be_cut(&file.name)
+                && std::fs::File::open(self.temp_path(file)).is_ok_and(looks_truncated)
+                && matches!(self.await_complete(connection, file, stat).await?, UploadOutcome::Changed | UploadOutcome::Undecided)
+            {
+                return Ok(None);
+            }
+            copies.push((stat, digest));
         }
         // Replace a memo file that was left without its table, as a sender would. The new table would otherwise be read with
         // memos about other people.
-        if let [second, first] = files
-            && std::fs::symlink_metadata(self.inbox.join(&first.name)).is_err()
+        if let [sidecar, main_file] = files
+            && std::fs::symlink_metadata(self.inbox.join(&main_file.name)).is_err()
         {
-            let _ = std::fs::remove_file(self.inbox.join(&second.name));
+            let _ = std::fs::remove_file(self.inbox.join(&sidecar.name));
         }
         for file in files {
             if !rename_durably(&self.temp_path(file), &self.inbox.join(&file.name)).map_err(|error| disk_error(&error))? {
@@ -88,23 +88,23 @@ impl SftpFetcher {
     /// Removes a downloaded file from the server if configured, and records it as fetched if it remains there.
     async fn remove_or_record(
         &self,
-        link: &SftpConnection,
+        connection: &SftpConnection,
         file: &SettledFile,
-        look: RemoteStat,
+        stat: RemoteStat,
         digest: &str,
     ) -> Result<(), Error> {
         let path = file.path.clone();
-        tracing::info!(system = %self.system, digest = &digest[..16], bytes = look.size, "file fetched");
-        let removed = if self.place.remove { link.remove_unchanged(&path, look).await } else { Ok(()) };
+        tracing::info!(system = %self.system, digest = &digest[..16], bytes = stat.size, "file fetched");
+        let removed = if self.place.remove { connection.remove_unchanged(&path, stat).await } else { Ok(()) };
         // A removed file is not recorded. A later file of its name is new even with the same size and mtime.
-        let is_gone = self.place.remove && removed.is_ok() && link.stat(&path).await.is_ok_and(|now| now != Some(look));
+        let is_gone = self.place.remove && removed.is_ok() && connection.stat(&path).await.is_ok_and(|now| now != Some(stat));
         if !is_gone {
             self.record_fetched(&file.name, file.found.listed, digest).await?;
         }
         if let Err(error) = removed {
-            let mut left = self.left.lock().await;
-            left.truncate(MAX_PENDING_REMOVALS);
-            left.push_front((path, look));
+            let mut pending = self.left.lock().await;
+            pending.truncate(MAX_PENDING_REMOVALS);
+            pending.push_front((path, stat));
             return Err(error);
         }
         Ok(())
@@ -112,30 +112,36 @@ impl SftpFetcher {
 
     /// Retries failed removals, skipping files that have changed. Stops at the first failure and moves that file to the end
     /// of the queue.
-    pub(super) async fn retry_removals(&self, link: &SftpConnection) {
-        let mut left = self.left.lock().await;
-        while let Some((path, look)) = left.pop_front() {
-            if link.remove_unchanged(&path, look).await.is_err() {
-                left.push_back((path, look));
+    pub(super) async fn retry_removals(&self, connection: &SftpConnection) {
+        let mut pending = self.left.lock().await;
+        while let Some((path, stat)) = pending.pop_front() {
+            if connection.remove_unchanged(&path, stat).await.is_err() {
+                pending.push_back((path, stat));
                 return;
             }
         }
     }
 
-    /// Downloads a file to `part` and returns its digest, or `None` if it no longer matches `look`.
-    async fn copy(&self, link: &SftpConnection, path: &str, part: &Path, look: RemoteStat) -> Result<Option<String>, Error> {
+    /// Downloads a file to `part` and returns its digest, or `None` if it no longer matches `stat`.
+    async fn copy(
+        &self,
+        connection: &SftpConnection,
+        path: &str,
+        part: &Path,
+        stat: RemoteStat,
+    ) -> Result<Option<String>, Error> {
         let disk = |error: std::io::Error| disk_error(&error);
         permissions::folder_in(&self.inbox).map_err(disk)?;
         // Remove first, so that a planted symlink is not followed.
         let _ = std::fs::remove_file(part);
         let mut file = tokio::fs::OpenOptions::new().write(true).create_new(true).open(part).await.map_err(disk)?;
-        let opened = link.read(path).await;
+        let opened = connection.read(path).await;
         // It is not an error if the sender has withdrawn the file.
-        if matches!(opened, Err(Error::Refused(_))) && link.stat(path).await? != Some(look) {
+        if matches!(opened, Err(Error::Refused(_))) && connection.stat(path).await? != Some(stat) {
             return Ok(None);
         }
         // Read one extra byte to detect that the file has grown.
-        let mut source = opened?.take(look.size + 1);
+        let mut source = opened?.take(stat.size + 1);
         let (mut hash, mut length, mut buffer) = (Sha256::new(), 0_u64, vec![0; 64 * 1024]);
         loop {
             let read = session::with_step_timeout(source.read(&mut buffer))
@@ -151,25 +157,25 @@ impl SftpFetcher {
         file.flush().await.map_err(disk)?;
         file.sync_all().await.map_err(disk)?;
         drop(source);
-        match link.stat(path).await? {
+        match connection.stat(path).await? {
             // A server may remove or archive a fetched file. This is then the only copy.
-            None if length == look.size => {}
-            now if now != Some(look) => return Ok(None),
+            None if length == stat.size => {}
+            now if now != Some(stat) => return Ok(None),
             _ => {}
         }
-        if length != look.size {
-            return Err(unusable_file_error("gives a file with another length than it says"));
+        if length != stat.size {
+            return Err(unusable_file_error("returned a file whose length differs from the reported size"));
         }
         Ok(Some(hex::encode(hash.finalize())))
     }
 
-    async fn record_fetched(&self, name: &str, look: RemoteStat, digest: &str) -> Result<(), Error> {
+    async fn record_fetched(&self, name: &str, stat: RemoteStat, digest: &str) -> Result<(), Error> {
         let sql = "INSERT INTO sftp_seen (system, file, size, modified, digest, at) VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT DO NOTHING";
         let args = [
             self.system.as_str().into(),
             name.into(),
-            i64::try_from(look.size).unwrap_or(i64::MAX).into(),
-            i64::from(look.modified).into(),
+            i64::try_from(stat.size).unwrap_or(i64::MAX).into(),
+            i64::from(stat.modified).into(),
             digest.into(),
             clock::millis().into(),
         ];
@@ -181,7 +187,7 @@ impl SftpFetcher {
 /// wait for this one, because a delta read after a later one of the same day would overwrite it.
 fn with_blocked_file_hint(error: Error) -> Error {
     let hint =
-        "later files wait for this one; if the network is well, ask the server's owner whether a file is locked or damaged";
+        "later files wait for this one. If the network is fine, ask the server's owner whether a file is locked or damaged";
     match error {
         Error::Unreachable(fault) if fault.code == SFTP_UNREACHABLE => Error::Unreachable(fault.hint(hint)),
         other => other,
@@ -189,24 +195,24 @@ fn with_blocked_file_hint(error: Error) -> Error {
 }
 
 /// Builds the error for a file that can never be fetched, because of how the server behaves.
-fn unusable_file_error(what: &str) -> Error {
-    Error::Refused(Fault::new(SFTP_REFUSED, format!("the SFTP server {what}")))
+fn unusable_file_error(problem: &str) -> Error {
+    Error::Refused(Fault::new(SFTP_REFUSED, format!("the SFTP server {problem}")))
 }
 
 /// Renames a downloaded file and syncs the rename. Returns false if the name is taken.
 fn rename_durably(part: &Path, name: &Path) -> std::io::Result<bool> {
     permissions::inherit_permissions(part)?;
-    let is_put = durable::rename_if_free(part, name)?;
-    durable::flush_name(name).map(|()| is_put)
+    let is_renamed = durable::rename_if_free(part, name)?;
+    durable::flush_name(name).map(|()| is_renamed)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// It was overwritten unread.
+    /// It must not be overwritten unread.
     #[test]
-    fn a_file_that_came_during_a_fetch_stays() {
+    fn file_that_arrived_during_a_fetch_is_kept() {
         let folder = tempfile::tempdir().unwrap();
         let [part, name] = [".a.csv.sftp", "a.csv"].map(|name| folder.path().join(name));
         std::fs::write(&part, "fetched").unwrap();

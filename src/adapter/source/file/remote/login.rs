@@ -16,15 +16,15 @@ const ROUNDS: usize = 4;
 /// The reason why the server rejected a login, as far as it can be determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LoginRejection {
-    #[error("user or password is wrong, or the account is locked or has expired")]
+    #[error("the user or password is wrong, or the account is locked or has expired")]
     Password,
-    #[error("the connection ended at the password: that is wrong, or the server or the line failed")]
+    #[error("the connection closed after the password was sent: the password is wrong, or the server or network failed")]
     HungUp,
-    #[error("it does not know user or key, or the account is locked or has expired")]
+    #[error("the user or key is unknown, or the account is locked or has expired")]
     Key,
-    #[error("it takes no password from this user")]
+    #[error("password authentication is not allowed for this user")]
     NoPassword,
-    #[error("it asks for a further proof, such as a one-time code")]
+    #[error("the server requires a second factor, such as a one-time code")]
     More,
 }
 
@@ -40,8 +40,8 @@ pub async fn log_in<H: Handler>(handle: &mut Handle<H>, user: &str, login: &Logi
         Login::Password(password) => password,
         Login::Key(key) => {
             let hash = handle.best_supported_rsa_hash().await?.flatten();
-            let said = handle.authenticate_publickey(user, PrivateKeyWithHashAlg::new(Arc::clone(key), hash)).await?;
-            return Ok(answer(&unless_broken(said)?, LoginRejection::Key));
+            let response = handle.authenticate_publickey(user, PrivateKeyWithHashAlg::new(Arc::clone(key), hash)).await?;
+            return Ok(answer(&unless_broken(response)?, LoginRejection::Key));
         }
     };
     // Query the methods first, so that the password is tried only once. Failed attempts lock accounts.
@@ -52,22 +52,22 @@ pub async fn log_in<H: Handler>(handle: &mut Handle<H>, user: &str, login: &Logi
     if !is_offered && methods.contains(&MethodKind::KeyboardInteractive) {
         return log_in_interactively(handle, user, password).await;
     }
-    let Ok(said) = unless_broken(handle.authenticate_password(user, password).await?) else {
+    let Ok(response) = unless_broken(handle.authenticate_password(user, password).await?) else {
         return Ok(Err(LoginRejection::HungUp));
     };
-    Ok(answer(&said, if is_offered { LoginRejection::Password } else { LoginRejection::NoPassword }))
+    Ok(answer(&response, if is_offered { LoginRejection::Password } else { LoginRejection::NoPassword }))
 }
 
-fn unless_broken(said: AuthResult) -> Result<AuthResult, russh::Error> {
-    let is_broken = matches!(&said, AuthResult::Failure { remaining_methods, .. } if remaining_methods.is_empty());
-    if is_broken { Err(russh::Error::Disconnect) } else { Ok(said) }
+fn unless_broken(response: AuthResult) -> Result<AuthResult, russh::Error> {
+    let is_broken = matches!(&response, AuthResult::Failure { remaining_methods, .. } if remaining_methods.is_empty());
+    if is_broken { Err(russh::Error::Disconnect) } else { Ok(response) }
 }
 
-fn answer(said: &AuthResult, refusal: LoginRejection) -> LoginResult {
-    match said {
+fn answer(response: &AuthResult, rejection: LoginRejection) -> LoginResult {
+    match response {
         AuthResult::Success => Ok(()),
         AuthResult::Failure { partial_success: true, .. } => Err(LoginRejection::More),
-        AuthResult::Failure { .. } => Err(refusal),
+        AuthResult::Failure { .. } => Err(rejection),
     }
 }
 
@@ -78,26 +78,26 @@ async fn log_in_interactively<H: Handler>(
     user: &str,
     password: &str,
 ) -> Result<LoginResult, russh::Error> {
-    let mut turn = handle.authenticate_keyboard_interactive_start(user, None::<String>).await?;
-    let mut is_given = false;
+    let mut response = handle.authenticate_keyboard_interactive_start(user, None::<String>).await?;
+    let mut is_sent = false;
     for _ in 0..ROUNDS {
-        let Turn::InfoRequest { prompts, .. } = &turn else { break };
+        let Turn::InfoRequest { prompts, .. } = &response else { break };
         let answers = match prompts.as_slice() {
             [] => Vec::new(),
-            [only] if !is_given && asks_for_password(&only.prompt) => vec![password.to_owned()],
+            [only] if !is_sent && asks_for_password(&only.prompt) => vec![password.to_owned()],
             _ => break,
         };
-        is_given |= !answers.is_empty();
-        turn = match handle.authenticate_keyboard_interactive_respond(answers).await {
-            Err(_) if is_given => return Ok(Err(LoginRejection::HungUp)),
-            turn => turn?,
+        is_sent |= !answers.is_empty();
+        response = match handle.authenticate_keyboard_interactive_respond(answers).await {
+            Err(_) if is_sent => return Ok(Err(LoginRejection::HungUp)),
+            response => response?,
         };
     }
-    Ok(match turn {
+    Ok(match response {
         Turn::Success => Ok(()),
         Turn::Failure { partial_success: false, .. } => Err(LoginRejection::Password),
         // The server asks for the password again, or for a new one.
-        Turn::InfoRequest { prompts, .. } if prompts.iter().all(|asked| asks_for_password(&asked.prompt)) => {
+        Turn::InfoRequest { prompts, .. } if prompts.iter().all(|request| asks_for_password(&request.prompt)) => {
             Err(LoginRejection::Password)
         }
         _ => Err(LoginRejection::More),
@@ -144,8 +144,8 @@ mod tests {
         type Error = russh::Error;
 
         async fn auth_password(&mut self, _: &str, password: &str) -> Result<Auth, russh::Error> {
-            let said = self.check(password.as_bytes());
-            if password == "cut" { Err(russh::Error::Disconnect) } else { Ok(said) }
+            let result = self.check(password.as_bytes());
+            if password == "cut" { Err(russh::Error::Disconnect) } else { Ok(result) }
         }
 
         async fn auth_keyboard_interactive(
@@ -173,7 +173,7 @@ mod tests {
         }
     }
 
-    /// Whether the hub is let in, and how often it has sent the password.
+    /// Attempts a login, and returns the result and how often the password was sent.
     async fn visit(methods: &[MethodKind], prompt: &'static str, password: &str) -> (LoginResult, usize) {
         let keys = vec![PrivateKey::from(Ed25519Keypair::from_seed(&[7; 32]))];
         let methods = MethodSet::from(methods);
@@ -185,20 +185,20 @@ mod tests {
             Box::pin(client::connect_stream(Arc::new(client::Config::default()), near, Trusting))
         );
         let (mut handle, login) = (handle.unwrap(), Login::Password(password.into()));
-        let said = Box::pin(log_in(&mut handle, "hub", &login)).await.unwrap();
-        (said, tries.load(Ordering::SeqCst))
+        let result = Box::pin(log_in(&mut handle, "hub", &login)).await.unwrap();
+        (result, tries.load(Ordering::SeqCst))
     }
 
-    /// A server that only asks for it called the right password wrong.
+    /// This includes servers that offer only keyboard-interactive authentication.
     #[tokio::test]
-    async fn a_password_is_given_once_and_only_as_a_password() {
+    async fn password_is_sent_once_and_only_to_a_password_prompt() {
         let both = [MethodKind::KeyboardInteractive, MethodKind::Password];
-        let (asks, both) = (&both[..1], &both[..]);
+        let (interactive, both) = (&both[..1], &both[..]);
         for (methods, prompt, password, expected) in [
-            (asks, "Password: ", "right", (Ok(()), 1)),
-            (asks, "密码：", "wrong", (Err(LoginRejection::Password), 1)),
-            (asks, "Verification code: ", "right", (Err(LoginRejection::More), 0)),
-            (asks, "One-time password (OATH): ", "right", (Err(LoginRejection::More), 0)),
+            (interactive, "Password: ", "right", (Ok(()), 1)),
+            (interactive, "密码：", "wrong", (Err(LoginRejection::Password), 1)),
+            (interactive, "Verification code: ", "right", (Err(LoginRejection::More), 0)),
+            (interactive, "One-time password (OATH): ", "right", (Err(LoginRejection::More), 0)),
             (both, "Verification code: ", "right", (Ok(()), 1)),
             (both, "Password: ", "wrong", (Err(LoginRejection::Password), 1)),
             (both, "Password: ", "cut", (Err(LoginRejection::HungUp), 1)),

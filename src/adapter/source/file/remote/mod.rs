@@ -100,98 +100,102 @@ pub struct SftpFetcher {
 impl SftpFetcher {
     /// Fetches all new, settled files and returns their number. An oversized file does not block the others.
     pub async fn fetch(&self) -> Result<usize, Error> {
-        let mut link = SftpConnection::open(&self.place).await?;
-        self.retry_removals(&link).await;
-        let first = match self.first_check(&link).await {
+        let mut connection = SftpConnection::open(&self.place).await?;
+        self.retry_removals(&connection).await;
+        let first = match self.first_check(&connection).await {
             Ok(found) if !found.is_empty() => found,
             other => {
-                link.close().await;
+                connection.close().await;
                 return other.map(|_| 0);
             }
         };
         // Servers close idle sessions, so reconnect after a long settle time.
         if self.settle > RESPONSE_TIMEOUT / 2 {
-            link.close().await;
+            connection.close().await;
             tokio::time::sleep(self.settle).await;
-            link = SftpConnection::open(&self.place).await?;
+            connection = SftpConnection::open(&self.place).await?;
         } else {
             tokio::time::sleep(self.settle).await;
         }
-        let fetched = self.fetch_settled(&link, first).await;
-        link.close().await;
+        let fetched = self.fetch_settled(&connection, first).await;
+        connection.close().await;
         fetched
     }
 
-    async fn first_check(&self, link: &SftpConnection) -> Result<BTreeMap<String, FirstSighting>, Error> {
+    async fn first_check(&self, connection: &SftpConnection) -> Result<BTreeMap<String, FirstSighting>, Error> {
         let mut found = BTreeMap::new();
-        for (name, listed) in self.list_new_files(link).await? {
-            let asked = if self.local_name(&name).is_some() { link.stat(&self.path(&name)).await } else { Ok(None) };
-            let alone = match asked {
+        for (name, listed) in self.list_new_files(connection).await? {
+            let result = if self.local_name(&name).is_some() { connection.stat(&self.path(&name)).await } else { Ok(None) };
+            let stat = match result {
                 // This file must not block the others. The error is reported when it is due to be fetched.
                 Err(Error::Refused(_)) => None,
-                asked => asked?,
+                result => result?,
             };
-            found.insert(name, FirstSighting { listed, alone, since: Instant::now() });
+            found.insert(name, FirstSighting { listed, alone: stat, since: Instant::now() });
         }
         Ok(found)
     }
 
     /// Fetches the files that have not changed since the first check.
-    async fn fetch_settled(&self, link: &SftpConnection, mut settled: BTreeMap<String, FirstSighting>) -> Result<usize, Error> {
-        let now = self.list_new_files(link).await?;
+    async fn fetch_settled(
+        &self,
+        connection: &SftpConnection,
+        mut settled: BTreeMap<String, FirstSighting>,
+    ) -> Result<usize, Error> {
+        let now = self.list_new_files(connection).await?;
         settled.retain(|name, found| now.get(name) == Some(&found.listed));
-        let (mut fetched, mut stay) = (0, UnfetchableFiles::default());
+        let (mut fetched, mut unfetchable) = (0, UnfetchableFiles::default());
         let listed: Vec<String> = now.into_keys().collect();
-        for together in self.in_reading_order(&listed) {
+        for group in self.in_reading_order(&listed) {
             // Later files must not overtake a file whose wait was interrupted.
             if self.stop.is_cancelled() {
                 break;
             }
-            let Some(last) = together.last().filter(|_| together.iter().all(|listed| settled.contains_key(listed))) else {
+            let Some(last) = group.last().filter(|_| group.iter().all(|listed| settled.contains_key(listed))) else {
                 continue;
             };
             let due = |listed: &String| {
                 Some(SettledFile { path: self.path(listed), name: self.local_name(listed)?, found: *settled.get(listed)? })
             };
-            let Some(files) = together.iter().map(due).collect::<Option<Vec<SettledFile>>>() else {
-                stay.misnamed += 1;
+            let Some(files) = group.iter().map(due).collect::<Option<Vec<SettledFile>>>() else {
+                unfetchable.misnamed += 1;
                 continue;
             };
             if files.iter().any(|file| file.found.alone.unwrap_or(file.found.listed).size > self.place.limit) {
-                stay.too_large += 1;
+                unfetchable.too_large += 1;
                 continue;
             }
-            match self.download_group(link, &files).await {
-                Ok(whole) => fetched += usize::from(whole),
+            match self.download_group(connection, &files).await {
+                Ok(is_fetched) => fetched += usize::from(is_fetched),
                 // The server lists replacement characters for names that it cannot encode.
                 Err(Error::Refused(_))
                     if self.local_name(last).is_some_and(|name| name.contains(char::REPLACEMENT_CHARACTER)) =>
                 {
-                    stay.misnamed += 1;
+                    unfetchable.misnamed += 1;
                 }
                 // The account may not read this file. Continue with the others.
-                Err(Error::Refused(fault)) => stay.refused = Some(fault),
+                Err(Error::Refused(fault)) => unfetchable.refused = Some(fault),
                 Err(error) => return Err(error),
             }
         }
         // Only the regular poll reports unfetchable files. They would otherwise block a reread of the archive.
-        match stay.fault(self.place.limit).filter(|_| fetched == 0 && !self.again) {
+        match unfetchable.fault(self.place.limit).filter(|_| fetched == 0 && !self.again) {
             Some(fault) => Err(Error::Refused(fault)),
             None => Ok(fetched),
         }
     }
 
     /// Lists this object's files that have not been fetched before, by their listed names.
-    async fn list_new_files(&self, link: &SftpConnection) -> Result<BTreeMap<String, RemoteStat>, Error> {
+    async fn list_new_files(&self, connection: &SftpConnection) -> Result<BTreeMap<String, RemoteStat>, Error> {
         let is_wanted =
             |listed: &str| folder::is_final_name(listed) && unfetchable::decode_matching_name(&self.globs, listed).is_some();
-        let (mut found, untold) = link.list(&self.place.path, is_wanted).await?;
+        let (mut found, listing_error) = connection.list(&self.place.path, is_wanted).await?;
         found.retain(|listed, _| folder::is_final_name(listed) && !listed.contains(['/', '\0']));
         let names: Vec<String> =
             found.keys().filter_map(|listed| unfetchable::decode_matching_name(&self.globs, listed)).collect();
         let seen = if self.again { BTreeSet::new() } else { self.previously_fetched(&names).await? };
-        found.retain(|listed, look| match unfetchable::decode_matching_name(&self.globs, listed) {
-            Some(name) => !seen.contains(&(name, *look)),
+        found.retain(|listed, stat| match unfetchable::decode_matching_name(&self.globs, listed) {
+            Some(name) => !seen.contains(&(name, *stat)),
             None => unfetchable::garbled_name_may_match(&self.globs, listed),
         });
         // Skip a file while one of the same name is still waiting in the drop folder.
@@ -205,7 +209,7 @@ impl SftpFetcher {
             }
         }
         // Like other unfetchable files, this is reported only when there is nothing to fetch.
-        match untold {
+        match listing_error {
             Some(fault) if found.is_empty() && !self.again => Err(Error::Refused(fault)),
             _ => Ok(found),
         }
@@ -219,11 +223,11 @@ impl SftpFetcher {
             let names: Vec<_> = names.iter().map(|name| serde_json::json!([name])).collect();
             let args = [serde_json::Value::Array(names).to_string().into(), self.system.as_str().into()];
             for row in self.store.read(sql, &args).await.map_err(|error| super::database_error(&error))? {
-                let look = RemoteStat {
+                let stat = RemoteStat {
                     size: u64::try_from(row.int(1)).unwrap_or_default(),
                     modified: u32::try_from(row.int(2)).unwrap_or_default(),
                 };
-                seen.insert((row.text(0), look));
+                seen.insert((row.text(0), stat));
             }
         }
         Ok(seen)

@@ -89,24 +89,29 @@ impl Options {
     /// Returns an error for each invalid or missing option.
     pub fn to_target(&self) -> Result<Option<SftpTarget>, Vec<Fault>> {
         let Some(text) = &self.sftp else {
-            let lone = [&self.sftp_key, &self.sftp_password, &self.sftp_host_key].iter().any(|option| option.is_some());
-            let alone = lone || self.sftp_limit.is_some() || self.sftp_remove.is_some() || self.sftp_legacy.is_some();
-            let fault = || options::invalid_option("sftp", "is missing beside other `sftp_` options").expected(URL_FORMAT);
-            return if alone { Err(vec![fault()]) } else { Ok(None) };
+            let has_credentials =
+                [&self.sftp_key, &self.sftp_password, &self.sftp_host_key].iter().any(|option| option.is_some());
+            let has_other_options =
+                has_credentials || self.sftp_limit.is_some() || self.sftp_remove.is_some() || self.sftp_legacy.is_some();
+            let fault = || options::invalid_option("sftp", "is required when other `sftp_` options are set").expected(URL_FORMAT);
+            return if has_other_options { Err(vec![fault()]) } else { Ok(None) };
         };
         let mut faults = Vec::new();
         let url = url::Url::parse(text).ok().filter(|url| url.scheme() == "sftp" && url.password().is_none());
-        let named = url.as_ref().filter(|url| !url.username().is_empty() && url.host_str().is_some());
-        if named.is_none() {
-            faults.push(options::invalid_option("sftp", "is no address of an SFTP folder").expected(URL_FORMAT));
+        let valid_url = url.as_ref().filter(|url| !url.username().is_empty() && url.host_str().is_some());
+        if valid_url.is_none() {
+            faults.push(options::invalid_option("sftp", "is not the URL of an SFTP folder").expected(URL_FORMAT));
         }
         let login = self.login().map_err(|fault| faults.push(fault)).ok();
         let pinned = self.sftp_host_key.as_deref().and_then(PinnedHostKey::new);
         if pinned.is_none() {
-            let fault = options::invalid_option("sftp_host_key", "names no host key; without it anybody could be the server");
+            let fault =
+                options::invalid_option("sftp_host_key", "is missing or invalid, and is required to authenticate the server");
             faults.push(fault.expected("`SHA256:…` as `ssh-keygen -lf` prints it, or `ssh-ed25519 AAAA…`"));
         }
-        let (Some(url), Some(login), Some(pinned), true) = (named, login, pinned, faults.is_empty()) else { return Err(faults) };
+        let (Some(url), Some(login), Some(pinned), true) = (valid_url, login, pinned, faults.is_empty()) else {
+            return Err(faults);
+        };
         Ok(Some(SftpTarget {
             host: multi_host_url::ipv6(url).unwrap_or_else(|| url.host_str().unwrap_or_default().to_owned()),
             port: url.port().unwrap_or(22),
@@ -124,15 +129,16 @@ impl Options {
         match (&self.sftp_key, &self.sftp_password) {
             (Some(key), None) => private_key(key).map(|key| Login::Key(Arc::new(key))),
             (None, Some(password)) => Ok(Login::Password(password.as_str().into())),
-            _ => Err(options::invalid_option("sftp_key", "or `sftp_password` must be given, and not both")),
+            _ => Err(options::invalid_option("sftp_key", "set exactly one of `sftp_key` and `sftp_password`")),
         }
     }
 }
 
 /// Loads a private key from its text or its path. Errors never include `given`, because a supposed path may be a secret.
 fn private_key(given: &str) -> Result<PrivateKey, Fault> {
-    let bad = |why: &str| {
-        options::invalid_option("sftp_key", format!("cannot be read: {why}")).expected("the path of a private key, or its text")
+    let bad = |reason: &str| {
+        options::invalid_option("sftp_key", format!("cannot be read: {reason}"))
+            .expected("the path of a private key, or its text")
     };
     let is_text = given.contains("PRIVATE KEY") || given.contains("PuTTY-User-Key-File");
     let text =
@@ -141,9 +147,9 @@ fn private_key(given: &str) -> Result<PrivateKey, Fault> {
         // For encrypted PEM, PKCS #8 and PuTTY keys, the library may only report that they are damaged.
         let is_marked = ["4,ENCRYPTED", "BEGIN ENCRYPTED", "Encryption: aes"].iter().any(|mark| text.contains(*mark));
         if is_marked || matches!(error, russh::keys::Error::KeyIsEncrypted) {
-            bad("it has a passphrase").hint("take it off a copy, with `ssh-keygen -p -N '' -f <copy>` or PuTTYgen")
+            bad("it has a passphrase").hint("remove it from a copy of the key, with `ssh-keygen -p -N '' -f <copy>` or PuTTYgen")
         } else {
-            bad("it is no private key of OpenSSH, PEM or PuTTY").hint("the public half, `.pub`, belongs on the server")
+            bad("it is not an OpenSSH, PEM or PuTTY private key").hint("the public key (`.pub`) belongs on the server")
         }
     })
 }
@@ -171,32 +177,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_and_folders_may_have_chinese_names_and_servers_an_ipv6_address() {
+    fn url_may_have_chinese_user_and_folder_and_an_ipv6_host() {
         let text = |text: &str| Some(text.to_owned());
         let (sftp, sftp_password) = (text("sftp://张@[2001:db8::1]/数据 a+b=c&d/100%25"), text("p"));
         let sftp_host_key = Some(format!("SHA256:{}", "a".repeat(43)));
-        let place = Options { sftp, sftp_password, sftp_host_key, ..Options::default() }.to_target().unwrap().unwrap();
-        assert_eq!((place.user.as_str(), place.path.as_str()), ("张", "/数据 a+b=c&d/100%"));
-        assert_eq!(place.host, "2001:db8::1");
+        let target = Options { sftp, sftp_password, sftp_host_key, ..Options::default() }.to_target().unwrap().unwrap();
+        assert_eq!((target.user.as_str(), target.path.as_str()), ("张", "/数据 a+b=c&d/100%"));
+        assert_eq!(target.host, "2001:db8::1");
     }
 
-    /// A folder below that of the account could be named only by who knew the whole path.
     #[test]
-    fn a_folder_may_lie_below_that_of_the_account() {
+    fn tilde_path_is_relative_to_the_home_directory() {
         assert_eq!(["", "/~", "/~/a%20b", "/~a", "/in"].map(folder), [".", ".", "./a b", "/~a", "/in"]);
     }
 
-    /// All of them "cannot be read", and no more.
     #[test]
-    fn a_key_that_cannot_be_read_says_why() {
-        for (given, why) in [
+    fn unreadable_key_error_gives_the_reason() {
+        for (given, reason) in [
             ("/no/such/key", "not found"),
             (concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"), "no private key"),
             ("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----", "passphrase"),
             ("PuTTY-User-Key-File-3: ssh-rsa\nEncryption: aes256-cbc\n", "passphrase"),
         ] {
             let fault = private_key(given).err().unwrap();
-            assert!(fault.message.contains(why), "{fault}");
+            assert!(fault.message.contains(reason), "{fault}");
         }
     }
 }

@@ -13,12 +13,12 @@ use crate::{
 
 /// Groups listed names into units that are fetched all or nothing: a single file, or a sidecar followed by its main file.
 pub fn group_with_sidecars(listed: &[String]) -> Vec<Vec<String>> {
-    let [ending] = SIDECAR_EXTENSIONS;
-    let seconds = SidecarIndex::with_extension(listed, ending);
-    let taken: BTreeSet<&str> = listed.iter().filter_map(|first| seconds.find(first)).collect();
+    let [extension] = SIDECAR_EXTENSIONS;
+    let sidecars = SidecarIndex::with_extension(listed, extension);
+    let paired: BTreeSet<&str> = listed.iter().filter_map(|main_file| sidecars.find(main_file)).collect();
     let mut all = Vec::new();
-    for first in listed.iter().filter(|first| !taken.contains(first.as_str())) {
-        all.push(seconds.find(first).into_iter().chain([first.as_str()]).map(str::to_owned).collect());
+    for main_file in listed.iter().filter(|main_file| !paired.contains(main_file.as_str())) {
+        all.push(sidecars.find(main_file).into_iter().chain([main_file.as_str()]).map(str::to_owned).collect());
     }
     all
 }
@@ -29,7 +29,7 @@ impl SftpFetcher {
         let (mut named, mut misnamed) = (BTreeMap::<String, Vec<Vec<String>>>::new(), Vec::new());
         for files in group_with_sidecars(listed) {
             match files.last().and_then(|last| self.local_name(last)) {
-                Some(own) => named.entry(own).or_default().push(files),
+                Some(local) => named.entry(local).or_default().push(files),
                 None => misnamed.push(files),
             }
         }
@@ -41,6 +41,6 @@ impl SftpFetcher {
         } else {
             names.sort_by_cached_key(|file| object(file.as_str()));
         }
-        names.iter().filter_map(|own| named.remove(own)).flatten().chain(misnamed).collect()
+        names.iter().filter_map(|local| named.remove(local)).flatten().chain(misnamed).collect()
     }
 }

@@ -6,10 +6,10 @@ const MARK: char = char::REPLACEMENT_CHARACTER;
 /// Converts a raw name into a string. Valid UTF-8 without the escape character is unchanged. Otherwise all non-ASCII bytes
 /// are escaped.
 pub fn escape_name(name: &[u8]) -> String {
-    let sign = |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("{MARK}{byte:02x}") };
+    let escape = |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("{MARK}{byte:02x}") };
     match std::str::from_utf8(name) {
         Ok(text) if !text.contains(MARK) => text.to_owned(),
-        _ => name.iter().map(sign).collect(),
+        _ => name.iter().map(escape).collect(),
     }
 }
 
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_is_asked_for_as_it_was_listed() {
+    fn escaped_names_round_trip() {
         let names: [&[u8]; 4] = [b"a.csv", "低保.csv".as_bytes(), b"\xb5\xcd\x81\x5cab.csv", "\u{fffd}41".as_bytes()];
         for name in names {
             assert_eq!(unescape_name(&escape_name(name)), name);

@@ -37,10 +37,10 @@ pub struct SftpConnection {
 }
 
 impl SftpConnection {
-    pub async fn open(place: &SftpTarget) -> Result<Self, Error> {
-        let handle = account(place).log_in(Box::pin(connect_and_log_in(place))).await?;
+    pub async fn open(target: &SftpTarget) -> Result<Self, Error> {
+        let handle = account(target).log_in(Box::pin(connect_and_log_in(target))).await?;
         let session = async {
-            let channel = handle.channel_open_session().await.map_err(|_| unavailable_error("no channel"))?;
+            let channel = handle.channel_open_session().await.map_err(|_| unavailable_error("cannot open a channel"))?;
             channel.request_subsystem(true, "sftp").await.map_err(|_| unavailable_error("no SFTP subsystem"))?;
             SftpSession::new(channel.into_stream()).await.map_err(|_| no_sftp_error())
         };
@@ -73,9 +73,9 @@ impl SftpConnection {
         with_step_timeout(self.sftp.open(raw_name::unescape_name(path))).await?.map_err(|error| classify(&error))
     }
 
-    /// Downloads a whole file, or its first `most` bytes.
-    pub async fn bytes(&self, path: &str, most: u64) -> Result<Vec<u8>, Error> {
-        let (mut file, mut bytes) = (self.read(path).await?.take(most), Vec::new());
+    /// Downloads a whole file, or its first `limit` bytes.
+    pub async fn bytes(&self, path: &str, limit: u64) -> Result<Vec<u8>, Error> {
+        let (mut file, mut bytes) = (self.read(path).await?.take(limit), Vec::new());
         copy_with_timeout(&mut file, &mut bytes, RESPONSE_TIMEOUT).await?;
         Ok(bytes)
     }
@@ -118,20 +118,22 @@ impl SftpConnection {
 /// Extracts the regular files from a listing, without following links. SFTP allows a server to omit any attribute, which is
 /// reported so that its folder does not seem empty.
 fn files(entries: impl Iterator<Item = (String, FileAttributes)>, is_wanted: impl Fn(&str) -> bool) -> Result<Listing, Error> {
-    let (mut found, mut is_untold) = (BTreeMap::new(), false);
-    for (name, told) in entries {
-        match (told.file_type().is_file(), told.size.zip(told.mtime)) {
+    let (mut found, mut lacks_attributes) = (BTreeMap::new(), false);
+    for (name, attributes) in entries {
+        match (attributes.file_type().is_file(), attributes.size.zip(attributes.mtime)) {
             (true, Some((size, modified))) => found.extend([(name, RemoteStat { size, modified })]),
-            (is_file, _) => is_untold |= (is_file || told.permissions.is_none_or(|mode| mode & TYPE == 0)) && is_wanted(&name),
+            (is_file, _) => {
+                lacks_attributes |= (is_file || attributes.permissions.is_none_or(|mode| mode & TYPE == 0)) && is_wanted(&name)
+            }
         }
     }
-    let untold = is_untold.then(|| {
+    let error = lacks_attributes.then(|| {
         Fault::new(SFTP_REFUSED, "the SFTP server lists files without type, size or time")
-            .hint("ask its owner: by them the hub knows a regular file that is complete")
+            .hint("contact the server's owner: the hub needs these attributes to recognise a complete regular file")
     });
-    match untold {
+    match error {
         Some(fault) if found.is_empty() => Err(Error::Refused(fault)),
-        untold => Ok((found, untold)),
+        error => Ok((found, error)),
     }
 }
 
@@ -142,7 +144,7 @@ pub fn with_step_timeout<'a, T>(work: impl Future<Output = T> + Send + 'a) -> Bo
 
 fn within<'a, T>(limit: Duration, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, Result<T, Error>> {
     Box::pin(async move {
-        tokio::time::timeout(limit, work).await.map_err(|_| unavailable_error(&format!("no answer within {} s", limit.as_secs())))
+        tokio::time::timeout(limit, work).await.map_err(|_| unavailable_error(&format!("timed out after {} s", limit.as_secs())))
     })
 }
 
@@ -164,16 +166,17 @@ where
 }
 
 /// Builds the retryable error for an unavailable SFTP server.
-pub fn unavailable_error(what: &str) -> Error {
-    let fault = Fault::new(SFTP_UNREACHABLE, format!("the SFTP server failed: {what}"));
-    Error::Unreachable(fault.hint("check `sftp`, the network and that the server runs"))
+pub fn unavailable_error(reason: &str) -> Error {
+    let fault = Fault::new(SFTP_UNREACHABLE, format!("the SFTP server failed: {reason}"));
+    Error::Unreachable(fault.hint("check `sftp`, the network, and that the server is running"))
 }
 
 /// Builds the error for a server that accepts the login but does not speak SFTP.
 fn no_sftp_error() -> Error {
-    let fault = Fault::new(SFTP_UNREACHABLE, "the SFTP server lets the hub in, and then does not speak SFTP");
+    let fault = Fault::new(SFTP_UNREACHABLE, "the SFTP server accepted the login but does not speak SFTP");
     Error::Unreachable(
-        fault.hint("ask its owner: the account needs the subsystem `sftp`, and its login scripts must print nothing"),
+        fault
+            .hint("contact the server's owner: the account needs the `sftp` subsystem, and its login scripts must print nothing"),
     )
 }
 
@@ -182,17 +185,17 @@ fn is_missing(error: &russh_sftp::client::error::Error) -> bool {
 }
 
 fn classify(error: &russh_sftp::client::error::Error) -> Error {
-    let refused = |what: &str| {
-        let fault = Fault::new(SFTP_REFUSED, format!("the SFTP server refused: {what}"));
-        Error::Refused(fault.hint("check the folder in `sftp` and the account's rights"))
+    let rejected = |reason: &str| {
+        let fault = Fault::new(SFTP_REFUSED, format!("the SFTP server rejected the request: {reason}"));
+        Error::Refused(fault.hint("check the folder in `sftp` and the account's permissions"))
     };
     match error {
         russh_sftp::client::error::Error::Status(status) => match status.status_code {
-            StatusCode::NoSuchFile => refused("no such file or folder"),
-            StatusCode::PermissionDenied => refused("permission denied"),
+            StatusCode::NoSuchFile => rejected("no such file or folder"),
+            StatusCode::PermissionDenied => rejected("permission denied"),
             _ => unavailable_error("an operation failed"),
         },
-        _ => unavailable_error("the session broke off"),
+        _ => unavailable_error("the session was interrupted"),
     }
 }
 
@@ -200,10 +203,10 @@ fn classify(error: &russh_sftp::client::error::Error) -> Error {
 mod tests {
     use super::*;
 
-    /// The limit was for the whole file, which never passed a slow line; and a read that ran out of time counted as no file.
+    /// The timeout applies per chunk, not to the whole file, and a timeout is an error.
     #[tokio::test]
-    async fn a_slow_line_is_waited_for_and_a_silent_one_is_not() {
-        let (mut server, mut line) = tokio::io::duplex(64);
+    async fn slow_transfer_continues_and_a_silent_one_times_out() {
+        let (mut server, mut client) = tokio::io::duplex(64);
         let (limit, mut bytes) = (Duration::from_millis(400), Vec::<u8>::new());
         let trickle = async {
             for _ in 0..6 {
@@ -211,21 +214,20 @@ mod tests {
                 server.write_all(b"x").await.unwrap();
             }
         };
-        let ((), poured) = tokio::join!(biased; trickle, copy_with_timeout(&mut line, &mut bytes, limit));
-        std::assert_matches!(poured, Err(Error::Unreachable(_)));
+        let ((), result) = tokio::join!(biased; trickle, copy_with_timeout(&mut client, &mut bytes, limit));
+        std::assert_matches!(result, Err(Error::Unreachable(_)));
         assert_eq!(bytes, b"xxxxxx");
     }
 
-    /// Nothing was fetched, and nothing was said.
     #[test]
-    fn a_listing_without_types_or_times_is_no_empty_folder() {
+    fn listing_without_types_or_times_is_an_error() {
         let count = |permissions: Option<u32>, mtime: Option<u32>| {
-            let told = FileAttributes { size: Some(1), permissions, mtime, ..FileAttributes::default() };
-            files(std::iter::once(("a.csv".to_owned(), told)), |_| true).ok().map(|(found, _)| found.len())
+            let attributes = FileAttributes { size: Some(1), permissions, mtime, ..FileAttributes::default() };
+            files(std::iter::once(("a.csv".to_owned(), attributes)), |_| true).ok().map(|(found, _)| found.len())
         };
         assert_eq!([count(Some(0o100_644), Some(1)), count(Some(0o040_755), None)], [Some(1), Some(0)]);
         assert_eq!([count(Some(0o644), Some(1)), count(None, Some(1)), count(Some(0o100_644), None)], [None; 3]);
         let other = std::iter::once(("archive".to_owned(), FileAttributes::default()));
-        assert!(files(other, |name| name == "a.csv").is_ok(), "what nobody waits for spoils no folder");
+        assert!(files(other, |name| name == "a.csv").is_ok(), "an unwanted entry without attributes is ignored");
     }
 }

@@ -1,4 +1,4 @@
-//! A server of one content that behaves as OpenSSH does not.
+//! A mock server whose files all have this content, and which behaves in ways that OpenSSH does not.
 
 use std::{
     path::Path,
@@ -25,9 +25,9 @@ const CONTENT: &[u8] = b"A\n1\n";
 struct Server {
     listed: FileAttributes,
     alone: FileAttributes,
-    /// The file is written anew when it is opened: only who asks for it alone sees that.
+    /// The file is rewritten when it is opened. Only a stat shows that, not a listing.
     is_written: bool,
-    /// Of its files, in place of `a.csv`.
+    /// Space-separated file names. The default is `a.csv`.
     names: Option<&'static str>,
     /// The file that cannot be opened.
     locked: Arc<Mutex<&'static str>>,
@@ -119,7 +119,7 @@ fn told(size: u64, mtime: Option<u32>) -> FileAttributes {
     FileAttributes { size: Some(size), permissions: Some(0o100_644), mtime, ..FileAttributes::default() }
 }
 
-/// Starts the server, and gives a source of it with its drop folder below `dir`.
+/// Starts the server, and returns a fetcher for it whose drop folder is below `dir`.
 async fn source_of(handler: Server, dir: &Path) -> SftpFetcher {
     let key = PrivateKey::from(Ed25519Keypair::from_seed(&[7; 32]));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -129,7 +129,7 @@ async fn source_of(handler: Server, dir: &Path) -> SftpFetcher {
     let config = Arc::new(config);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            // The session goes on by itself.
+            // The session keeps running in the background.
             drop(Box::pin(server::run_stream(Arc::clone(&config), stream, handler.clone())).await);
         }
     });
@@ -149,7 +149,7 @@ async fn source_of(handler: Server, dir: &Path) -> SftpFetcher {
     }
 }
 
-/// A source of all these files, and the name of the one at which their server fails.
+/// Returns a fetcher for the files in `names`, and a handle on the name of the file that the server fails to open.
 async fn failing_at(locked: &'static str, names: &'static str, dir: &Path) -> (SftpFetcher, Arc<Mutex<&'static str>>) {
     let (file, locked) = (told(4, Some(60)), Arc::new(Mutex::new(locked)));
     let server =
@@ -164,9 +164,9 @@ fn here(remote: &SftpFetcher) -> String {
     names.join(" ")
 }
 
-/// They came in the order of their bytes: behind a cut line, later files were read before earlier ones.
+/// In byte order, an interrupted fetch would let later files be read before earlier ones.
 #[tokio::test]
-async fn a_fetch_that_breaks_off_has_brought_the_earliest_files() {
+async fn interrupted_fetch_has_downloaded_the_earliest_files() {
     let loads = |kind: &str| {
         let mut table: toml::Table = format!("load = '{kind}'").parse().unwrap();
         (vec![format!("{kind}*")], Loads::take("object", &mut table).unwrap().unwrap())
@@ -179,7 +179,7 @@ async fn a_fetch_that_breaks_off_has_brought_the_earliest_files() {
         let dir = tempfile::tempdir().unwrap();
         let (mut remote, _) = Box::pin(failing_at(locked, names, dir.path())).await;
         remote.loads = vec![loads("full"), loads("delta")];
-        // Also at the second try nothing passes it.
+        // No file overtakes it on the second attempt either.
         for _ in 0..2 {
             let error = Box::pin(remote.fetch()).await.unwrap_err();
             assert!(matches!(error, Error::Unreachable(_)) && error.to_string().contains("locked"), "{error}");
@@ -188,9 +188,9 @@ async fn a_fetch_that_breaks_off_has_brought_the_earliest_files() {
     }
 }
 
-/// The table was refused without them; they came later, and stayed for the next table of that name.
+/// A table without its memo file is rejected, and a late memo file would be paired with the next table of that name.
 #[tokio::test]
-async fn a_table_comes_with_its_own_memos_or_not_at_all() {
+async fn table_is_fetched_with_its_own_memo_file_or_not_at_all() {
     for first in ["t.dbf", "t.fpt"] {
         let dir = tempfile::tempdir().unwrap();
         let (remote, locked) = Box::pin(failing_at(first, "t.dbf t.fpt", dir.path())).await;
@@ -204,27 +204,25 @@ async fn a_table_comes_with_its_own_memos_or_not_at_all() {
     }
 }
 
-/// The rights of the account were blamed.
+/// It must not be reported as a permission error.
 #[tokio::test]
-async fn a_file_that_is_taken_back_before_its_fetch_is_no_fault() {
+async fn file_withdrawn_before_its_fetch_is_not_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let (remote, _) = Box::pin(failing_at("", "gone.csv", dir.path())).await;
     assert_eq!(Box::pin(remote.fetch()).await.unwrap(), 0);
     assert_eq!(here(&remote), "");
 }
 
-/// The copy was thrown away too, without a word.
 #[tokio::test]
-async fn a_file_that_the_server_removes_once_it_is_read_has_come() {
+async fn file_that_the_server_removes_after_download_is_kept() {
     let dir = tempfile::tempdir().unwrap();
     let (remote, _) = Box::pin(failing_at("", "once.csv", dir.path())).await;
     assert_eq!(Box::pin(remote.fetch()).await.unwrap(), 1);
     assert_eq!(std::fs::read(remote.inbox.join("once.csv")).unwrap(), CONTENT);
 }
 
-/// It was passed over without a word.
 #[tokio::test]
-async fn a_file_without_a_time_among_others_is_told_when_they_have_come() {
+async fn file_without_mtime_is_reported_after_the_others_are_fetched() {
     let dir = tempfile::tempdir().unwrap();
     let (remote, _) = Box::pin(failing_at("", "timeless.csv z.csv", dir.path())).await;
     assert_eq!(Box::pin(remote.fetch()).await.unwrap(), 1);
@@ -232,9 +230,9 @@ async fn a_file_without_a_time_among_others_is_told_when_they_have_come() {
     assert!(error.to_string().contains("without type, size or time"), "{error}");
 }
 
-/// It was copied and thrown away at every turn, without a word.
+/// A listing and a stat may disagree about the time.
 #[tokio::test]
-async fn a_file_that_is_listed_with_another_time_is_fetched_once() {
+async fn file_listed_with_a_different_mtime_is_fetched_once() {
     for remove in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let server = Server { listed: told(4, Some(60)), alone: told(4, Some(75)), ..Server::default() };
@@ -249,24 +247,24 @@ async fn a_file_that_is_listed_with_another_time_is_fetched_once() {
 }
 
 #[tokio::test]
-async fn a_file_that_changes_waits_and_one_that_would_wait_for_ever_is_told() {
-    for (size, time, is_written, why) in
+async fn changing_file_waits_and_unfetchable_file_is_reported() {
+    for (size, time, is_written, expected) in
         [(4, Some(75), true, ""), (4, None, false, "does not tell"), (9, Some(60), false, "length")]
     {
         let dir = tempfile::tempdir().unwrap();
         let server = Server { listed: told(size, Some(60)), alone: told(size, time), is_written, ..Server::default() };
         let remote = Box::pin(source_of(server, dir.path())).await;
         match Box::pin(remote.fetch()).await {
-            Ok(fetched) => assert_eq!((fetched, why), (0, "")),
-            Err(error) => assert!(!is_written && error.to_string().contains(why), "{error}"),
+            Ok(fetched) => assert_eq!((fetched, expected), (0, "")),
+            Err(error) => assert!(!is_written && error.to_string().contains(expected), "{error}"),
         }
         assert_eq!(std::fs::read_dir(&remote.inbox).map_or(0, Iterator::count), 0);
     }
 }
 
-/// It was tried for each object every 15 seconds, which locked the account.
+/// Retrying it for each object every 15 seconds would lock the account.
 #[tokio::test]
-async fn a_wrong_password_is_not_tried_again_until_somebody_asks() {
+async fn wrong_password_is_retried_only_when_a_poll_is_requested() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server { listed: told(4, Some(60)), alone: told(4, Some(60)), ..Server::default() };
     let right = Box::pin(source_of(server.clone(), dir.path())).await;
@@ -275,12 +273,12 @@ async fn a_wrong_password_is_not_tried_again_until_somebody_asks() {
     for (logins, wait) in [(1, "for 1 min"), (2, "for 5 min")] {
         let objects = futures_util::future::join_all((0..3).map(|_| Box::pin(wrong.fetch())));
         for fetched in in_poll_scope(Some(Instant::now()), objects).await {
-            let said = fetched.unwrap_err().to_string();
-            assert!(said.contains("password is wrong") && said.contains(wait), "{said}");
+            let message = fetched.unwrap_err().to_string();
+            assert!(message.contains("password is wrong") && message.contains(wait), "{message}");
         }
         assert_eq!(server.logins.load(Ordering::SeqCst), logins);
     }
     assert!(Box::pin(wrong.fetch()).await.is_err());
-    assert_eq!(server.logins.load(Ordering::SeqCst), 2, "nobody has asked");
-    assert_eq!(Box::pin(right.fetch()).await.unwrap(), 1, "a corrected one does not wait");
+    assert_eq!(server.logins.load(Ordering::SeqCst), 2, "no poll was requested");
+    assert_eq!(Box::pin(right.fetch()).await.unwrap(), 1, "a corrected password is tried at once");
 }

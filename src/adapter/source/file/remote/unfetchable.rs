@@ -18,19 +18,19 @@ impl UnfetchableFiles {
     /// Returns the error to report, if any. `limit` is the maximum file size in bytes.
     pub fn fault(self, limit: u64) -> Option<Fault> {
         if let Some(fault) = self.refused {
-            return Some(
-                fault.hint("check the account's rights to each file, or ask the server's owner; other files are fetched"),
-            );
+            return Some(fault.hint(
+                "check the account's permissions on each file, or contact the server's owner. Other files are still fetched",
+            ));
         }
         if self.too_large > 0 {
-            let fault = Fault::new(SFTP_TOO_LARGE, format!("{} files of the SFTP server are too large", self.too_large));
+            let fault = Fault::new(SFTP_TOO_LARGE, format!("{} files on the SFTP server are too large", self.too_large));
             let limit = format!("at most {limit} bytes, see `sftp_limit`");
-            return Some(fault.expected(limit).hint("raise the limit, or have the sender split the file"));
+            return Some(fault.expected(limit).hint("raise the limit, or ask the sender to split the file"));
         }
         (self.misnamed > 0).then(|| {
-            Fault::new(SFTP_NAME, format!("{} files of the SFTP server cannot be fetched by their names", self.misnamed))
+            Fault::new(SFTP_NAME, format!("{} files on the SFTP server cannot be fetched because of their names", self.misnamed))
                 .expected(format!("names in UTF-8 or GBK, of at most {LONGEST_NAME} bytes in UTF-8"))
-                .hint("have the sender rename them; other files are fetched")
+                .hint("ask the sender to rename them. Other files are still fetched")
         })
     }
 }
@@ -45,7 +45,7 @@ pub fn decode_matching_name(globs: &[String], listed: &str) -> Option<String> {
 
 /// Returns whether a name that is undecodable or garbled by the server might have matched a glob as its sender wrote it.
 pub fn garbled_name_may_match(globs: &[String], listed: &str) -> bool {
-    let fits = |glob: &String| glob::matches(&glob.replace(|sign: char| sign == '?' || !sign.is_ascii(), "*"), listed);
+    let fits = |glob: &String| glob::matches(&glob.replace(|c: char| c == '?' || !c.is_ascii(), "*"), listed);
     decode_file_name(&raw_name::unescape_name(listed)).is_none_or(|name| name.contains(char::REPLACEMENT_CHARACTER))
         && globs.iter().any(fits)
 }

@@ -32,31 +32,31 @@ impl FileRereader {
     pub(super) async fn start_file(&mut self, entry: &ArchivedFile, opens: bool) -> Result<Option<NextFile>, Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
-        let look = self.asked.look;
+        let dry_run = self.asked.look;
         let identify = move || match reader::stamp_and_digest(&folder, &name) {
             // A file that the hub may not read is not missing. Report the error to the requester.
-            Err(error) if !look && is_disk_failure(&error) => Err(error),
+            Err(error) if !dry_run && is_disk_failure(&error) => Err(error),
             found => unless_gone(found),
         };
         let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, identify).await?;
         let Some((stamp, content)) = found else { return Ok(Some(NextFile::Nothing)) };
-        let own = entry.original_name();
-        let digest = self.files.seen.digest(&own, &content).await.map_err(|error| database_error(&error))?;
-        let last = self.files.seen.previous_read(&own, &digest).await.map_err(|error| database_error(&error))?;
-        let way = match &last {
-            Some(last) => self.choose_action(entry, &own, &digest, last).await?,
+        let original = entry.original_name();
+        let digest = self.files.seen.digest(&original, &content).await.map_err(|error| database_error(&error))?;
+        let last = self.files.seen.previous_read(&original, &digest).await.map_err(|error| database_error(&error))?;
+        let action = match &last {
+            Some(last) => self.choose_action(entry, &original, &digest, last).await?,
             None => FileAction::Back,
         };
         let is_unknown = last.is_none() && entry.folder == DONE;
-        let turn = last.filter(|last| last.digest == digest).map_or(0, |last| last.turns);
-        let begun = FilePosition::at_start(entry.name.clone(), digest, &stamp);
-        if matches!(way, FileAction::Back | FileAction::Meant) && !self.asked.look {
+        let repeat = last.filter(|last| last.digest == digest).map_or(0, |last| last.turns);
+        let start = FilePosition::at_start(entry.name.clone(), digest, &stamp);
+        if matches!(action, FileAction::Back | FileAction::Meant) && !self.asked.look {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
-            let is_back = blocking(&self.inbox, STEP_TIMEOUT, move || folder.send_back(&name)).await;
+            let moved = blocking(&self.inbox, STEP_TIMEOUT, move || folder.send_back(&name)).await;
             // A full or inaccessible drop folder is not the file's fault, so the reread waits and does not skip it.
-            if is_back.inspect_err(|_| self.taken = None)? {
-                if way == FileAction::Meant {
-                    self.mark_as_intended(&own, &begun).await?;
+            if moved.inspect_err(|_| self.taken = None)? {
+                if action == FileAction::Meant {
+                    self.mark_as_intended(&original, &start).await?;
                 }
                 return Ok(Some(NextFile::Nothing));
             }
@@ -65,42 +65,42 @@ impl FileRereader {
                 return Ok(None);
             }
         }
-        if !opens || matches!(way, FileAction::Pass | FileAction::Meant) {
+        if !opens || matches!(action, FileAction::Pass | FileAction::Meant) {
             return Ok(Some(NextFile::Nothing));
         }
-        self.files.verify(FilePosition { turn, ..begun }, stamp).await.map(Some)
+        self.files.verify(FilePosition { turn: repeat, ..start }, stamp).await.map(Some)
     }
 
     /// Chooses the action for a file whose content has been read before.
     async fn choose_action(
         &mut self,
         entry: &ArchivedFile,
-        own: &str,
+        original: &str,
         digest: &str,
         last: &FileRecord,
     ) -> Result<FileAction, Error> {
-        let (seen, asked) = (&self.files.seen, self.asked.file.as_deref());
+        let (history, requested) = (&self.files.seen, self.asked.file.as_deref());
         if entry.folder == QUARANTINE {
-            let known = seen.check_duplicate(own, digest, &[]).await.map_err(|error| database_error(&error))?;
-            if known.verdict == DuplicateVerdict::Doubt {
-                return Ok(if asked == Some(own) { FileAction::Meant } else { FileAction::Pass });
+            let check = history.check_duplicate(original, digest, &[]).await.map_err(|error| database_error(&error))?;
+            if check.verdict == DuplicateVerdict::Doubt {
+                return Ok(if requested == Some(original) { FileAction::Meant } else { FileAction::Pass });
             }
         }
-        if last.file == own {
+        if last.file == original {
             return Ok(FileAction::Read);
         }
         // After a restore, the files between the two copies have already been moved back to the drop folder.
-        let home = DropFolder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
+        let drop_folder = DropFolder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
         let mut waiting =
-            blocking(&self.inbox, STEP_TIMEOUT, move || home.matching_names()).await.inspect_err(|_| self.taken = None)?;
+            blocking(&self.inbox, STEP_TIMEOUT, move || drop_folder.matching_names()).await.inspect_err(|_| self.taken = None)?;
         // Files of later days are read after this one and do not affect the decision.
-        waiting.retain(|file| compare_dates(file, own) != Some(Ordering::Greater));
-        let case = seen.build_case(own, digest, last, &waiting).await.map_err(|error| database_error(&error))?;
+        waiting.retain(|file| compare_dates(file, original) != Some(Ordering::Greater));
+        let case = history.build_case(original, digest, last, &waiting).await.map_err(|error| database_error(&error))?;
         Ok(match case.verdict() {
             DuplicateVerdict::News => FileAction::Back,
             // Its rows would get the date in its name, under which they were never read.
             _ if case.is_renamed => FileAction::Pass,
-            DuplicateVerdict::Old | DuplicateVerdict::Doubt if asked.is_none_or(|file| matches(file, &last.file)) => {
+            DuplicateVerdict::Old | DuplicateVerdict::Doubt if requested.is_none_or(|file| matches(file, &last.file)) => {
                 FileAction::Pass
             }
             _ => FileAction::Read,
@@ -108,10 +108,10 @@ impl FileRereader {
     }
 
     /// Marks a file as an intended change for every object that reads it.
-    async fn mark_as_intended(&mut self, own: &str, state: &FilePosition) -> Result<(), Error> {
-        let readers = self.files.histories_for(own);
-        for seen in readers {
-            seen.mark_as_intended(own, state).await.map_err(|error| database_error(&error))?;
+    async fn mark_as_intended(&mut self, original: &str, state: &FilePosition) -> Result<(), Error> {
+        let readers = self.files.histories_for(original);
+        for history in readers {
+            history.mark_as_intended(original, state).await.map_err(|error| database_error(&error))?;
         }
         Ok(())
     }

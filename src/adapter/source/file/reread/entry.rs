@@ -58,9 +58,9 @@ impl ReadTimes {
 
     fn add_file(&mut self, name: &str, digest: &str, at: i64) {
         let digest: String = digest.chars().take(DIGEST_SUFFIX_LEN).collect();
-        let beside = durable::with_suffix(name, &format!(".{digest}"));
-        if !beside.starts_with(name) {
-            self.shortened.insert(beside, name.to_owned());
+        let suffixed = durable::with_suffix(name, &format!(".{digest}"));
+        if !suffixed.starts_with(name) {
+            self.shortened.insert(suffixed, name.to_owned());
         }
         if self.named.contains_key(name) {
             self.reused.insert(name.to_owned());
@@ -90,7 +90,7 @@ impl ReadTimes {
 }
 
 /// Lists the files of a subfolder that match `globs`, each with its read time.
-pub(super) fn list_folder(inbox: &Path, folder: &str, globs: &[String], known: &ReadTimes) -> io::Result<Vec<ArchivedFile>> {
+pub(super) fn list_folder(inbox: &Path, folder: &str, globs: &[String], read_times: &ReadTimes) -> io::Result<Vec<ArchivedFile>> {
     permissions::reject_foreign_symlink(&inbox.join(folder))?;
     let entries = match fs::read_dir(inbox.join(folder)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -102,9 +102,9 @@ pub(super) fn list_folder(inbox: &Path, folder: &str, globs: &[String], known: &
         let entry = entry?;
         let Ok(name) = entry.file_name().into_string() else { continue };
         // A quarantined file returns to the drop folder under its current name.
-        let whole = known.shortened.get(&name).filter(|_| folder == DONE).cloned();
-        let own = whole.clone().unwrap_or_else(|| original_name(Path::new(&name)));
-        if name.ends_with(".fault.json") || !globs.iter().any(|glob| matches(glob, &own)) {
+        let whole = read_times.shortened.get(&name).filter(|_| folder == DONE).cloned();
+        let original = whole.clone().unwrap_or_else(|| original_name(Path::new(&name)));
+        if name.ends_with(".fault.json") || !globs.iter().any(|glob| matches(glob, &original)) {
             continue;
         }
         let metadata = match entry.metadata() {
@@ -113,7 +113,8 @@ pub(super) fn list_folder(inbox: &Path, folder: &str, globs: &[String], known: &
         };
         if metadata.is_file() {
             // Moving a file sets its ctime.
-            let at = known.time_by_name(&name).unwrap_or_else(|| metadata.ctime() * 1000 + metadata.ctime_nsec() / 1_000_000);
+            let at =
+                read_times.time_by_name(&name).unwrap_or_else(|| metadata.ctime() * 1000 + metadata.ctime_nsec() / 1_000_000);
             found.push(ArchivedFile { at, folder: folder.to_owned(), name, whole });
         }
     }
@@ -125,19 +126,19 @@ mod tests {
     use super::*;
     use crate::source::file::folder::{DropFolder, FinishedFile};
 
-    /// The second had lost the day in the middle of its name: `--file` did not find it.
+    /// Shortening may remove the day from the middle of the name, and `--file` must still find the file.
     #[test]
-    fn a_file_whose_name_was_shortened_is_known_by_the_whole() {
+    fn shortened_archive_name_maps_to_the_original_name() {
         let (inbox, globs) = (tempfile::tempdir().unwrap(), vec!["*20170702*.csv".to_owned()]);
         let folder = DropFolder::new(inbox.path().into(), globs.clone(), std::time::Duration::ZERO);
-        let (name, mut known) = (format!("{0}20170702{0}.csv", "a".repeat(120)), ReadTimes::default());
+        let (name, mut read_times) = (format!("{0}20170702{0}.csv", "a".repeat(120)), ReadTimes::default());
         for (digest, at) in [("1".repeat(64), 1), ("2".repeat(64), 2)] {
             fs::write(inbox.path().join(&name), &digest).unwrap();
-            known.add_file(&name, &digest, at);
+            read_times.add_file(&name, &digest, at);
             let stamp = folder.stamp(&name).unwrap();
             folder.move_to_subfolder(&[FinishedFile { name: name.clone(), digest, stamp, second: None }], DONE).unwrap();
         }
-        let mut found = list_folder(inbox.path(), DONE, &globs, &known).unwrap();
+        let mut found = list_folder(inbox.path(), DONE, &globs, &read_times).unwrap();
         found.sort();
         assert_eq!(
             found.iter().map(|entry| (entry.at, entry.original_name())).collect::<Vec<_>>(),

@@ -69,7 +69,7 @@ impl ElementRowParser {
             _ => return Err(self.unexpected_shape_error()),
         };
         // Axis2 writes a null list as one null row.
-        let is_aside = |name: &str| {
+        let is_ignorable = |name: &str| {
             TYPES.contains(&name)
                 || (is_diffgram && ["before", "errors"].contains(&name))
                 || (!rows.is_empty() && name == self.row)
@@ -77,7 +77,7 @@ impl ElementRowParser {
         let has_code = self.code.as_ref().is_some_and(|code| header.contains_key(code));
         let has_total = self.total.as_ref().is_some_and(|total| count_named(element, total) > 0);
         let is_known = |value: &Value| (has_code || has_total) && (is_plain(value) || self.is_status_group(value, body));
-        if !members.iter().all(|(name, value)| is_aside(name) || is_known(value)) {
+        if !members.iter().all(|(name, value)| is_ignorable(name) || is_known(value)) {
             return Err(self.unexpected_shape_error());
         }
         // An empty `DataSet` has no element below its diffgram.
@@ -107,15 +107,16 @@ impl ElementRowParser {
     /// Returns whether an element is a group of scalars that contains the return code or the total. A name that occurs twice
     /// in the body may be a column of a row, and does not count.
     fn is_status_group(&self, value: &Value, body: &Value) -> bool {
-        let holds = |fact: &String| count_named(value, fact) == 1 && count_named(body, fact) == 1;
-        value.as_object().is_some_and(|members| members.values().all(is_plain)) && self.code.iter().chain(&self.total).any(holds)
+        let contains = |name: &String| count_named(value, name) == 1 && count_named(body, name) == 1;
+        value.as_object().is_some_and(|members| members.values().all(is_plain))
+            && self.code.iter().chain(&self.total).any(contains)
     }
 
     /// Builds the error for a response that has neither rows nor an empty list.
     fn unexpected_shape_error(&self) -> Fault {
-        let fault = Fault::new(SHAPE, "the answer has neither rows nor an empty list where the adapter expects them");
+        let fault = Fault::new(SHAPE, "the response has neither rows nor an empty list where the adapter expects them");
         let fault = fault.expected(format!("elements `{}` in `Body/{}`", self.row, self.list.join("/")));
-        fault.hint("compare `rows`, `code` and `total` with an answer of the service")
+        fault.hint("compare `rows`, `code` and `total` with a response from the service")
     }
 }
 
@@ -150,8 +151,8 @@ fn is_plain(value: &Value) -> bool {
 }
 
 /// Counts the occurrences of a field, given as `name` or `name@attribute`, within an element.
-fn count_named(value: &Value, fact: &str) -> usize {
-    let name = fact.find('@').map_or(fact, |at| &fact[at..]);
+fn count_named(value: &Value, field: &str) -> usize {
+    let name = field.find('@').map_or(field, |at| &field[at..]);
     count(value, &|key, _| key == name)
 }
 

@@ -1,4 +1,4 @@
-//! The files are what Mono's `XmlSerializer` (as ASMX uses it), Mono's WCF, Python's Spyne and the JAX-WS of Java 8 wrote.
+//! The fixtures were written by Mono's `XmlSerializer` (as used by ASMX), Mono's WCF, Python's Spyne and Java 8's JAX-WS.
 
 use serde_json::{Value, json};
 
@@ -13,11 +13,11 @@ const WCF: &str = "rows = 'listResponse/listResult/Rows/Person'\ntotal = 'Total'
 const WCF_CODED: &str = "rows = 'listResponse/listResult/Rows/Person'\ntotal = 'Total'\ncode = 'Code'";
 const SPYNE: &str = "rows = 'listResponse/listResult/Person'";
 
-/// The rows and the total, `null` for a blank answer, or the code of the fault.
-fn read(options: &str, answer: &str) -> Value {
+/// Returns the rows and the total, `null` for a blank response, or the error code.
+fn read(options: &str, response: &str) -> Value {
     let table: toml::Table = format!("operation = 'g'\npayload = ''\nupdated = 't'\n{options}").parse().unwrap();
     let operation: Operation = options::read(&table).unwrap();
-    let document = match ResponseParser::new(&operation).unwrap().read(answer.as_bytes()) {
+    let document = match ResponseParser::new(&operation).unwrap().read(response.as_bytes()) {
         Ok(SoapResponse::Document(document)) => document,
         Ok(SoapResponse::Blank(_)) => return Value::Null,
         Ok(SoapResponse::Fault { fault, .. }) | Err(fault) => return fault.code.to_string().into(),
@@ -35,13 +35,12 @@ fn envelope(body: &str) -> String {
     format!("<s:Envelope xmlns:s='x'><s:Body>{body}</s:Body></s:Envelope>")
 }
 
-/// All of them were refused with CH-3462.
 #[test]
-fn answers_of_real_serialisers_are_read() {
+fn responses_of_real_serialisers_are_read() {
     let first = json!({ "NO": "1", "XM": "王一", "JE": "480.10" });
     let both = json!([first, { "NO": "2", "XM": "李四", "JE": null }]);
     let cases = [
-        // With a changed row, a deleted one and an error of a row.
+        // Includes a changed row, a deleted row and a row error.
         (DATASET, include_str!("dataset.xml"), json!([[first, { "NO": "2", "XM": "李四" }], "2"])),
         (DATASET, include_str!("dataset.empty.xml"), json!([[], "2"])),
         (DATASET, include_str!("dataset.no-table.xml"), Value::Null),
@@ -57,14 +56,14 @@ fn answers_of_real_serialisers_are_read() {
         (SPYNE, include_str!("wcf.xml"), json!("CH-3462")),
         (WCF_CODED, include_str!("spyne.xml"), json!("CH-3462")),
     ];
-    for (at, (options, answer, expected)) in cases.into_iter().enumerate() {
-        assert_eq!(read(options, answer), expected, "case {at}");
+    for (at, (options, response, expected)) in cases.into_iter().enumerate() {
+        assert_eq!(read(options, response), expected, "case {at}");
     }
 }
 
-/// A list has no element of its own there, so an empty one leaves no trace; in the style `rpc` it has one.
+/// In JAX-WS a list has no element of its own, so an empty list leaves no trace. In `rpc` style it has one.
 #[test]
-fn answers_of_java_are_read() {
+fn jax_ws_responses_are_read() {
     let options = "rows = 'pageResponse/return/rows'\ncode = 'code'\ntotal = 'total'\nlists = ['tags']";
     let second =
         json!({ "no": "2", "name": "李<四>&", "amount": null, "updated": "2023-11-15T06:13:21.500+08:00", "tags": ["a"] });
@@ -74,10 +73,10 @@ fn answers_of_java_are_read() {
 }
 
 #[test]
-fn former_rows_of_a_diffgram_give_no_facts() {
-    let answer = include_str!("dataset.xml").replace("<XM>张三</XM>", "<code>9</code>");
-    let answer = answer.replace("<setResult>", "<code>00000</code><setResult>");
-    assert_eq!(read(&format!("{DATASET}\ncode = 'code'"), &answer)[0].as_array().unwrap().len(), 2);
+fn diffgram_previous_rows_do_not_become_header_values() {
+    let response = include_str!("dataset.xml").replace("<XM>张三</XM>", "<code>9</code>");
+    let response = response.replace("<setResult>", "<code>00000</code><setResult>");
+    assert_eq!(read(&format!("{DATASET}\ncode = 'code'"), &response)[0].as_array().unwrap().len(), 2);
 }
 
 #[test]
@@ -114,9 +113,9 @@ fn only_an_empty_list_is_an_empty_page() {
     }
 }
 
-/// The limits of a row are not those of the page.
+/// The limits of a row do not apply to the whole page.
 #[test]
-fn a_bad_row_of_a_long_page_costs_only_itself() {
+fn bad_row_in_a_long_page_does_not_affect_other_rows() {
     let rows = "<return><a>1</a></return>".repeat(5001);
     let page = read("rows = 'g/return'", &envelope(&format!("<g><return><a>&x;</a></return>{rows}</g>")));
     assert_eq!((&page[0][0], &page[0][5001]), (&json!("CH-3453"), &json!({ "a": "1" })));

@@ -53,9 +53,9 @@ type Targets<'a> = HashMap<String, (BytesStart<'a>, &'a str)>;
 fn targets(text: &str) -> Option<Targets<'_>> {
     let (mut reader, text) = parser(text);
     let (mut found, mut open) = (Targets::new(), Vec::new());
-    let (mut wanted, mut doubtful, mut is_encoded) = (HashSet::<String>::new(), HashSet::<String>::new(), false);
+    let (mut wanted, mut ambiguous, mut is_encoded) = (HashSet::<String>::new(), HashSet::<String>::new(), false);
     while open.len() <= MAX_DEPTH {
-        let before = byte_offset(&reader);
+        let offset = byte_offset(&reader);
         match reader.read_event().ok()? {
             Event::Start(start) => {
                 is_encoded |= attribute(&start, STYLE).is_some_and(|style| !style.is_empty()) || is_of_wcf(&start);
@@ -65,13 +65,13 @@ fn targets(text: &str) -> Option<Targets<'_>> {
             Event::End(_) => {
                 let (start, from) = open.pop()?;
                 let Some(id) = own_id(&start) else { continue };
-                if reference(&start).is_some() || found.insert(id.clone(), (start, text.get(from..before)?)).is_some() {
-                    doubtful.insert(id);
+                if reference(&start).is_some() || found.insert(id.clone(), (start, text.get(from..offset)?)).is_some() {
+                    ambiguous.insert(id);
                 }
             }
             Event::Eof => {
                 // Any other `id` may be data.
-                found.retain(|id, _| wanted.contains(id) && !doubtful.contains(id));
+                found.retain(|id, _| wanted.contains(id) && !ambiguous.contains(id));
                 return is_encoded.then_some(found);
             }
             _ => {}
@@ -83,26 +83,27 @@ fn targets(text: &str) -> Option<Targets<'_>> {
 /// Returns whether an element declares WCF's namespace, which WCF does on the first element with an id.
 fn is_of_wcf(start: &BytesStart<'_>) -> bool {
     let mut attributes = start.attributes();
-    attribute(start, "Id").is_some() && attributes.with_checks(false).map_while(Result::ok).any(|one| one.value == WCF_NAMESPACE)
+    attribute(start, "Id").is_some()
+        && attributes.with_checks(false).map_while(Result::ok).any(|attr| attr.value == WCF_NAMESPACE)
 }
 
 fn own_id(start: &BytesStart<'_>) -> Option<String> {
     let mut attributes = start.attributes();
-    let of_wcf = |one: &Attribute<'_>| one.key.prefix().is_some() && one.key.local_name().into_inner() == "Id";
-    let id = attributes.with_checks(false).map_while(Result::ok).find(of_wcf).map(|one| one.value);
+    let is_wcf_id = |attr: &Attribute<'_>| attr.key.prefix().is_some() && attr.key.local_name().into_inner() == "Id";
+    let id = attributes.with_checks(false).map_while(Result::ok).find(is_wcf_id).map(|attr| attr.value);
     id.or_else(|| attribute(start, "id")).map(String::from)
 }
 
 /// Returns the id that an element refers to: `href` in SOAP 1.1, `ref` in 1.2, or `Ref` in WCF.
 fn reference(start: &BytesStart<'_>) -> Option<String> {
-    start.attributes().with_checks(false).map_while(Result::ok).find_map(|one| referred(&one).map(str::to_owned))
+    start.attributes().with_checks(false).map_while(Result::ok).find_map(|attr| referred(&attr).map(str::to_owned))
 }
 
-fn referred<'a>(one: &'a Attribute<'_>) -> Option<&'a str> {
-    match one.key.local_name().into_inner() {
-        _ if one.key.as_namespace_binding().is_some() => None,
-        "ref" | "Ref" if one.key.prefix().is_some() => Some(one.value.trim_start_matches('#')),
-        "href" | "ref" => one.value.strip_prefix('#'),
+fn referred<'a>(attr: &'a Attribute<'_>) -> Option<&'a str> {
+    match attr.key.local_name().into_inner() {
+        _ if attr.key.as_namespace_binding().is_some() => None,
+        "ref" | "Ref" if attr.key.prefix().is_some() => Some(attr.value.trim_start_matches('#')),
+        "href" | "ref" => attr.value.strip_prefix('#'),
         _ => None,
     }
 }
@@ -130,7 +131,7 @@ impl LiteralWriter<'_> {
         let (mut reader, text) = parser(text);
         self.read += text.len();
         while self.read <= MAX_EXPANDED_BYTES && self.text.len() <= BODY_LIMIT {
-            let before = byte_offset(&reader);
+            let offset = byte_offset(&reader);
             match reader.read_event().map_err(|_| dangling_reference_error())? {
                 // Skip targets that are siblings of the response element. Their fields must not be mistaken for `code` or
                 // `total`.
@@ -140,7 +141,7 @@ impl LiteralWriter<'_> {
                 Event::Start(start) => self.begin(&start)?,
                 Event::End(end) => self.end(end.name().into_inner()),
                 Event::Eof => return Ok(()),
-                _ => self.text.push_str(text.get(before..byte_offset(&reader)).ok_or_else(dangling_reference_error)?),
+                _ => self.text.push_str(text.get(offset..byte_offset(&reader)).ok_or_else(dangling_reference_error)?),
             }
         }
         Err(too_large())
@@ -149,7 +150,8 @@ impl LiteralWriter<'_> {
     /// Writes a start tag. For a reference, also writes the content of its target.
     fn begin(&mut self, start: &BytesStart<'_>) -> Result<(), Fault> {
         if self.open.len() > MAX_DEPTH {
-            return Err(Fault::new(xml::DEPTH, format!("references nest deeper than {MAX_DEPTH}")).hint("send flat records"));
+            return Err(Fault::new(xml::DEPTH, format!("references are nested more than {MAX_DEPTH} levels deep"))
+                .hint("send flat records"));
         }
         let (id, targets) = (reference(start), self.targets);
         let (attributes, content, is_map) = match &id {
@@ -172,7 +174,7 @@ impl LiteralWriter<'_> {
     fn end(&mut self, name: &str) {
         self.text.extend(["</", name, ">"]);
         if let Some(OpenElement { from, .. }) = self.open.pop()
-            && self.open.last().is_some_and(|around| around.is_map)
+            && self.open.last().is_some_and(|parent| parent.is_map)
             && let Some(field) = maps::entry_to_element(&self.text[from..])
         {
             self.text.replace_range(from.., &field);
@@ -187,9 +189,9 @@ impl LiteralWriter<'_> {
     /// changed.
     fn attributes(&self, start: &BytesStart<'_>) -> String {
         let mut text = String::new();
-        for one in start.attributes().with_checks(false) {
+        for attr in start.attributes().with_checks(false) {
             // Keep malformed attributes, so that the error is reported for their row.
-            let Ok(Attribute { key, value }) = one else { return start.attributes_raw().to_owned() };
+            let Ok(Attribute { key, value }) = attr else { return start.attributes_raw().to_owned() };
             let name = key.local_name().into_inner();
             let is_of_encoding =
                 key.prefix().is_some() && ENCODING_ATTRIBUTES.contains(&name) && !(self.has_types && name == "type");
@@ -204,6 +206,6 @@ impl LiteralWriter<'_> {
 }
 
 fn dangling_reference_error() -> Fault {
-    let fault = Fault::new(INCOMPLETE, "a reference of the answer leads to no value, or to several");
+    let fault = Fault::new(INCOMPLETE, "a reference in the response has no target, or more than one");
     fault.expected("one element with that `id` for each `href`").hint("ask the operator of the service")
 }

@@ -1,4 +1,4 @@
-//! The answers have the shapes that Axis 1 and PHP give them.
+//! The responses have the shapes that Axis 1 and PHP produce.
 
 use serde_json::{Value, json};
 
@@ -11,12 +11,12 @@ use crate::decode::options;
 const ENCODED: &str = "s:encodingStyle='http://schemas.xmlsoap.org/soap/encoding/'";
 const ELEMENTS: &str = "payload = ''\nrows = 'gResponse/return/rows/item'";
 
-/// The rows and the total, or the code of the fault.
-fn read(options: &str, style: &str, response: &str, beside: &str) -> Value {
+/// Returns the rows and the total, or the error code.
+fn read(options: &str, style: &str, response: &str, siblings: &str) -> Value {
     let table: toml::Table = format!("operation = 'g'\nupdated = 't'\n{options}").parse().unwrap();
     let operation: Operation = options::read(&table).unwrap();
-    let answer = format!("<s:Envelope><s:Body><n:gResponse {style}>{response}</n:gResponse>{beside}</s:Body></s:Envelope>");
-    match ResponseParser::new(&operation).unwrap().read(answer.as_bytes()) {
+    let envelope = format!("<s:Envelope><s:Body><n:gResponse {style}>{response}</n:gResponse>{siblings}</s:Body></s:Envelope>");
+    match ResponseParser::new(&operation).unwrap().read(envelope.as_bytes()) {
         Ok(SoapResponse::Document(document)) => {
             let rows: Vec<Value> = document.rows.into_iter().map(|row| row.unwrap().data.into_json()).collect();
             json!([rows, document.header.get("total")])
@@ -29,10 +29,9 @@ fn kept(id: usize, content: &str) -> String {
     format!("<multiRef id='id{id}' enc:root='0' {ENCODED} xsi:type='n:T' xmlns:n='urn:n'>{content}</multiRef>")
 }
 
-/// They were refused with CH-3462.
 #[test]
-fn references_of_axis_are_followed() {
-    let beside = [
+fn axis_references_are_resolved() {
+    let siblings = [
         kept(0, "<total href='#id3'/><rows enc:arrayType='n:T[2]'><item href='#id1'/><item href='#id2'/></rows>"),
         kept(2, "<no xsi:type='xsd:string'>2</no><name xsi:type='xsd:string' xsi:nil='true'/><total href='#id4'/>"),
         kept(3, "2"),
@@ -42,16 +41,16 @@ fn references_of_axis_are_followed() {
     ];
     let first = json!({ "no": "1", "total": "480.10", "member": { "name": "李&四", "home": null } });
     let expected = json!([[first, { "no": "2", "name": null, "total": "480.10" }], "2"]);
-    assert_eq!(read(ELEMENTS, ENCODED, "<return href='#id0'/>", &beside.concat()), expected);
+    assert_eq!(read(ELEMENTS, ENCODED, "<return href='#id0'/>", &siblings.concat()), expected);
     let empty = kept(0, "<rows enc:arrayType='n:T[0]' xsi:type='enc:Array'/>");
     assert_eq!(read(ELEMENTS, ENCODED, "<return href='#id0'/>", &empty), json!([[], null]));
     let text = kept(0, "&lt;D>&lt;r no='1'/>&lt;/D>");
     assert_eq!(read("rows = 'D/r'", ENCODED, "<return href='#id0'/>", &text), json!([[{ "@no": "1" }], null]));
 }
 
-/// The second row went on with the reference in the place of its bank.
+/// The second row must get the bank, not the reference to it.
 #[test]
-fn a_value_that_two_rows_share_is_in_both() {
+fn value_shared_by_two_rows_appears_in_both() {
     let page = |rows: &str| format!("<return><rows>{rows}</rows></return>");
     let expected = json!([[{ "@id": "7", "bank": { "no": "1" } }, { "bank": { "no": "1" } }], null]);
     for (id, reference) in [("id='ref1'", "href='#ref1'"), ("enc:id='ref1'", "enc:ref='ref1'")] {
@@ -62,17 +61,17 @@ fn a_value_that_two_rows_share_is_in_both() {
     assert_eq!(read(ELEMENTS, "", &literal, ""), json!([[{ "a": { "@href": "#top" }, "b": "encodingStyle" }], null]));
 }
 
-/// With `preserveObjectReferences` only the first of those who share a telephone had it.
+/// With `preserveObjectReferences`, only the first of the rows that share a phone number contains it.
 #[test]
-fn references_of_wcf_are_followed() {
+fn wcf_references_are_resolved() {
     let rows = "<item z:Id='3'><tel z:Id='4'>1380</tel></item><item z:Id='5' i:type='Shop'><tel z:Ref='4' i:nil='true'/></item>";
     let page = format!("<return z:Id='1' xmlns:z='{}'><rows z:Id='2' z:Size='2'>{rows}</rows></return>", super::WCF_NAMESPACE);
     assert_eq!(read(ELEMENTS, "", &page, ""), json!([[{ "tel": "1380" }, { "@type": "Shop", "tel": "1380" }], null]));
 }
 
 #[test]
-fn references_without_an_end_are_refused() {
-    let code = |beside: &str| read(ELEMENTS, ENCODED, "<return href='#id0'/>", beside);
+fn dangling_deep_and_exploding_references_are_rejected() {
+    let code = |siblings: &str| read(ELEMENTS, ENCODED, "<return href='#id0'/>", siblings);
     assert_eq!((code(""), code(&kept(0, "1").repeat(2))), (json!("CH-3463"), json!("CH-3463")));
     let chain = |length: usize, times: usize| {
         let links = (0..length).map(|id| kept(id, &format!("<a href='#id{}'/>", id + 1).repeat(times)));

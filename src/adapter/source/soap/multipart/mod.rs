@@ -35,7 +35,7 @@ pub fn envelope<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>
     let parts = split(bytes, boundary.trim_ascii_end())?;
     let named: HashMap<String, &Part<'_>> = parts.iter().filter_map(|part| Some((part.id()?, part))).collect();
     let root = parameter(content_type, "start").and_then(|start| named.get(strip_brackets(start)).copied());
-    let root = root.or_else(|| parts.first()).ok_or_else(|| incomplete_error("the answer has no part"))?;
+    let root = root.or_else(|| parts.first()).ok_or_else(|| incomplete_error("the multipart response has no parts"))?;
     Ok(Cow::Owned(with_attachments(&root.text()?, &named)?.into_bytes()))
 }
 
@@ -63,7 +63,7 @@ impl<'a> Part<'a> {
     }
 
     fn content(&self) -> Result<Cow<'a, [u8]>, Fault> {
-        let unreadable = || incomplete_error("a part of the answer is not binary, good base64 or good quoted-printable");
+        let unreadable = || incomplete_error("a part of the response is not binary, valid base64 or valid quoted-printable");
         match self.header("content-transfer-encoding").map(|name| name.to_ascii_lowercase()).as_deref() {
             None | Some("binary" | "8bit" | "7bit") => Ok(Cow::Borrowed(self.body)),
             Some("base64") => {
@@ -132,17 +132,17 @@ fn split<'a>(bytes: &'a [u8], boundary: &[u8]) -> Result<Vec<Part<'a>>, Fault> {
         }
         open = Some((at, if rest.ends_with(b"\r\n") { "\r\n" } else { "\n" }));
     }
-    Err(incomplete_error("the parts of the answer end without their last boundary"))
+    Err(incomplete_error("the multipart response ends without its closing boundary"))
 }
 
 /// Inlines the attachments as base64. Malformed XML is left unchanged, for the row decoder to reject.
 fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<String, Fault> {
     let (mut reader, text) = parser(text);
-    let (mut whole, mut copied) = (String::new(), 0);
+    let (mut output, mut copied) = (String::new(), 0);
     // Many elements may refer to the same part, so each use counts towards the limit.
     let mut spent = 0;
     loop {
-        let before = byte_offset(&reader);
+        let offset = byte_offset(&reader);
         let start = match reader.read_event() {
             Ok(Event::Start(start)) if start.local_name().into_inner() == "Include" => start,
             Ok(Event::Eof) | Err(_) => break,
@@ -151,7 +151,7 @@ fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<St
         let href = attribute(&start, "href").unwrap_or_default();
         let Some(id) = href.strip_prefix("cid:") else { continue };
         let part = named.get(id).or_else(|| named.get(&percent_decode(id)));
-        let part = part.ok_or_else(|| incomplete_error("the answer refers to an attachment that it does not have"))?;
+        let part = part.ok_or_else(|| incomplete_error("the response refers to an attachment that it does not contain"))?;
         spent += part.head.len() + part.body.len();
         if spent > BODY_LIMIT {
             return Err(too_large());
@@ -159,13 +159,13 @@ fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<St
         if reader.read_to_end(start.name()).is_err() {
             break;
         }
-        whole.push_str(text.get(copied..before).unwrap_or_default().trim_end());
-        STANDARD.encode_string(part.content()?, &mut whole);
+        output.push_str(text.get(copied..offset).unwrap_or_default().trim_end());
+        STANDARD.encode_string(part.content()?, &mut output);
         let rest = text.get(byte_offset(&reader)..).unwrap_or_default();
         copied = text.len() - rest.trim_start().len();
     }
-    whole.push_str(text.get(copied..).unwrap_or_default());
-    if whole.len() > BODY_LIMIT { Err(too_large()) } else { Ok(whole) }
+    output.push_str(text.get(copied..).unwrap_or_default());
+    if output.len() > BODY_LIMIT { Err(too_large()) } else { Ok(output) }
 }
 
 /// Returns a parameter of a content type. A quoted value may contain another type with its own parameters.
@@ -193,5 +193,5 @@ fn percent_decode(id: &str) -> String {
 
 fn incomplete_error(message: &str) -> Fault {
     let fault = Fault::new(INCOMPLETE, message).expected("`multipart/related` with all its parts");
-    fault.hint("ask the operator of the service whether a gateway cuts or changes its answers")
+    fault.hint("ask the operator of the service whether a gateway truncates or changes its responses")
 }

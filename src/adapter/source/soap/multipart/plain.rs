@@ -14,13 +14,13 @@ use base::error::Fault;
 pub(super) fn to_utf8<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, Fault> {
     let (declared, rest) = declaration(bytes).unwrap_or((None, bytes));
     let is_gbk = |name: Option<&str>| name.is_some() && Charset::from_name(name) == Ok(Charset::Gb18030);
-    let is_marked = bom::detect_utf16(bytes).is_some() || bytes.starts_with(bom::UTF8);
-    if is_marked || !(is_gbk(declared) || is_gbk(parameter(content_type, "charset"))) {
+    let has_bom = bom::detect_utf16(bytes).is_some() || bytes.starts_with(bom::UTF8);
+    if has_bom || !(is_gbk(declared) || is_gbk(parameter(content_type, "charset"))) {
         return Ok(Cow::Borrowed(bytes));
     }
     // GBK that happens to be valid UTF-8 decodes to Greek, Hebrew and the like, and rarely to only `·`, `é` or Korean.
-    let says_utf8 = Charset::from_name(declared) == Ok(Charset::Utf8);
-    let is_likely = |text: &str| says_utf8 || !text.contains(|c: char| ('\u{100}'..'\u{800}').contains(&c));
+    let declares_utf8 = Charset::from_name(declared) == Ok(Charset::Utf8);
+    let is_likely = |text: &str| declares_utf8 || !text.contains(|c: char| ('\u{100}'..'\u{800}').contains(&c));
     if has_chinese_in_utf8(rest) || (!is_gbk(declared) && std::str::from_utf8(rest).is_ok_and(is_likely)) {
         return Ok(Cow::Borrowed(rest));
     }
@@ -40,12 +40,12 @@ fn declaration(bytes: &[u8]) -> Option<(Option<&str>, &[u8])> {
 ///
 /// This check is needed because servers send one header for everything, and UTF-8 decodes as GBK nonsense without an error.
 fn has_chinese_in_utf8(bytes: &[u8]) -> bool {
-    let (mut ideographs, mut misfits) = (0, 0);
+    let (mut ideographs, mut invalid) = (0, 0);
     for chunk in bytes.utf8_chunks() {
         ideographs += chunk.valid().chars().filter(|c| ('\u{4e00}'..='\u{9fff}').contains(c)).count();
-        misfits += usize::from(!chunk.invalid().is_empty());
+        invalid += usize::from(!chunk.invalid().is_empty());
     }
-    ideographs > misfits
+    ideographs > invalid
 }
 
 #[cfg(test)]
@@ -58,27 +58,28 @@ mod tests {
         to_utf8(&format!("text/xml; {charset}"), bytes).unwrap().into_owned()
     }
 
-    /// Each was refused, with a hint at options that SOAP does not have. The bytes of the second name are good UTF-8 too.
+    /// The GBK bytes of the second name are also valid UTF-8.
     #[test]
-    fn gbk_is_named_by_the_header_or_by_the_declaration() {
+    fn gbk_is_detected_from_the_header_or_the_declaration() {
         for text in ["<r>王建国</r>", "<r>郑伟</r>"] {
             let declared = format!("<?xml version=\"1.0\" encoding = 'gb2312'?>{text}");
-            for (charset, answer) in [("charset=\"GBK\"", text), ("", declared.as_str()), ("charset=utf-8", declared.as_str())] {
-                assert_eq!(read(charset, &GBK.encode(answer).0), text.as_bytes(), "{charset} {answer}");
+            for (charset, response) in [("charset=\"GBK\"", text), ("", declared.as_str()), ("charset=utf-8", declared.as_str())]
+            {
+                assert_eq!(read(charset, &GBK.encode(response).0), text.as_bytes(), "{charset} {response}");
             }
         }
-        let lie = GBK.encode("<?xml version='1.0' encoding='UTF-8'?><r>王建国</r>").0;
-        assert_eq!(read("charset=GBK", &lie), "<r>王建国</r>".as_bytes());
+        let mislabelled = GBK.encode("<?xml version='1.0' encoding='UTF-8'?><r>王建国</r>").0;
+        assert_eq!(read("charset=GBK", &mislabelled), "<r>王建国</r>".as_bytes());
     }
 
     #[test]
-    fn the_declaration_is_found_behind_blanks() {
-        let answer = GBK.encode("\r\n\r\n<?xml version='1.0' encoding='GBK'?><r>王建国</r>").0;
-        assert_eq!(read("", &answer), "<r>王建国</r>".as_bytes());
+    fn declaration_is_found_after_blanks() {
+        let response = GBK.encode("\r\n\r\n<?xml version='1.0' encoding='GBK'?><r>王建国</r>").0;
+        assert_eq!(read("", &response), "<r>王建国</r>".as_bytes());
     }
 
     #[test]
-    fn utf_8_stays_what_it_is_under_any_header() {
+    fn utf_8_is_unchanged_despite_a_gbk_header() {
         let damaged = ["<r>王建国".as_bytes(), &b"\xe5\xbc</r>"[..]].concat();
         for bytes in ["<r>王建国</r>".as_bytes(), "\u{feff}<r/>".as_bytes(), damaged.as_slice()] {
             assert_eq!(read("charset=GBK", bytes), bytes);

@@ -1,9 +1,9 @@
-//! Headers, boundaries and ids have the shapes that CXF, Axis2, Metro and WCF give them.
+//! Headers, boundaries and ids have the shapes that CXF, Axis2, Metro and WCF produce.
 
 use super::*;
 
 const ROOT: &str = "Content-Type: application/xop+xml; charset=UTF-8; type=\"text/xml\"\r\nContent-Transfer-Encoding: binary";
-/// It has a line that begins like a boundary, and ends like a line.
+/// Contains a line that starts like a boundary, and ends with a line break.
 const PHOTO: &[u8] = b"\xff\x00\r\n--uuid:7+id=10\r\n\r\n";
 
 fn answer(boundary: &str, parts: &[(&str, &[u8])]) -> Vec<u8> {
@@ -16,13 +16,13 @@ fn answer(boundary: &str, parts: &[(&str, &[u8])]) -> Vec<u8> {
     bytes
 }
 
-/// The envelope, or the code of the fault.
+/// Returns the envelope, or the error code.
 fn read(content_type: &str, bytes: &[u8]) -> String {
     envelope(content_type, bytes).map_or_else(|fault| fault.code.to_string(), |text| String::from_utf8(text.to_vec()).unwrap())
 }
 
 #[test]
-fn the_envelope_is_the_one_without_mtom() {
+fn mtom_attachments_are_inlined_into_the_envelope() {
     let cases = [
         (
             r#"type="application/xop+xml"; boundary="uuid:7"; start="<root.message@cxf.apache.org>"; start-info="text/xml""#,
@@ -56,7 +56,7 @@ fn the_envelope_is_the_one_without_mtom() {
 }
 
 #[test]
-fn the_root_has_its_own_charset_and_encoding() {
+fn root_part_has_its_own_charset_and_transfer_encoding() {
     let (gbk, _, _) = encoding_rs::GBK.encode("<?xml version='1.0' encoding='GBK'?><r>王一</r>");
     let head = "Content-Type: application/xop+xml; type=\"text/xml; charset=utf-8\";\r\n\tcharset=GBK";
     assert_eq!(read("", &answer("b", &[(head, &*gbk)])), "<r>王一</r>");
@@ -66,7 +66,7 @@ fn the_root_has_its_own_charset_and_encoding() {
     let wide: Vec<u8> = "\u{feff}<r>王一</r>".encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read("", &answer("b", &[("Content-Type: text/xml;charset=utf-16", wide.as_slice())])), "<r>王一</r>");
     assert_eq!(read("a/b; boundary=b", b"preamble\n--b\nContent-Transfer-Encoding: BASE64\n\nPHIv\nPg==\n--b--\n"), "<r/>");
-    // As Python's `email` writes a long line.
+    // Python's `email` writes a long line this way.
     let printable = b"--b\nContent-Transfer-Encoding: quoted-printable\n\n<r =\na=3D'1'>=E7=8E=8B=E4=B8=80</=\r\nr>=\n--b--\n";
     assert_eq!(read("a/b; boundary=b", printable), "<r a='1'>王一</r>");
     for content_type in ["text/xml; charset=utf-8", "multipart/related; boundary=b"] {
@@ -75,7 +75,7 @@ fn the_root_has_its_own_charset_and_encoding() {
 }
 
 #[test]
-fn what_is_missing_or_too_large_is_refused() {
+fn missing_or_oversized_parts_are_rejected() {
     let include = "<p><Include href='cid:1'/></p>";
     let with = |times: usize, head: &str, photo: &[u8]| {
         let text = format!("<r>{}</r>", include.repeat(times));

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identifiers_that_could_be_sql_are_refused() {
+    fn unsafe_identifiers_are_rejected() {
         for name in ["DB_FAMILY", "dbo.T_FAMILY", "家庭", "A$B#1", "_x"] {
             assert!(valid_identifier(name, true), "{name}");
         }
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn each_dialect_limits_and_compares_in_its_own_way() {
+    fn each_dialect_has_its_own_limit_and_cast_syntax() {
         assert_eq!(Dialect::Mssql.select_with_limit("a", "t ORDER BY a", 5), "SELECT TOP 5 a FROM t ORDER BY a");
         assert_eq!(
             Dialect::Oracle.select_with_limit("a", "t ORDER BY a", 5),

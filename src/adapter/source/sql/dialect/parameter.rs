@@ -135,9 +135,9 @@ fn mssql_value(parameter: &str, kind: &str) -> String {
 mod tests {
     use super::*;
 
-    /// They were compared with their text: rows behind the edge of a page were passed over, and children were not found.
+    /// Comparing them as text would skip rows after a page boundary and miss children.
     #[test]
-    fn bytes_and_bits_are_compared_as_what_they_are() {
+    fn binary_and_bit_parameters_are_cast_to_their_type() {
         for (dialect, kind, typed) in [
             (Dialect::Oracle, "RAW", "HEXTORAW(?)"),
             (Dialect::MySql, "tinyblob", "UNHEX(?)"),
@@ -147,7 +147,7 @@ mod tests {
         }
     }
 
-    /// The column on the other side of `on` may be one of text, and hold anything.
+    /// The column on the other side of `on` may be text, and contain anything.
     #[test]
     fn oracle_gets_only_hexadecimal_digits_for_bytes() {
         assert_eq!(

@@ -146,13 +146,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_become_text_in_the_database() {
+    fn values_are_cast_to_text_in_the_database() {
         assert_eq!(Dialect::Postgres.as_text("m", "money"), "CAST(CAST(\"m\" AS NUMERIC) AS TEXT)");
         assert_eq!(Dialect::MySql.as_text("b", "BLOB"), "LOWER(HEX(`b`))");
         assert_eq!(
             Dialect::MySql.as_text("No.`1", "int"),
             "CAST(`No.``1` AS CHAR)",
-            "a dot kept the whole table from being read"
+            "a dot in a column name is quoted, not treated as a separator"
         );
         assert_eq!(Dialect::MySql.cast_parameter("?", "bigint"), "CAST(? AS DECIMAL(65, 0))");
         assert_eq!(Dialect::MySql.cast_parameter("?", "binary"), "UNHEX(?)");

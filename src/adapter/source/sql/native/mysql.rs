@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_of_ipv6_is_named_without_its_brackets() {
+    fn ipv6_host_is_passed_without_brackets() {
         for (url, host) in [("mysql://reader@[::1]:3307/db", "::1"), ("mariadb://reader@db.example:3307/db", "db.example")] {
             let options = options(url, Dialect::MySql).unwrap();
             assert_eq!((options.get_host(), options.get_port(), options.get_database()), (host, 3307, Some("db")));

@@ -30,8 +30,8 @@ pub(super) fn texts(row: &SqliteRow, columns: usize) -> Result<PackedStrings, sq
     Ok(texts)
 }
 
-/// Formats a float with 15 significant digits, as SQLite did until 3.51. With its current 17 digits, `19.99 * 100` is not a
-/// valid amount and unchanged rows would appear changed.
+/// Formats a float with 15 significant digits, as SQLite did until 3.51. With its current 17 digits, the product of 19.99 and 100
+/// is not a valid amount, and unchanged rows would appear changed.
 fn format_real(value: f64) -> String {
     let (sign, size) = (if value < 0.0 { "-" } else { "" }, value.abs());
     if size.is_infinite() {
@@ -58,9 +58,9 @@ fn trim_trailing_zeros(number: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    /// As `sqlite3` 3.40 prints them.
+    /// The expected values are those that `sqlite3` 3.40 prints.
     #[test]
-    fn a_computed_amount_has_no_noise() {
+    fn floats_are_formatted_with_15_significant_digits() {
         for (value, expected) in [
             (19.99 * 100.0, "1999.0"),
             (1.1 * 3.0, "3.3"),

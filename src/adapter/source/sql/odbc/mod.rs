@@ -63,11 +63,11 @@ mod worker_login {
 
 impl Odbc {
     /// Creates the data source without connecting. `text` is a connection string or a bare DSN.
-    pub fn new(text: &str, dialect: Dialect, finds_out: bool) -> Result<Self, Fault> {
+    pub fn new(text: &str, dialect: Dialect, detects_dialect: bool) -> Result<Self, Fault> {
         let text = text.trim();
         if text.is_empty() || text.contains('\0') {
-            let known = "`odbc:<name of a data source>` or `odbc:Driver={…};Server=…;UID=…;PWD=…`";
-            return Err(options::invalid_option("url", "names no ODBC data source").expected(known));
+            let expected = "`odbc:<name of a data source>` or `odbc:Driver={…};Server=…;UID=…;PWD=…`";
+            return Err(options::invalid_option("url", "does not name an ODBC data source").expected(expected));
         }
         let text = if text.contains('=') { text.to_owned() } else { format!("DSN={text}") };
         // Always end with `;`. Some drivers (MariaDB Connector/ODBC 3.1) read past the end of an empty or final value.
@@ -75,7 +75,7 @@ impl Odbc {
         Ok(Self {
             #[cfg(feature = "odbc")]
             account: Account::new(user(&text), &[text.as_str()], |fault| fault.code == super::connection::LOGIN_REFUSED),
-            login: Arc::new(worker_login::Login { text, dialect, finds_out }),
+            login: Arc::new(worker_login::Login { text, dialect, finds_out: detects_dialect }),
             #[cfg(feature = "odbc")]
             worker: Arc::default(),
             #[cfg(feature = "odbc")]
@@ -109,7 +109,7 @@ impl Odbc {
 
 #[cfg(not(feature = "odbc"))]
 fn missing() -> Error {
-    let fault = Fault::new(ODBC_MISSING, "this program was built without ODBC");
+    let fault = Fault::new(ODBC_MISSING, "this binary was built without ODBC support");
     Error::Refused(fault.hint("install `unixodbc-dev` and build with `cargo build --features odbc`"))
 }
 
@@ -147,15 +147,15 @@ impl Odbc {
         let (send, receive) = tokio::sync::oneshot::channel();
         self.send(worker::Job { work, answer: send })?;
         match tokio::time::timeout(worker::CALL_TIMEOUT, receive).await {
-            Ok(Ok(answer)) => answer,
+            Ok(Ok(result)) => result,
             Ok(Err(_)) => {
                 self.abandon_worker();
-                Err(super::connection::unreachable("the ODBC driver ended its thread".to_owned()))
+                Err(super::connection::unreachable("the ODBC worker thread ended unexpectedly".to_owned()))
             }
             Err(_) => {
                 self.abandon_worker();
                 let seconds = worker::CALL_TIMEOUT.as_secs();
-                Err(super::connection::unreachable(format!("the ODBC driver did not come back within {seconds} s")))
+                Err(super::connection::unreachable(format!("the ODBC driver did not return within {seconds} s")))
             }
         }
     }
@@ -164,8 +164,8 @@ impl Odbc {
         let mut worker = self.worker.lock().unwrap_or_else(PoisonError::into_inner);
         if worker.is_none() {
             if self.hanging.load(Ordering::Acquire) > MAX_HUNG_THREADS {
-                let fault = Fault::new(ODBC_HANGS, "too many calls of the ODBC driver have not come back");
-                return Err(Error::Unreachable(fault.hint("start the hub again; look at the driver and the network")));
+                let fault = Fault::new(ODBC_HANGS, "too many ODBC driver calls are hanging");
+                return Err(Error::Unreachable(fault.hint("restart the hub, and check the driver and the network")));
             }
             *worker = Some(worker::Worker::start(Arc::clone(&self.login), Arc::clone(&self.hanging))?);
         }
@@ -173,7 +173,7 @@ impl Odbc {
             Some(true) => Ok(()),
             _ => {
                 *worker = None;
-                Err(super::connection::unreachable("the ODBC driver ended its thread".to_owned()))
+                Err(super::connection::unreachable("the ODBC worker thread ended unexpectedly".to_owned()))
             }
         }
     }

@@ -73,7 +73,9 @@ impl Worker {
             let _counted = counted;
             run(&login, &receive);
         });
-        started.map(|_| Self(send)).map_err(|error| unreachable(format!("no thread for the ODBC driver: {}", error.kind())))
+        started
+            .map(|_| Self(send))
+            .map_err(|error| unreachable(format!("cannot start a thread for the ODBC driver: {}", error.kind())))
     }
 
     /// Queues a job. Returns false if the thread has ended.
@@ -97,11 +99,11 @@ fn run(login: &Login, jobs: &Receiver<Job>) {
         match jobs.recv_timeout(IDLE_TIMEOUT) {
             Ok(job) => {
                 let (was_open, began) = (connection.is_some(), Instant::now());
-                let mut answer = attempt(&mut connection, login, &job.work);
-                if was_open && began.elapsed() < STALE_CONNECTION_WINDOW && matches!(answer, Err(Error::Unreachable(_))) {
-                    answer = attempt(&mut connection, login, &job.work);
+                let mut result = attempt(&mut connection, login, &job.work);
+                if was_open && began.elapsed() < STALE_CONNECTION_WINDOW && matches!(result, Err(Error::Unreachable(_))) {
+                    result = attempt(&mut connection, login, &job.work);
                 }
-                let _ = job.answer.send(answer);
+                let _ = job.answer.send(result);
             }
             Err(RecvTimeoutError::Timeout) => connection = None,
             Err(RecvTimeoutError::Disconnected) => return,
@@ -109,13 +111,13 @@ fn run(login: &Login, jobs: &Receiver<Job>) {
     }
 }
 
-fn attempt(slot: &mut Option<Connection<'static>>, login: &Login, asked: &Work) -> Result<QueryResult, Error> {
-    let answer = connected(slot, login).and_then(|connection| work(connection, asked));
+fn attempt(slot: &mut Option<Connection<'static>>, login: &Login, request: &Work) -> Result<QueryResult, Error> {
+    let result = connected(slot, login).and_then(|connection| work(connection, request));
     // After a failure the connection's state is unknown, so discard it.
-    if answer.is_err() {
+    if result.is_err() {
         *slot = None;
     }
-    answer
+    result
 }
 
 fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Result<&'c Connection<'static>, Error> {
@@ -125,8 +127,8 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
         let environment = environment().map_err(|error| classify(&error))?;
         let connection =
             environment.connect_with_connection_string(&login.text, options).map_err(|error| classify_connect_error(&error))?;
-        let told = if login.finds_out { Dialect::from_product_name(&name(&connection)?) } else { None };
-        let dialect = told.unwrap_or(login.dialect);
+        let detected = if login.finds_out { Dialect::from_product_name(&name(&connection)?) } else { None };
+        let dialect = detected.unwrap_or(login.dialect);
         let version = if matches!(dialect, Dialect::MySql | Dialect::OldMySql) {
             fetch(&connection, &Query { sql: catalogue::VERSION.to_owned(), args: Vec::new() }, 1)?
         } else {
@@ -146,8 +148,8 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
 /// Returns whether a failed session statement can be ignored. A server that rejects `NLS_SORT` has no language-specific sort
 /// order. After a timeout or connection error it may still be Oracle and have one.
 fn is_ignorable_failure(statement: &str, error: &odbc_api::Error) -> bool {
-    let is_answer = |state: &str| !["08", "HYT", "HY008"].iter().any(|class| state.starts_with(class));
-    statement == catalogue::SORT_BY_BYTES && state(error).is_some_and(|(state, _)| is_answer(&state))
+    let is_server_reply = |state: &str| !["08", "HYT", "HY008"].iter().any(|class| state.starts_with(class));
+    statement == catalogue::SORT_BY_BYTES && state(error).is_some_and(|(state, _)| is_server_reply(&state))
 }
 
 fn work(connection: &Connection<'_>, work: &Work) -> Result<QueryResult, Error> {
@@ -155,11 +157,11 @@ fn work(connection: &Connection<'_>, work: &Work) -> Result<QueryResult, Error> 
         Work::Query(query, columns) => fetch(connection, query, *columns),
         Work::Columns { schema, table } => columns(connection, schema, table),
         Work::Name => {
-            let mut answer = QueryResult::empty();
+            let mut result = QueryResult::empty();
             let mut texts = PackedStrings::default();
             texts.push(Some(&name(connection)?));
-            answer.rows.push(texts);
-            Ok(answer)
+            result.rows.push(texts);
+            Ok(result)
         }
     }
 }
@@ -176,8 +178,8 @@ fn fetch(connection: &Connection<'_>, query: &Query, columns: usize) -> Result<Q
         [] => connection.execute(&query.sql, (), limit),
         some => connection.execute(&query.sql, some, limit),
     };
-    let mut answer = QueryResult::empty();
-    let Some(mut cursor) = done.map_err(|error| classify(&error))? else { return Ok(answer) };
+    let mut result = QueryResult::empty();
+    let Some(mut cursor) = done.map_err(|error| classify(&error))? else { return Ok(result) };
     let mut bytes = 0;
     while let Some(mut row) = cursor.next_row().map_err(|error| classify(&error))? {
         let mut texts = PackedStrings::with_capacity(columns, 0);
@@ -185,13 +187,13 @@ fn fetch(connection: &Connection<'_>, query: &Query, columns: usize) -> Result<Q
             texts.push(cell(&mut row, u16::try_from(column).unwrap_or(u16::MAX))?.as_deref());
         }
         bytes += texts.all().len();
-        answer.rows.push(texts);
+        result.rows.push(texts);
         if bytes > BATCH_BYTES {
-            answer.complete = false;
+            result.complete = false;
             break;
         }
     }
-    Ok(answer)
+    Ok(result)
 }
 
 /// Reads one value as a string. Reading stops beyond the row size limit, and the row is later rejected as too long.
@@ -211,7 +213,7 @@ fn cell(row: &mut CursorRow<'_>, column: u16) -> Result<Option<String>, Error> {
 }
 
 fn columns(connection: &Connection<'_>, schema: &str, table: &str) -> Result<QueryResult, Error> {
-    let mut answer = QueryResult::empty();
+    let mut result = QueryResult::empty();
     let mut owner = None;
     let mut statement = connection.preallocate().map_err(|error| classify(&error))?;
     let mut cursor = statement.columns_cursor("", schema, table, "").map_err(|error| classify(&error))?;
@@ -223,22 +225,22 @@ fn columns(connection: &Connection<'_>, schema: &str, table: &str) -> Result<Que
         if same && *owner.get_or_insert_with(|| schema.clone()) == schema {
             let mut texts = PackedStrings::default();
             [name, kind, found].iter().for_each(|value| texts.push(value.as_deref()));
-            answer.rows.push(texts);
+            result.rows.push(texts);
         }
     }
-    Ok(answer)
+    Ok(result)
 }
 
 /// Classifies a connection error. A missing driver and a rejected login are permanent.
 fn classify_connect_error(error: &odbc_api::Error) -> Error {
     let text = error.to_string();
-    let says_so = WRONG_LOGIN_WORDS.iter().any(|words| text.contains(*words));
+    let mentions_login = WRONG_LOGIN_WORDS.iter().any(|words| text.contains(*words));
     match state(error) {
         Some((state, _)) if state.starts_with("IM") || state == "01000" => {
             let fault = Fault::new(ODBC_DRIVER, format!("the ODBC driver or data source cannot be used, state {state}"));
-            Error::Refused(fault.hint("check the names in `url`; `odbcinst -q -d` and `odbcinst -q -s` list what is installed"))
+            Error::Refused(fault.hint("check the names in `url`. `odbcinst -q -d` and `odbcinst -q -s` list what is installed"))
         }
-        Some((state, number)) if state.starts_with("28") || WRONG_LOGIN.contains(&number) || says_so => {
+        Some((state, number)) if state.starts_with("28") || WRONG_LOGIN.contains(&number) || mentions_login => {
             login_refused(&format!("state {state}, number {number}"))
         }
         _ => classify(error),
@@ -250,8 +252,8 @@ fn classify_connect_error(error: &odbc_api::Error) -> Error {
 fn classify(error: &odbc_api::Error) -> Error {
     let Some((state, number)) = state(error) else { return unreachable("the ODBC driver failed".to_owned()) };
     if ["28", "42", "3D", "3F", "IM"].iter().any(|class| state.starts_with(class)) {
-        let fault = Fault::new(REFUSED, format!("the database refused the statement, state {state}, number {number}"));
-        return Error::Refused(fault.hint("check the account's rights, `table`, `columns` and `dialect`"));
+        let fault = Fault::new(REFUSED, format!("the database rejected the statement, state {state}, number {number}"));
+        return Error::Refused(fault.hint("check the account's permissions, `table`, `columns` and `dialect`"));
     }
     unreachable(format!("the database failed, state {state}, number {number}"))
 }
@@ -270,24 +272,25 @@ mod tests {
 
     use super::*;
 
-    /// It was tried again within seconds, like a server that is away.
+    /// A wrong password must not be retried within seconds like an unavailable server.
     #[test]
-    fn the_driver_of_postgres_tells_a_wrong_password_in_words_alone() {
+    fn postgres_driver_wrong_password_is_detected_by_its_message() {
         for (words, code) in [
             ("FATAL:  password authentication failed for user \"reader\"", "CH-2078"),
             ("致命错误:  用户 \"reader\" Password 认证失败", "CH-2078"),
             ("FATAL:  too many connections for role \"reader\"", "CH-2001"),
         ] {
             let record = Record { state: State(*b"08001"), native_error: 101, message: words.encode_utf16().collect() };
-            let said = classify_connect_error(&odbc_api::Error::Diagnostics { record, function: "SQLDriverConnect" }).to_string();
-            assert!(said.starts_with(code) && !said.contains("reader"), "{said}");
+            let error_text =
+                classify_connect_error(&odbc_api::Error::Diagnostics { record, function: "SQLDriverConnect" }).to_string();
+            assert!(error_text.starts_with(code) && !error_text.contains("reader"), "{error_text}");
         }
     }
 
-    /// Nothing was read of a server that speaks like Oracle and lacks `NLS_SORT`.
+    /// An Oracle-compatible server may lack `NLS_SORT`.
     #[test]
-    fn only_the_order_of_texts_may_be_refused() {
-        let spared = |state: &[u8; 5]| {
+    fn only_a_rejected_nls_sort_statement_is_ignored() {
+        let ignorable = |state: &[u8; 5]| {
             let record = Record { state: State(*state), native_error: 1, message: Vec::new() };
             let error = odbc_api::Error::Diagnostics { record, function: "SQLExecDirect" };
             catalogue::session(Dialect::Oracle, "")
@@ -295,7 +298,7 @@ mod tests {
                 .map(|statement| is_ignorable_failure(statement, &error))
                 .collect::<Vec<_>>()
         };
-        assert_eq!([b"42000", b"HY000"].map(spared), [[false, true]; 2]);
-        assert_eq!([b"HYT00", b"HY008", b"08S01"].map(spared), [[false, false]; 3]);
+        assert_eq!([b"42000", b"HY000"].map(ignorable), [[false, true]; 2]);
+        assert_eq!([b"HYT00", b"HY008", b"08S01"].map(ignorable), [[false, false]; 3]);
     }
 }

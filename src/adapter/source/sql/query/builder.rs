@@ -68,24 +68,24 @@ impl ConditionBuilder {
         if !table.is_untyped(column) {
             return exact;
         }
-        let (name, least) = (table.column(column), self.bind(table.kind(column), value));
-        let left = format!("EXISTS (SELECT 1 FROM {} WHERE {name} >= {least} + 0 AND {name} < '')", table.relation());
-        format!("{exact} AND {name} >= CASE WHEN {} AND {left} THEN {least} + 0 ELSE {least} END", is_number(&least))
+        let (name, bound) = (table.column(column), self.bind(table.kind(column), value));
+        let numbers_remain = format!("EXISTS (SELECT 1 FROM {} WHERE {name} >= {bound} + 0 AND {name} < '')", table.relation());
+        format!("{exact} AND {name} >= CASE WHEN {} AND {numbers_remain} THEN {bound} + 0 ELSE {bound} END", is_number(&bound))
     }
 
     /// Builds the keyset condition for rows after a non-NULL `value` and the values of the following columns.
     pub(super) fn after(&mut self, table: &Table, (column, value): (&str, &str), others: (&[String], &[String])) -> String {
         // The first condition is redundant, but lets the database use the index.
-        let least = self.at_least(table, column, value);
+        let lower_bound = self.at_least(table, column, value);
         let greater = self.compare(table, column, ">", value);
-        format!("{least} AND {}", later(self, table, greater, (column, value), others))
+        format!("{lower_bound} AND {}", later(self, table, greater, (column, value), others))
     }
 
     /// Builds the keyset condition for rows after a key whose values may be NULL. Returns `None` if there are no values.
     pub(super) fn after_key(&mut self, table: &Table, key: &[String], after: &[String]) -> Option<String> {
         let ([column, columns @ ..], [value, values @ ..]) = (key, after) else { return None };
-        let behind = self.sorts_after(table, column, value);
-        Some(later(self, table, behind, (column.as_str(), value.as_str()), (columns, values)))
+        let greater = self.sorts_after(table, column, value);
+        Some(later(self, table, greater, (column.as_str(), value.as_str()), (columns, values)))
     }
 
     /// Builds `column = value`, or `IS NULL` for the NULL marker.
@@ -125,10 +125,10 @@ fn later(
     (column, value): (&str, &str),
     others: (&[String], &[String]),
 ) -> String {
-    let ([next, columns @ ..], [its, values @ ..]) = others else { return greater };
+    let ([next, columns @ ..], [next_value, values @ ..]) = others else { return greater };
     let equal = builder.equal(table, column, value);
-    let behind = builder.sorts_after(table, next, its);
-    let rest = later(builder, table, behind, (next.as_str(), its.as_str()), (columns, values));
+    let next_greater = builder.sorts_after(table, next, next_value);
+    let rest = later(builder, table, next_greater, (next.as_str(), next_value.as_str()), (columns, values));
     format!("({greater} OR ({equal} AND {rest}))")
 }
 

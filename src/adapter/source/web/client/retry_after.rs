@@ -20,23 +20,23 @@ const MAX_BLOCK: Duration = Duration::from_secs(3600);
 /// reread attempt.
 static BLOCKED_PATHS: Mutex<BTreeMap<String, (Instant, Duration)>> = Mutex::new(BTreeMap::new());
 
-/// Returns the pause before the next attempt, and deducts it from the budget `patience`.
-pub fn take_pause(asked: Duration, patience: &mut Duration) -> Duration {
-    let pause = if asked <= *patience { asked } else { asked.min(FALLBACK_PAUSE) };
-    *patience = patience.saturating_sub(pause);
+/// Returns the pause before the next attempt, and deducts it from `budget`.
+pub fn take_pause(requested: Duration, budget: &mut Duration) -> Duration {
+    let pause = if requested <= *budget { requested } else { requested.min(FALLBACK_PAUSE) };
+    *budget = budget.saturating_sub(pause);
     pause
 }
 
-pub fn block_path(path: String, asked: Duration) {
-    BLOCKED_PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path, (Instant::now(), asked.min(MAX_BLOCK)));
+pub fn block_path(path: String, requested: Duration) {
+    BLOCKED_PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path, (Instant::now(), requested.min(MAX_BLOCK)));
 }
 
 /// Returns how long a path remains blocked. An operator's request to poll the system unblocks it.
 pub fn remaining_block(path: &str) -> Option<Duration> {
-    let mut closed = BLOCKED_PATHS.lock().unwrap_or_else(PoisonError::into_inner);
-    let (since, pause) = *closed.get(path)?;
+    let mut blocked = BLOCKED_PATHS.lock().unwrap_or_else(PoisonError::into_inner);
+    let (since, pause) = *blocked.get(path)?;
     if login_backoff::is_poll_requested_after(since) {
-        closed.remove(path);
+        blocked.remove(path);
         return None;
     }
     pause.checked_sub(since.elapsed()).filter(|left| !left.is_zero())
@@ -47,18 +47,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_is_waited_out_while_patience_lasts_and_else_for_a_minute() {
-        let mut patience = WAIT_BUDGET;
-        let pauses = [8 * 3600, 200, 200, 7].map(|asked| take_pause(Duration::from_secs(asked), &mut patience).as_secs());
+    fn retry_after_is_honoured_within_the_budget_else_for_a_minute() {
+        let mut budget = WAIT_BUDGET;
+        let pauses = [8 * 3600, 200, 200, 7].map(|requested| take_pause(Duration::from_secs(requested), &mut budget).as_secs());
         assert_eq!(pauses, [60, 200, 60, 7]);
     }
 
     #[tokio::test]
-    async fn a_turn_that_is_asked_for_afterwards_opens_a_path() {
+    async fn poll_requested_after_the_block_unblocks_the_path() {
         let before = Instant::now();
         block_path("asked for".to_owned(), MAX_BLOCK);
         assert!(login_backoff::in_poll_scope(Some(before), async { remaining_block("asked for") }).await.is_some());
         assert!(login_backoff::in_poll_scope(Some(before + MAX_BLOCK), async { remaining_block("asked for") }).await.is_none());
-        assert!(remaining_block("asked for").is_none(), "it stays open");
+        assert!(remaining_block("asked for").is_none(), "the path stays unblocked");
     }
 }

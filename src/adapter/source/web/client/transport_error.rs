@@ -33,21 +33,21 @@ pub fn explain_error(error: &(dyn Error + 'static)) -> Fault {
         }
         cause = inner.source();
     }
-    Fault::new(UNREACHABLE, "the server did not answer")
+    Fault::new(UNREACHABLE, "the server did not respond")
 }
 
 /// Recognizes certificate and proxy errors by their message, because their types are private to the libraries.
-fn match_known_error(said: &str) -> Option<(&'static str, &'static str)> {
-    if multi_host_url::certificate_rejection(said).is_some() {
-        let hint = "check its dates and that `subjectAltName` has the host; add its authorities, or that of a proxy that opens TLS, \
-                    to those of this machine";
+fn match_known_error(message: &str) -> Option<(&'static str, &'static str)> {
+    if multi_host_url::certificate_rejection(message).is_some() {
+        let hint = "check its validity dates and that `subjectAltName` includes the host. Add its CA, or that of a \
+             TLS-intercepting proxy, to this machine's trusted CAs";
         return Some((NOT_TRUSTED, hint));
     }
-    Some(match said.strip_prefix("tunnel error: ")? {
-        "proxy authorization required" => ("the proxy asked for a login", PROXY_LOGIN),
+    Some(match message.strip_prefix("tunnel error: ")? {
+        "proxy authorization required" => ("the proxy requires authentication", PROXY_LOGIN),
         _ => (
             "the proxy did not connect to the server",
-            "check that both run and that the proxy allows this host and port, or add the server to `NO_PROXY`",
+            "check that both are running and that the proxy allows this host and port, or add the server to `NO_PROXY`",
         ),
     })
 }
@@ -61,7 +61,7 @@ mod tests {
 
     use super::*;
 
-    /// What the client makes of a proxy that answers so when it is asked for a tunnel.
+    /// Returns the error for a proxy that responds to a tunnel request with `status`.
     async fn behind(status: u16) -> Fault {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -76,13 +76,12 @@ mod tests {
         explain_error(&error)
     }
 
-    /// All were "the server did not answer", of a server that was never asked.
     #[tokio::test]
-    async fn a_proxy_and_a_certificate_are_told_from_a_server_that_is_away() {
+    async fn proxy_and_certificate_errors_differ_from_an_unavailable_server() {
         assert_eq!(behind(407).await.message, "the proxy asked for a login");
         assert_eq!(behind(403).await.message, "the proxy did not connect to the server");
-        let told = |said: &str| explain_error(&io::Error::other(said.to_owned())).message;
-        assert_eq!(told("invalid peer certificate: UnknownIssuer"), "the certificate of the server is not trusted");
-        assert_eq!(told("connection refused"), "the server did not answer");
+        let explained = |message: &str| explain_error(&io::Error::other(message.to_owned())).message;
+        assert_eq!(explained("invalid peer certificate: UnknownIssuer"), "the certificate of the server is not trusted");
+        assert_eq!(explained("connection refused"), "the server did not answer");
     }
 }

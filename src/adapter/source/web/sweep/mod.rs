@@ -167,14 +167,14 @@ struct FetchedRow {
     seen: Instant,
     print: u64,
     data: Value,
-    /// The row's metadata. It is not part of `print`, because a response's totals and times change while its rows do not.
+    /// The row's metadata. It is not part of `fingerprint`, because a response's totals and times change while its rows do not.
     facts: RowMetadata,
 }
 
 impl<P: PageFetcher> Sweep<P> {
     pub fn new(plan: PagingPlan, pages: P) -> Self {
-        let (is_let_in, has_warned) = (AtomicBool::new(false), AtomicBool::new(false));
-        Self { plan, pages, account: None, is_let_in, run: None, states: RowFingerprints::default(), has_warned }
+        let (is_logged_in, has_warned) = (AtomicBool::new(false), AtomicBool::new(false));
+        Self { plan, pages, account: None, is_let_in: is_logged_in, run: None, states: RowFingerprints::default(), has_warned }
     }
 
     /// Enables login backoff for rejected runs. It does not apply to single pages, because their rejection may mean the end
@@ -183,68 +183,70 @@ impl<P: PageFetcher> Sweep<P> {
         Self { account, ..self }
     }
 
-    async fn fetch(&self, place: &SweepPosition) -> Result<PageRun, Error> {
-        let (mut place, began) = (place.clone(), place.began.unwrap_or_else(clock::millis));
+    async fn fetch(&self, state: &SweepPosition) -> Result<PageRun, Error> {
+        let (mut state, began) = (state.clone(), state.began.unwrap_or_else(clock::millis));
         for _ in 0..=MAX_RESTARTS {
-            if let Some(mut run) = self.read_until_stable(&place).await? {
+            if let Some(mut run) = self.read_until_stable(&state).await? {
                 run.at.began = Some(began);
                 return Ok(run);
             }
-            tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor ran out; the run begins again");
-            (place.page, place.cursor) = (None, None);
+            tracing::info!(system = %self.plan.system, object = %self.plan.object, "a cursor expired, restarting the run of pages");
+            (state.page, state.cursor) = (None, None);
         }
-        let fault = Fault::new(CURSOR_EXPIRED, "cursors of the server run out while its pages are read");
-        Err(Error::Unreachable(fault.in_file(&self.plan.shown).hint("ask for smaller pages, or for cursors that live longer")))
+        let fault = Fault::new(CURSOR_EXPIRED, "the server's cursors expire before their pages can be read");
+        Err(Error::Unreachable(
+            fault.in_file(&self.plan.shown).hint("reduce the page size, or ask for cursors with a longer lifetime"),
+        ))
     }
 
     /// Repeats passes over one run until two have the same page count and no new rows appear. Returns `None` if its cursor
     /// has expired.
-    async fn read_until_stable(&self, place: &SweepPosition) -> Result<Option<PageRun>, Error> {
-        let mut all = self.pass(place).await?;
+    async fn read_until_stable(&self, state: &SweepPosition) -> Result<Option<PageRun>, Error> {
+        let mut all = self.pass(state).await?;
         // Rows of a single page cannot shift to another. A run that does not start at the first page is never a single page.
-        let is_single = |pages: u64| pages <= 1 && place.page.is_none();
+        let is_single = |pages: u64| pages <= 1 && state.page.is_none();
         // After a full page, the server may have failed silently.
         let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.has_blank;
-        let is_quiet = self.will_repeat_range(place, &all) && self.missing_pages(place, &all).is_empty();
-        let (mut is_joined, mut hidden) = (all.overlaps_previous_run(place), None);
+        let is_quiet = self.will_repeat_range(state, &all) && self.missing_pages(state, &all).is_empty();
+        let (mut is_joined, mut hidden) = (all.overlaps_previous_run(state), None);
         let mut settled = self.plan.cursor || (is_single(all.pages) && (is_sure || is_quiet));
         for _ in 1..MAX_PASSES {
             if settled || all.expired {
                 break;
             }
-            let again = self.pass(place).await?;
-            let before = all.rows.len();
-            is_joined = again.overlaps_previous_run(place);
-            hidden = again.total.filter(|_| again.doubles.hide_rows(&all.doubles));
-            all.rows.extend(again.rows);
+            let next_pass = self.pass(state).await?;
+            let row_count = all.rows.len();
+            is_joined = next_pass.overlaps_previous_run(state);
+            hidden = next_pass.total.filter(|_| next_pass.doubles.hide_rows(&all.doubles));
+            all.rows.extend(next_pass.rows);
             // Compare the page counts too, because a pass that ended early also shows nothing new.
-            settled = all.pages == again.pages && (all.rows.len() == before || is_single(all.pages));
-            all.pages = again.pages;
-            all.answered.extend(again.answered);
-            all.unexpected_null = again.unexpected_null;
-            all.bad.extend(again.bad);
-            (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
-            (all.is_below_total, all.edge, all.doubles) = (again.is_below_total, again.edge, again.doubles);
-            (all.spoiled, all.is_broken_off) = (all.spoiled || again.spoiled, again.is_broken_off);
+            settled = all.pages == next_pass.pages && (all.rows.len() == row_count || is_single(all.pages));
+            all.pages = next_pass.pages;
+            all.answered.extend(next_pass.answered);
+            all.unexpected_null = next_pass.unexpected_null;
+            all.bad.extend(next_pass.bad);
+            (all.next, all.expired, all.is_cut) = (next_pass.next, next_pass.expired, next_pass.is_cut);
+            (all.is_below_total, all.edge, all.doubles) = (next_pass.is_below_total, next_pass.edge, next_pass.doubles);
+            (all.spoiled, all.is_broken_off) = (all.spoiled || next_pass.spoiled, next_pass.is_broken_off);
         }
         if all.expired {
             return Ok(None);
         }
-        self.report_missing_pages(place, &mut all);
+        self.report_missing_pages(state, &mut all);
         let mut rows: Vec<FetchedRow> = all.rows.into_values().collect();
         rows.sort_by(|a, b| b.order().cmp(&a.order()));
         settled &= is_joined;
         if !settled {
-            tracing::warn!(system = %self.plan.system, object = %self.plan.object, "pages do not settle; they will be read again");
+            tracing::warn!(system = %self.plan.system, object = %self.plan.object, "the pages keep changing and will be read again");
         }
-        let retries = all.is_cut && !place.retried;
-        let retried = if all.next.is_none() { retries } else { place.retried };
+        let retries = all.is_cut && !state.retried;
+        let retried = if all.next.is_none() { retries } else { state.retried };
         // Two passes also agree if the server fails on every page, or the list has shrunk into the previous run. A run may be
         // legitimately empty only after a cursor.
-        let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
-        let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
-        let hides_rows = place.hides_rows || all.is_broken_off || (hidden.is_some() && all.doubles.are_tied());
-        let at = SweepPosition { unsettled, retried, hides_rows, ..place.clone() };
+        let is_silent = all.pages == 0 && all.next.is_none() && state.cursor.is_none();
+        let unsettled = state.unsettled || !settled || all.spoiled || retries || is_silent;
+        let hides_rows = state.hides_rows || all.is_broken_off || (hidden.is_some() && all.doubles.are_tied());
+        let at = SweepPosition { unsettled, retried, hides_rows, ..state.clone() };
         let is_below_total = self.warn_of_total(hidden) || all.is_below_total;
         Ok(Some(PageRun { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total, has_shifted: !settled }))
     }
@@ -254,48 +256,48 @@ impl<P: PageFetcher> Sweep<P> {
 impl<P: PageFetcher> Source for Sweep<P> {
     /// Previews the first page only, instead of a whole run.
     async fn glance(&mut self, max: usize) -> Result<Batch, Error> {
-        let (place, mut pass) = (SweepPosition::default(), PassResult::default());
-        let first = self.first_page_of(&place);
+        let (state, mut pass) = (SweepPosition::default(), PassResult::default());
+        let first = self.first_page_of(&state);
         match self.pages.page(self.plan.start.as_deref(), &first).await? {
             Page::Rows(rows, _) => self.collect_rows(&mut pass, &first, rows, &[]),
-            Page::WithFacts(rows, facts, _) => self.collect_rows(&mut pass, &first, rows, &facts),
+            Page::WithFacts(rows, metadata, _) => self.collect_rows(&mut pass, &first, rows, &metadata),
             Page::Spoiled(faults) => self.report_unreadable_page(&mut pass, &first, faults),
             Page::Beyond | Page::Expired => {}
         }
         let rows = pass.rows.into_values().collect();
-        Ok(self.emit(&mut PageRun { at: place, rows, bad: pass.bad, ..PageRun::default() }, max.max(1)))
+        Ok(self.emit(&mut PageRun { at: state, rows, bad: pass.bad, ..PageRun::default() }, max.max(1)))
     }
 
     fn ordered(&mut self) {
         self.states.wanted = None;
     }
 
-    fn since(&self, since: &str, known: &Position) -> Option<Position> {
-        let known: SweepPosition = serde_json::from_value(known.0.clone()).unwrap_or_default();
-        let like = known.newest.or_else(|| self.plan.start.clone()).unwrap_or_default();
-        let place = SweepPosition {
+    fn since(&self, since: &str, poll_position: &Position) -> Option<Position> {
+        let poll_position: SweepPosition = serde_json::from_value(poll_position.0.clone()).unwrap_or_default();
+        let like = poll_position.newest.or_else(|| self.plan.start.clone()).unwrap_or_default();
+        let state = SweepPosition {
             since: Some(self.plan.kind_of(&like).format_units(WatermarkFormat::Timestamp.parse_units(since)?, &like)?),
             ..SweepPosition::default()
         };
-        serde_json::to_value(&place).ok().map(Position)
+        serde_json::to_value(&state).ok().map(Position)
     }
 
     fn place(&self, row: &Row) -> Option<i64> {
         self.plan.units(&pass::scalar(field(&row.data, &self.plan.updated))?)
     }
 
-    fn reached(&self, known: &Position) -> Option<i64> {
-        let since = known.0.get("since")?.as_str()?;
+    fn reached(&self, poll_position: &Position) -> Option<i64> {
+        let since = poll_position.0.get("since")?.as_str()?;
         self.plan.kind_of(since).parse_units(since)
     }
 
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
-        let place = self.decode_position(position);
-        let mut run = match self.run.take().filter(|run| run.at == place && !run.rows.is_empty()) {
+        let state = self.decode_position(position);
+        let mut run = match self.run.take().filter(|run| run.at == state && !run.rows.is_empty()) {
             Some(run) => run,
             None => {
                 self.states.start_page();
-                self.log_in_and_fetch(&place).await?
+                self.log_in_and_fetch(&state).await?
             }
         };
         let batch = self.emit(&mut run, max.max(1));
