@@ -60,9 +60,9 @@ pub fn copy_to_inbox(dir: &Path, inbox: &Path) -> io::Result<()> {
             if folder.join(&name).exists() || done.exists() || folder.join(".quarantine").join(&name).exists() {
                 continue;
             }
-            let fresh = folder.join(format!(".{}.tmp", name.to_string_lossy()));
-            fs::copy(entry.path(), &fresh)?;
-            fs::rename(&fresh, folder.join(&name))?;
+            let temp = folder.join(format!(".{}.tmp", name.to_string_lossy()));
+            fs::copy(entry.path(), &temp)?;
+            fs::rename(&temp, folder.join(&name))?;
         }
     }
     Ok(())
@@ -73,14 +73,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_a_killed_run_left_is_written_anew() {
+    async fn rewrites_exports_left_incomplete_by_a_killed_run() {
         let data = tempfile::tempdir().unwrap();
         let dir = data.path().join("province");
         fs::create_dir_all(dir.join("truth")).unwrap();
         fs::write(dir.join("truth/faults.csv"), "system,obj").unwrap();
         assert!(write(&dir, 1, 1, &|_| ()).await.unwrap().is_some());
         assert!(write(&dir, 1, 1, &|_| ()).await.unwrap().is_none());
-        // Another province does not take the place of a whole one: the hub may have read it.
+        // A different seed must not replace complete exports, because the hub may have read them.
         assert!(write(&dir, 1, 2, &|_| ()).await.is_err());
     }
 }

@@ -67,6 +67,6 @@ pub async fn push(dir: &Path, base: &str, adapters: &[Arc<AdapterSpec>]) -> Resu
 }
 
 /// Builds a variable name, such as `ASSIST_HALL_URL` for `assist-hall`.
-fn variable(slug: &str, what: &str) -> String {
-    format!("{}_{what}", slug.replace('-', "_").to_uppercase())
+fn variable(slug: &str, suffix: &str) -> String {
+    format!("{}_{suffix}", slug.replace('-', "_").to_uppercase())
 }

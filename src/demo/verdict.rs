@@ -53,16 +53,16 @@ struct PlantedErrors {
 pub async fn score_detection(hub: &Hub, dir: &Path) -> io::Result<Vec<DetectionScore>> {
     let mut systems = planted(&dir.join("truth/faults.csv"))?;
     let sql = "SELECT system, dataset, faults, body FROM dead WHERE state = 'rejected'";
-    let letters = hub.store.read(sql, &[]).await.map_err(|error| io::Error::other(error.fault().to_string()))?;
-    for letter in &letters {
-        let body = hub.keys.open(&letter.text(3)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        systems.entry(letter.text(0)).or_default().match_dead_letter(letter, &body);
+    let dead_letters = hub.store.read(sql, &[]).await.map_err(|error| io::Error::other(error.fault().to_string()))?;
+    for dead_letter in &dead_letters {
+        let body = hub.keys.open(&dead_letter.text(3)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        systems.entry(dead_letter.text(0)).or_default().match_dead_letter(dead_letter, &body);
     }
-    let read = |system: &str| hub.adapters.iter().any(|adapter| adapter.slug.as_str() == system);
-    let mut verdicts: Vec<DetectionScore> =
-        systems.into_iter().filter(|(system, _)| read(system)).map(PlantedErrors::verdict).collect();
-    verdicts.sort_by(|left, right| left.system.cmp(&right.system));
-    Ok(verdicts)
+    let has_adapter = |system: &str| hub.adapters.iter().any(|adapter| adapter.slug.as_str() == system);
+    let mut scores: Vec<DetectionScore> =
+        systems.into_iter().filter(|(system, _)| has_adapter(system)).map(PlantedErrors::verdict).collect();
+    scores.sort_by(|left, right| left.system.cmp(&right.system));
+    Ok(scores)
 }
 
 fn planted(path: &Path) -> io::Result<HashMap<String, PlantedErrors>> {
@@ -89,19 +89,20 @@ impl PlantedErrors {
         self.found.push(false);
     }
 
-    fn match_dead_letter(&mut self, letter: &Row, body: &Value) {
+    fn match_dead_letter(&mut self, dead_letter: &Row, body: &Value) {
         self.refused += 1;
-        let fault: Value = serde_json::from_str::<Value>(&letter.text(2)).map_or(Value::Null, |faults| faults[0].clone());
-        let place = fault["file"].as_str().and_then(|file| {
+        let fault: Value = serde_json::from_str::<Value>(&dead_letter.text(2)).map_or(Value::Null, |faults| faults[0].clone());
+        let located = fault["file"].as_str().and_then(|file| {
             // There is no body for a file rejected as a whole, or for an unreadable row.
             let rows = [fault["row"].as_u64(), body.is_null().then_some(0)];
-            let at = rows.into_iter().flatten().find_map(|row| self.by_place.get(&(file.to_owned(), row)))?;
-            at.iter()
-                .find(|index| self.lines[**index].object.eq_ignore_ascii_case(&letter.text(1)))
-                .or_else(|| at.first())
+            let candidates = rows.into_iter().flatten().find_map(|row| self.by_place.get(&(file.to_owned(), row)))?;
+            candidates
+                .iter()
+                .find(|index| self.lines[**index].object.eq_ignore_ascii_case(&dead_letter.text(1)))
+                .or_else(|| candidates.first())
                 .copied()
         });
-        if let Some(index) = place.or_else(|| self.by_body(&letter.text(1), body)) {
+        if let Some(index) = located.or_else(|| self.by_body(&dead_letter.text(1), body)) {
             self.found[index] = true;
             self.just += 1;
         }
@@ -130,12 +131,12 @@ impl PlantedErrors {
 /// Returns the candidate keys of a row or record: its top-level values and the known composite keys.
 fn keys(row: &Value) -> Vec<String> {
     let text = |name: &str| row[name].as_str().map_or_else(|| row[name].to_string(), str::to_owned);
-    let own = row.as_object().into_iter().flatten().filter_map(|(_, value)| match value {
+    let values = row.as_object().into_iter().flatten().filter_map(|(_, value)| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
         _ => None,
     });
-    let mut keys: Vec<String> = own.filter(|key| !key.is_empty()).collect();
+    let mut keys: Vec<String> = values.filter(|key| !key.is_empty()).collect();
     keys.push(format!("{}-{}-{}", text("eventNo"), text("divisionCode"), text("seq")));
     keys.push(format!("{}{}{}", text("hospitalId"), text("visitNo"), text("seq")));
     keys

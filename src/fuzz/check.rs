@@ -16,26 +16,26 @@ type Row = Result<DecodedRow, BadRow>;
 
 /// Asserts that two parses of the same bytes gave the same result.
 pub fn assert_same<T: PartialEq + Debug>(one: &T, other: &T) {
-    assert_eq!(one, other, "the same bytes were read in two ways");
+    assert_eq!(one, other, "two parses of the same bytes differ");
 }
 
 /// Asserts that a rejection has a bounded, non-empty list of errors, each with a code and a message and without personal
 /// data.
 pub fn faults(faults: &[Fault]) {
-    assert!(!faults.is_empty(), "refused without a fault");
-    assert!(faults.len() <= MAX_ERRORS, "{} faults of one input", faults.len());
+    assert!(!faults.is_empty(), "rejected without an error");
+    assert!(faults.len() <= MAX_ERRORS, "{} errors for one input", faults.len());
     faults.iter().for_each(fault);
 }
 
 pub fn fault(fault: &Fault) {
     let code: u16 = fault.code.to_string().trim_start_matches("CH-").parse().unwrap_or_default();
-    assert!((1000..10_000).contains(&code), "a fault without a code: {fault}");
-    assert!(!fault.message.is_empty(), "{} says nothing", fault.code);
-    let place = &fault.place;
+    assert!((1000..10_000).contains(&code), "an error has no code: {fault}");
+    assert!(!fault.message.is_empty(), "{} has an empty message", fault.code);
+    let location = &fault.place;
     let texts =
-        [Some(&fault.message), fault.expected.as_ref(), fault.hint.as_ref(), place.column.as_ref(), place.pointer.as_ref()];
+        [Some(&fault.message), fault.expected.as_ref(), fault.hint.as_ref(), location.column.as_ref(), location.pointer.as_ref()];
     for text in texts.into_iter().flatten() {
-        assert!(!has_personal_data(text), "{} tells of a citizen", fault.code);
+        assert!(!has_personal_data(text), "{} contains personal data", fault.code);
     }
 }
 
@@ -49,24 +49,24 @@ fn has_personal_data(text: &str) -> bool {
 /// With `exact`, the number of rows must equal the verified count. It is off for fixed-width files, whose header and trailer
 /// records are not counted but may be invalid.
 pub fn format(format: &dyn Format, exact: bool, open: &dyn Fn() -> Box<dyn Input>) -> Vec<Row> {
-    let verdict = format.verify(&mut *open());
-    assert_same(&verdict, &format.verify(&mut *open()));
+    let verified = format.verify(&mut *open());
+    assert_same(&verified, &format.verify(&mut *open()));
     let rows = read(format, open);
     assert_same(&rows, &read(format, open));
-    if let Err(refused) = &verdict {
-        faults(refused);
+    if let Err(errors) = &verified {
+        faults(errors);
     }
     match rows {
-        Err(refused) => {
-            faults(&refused);
-            assert!(verdict.is_err(), "the file was verified and cannot be opened");
+        Err(errors) => {
+            faults(&errors);
+            assert!(verified.is_err(), "the file was verified and cannot be opened");
             Vec::new()
         }
         Ok(rows) => {
-            if let Ok(counted) = verdict {
+            if let Ok(counted) = verified {
                 let (good, all) = (rows.iter().filter(|row| row.is_ok()).count() as u64, rows.len() as u64);
                 let fits = if exact { all == counted } else { good <= counted && counted <= all };
-                assert!(fits, "{counted} rows were counted, {good} good ones of {all} came");
+                assert!(fits, "verification counted {counted} rows, but {all} were read, of which {good} are valid");
             }
             rows
         }
@@ -81,7 +81,7 @@ fn read(format: &dyn Format, open: &dyn Fn() -> Box<dyn Input>) -> Result<Vec<Ro
         last = assert_row_order(&row, member, last);
         rows.push(row);
     }
-    assert!(reader.next().is_none(), "a row after the end");
+    assert!(reader.next().is_none(), "the reader returned a row after the end");
     Ok(rows)
 }
 
@@ -90,14 +90,17 @@ fn read(format: &dyn Format, open: &dyn Fn() -> Box<dyn Input>) -> Result<Vec<Ro
 fn assert_row_order(row: &Row, member: u32, last: (u32, u64)) -> (u32, u64) {
     let number = match row {
         Ok(row) => {
-            assert!(row.data.is_object(), "a row is no object");
+            assert!(row.data.is_object(), "a row is not an object");
             row.number
         }
         Err(bad) => {
             faults(&bad.faults);
-            assert!(bad.raw.len() <= MAX_RAW_BYTES, "{} bytes of a refused row", bad.raw.len());
+            assert!(bad.raw.len() <= MAX_RAW_BYTES, "{} bytes were kept from a rejected row", bad.raw.len());
             // An archive member that is rejected as a whole has no row number.
-            assert!(bad.number == 0 || bad.faults.iter().all(|fault| fault.place.row.is_some()), "a refused row has no place");
+            assert!(
+                bad.number == 0 || bad.faults.iter().all(|fault| fault.place.row.is_some()),
+                "an error of a rejected row has no row number"
+            );
             bad.number
         }
     };

@@ -102,15 +102,15 @@ pub fn registry() -> &'static SchemaRegistry {
 
 /// Returns the labels that a target's inputs may start with, for building seeds.
 pub fn labels(target: &str) -> Vec<String> {
-    reader_configs(target).iter().map(|form| form.label.clone()).collect()
+    reader_configs(target).iter().map(|config| config.label.clone()).collect()
 }
 
 fn readers() -> BTreeMap<&'static str, Vec<ReaderConfig>> {
     let mut all: BTreeMap<&'static str, Vec<ReaderConfig>> = BTreeMap::new();
     for (label, format, options) in EXTRA_CONFIGS {
-        let made = options.parse::<toml::Table>().ok().and_then(|table| decode::open(format, &table).ok());
-        if let Some(made) = made {
-            all.entry(format).or_default().push(ReaderConfig { label: label.to_owned(), format: Arc::from(made) });
+        let reader = options.parse::<toml::Table>().ok().and_then(|table| decode::open(format, &table).ok());
+        if let Some(reader) = reader {
+            all.entry(format).or_default().push(ReaderConfig { label: label.to_owned(), format: Arc::from(reader) });
         }
     }
     for (label, _, object) in objects().filter(|(_, spec, _)| spec.kind == SourceKind::File) {

@@ -82,12 +82,12 @@ pub fn good_rows(target: &str, bytes: &[u8]) -> usize {
 
 fn read(target: &str, bytes: &[u8], exact: bool) -> Vec<DecodedRow> {
     let (label, rest) = split(bytes);
-    let Some(form) = choose(reader_configs(target), bytes, label, |form| &form.label) else { return Vec::new() };
-    let (file, second) = split_memo(rest);
+    let Some(config) = choose(reader_configs(target), bytes, label, |config| &config.label) else { return Vec::new() };
+    let (file, sidecar) = split_memo(rest);
     let open = || -> Box<dyn Input> {
-        Box::new(FileWithSidecar { file: Cursor::new(file.to_vec()), second: second.map(<[u8]>::to_vec) })
+        Box::new(FileWithSidecar { file: Cursor::new(file.to_vec()), second: sidecar.map(<[u8]>::to_vec) })
     };
-    check::good(check::format(&*form.format, exact, &open))
+    check::good(check::format(&*config.format, exact, &open))
 }
 
 fn split_memo(bytes: &[u8]) -> (&[u8], Option<&[u8]>) {
@@ -102,13 +102,13 @@ fn assert_round_trip(format: &str, options: &str, rows: &[DecodedRow], write: im
     let rows = &rows[..rows.len().min(MAX_ROUND_TRIP_ROWS)];
     let Some(bytes) = write(rows).filter(|_| !rows.is_empty()) else { return };
     let table: toml::Table = options.parse().unwrap_or_default();
-    let format = decode::open(format, &table).unwrap_or_else(|faults| panic!("nothing can be read again: {faults:?}"));
+    let format = decode::open(format, &table).unwrap_or_else(|faults| panic!("cannot open the round-trip reader: {faults:?}"));
     let read = check::format(&*format, true, &|| Box::new(Cursor::new(bytes.clone())));
     let data = |row: &DecodedRow| Value::clone(&row.data);
     let read: Vec<Result<Value, Vec<Fault>>> =
         read.iter().map(|row| row.as_ref().map(data).map_err(|bad| bad.faults.clone())).collect();
-    let given: Vec<Result<Value, Vec<Fault>>> = rows.iter().map(|row| Ok(data(row))).collect();
-    assert_eq!(read, given, "what was read, written and read again is another");
+    let expected: Vec<Result<Value, Vec<Fault>>> = rows.iter().map(|row| Ok(data(row))).collect();
+    assert_eq!(read, expected, "rows changed in a write and read round trip");
 }
 
 /// An in-memory file with an optional sidecar (memo) file.
@@ -130,8 +130,8 @@ impl Seek for FileWithSidecar {
 }
 
 impl Input for FileWithSidecar {
-    fn beside(&self, ending: &str) -> io::Result<Option<Box<dyn Input>>> {
-        let second = self.second.as_ref().filter(|_| ending == memo::EXTENSION);
-        Ok(second.map(|bytes| Box::new(Cursor::new(bytes.clone())) as Box<dyn Input>))
+    fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
+        let sidecar = self.second.as_ref().filter(|_| extension == memo::EXTENSION);
+        Ok(sidecar.map(|bytes| Box::new(Cursor::new(bytes.clone())) as Box<dyn Input>))
     }
 }

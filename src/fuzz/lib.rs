@@ -41,8 +41,8 @@ pub struct Target {
     pub words: &'static [&'static str],
 }
 
-const fn target(name: &'static str, body: fn(&[u8]), cost: usize, words: &'static [&'static str]) -> Target {
-    Target { name, body, cost, words }
+const fn target(name: &'static str, body: fn(&[u8]), cost: usize, dictionary: &'static [&'static str]) -> Target {
+    Target { name, body, cost, words: dictionary }
 }
 
 /// All fuzz targets.

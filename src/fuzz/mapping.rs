@@ -103,7 +103,11 @@ pub fn functions(bytes: &[u8]) {
         if let Some(error) = error.as_str() {
             assert_input_not_quoted(error, &input);
         } else if IDEMPOTENT.contains(&name.as_str()) && value != "" {
-            assert_eq!(call(mapper, &json!({ "v": value, "county": "" })), Some(json!([value, null])), "`{name}` of its result");
+            assert_eq!(
+                call(mapper, &json!({ "v": value, "county": "" })),
+                Some(json!([value, null])),
+                "`{name}` is not idempotent"
+            );
         }
     }
 }
@@ -114,9 +118,9 @@ fn call(mapper: &Mapper, input: &Value) -> Option<Value> {
     result.map_err(|fault| assert_no_crash(&fault)).ok()
 }
 
-fn value_of(mapper: &Mapper, whole: &Value) -> Result<Value, Fault> {
+fn value_of(mapper: &Mapper, document: &Value) -> Result<Value, Fault> {
     let mut input = map::ConditionInput::default();
-    input.put(&[], whole)?;
+    input.put(&[], document)?;
     mapper.evaluate(&mut runtime(), &input)
 }
 
@@ -131,7 +135,7 @@ fn assert_input_not_quoted(error: &str, input: &Value) {
     for text in texts {
         // Ignore short digit runs, which also appear in the messages' examples.
         let digits = text.split(|c: char| !c.is_ascii_digit()).find(|run| run.len() > 6 && error.contains(*run));
-        assert!(digits.is_none_or(|digits| "20170703090000".contains(digits)), "an error repeats its value");
+        assert!(digits.is_none_or(|digits| "20170703090000".contains(digits)), "an error message quotes its input");
     }
 }
 
@@ -153,9 +157,9 @@ pub fn programs(bytes: &[u8]) {
     let mapped = object.mapper.run(&mut runtime(), &row);
     check::assert_same(&mapped, &object.mapper.run(&mut runtime(), &row));
     match mapped {
-        Err(refused) => {
-            check::faults(&refused);
-            refused.iter().for_each(assert_no_crash);
+        Err(errors) => {
+            check::faults(&errors);
+            errors.iter().for_each(assert_no_crash);
         }
         Ok(outputs) => {
             let maker = EventMaker::new(spec.slug.clone(), KeyedHash::new(b"fuzz"));
@@ -168,13 +172,13 @@ pub fn programs(bytes: &[u8]) {
 
 /// Asserts that a mapping output and its event survive a serialisation round trip.
 fn assert_round_trip(output: Mapped, row: &Row, maker: &EventMaker, context: &MapContext) {
-    let again = output::from_json(output.to_json(), output.index, context);
-    assert_eq!(again.as_ref(), Ok(&output), "an output is another when written and read");
+    let parsed = output::from_json(output.to_json(), output.index, context);
+    assert_eq!(parsed.as_ref(), Ok(&output), "a mapping output changed in a round trip");
     let event = maker.make(output, row, "2017-07-03");
     match router::check::parse(&event.to_bytes()) {
-        Ok(read) => assert_eq!(read, event, "an event is another when written and read"),
+        Ok(read) => assert_eq!(read, event, "an event changed in a round trip"),
         // A script's output may be larger than a message allows.
-        Err(refused) => check::faults(&refused),
+        Err(errors) => check::faults(&errors),
     }
 }
 
@@ -184,7 +188,7 @@ pub fn compile(bytes: &[u8]) {
     let text = String::from_utf8_lossy(rest);
     match Mapper::compile(&text, "fuzz.vrl", &MapContext::default()) {
         Err(faults) => {
-            assert!(!faults.is_empty(), "refused without a fault");
+            assert!(!faults.is_empty(), "rejected without an error");
             assert!(faults.iter().all(|fault| !fault.message.contains("crashed")), "the compiler crashed");
         }
         Ok(mapper) => {
@@ -201,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_function_of_programs_is_tried() {
+    fn every_mapping_function_is_fuzzed() {
         let tried: Vec<&str> = CALLS.iter().map(|(name, _)| name.as_str()).collect();
         for (name, _) in functions::catalogue() {
             assert!(tried.contains(&name) || name == "code", "{name} is not among {tried:?}");

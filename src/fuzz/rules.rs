@@ -35,30 +35,34 @@ pub fn rules(bytes: &[u8]) {
     let (value, second) = text.split_once('\n').unwrap_or((&text, ""));
     for (name, rule) in RULES {
         match rule(value) {
-            Ok(good) => assert_eq!(rule(&good).as_ref(), Ok(&good), "{name} of its result"),
-            Err(refusal) => super::check::fault(&refusal.fault()),
+            Ok(good) => assert_eq!(rule(&good).as_ref(), Ok(&good), "the {name} rule is not idempotent"),
+            Err(invalid) => super::check::fault(&invalid.fault()),
         }
     }
     if let Ok(id) = ResidentId::parse(value) {
         assert!(["1", "2"].contains(&id.sex()) && id.as_str().len() == 18 && !format!("{id:?}").contains(id.as_str()));
-        assert_eq!(clock::iso_date(id.birth_date()).replace('-', ""), id.as_str()[6..14], "birth date of a number");
+        assert_eq!(
+            clock::iso_date(id.birth_date()).replace('-', ""),
+            id.as_str()[6..14],
+            "the birth date does not match the ID number"
+        );
     }
     let stated = date::cn_date(second).ok();
     assert_eq!(resident_id::classify(value, stated) == resident_id::IdNumberClass::Bad, ResidentId::parse(value).is_err());
     if let Ok(code) = division::normalise(value) {
         assert!(
             division::full_name(&code).is_ok_and(|name| !name.is_empty()) && division::path(&code).is_ok(),
-            "a nameless place"
+            "a valid division has no name or path"
         );
     }
     if let Ok(code) = division::township(value, second) {
-        assert!(division::find(&code).is_some_and(|place| place.level == 4), "a township that is none");
+        assert!(division::find(&code).is_some_and(|place| place.level == 4), "a township code is not at township level");
     }
     if let Ok(yuan) = money::fen(value) {
-        assert_eq!(money::yuan(&yuan).as_ref(), Ok(&yuan), "fen as yuan");
+        assert_eq!(money::yuan(&yuan).as_ref(), Ok(&yuan), "an amount converted from fen is not valid as yuan");
     }
     let once = text::nfkc(value).into_owned();
-    assert_eq!(text::nfkc(&once), once, "one form of one form");
+    assert_eq!(text::nfkc(&once), once, "NFKC normalisation is not idempotent");
     let _ = (certificate::disability(value), text::mask(value), text::is_blank(value));
     if let Ok(repaired) = mojibake::repair(value) {
         let _ = mojibake::repair(&repaired);
@@ -80,11 +84,14 @@ pub fn people(bytes: &[u8]) {
         )
     };
     let once = shown(&text);
-    assert_eq!(once, shown(&text), "a text was read in two ways");
+    assert_eq!(once, shown(&text), "two parses of the same text differ");
     if let Some(day) = PartialDate::read(&text) {
         let _ = (day.date(), day.packed(), day.is_vague(), day.lunar(), day.is_lunar_of(day));
     }
     if let Some(phone) = Phone::read(&text) {
-        assert!(phone.numbers().all(|number| (7..=12).contains(&number.to_string().len())), "no telephone has so many digits");
+        assert!(
+            phone.numbers().all(|number| (7..=12).contains(&number.to_string().len())),
+            "a phone number does not have 7 to 12 digits"
+        );
     }
 }

@@ -33,13 +33,19 @@ pub fn charset(bytes: &[u8]) {
             }
         };
         let (encoded, _, lost) = encoding.encode(&text);
-        assert!(!lost, "a text that was read cannot be written");
-        assert_eq!(charset.decode(&encoded).as_deref(), Ok(&*text), "a text is another when written and read");
+        assert!(!lost, "decoded text cannot be encoded again");
+        assert_eq!(charset.decode(&encoded).as_deref(), Ok(&*text), "text changed in an encode and decode round trip");
         for cut in 0..bytes.len().min(64) {
-            let (whole, torn) = charset.trim_partial_char(&bytes[..cut]);
-            assert!(whole.len() <= cut && (torn == (whole.len() < cut)) && cut - whole.len() < 4, "a cut of {cut} bytes");
-            assert_eq!(charset.trim_partial_char(whole), (whole, false), "what was mended is cut again");
-            assert!(charset.decode(whole).is_ok_and(|part| text.starts_with(&*part)), "a cut text is another");
+            let (complete, trimmed) = charset.trim_partial_char(&bytes[..cut]);
+            assert!(
+                complete.len() <= cut && (trimmed == (complete.len() < cut)) && cut - complete.len() < 4,
+                "wrong trim of input truncated to {cut} bytes"
+            );
+            assert_eq!(charset.trim_partial_char(complete), (complete, false), "trimming a partial character is not idempotent");
+            assert!(
+                charset.decode(complete).is_ok_and(|part| text.starts_with(&*part)),
+                "truncated text is not a prefix of the full text"
+            );
         }
     }
 }
@@ -51,17 +57,23 @@ pub fn guard(bytes: &[u8]) {
     check::assert_same(&read, &json::strict(bytes, &limits));
     match &read {
         Ok(value) => {
-            assert_eq!(json::strict(value.to_string().as_bytes(), &limits).as_ref(), Ok(value), "written and read it is another");
+            assert_eq!(
+                json::strict(value.to_string().as_bytes(), &limits).as_ref(),
+                Ok(value),
+                "the value changed in a round trip"
+            );
             let other: Result<Value, _> = serde_json::from_slice(bytes);
-            let other = other.unwrap_or_else(|error| panic!("another reader refuses it: {:?}", error.classify()));
-            assert!(alike(value, &other), "another reader reads another value");
+            let other = other.unwrap_or_else(|error| panic!("serde_json rejects the input: {:?}", error.classify()));
+            assert!(alike(value, &other), "serde_json parses a different value");
         }
-        Err(refused) => check::faults(refused),
+        Err(errors) => check::faults(errors),
     }
     match json::salvage(bytes, &limits) {
-        Ok((value, faults)) if faults.is_empty() => assert_eq!(Ok(value), read, "salvaged it is another"),
-        Ok((_, faults)) => assert_eq!(Err(faults), read, "salvaged it has other faults"),
-        Err(faults) => assert_eq!(Err(faults), read, "salvaged it has other faults"),
+        Ok((value, faults)) if faults.is_empty() => {
+            assert_eq!(Ok(value), read, "salvage and strict parsing give different values")
+        }
+        Ok((_, faults)) => assert_eq!(Err(faults), read, "salvage and strict parsing give different errors"),
+        Err(faults) => assert_eq!(Err(faults), read, "salvage and strict parsing give different errors"),
     }
 }
 
@@ -90,7 +102,7 @@ pub fn envelope(bytes: &[u8]) {
     check::assert_same(&read, &router::check::parse(bytes));
     match read {
         Ok(event) => {
-            assert_eq!(router::check::parse(&event.to_bytes()).as_ref(), Ok(&event), "written and read it is another event");
+            assert_eq!(router::check::parse(&event.to_bytes()).as_ref(), Ok(&event), "the event changed in a round trip");
             let _ = (event.system(), event.dataset(), event.op(), event.routing_key());
             if let Some(attributes) = attributes_of(bytes) {
                 assert_eq!(
@@ -99,10 +111,14 @@ pub fn envelope(bytes: &[u8]) {
                 );
             }
         }
-        Err(refused) => {
-            check::faults(&refused);
+        Err(errors) => {
+            check::faults(&errors);
             let (one, other) = (placeholder_event(bytes), placeholder_event(bytes));
-            assert_eq!((&one.id, &one.occurrence), (&other.id, &other.occurrence), "a message has two names");
+            assert_eq!(
+                (&one.id, &one.occurrence),
+                (&other.id, &other.occurrence),
+                "the placeholder IDs of a message are not deterministic"
+            );
             let _ = attributes_of(bytes);
         }
     }
@@ -125,7 +141,7 @@ pub fn signature(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     if let Some(members) = dictionary(&text) {
         let written: Vec<String> = members.iter().map(|(key, member)| format!("{key}={}", written(member))).collect();
-        assert_eq!(dictionary(&written.join(", ")).as_ref(), Some(&members), "written and read it is another dictionary");
+        assert_eq!(dictionary(&written.join(", ")).as_ref(), Some(&members), "the dictionary changed in a round trip");
     }
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));
     let mut headers = HeaderMap::new();
@@ -155,12 +171,12 @@ fn written(member: &Member) -> String {
 
 /// Fuzzes format detection on a sample of unknown format.
 pub fn sniff(bytes: &[u8]) {
-    let form = sniff::sniff(bytes, None);
-    check::assert_same(&form, &sniff::sniff(bytes, None));
-    match form {
+    let format = sniff::sniff(bytes, None);
+    check::assert_same(&format, &sniff::sniff(bytes, None));
+    match format {
         Err(fault) => check::fault(&fault),
-        Ok(form) => {
-            if let Ok(rows) = form.rows(bytes) {
+        Ok(format) => {
+            if let Ok(rows) = format.rows(bytes) {
                 assert!(columns::of(&rows).len() <= bytes.len() + 1, "more columns than bytes");
             }
         }

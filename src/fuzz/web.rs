@@ -32,13 +32,13 @@ pub fn soap(bytes: &[u8]) {
         Ok(rows) => {
             for (at, row) in rows.iter().enumerate() {
                 let number = row.as_ref().map_or_else(|bad| bad.number, |row| row.number);
-                assert_eq!(number, at as u64 + 1, "rows are not counted");
+                assert_eq!(number, at as u64 + 1, "row numbers are not consecutive");
                 if let Err(bad) = row {
                     check::faults(&bad.faults);
                 }
             }
         }
-        Err(refused) => check::faults(&refused),
+        Err(errors) => check::faults(&errors),
     }
 }
 
@@ -51,7 +51,7 @@ pub fn push(bytes: &[u8]) {
         Ok(rows) => {
             assert!(rows.len() <= MAX_PUSHED_ROWS && rows.iter().all(serde_json::Value::is_object), "{} rows", rows.len())
         }
-        Err(refused) => check::faults(&refused),
+        Err(errors) => check::faults(&errors),
     }
 }
 
@@ -62,6 +62,6 @@ pub fn pull(bytes: &[u8]) {
     check::assert_same(&rows, &http_pull::rows_of(object, body));
     match rows {
         Ok(rows) => rows.iter().filter_map(|row| row.as_ref().err()).for_each(|faults| check::faults(faults)),
-        Err(refused) => check::faults(&refused),
+        Err(errors) => check::faults(&errors),
     }
 }

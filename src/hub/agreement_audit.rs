@@ -39,7 +39,7 @@ type Terms = BTreeMap<(String, String), Value>;
 /// should run [`retry_recording`].
 pub async fn record_changes(hub: &Hub) -> bool {
     let written = Box::pin(write(&hub.store, &hub.keys, &hub.agreements, &hub.process.host)).await;
-    written.inspect_err(|error| tracing::warn!(%error, "the ledger does not have the agreements yet; it is tried again")).is_ok()
+    written.inspect_err(|error| tracing::warn!(%error, "cannot record the agreements in the ledger, will retry")).is_ok()
 }
 
 /// Retries [`record_changes`] until it succeeds or is cancelled.
@@ -72,20 +72,20 @@ pub(super) async fn all_terms_ever(store: &Store, keys: &Keys, agreements: &Agre
 }
 
 pub(super) async fn write(store: &Store, keys: &Keys, agreements: &Agreements, host: &str) -> Result<(), Error> {
-    let now = current_terms(agreements, keys);
+    let current = current_terms(agreements, keys);
     // Check without a lock first, because most starts have nothing to write.
-    if recorded_terms(&store.read(ROWS, &[CHAIN.into()]).await?) == now {
+    if recorded_terms(&store.read(ROWS, &[CHAIN.into()]).await?) == current {
         return Ok(());
     }
     let mut tx = store.begin().await?;
     // Take a lock, because all processes notice a changed file in the same second.
     tx.lock_named(CHAIN).await?;
-    let before = recorded_terms(&tx.read(ROWS, &[CHAIN.into()]).await?);
-    chain::append_shared(&keys.ledger, &mut tx, CHAIN, &changes(&before, &now, host)).await?;
+    let recorded = recorded_terms(&tx.read(ROWS, &[CHAIN.into()]).await?);
+    chain::append_shared(&keys.ledger, &mut tx, CHAIN, &changes(&recorded, &current, host)).await?;
     tx.commit().await
 }
 
-fn changes(before: &Terms, now: &Terms, host: &str) -> Vec<Entry> {
+fn changes(recorded: &Terms, current: &Terms, host: &str) -> Vec<Entry> {
     let entry = |(partner, id): &(String, String), change: &str, terms: &Value| {
         operator_entry(
             Kind::Agreed,
@@ -93,12 +93,12 @@ fn changes(before: &Terms, now: &Terms, host: &str) -> Vec<Entry> {
             json!({ "change": change, "partner": partner, "agreement": id, "terms": terms, "host": host }),
         )
     };
-    let gone = before.iter().filter(|(which, _)| !now.contains_key(*which));
-    let mut entries: Vec<Entry> = gone.map(|(which, terms)| entry(which, REMOVED, terms)).collect();
-    for (which, terms) in now {
-        match before.get(which) {
-            None => entries.push(entry(which, ADDED, terms)),
-            Some(known) if known != terms => entries.push(entry(which, CHANGED, terms)),
+    let removed = recorded.iter().filter(|(key, _)| !current.contains_key(*key));
+    let mut entries: Vec<Entry> = removed.map(|(key, terms)| entry(key, REMOVED, terms)).collect();
+    for (key, terms) in current {
+        match recorded.get(key) {
+            None => entries.push(entry(key, ADDED, terms)),
+            Some(previous) if previous != terms => entries.push(entry(key, CHANGED, terms)),
             Some(_) => {}
         }
     }
@@ -111,11 +111,11 @@ fn recorded_terms(rows: &[Row]) -> Terms {
     for row in rows {
         let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
         let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
-        let which = (text("partner"), text("agreement"));
+        let key = (text("partner"), text("agreement"));
         if body["change"] == REMOVED {
-            all.remove(&which);
+            all.remove(&key);
         } else {
-            all.insert(which, body["terms"].clone());
+            all.insert(key, body["terms"].clone());
         }
     }
     all
@@ -124,10 +124,10 @@ fn recorded_terms(rows: &[Row]) -> Terms {
 fn current_terms(agreements: &Agreements, keys: &Keys) -> Terms {
     let (hash, mut all) = (KeyedHash::new(&keys.derive("agreed")), Terms::new());
     for partner in agreements.partners() {
-        for one in &partner.agreements {
+        for agreement in &partner.agreements {
             all.insert(
-                (partner.slug.clone(), one.id.clone()),
-                terms(partner, one, &agreements.delete_key_fields(&partner.slug, &one.id), &hash),
+                (partner.slug.clone(), agreement.id.clone()),
+                terms(partner, agreement, &agreements.delete_key_fields(&partner.slug, &agreement.id), &hash),
             );
         }
     }
@@ -135,21 +135,21 @@ fn current_terms(agreements: &Agreements, keys: &Keys) -> Terms {
 }
 
 /// Serializes everything that determines what is delivered under an agreement, using the key names of the partner file.
-fn terms(partner: &Partner, one: &Agreement, key: &[String], hash: &KeyedHash) -> Value {
-    let fields: BTreeMap<&str, &str> = one.fields.iter().map(|(field, form)| (field.as_str(), form.as_str())).collect();
+fn terms(partner: &Partner, agreement: &Agreement, key: &[String], hash: &KeyedHash) -> Value {
+    let fields: BTreeMap<&str, &str> = agreement.fields.iter().map(|(field, form)| (field.as_str(), form.as_str())).collect();
     let filter: Map<String, Value> =
-        one.filter.iter().map(|(field, value)| (field.clone(), redact_filter_value(value, hash))).collect();
+        agreement.filter.iter().map(|(field, value)| (field.clone(), redact_filter_value(value, hash))).collect();
     // Record the order too: if two agreements match a record, the first one applies.
-    let earlier = partner.agreements.iter().take_while(|other| other.id != one.id);
-    let after: Vec<&str> = earlier.filter(|other| other.dataset == one.dataset).map(|other| other.id.as_str()).collect();
-    let codes: &[String] = if one.own.is_some() { &partner.codes } else { &[] };
-    let authorisation = if one.scope.is_empty() { json!(one.authorisation) } else { json!(one.scope) };
+    let earlier = partner.agreements.iter().take_while(|other| other.id != agreement.id);
+    let after: Vec<&str> = earlier.filter(|other| other.dataset == agreement.dataset).map(|other| other.id.as_str()).collect();
+    let codes: &[String] = if agreement.own.is_some() { &partner.codes } else { &[] };
+    let authorisation = if agreement.scope.is_empty() { json!(agreement.authorisation) } else { json!(agreement.scope) };
     json!({
-        "dataset": one.dataset, "purpose": one.purpose, "legal_basis": one.legal_basis,
-        "valid_from": clock::iso_date(one.valid_from), "valid_to": clock::iso_date(one.valid_to),
-        "when": one.when.as_str(), "authorisation": authorisation, "questions_per_day": one.questions_per_day,
-        "divisions": one.divisions, "division_digits": one.division_digits, "where": filter, "own": one.own, "codes": codes,
-        "withdraw": one.withdraw, "key": key, "fields": fields, "after": after,
+        "dataset": agreement.dataset, "purpose": agreement.purpose, "legal_basis": agreement.legal_basis,
+        "valid_from": clock::iso_date(agreement.valid_from), "valid_to": clock::iso_date(agreement.valid_to),
+        "when": agreement.when.as_str(), "authorisation": authorisation, "questions_per_day": agreement.questions_per_day,
+        "divisions": agreement.divisions, "division_digits": agreement.division_digits, "where": filter, "own": agreement.own, "codes": codes,
+        "withdraw": agreement.withdraw, "key": key, "fields": fields, "after": after,
     })
 }
 
@@ -179,10 +179,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_an_edit_changes_has_one_row_however_many_processes_take_it_up() {
+    async fn concurrent_processes_record_each_change_once() {
         let (data, partners) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (store, keys) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run());
-        let mut known = 0;
+        let mut checked = 0;
         for (listed, expected) in [
             (vec![("a", "masked"), ("b", "masked")], "added a masked, added b masked"),
             (vec![("a", "masked"), ("b", "masked")], ""),
@@ -198,15 +198,15 @@ mod tests {
             let process = || Box::pin(write(&store, &keys, &agreements, "hub-1"));
             tokio::try_join!(process(), process()).unwrap();
             let rows = store.read(ROWS, &[CHAIN.into()]).await.unwrap();
-            let told = |row: &Row| {
+            let summary = |row: &Row| {
                 let body: Value = serde_json::from_str(row.str(0)).unwrap();
                 [&body["change"], &body["agreement"], &body["terms"]["fields"]["name"]]
-                    .map(|word| word.as_str().unwrap())
+                    .map(|value| value.as_str().unwrap())
                     .join(" ")
             };
-            assert_eq!(rows[known..].iter().map(told).collect::<Vec<_>>().join(", "), expected);
+            assert_eq!(rows[checked..].iter().map(summary).collect::<Vec<_>>().join(", "), expected);
             assert!(rows.iter().all(|row| !row.str(0).contains(NUMBER) && row.str(0).contains(r#""sex":"1""#)));
-            known = rows.len();
+            checked = rows.len();
         }
     }
 }

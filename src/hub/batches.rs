@@ -60,36 +60,36 @@ const DIVISION_FIELDS: [(&str, &str, usize); 7] = [
 pub fn division(dataset: &str, record: &Value) -> String {
     let named = ["division_code", "division", "office_division"].iter().find_map(|field| record[*field].as_str());
     let of_dataset = || {
-        let mut places = DIVISION_FIELDS.iter().filter(|(of, ..)| *of == dataset);
-        places.find_map(|(_, pointer, digits)| normalise(record.pointer(pointer)?.as_str()?.get(..*digits)?).ok())
+        let mut fields = DIVISION_FIELDS.iter().filter(|(of, ..)| *of == dataset);
+        fields.find_map(|(_, pointer, digits)| normalise(record.pointer(pointer)?.as_str()?.get(..*digits)?).ok())
     };
     named.map(str::to_owned).or_else(of_dataset).unwrap_or_else(|| PROVINCE.to_owned())
 }
 
 /// Returns the schema for validating batch rows: version [`VERSION`] if they are published, or the latest if they are only
 /// stored.
-pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_passed_on: bool) -> Option<&'a DatasetSchema> {
-    if is_passed_on { registry.version(dataset, VERSION) } else { registry.latest(dataset) }
+pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_published: bool) -> Option<&'a DatasetSchema> {
+    if is_published { registry.version(dataset, VERSION) } else { registry.latest(dataset) }
 }
 
 /// Returns the reason why the router would reject a schema-valid record: its key is missing or too long, or it is too large.
 /// This is checked early, because the partner is not notified of errors after the batch is published.
 pub fn check_routable(record: &Value, key: &str) -> Option<Fault> {
-    let (name, most) = (&record[key], Limits::default().bytes - ATTRIBUTES);
+    let (name, max_bytes) = (&record[key], Limits::default().bytes - ATTRIBUTES);
     if name.is_null() || *name == "" {
-        return Some(Fault::new(MISSING, "the field that names the object is missing").at_pointer(format!("/{key}")));
+        return Some(Fault::new(MISSING, "the key field is missing").at_pointer(format!("/{key}")));
     }
     if name.as_str().map_or_else(|| name.to_string().len(), str::len) > MAX_ATTRIBUTE_BYTES {
-        let message = format!("the field that names the object has more than {MAX_ATTRIBUTE_BYTES} bytes");
+        let message = format!("the key field is longer than {MAX_ATTRIBUTE_BYTES} bytes");
         return Some(Fault::new(WRONG_LENGTH, message).at_pointer(format!("/{key}")));
     }
     // Measure the compact form that is published, without the line's whitespace and escapes.
-    (record.to_string().len() > most).then(|| Fault::new(TOO_LARGE, format!("the record has more than {most} bytes")))
+    (record.to_string().len() > max_bytes).then(|| Fault::new(TOO_LARGE, format!("the record is larger than {max_bytes} bytes")))
 }
 
-/// Formats an error of the row with zero-based index `place` as the JSON shown to the partner.
-pub fn row_error_json(place: usize, fault: &Fault) -> Value {
-    json!({ "row": place + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message })
+/// Formats an error of the row with the zero-based `index` as the JSON shown to the partner.
+pub fn row_error_json(index: usize, fault: &Fault) -> Value {
+    json!({ "row": index + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message })
 }
 
 /// Publishes accepted batches in a loop until cancelled.
@@ -108,7 +108,7 @@ pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
         match step(&hub, &allowed, &cancel).await {
             Ok(true) => continue,
             Ok(false) => {}
-            Err(error) => tracing::warn!(code = %error.fault().code, "a batch of a partner is handed over later"),
+            Err(error) => tracing::warn!(code = %error.fault().code, "cannot publish a partner batch, will retry"),
         }
         clock::pause(EVERY, &cancel).await;
     }
@@ -119,14 +119,14 @@ pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
 async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
     let sql = "SELECT b.id, b.partner, b.dataset, b.body, b.at FROM partner_batch b JOIN {rows} ON b.partner = value ->> 0 AND b.dataset = value ->> 1 \
                WHERE b.state = 'accepted' AND (b.at, b.id) > ($2, $3) ORDER BY b.at, b.id LIMIT 1";
-    let (mut after, mut passed) = ((0_i64, String::new()), Ok(false));
+    let (mut after, mut result) = ((0_i64, String::new()), Ok(false));
     while let Some(row) = hub.store.read(sql, &[allowed.into(), after.0.into(), after.1.into()]).await?.first() {
         match store::sealed::open(&hub.keys, row.str(3)) {
             Ok(bytes) => return publish_batch(hub, row, &bytes, cancel).await,
-            Err(error) => (after, passed) = ((row.int(4), row.text(0)), Err(error)),
+            Err(error) => (after, result) = ((row.int(4), row.text(0)), Err(error)),
         }
     }
-    passed
+    result
 }
 
 async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
@@ -135,9 +135,9 @@ async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &Cancellati
     let records: Vec<Value> = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
     // The batch may have been accepted before `[sends]` named this key field. Rows without it would all become one object and
     // overwrite each other.
-    let unfit =
-        records.iter().enumerate().filter_map(|(place, record)| Some(row_error_json(place, &check_routable(record, key)?)));
-    let faults: Vec<Value> = unfit.take(MAX_ERRORS_PER_FILE).collect();
+    let invalid =
+        records.iter().enumerate().filter_map(|(index, record)| Some(row_error_json(index, &check_routable(record, key)?)));
+    let faults: Vec<Value> = invalid.take(MAX_ERRORS_PER_FILE).collect();
     if !faults.is_empty() {
         return refuse(hub, row, faults).await.map(|()| true);
     }
@@ -165,7 +165,7 @@ async fn refuse(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Erro
     tracing::warn!(
         partner,
         dataset,
-        "a batch that was accepted earlier does not fit `[sends]`, and is refused: ask for it again"
+        "rejected a previously accepted batch that does not match `[sends]`: ask the partner to send it again"
     );
     Ok(())
 }
@@ -173,12 +173,12 @@ async fn refuse(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Erro
 /// Logs a warning if rows without a division will bypass city or county receivers. Nothing else would reveal this.
 fn warn_missing_division(hub: &Hub, partner: &str, dataset: &str, events: &[Event]) {
     let rows = events.iter().filter(|event| event.division == PROVINCE).count();
-    let is_of_a_part = |one: &Agreement| {
-        let is_fed = one.dataset == dataset && one.when == DisclosureMode::Recorded && one.is_valid(clock::today());
-        is_fed && !one.divisions.iter().any(|digits| PROVINCE.starts_with(digits.as_str()))
+    let is_regional = |item: &Agreement| {
+        let is_fed = item.dataset == dataset && item.when == DisclosureMode::Recorded && item.is_valid(clock::today());
+        is_fed && !item.divisions.iter().any(|digits| PROVINCE.starts_with(digits.as_str()))
     };
-    if rows > 0 && hub.agreements.partners().iter().flat_map(|one| &one.agreements).any(is_of_a_part) {
-        tracing::warn!(partner, dataset, rows, "rows of a batch name no division: receivers of a city or county do not get them");
+    if rows > 0 && hub.agreements.partners().iter().flat_map(|item| &item.agreements).any(is_regional) {
+        tracing::warn!(partner, dataset, rows, "batch rows have no division, so city and county receivers do not get them");
     }
 }
 
@@ -186,9 +186,9 @@ fn warn_missing_division(hub: &Hub, partner: &str, dataset: &str, events: &[Even
 fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &str) -> Vec<Event> {
     let (id, partner, dataset, at) = (batch.text(0), batch.text(1), batch.text(2), batch.int(4));
     let maker = EventMaker::from_keys(System::from(partner.as_str()), &hub.keys);
-    let moment = clock::rfc3339_of(at);
+    let occurred_at = clock::rfc3339_of(at);
     let event = |(number, record): (usize, Value)| {
-        let place = Row {
+        let row = Row {
             object: dataset.clone(),
             origin: format!("{id}#{number}"),
             file: id.clone(),
@@ -203,7 +203,7 @@ fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &st
             op: Op::Upsert,
             key: name,
             division: division(&dataset, &record),
-            occurred_at: moment.clone(),
+            occurred_at: occurred_at.clone(),
             sequence: at,
             partition: None,
             purpose: None,
@@ -212,7 +212,7 @@ fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &st
             quality: Vec::new(),
             index: 0,
         };
-        maker.make(mapped, &place, day)
+        maker.make(mapped, &row, day)
     };
     records.into_iter().enumerate().map(event).collect()
 }
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_that_is_only_kept_is_judged_by_the_highest_version() {
+    fn a_batch_that_is_only_stored_uses_the_latest_schema() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("a")).unwrap();
         let text =
@@ -233,23 +233,23 @@ mod tests {
             fs::write(dir.path().join(file), text).unwrap();
         }
         let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
-        let major = |is_passed_on: bool| schema(&registry, &Dataset::from("a"), is_passed_on).unwrap().major;
+        let major = |is_published: bool| schema(&registry, &Dataset::from("a"), is_published).unwrap().major;
         assert_eq!((major(false), major(true)), (2, 1));
     }
 
-    /// They travelled as the province's, and the receiver of a city got none.
+    /// Rows that default to the province never reach a city's receiver.
     #[test]
-    fn a_row_is_placed_where_its_schema_says_so() {
-        let (here, there, abroad) = ("220102000000", "220202000000", "230102000000");
+    fn division_is_derived_from_the_fields_of_the_dataset() {
+        let (changchun, jilin, other_province) = ("220102000000", "220202000000", "230102000000");
         for (dataset, record, expected) in [
-            ("household", json!({ "division_code": here }), here),
-            ("person", json!({ "hukou_division": here, "residence_division": there }), here),
-            ("person", json!({ "hukou_division": abroad, "residence_division": there }), there),
-            ("person", json!({ "hukou_division": abroad }), PROVINCE),
-            ("assistance-payment", json!({ "batch_no": "220102UD20170701" }), here),
-            ("complaint", json!({ "target": { "division_code": there } }), there),
-            ("oversight-filing", json!({ "filing_no": "220102-NR-000001", "official": { "division": there } }), here),
-            ("division", json!({ "code": here }), here),
+            ("household", json!({ "division_code": changchun }), changchun),
+            ("person", json!({ "hukou_division": changchun, "residence_division": jilin }), changchun),
+            ("person", json!({ "hukou_division": other_province, "residence_division": jilin }), jilin),
+            ("person", json!({ "hukou_division": other_province }), PROVINCE),
+            ("assistance-payment", json!({ "batch_no": "220102UD20170701" }), changchun),
+            ("complaint", json!({ "target": { "division_code": jilin } }), jilin),
+            ("oversight-filing", json!({ "filing_no": "220102-NR-000001", "official": { "division": jilin } }), changchun),
+            ("division", json!({ "code": changchun }), changchun),
             ("funeral-record", json!({ "home_code": "220102" }), PROVINCE),
             ("of-the-operator", json!({ "batch_no": "220102001" }), PROVINCE),
         ] {

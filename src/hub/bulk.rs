@@ -17,10 +17,10 @@ const IDLE: Duration = Duration::from_millis(20);
 /// Maximum number of worker threads of a runtime, not counting one per routed partition.
 pub const THREADS: usize = 6;
 
-/// Returns the builder for both runtimes of a process, with one worker thread per CPU, up to `most`.
-pub fn runtime_builder(most: usize) -> Builder {
+/// Returns the builder for both runtimes of a process, with one worker thread per CPU, up to `max_threads`.
+pub fn runtime_builder(max_threads: usize) -> Builder {
     let mut builder = Builder::new_multi_thread();
-    builder.enable_all().thread_keep_alive(IDLE).worker_threads(machine::threads(most));
+    builder.enable_all().thread_keep_alive(IDLE).worker_threads(machine::threads(max_threads));
     builder
 }
 
@@ -37,7 +37,7 @@ impl BulkRuntime {
         match runtime_builder(THREADS + usize::from(partitions)).thread_name("bulk").build() {
             Ok(runtime) => Self { handle: runtime.handle().clone(), runtime: Some(runtime) },
             Err(error) => {
-                tracing::warn!(%error, "no threads for bulk loads: they share those of everybody");
+                tracing::warn!(%error, "cannot start the bulk runtime, so bulk work shares the main runtime's threads");
                 Self { handle: Handle::current(), runtime: None }
             }
         }
@@ -63,9 +63,8 @@ mod tests {
 
     use super::*;
 
-    /// A hub under load had more than fifty of them, and kept all.
     #[tokio::test]
-    async fn threads_that_were_once_needed_together_do_not_stay() {
+    async fn idle_blocking_threads_exit_after_a_burst() {
         let (bulk, together) = (BulkRuntime::start(0), Arc::new(Barrier::new(50)));
         let one = |_| {
             let together = Arc::clone(&together);
@@ -81,9 +80,8 @@ mod tests {
         assert!(stayed < 10, "{stayed} of 50");
     }
 
-    /// A process had two for each of the 128 processors of its node.
     #[test]
-    fn threads_end_at_their_most_and_at_the_processors() {
+    fn worker_threads_are_capped_by_the_limit_and_the_cpu_count() {
         let workers = |most| runtime_builder(most).build().unwrap().metrics().num_workers();
         assert_eq!([workers(1), workers(usize::MAX)], [1, thread::available_parallelism().unwrap().get()]);
     }

@@ -39,29 +39,29 @@ impl HubDefinitions {
         Self::load_with(config, keys, secrets, CompileMode::AtOnce)
     }
 
-    /// Like [`Self::load`], with `when` choosing when mapping scripts are compiled. A caller that maps no rows can skip
+    /// Like [`Self::load`], with `compile` choosing when mapping scripts are compiled. A caller that maps no rows can skip
     /// compiling, and then does not see their errors.
-    pub fn load_with(config: &Config, keys: &Keys, secrets: SecretsPolicy, when: CompileMode) -> Result<Self, Vec<Fault>> {
-        let leaves_out = secrets == SecretsPolicy::Required;
+    pub fn load_with(config: &Config, keys: &Keys, secrets: SecretsPolicy, compile: CompileMode) -> Result<Self, Vec<Fault>> {
+        let skip_invalid = secrets == SecretsPolicy::Required;
         let mut faults = Vec::new();
         let registry = registry(config).map_err(|found| faults.extend(found)).ok();
         let agreements = registry.as_ref().and_then(|registry| {
-            let read = if leaves_out {
+            let read = if skip_invalid {
                 // Starting in a different working directory does not mean that the partner files were removed, so leave the
                 // last-known-good copies alone.
-                let kept = (!shipped::has_no_partners(config)).then(|| LastKnownGood::in_data(&config.hub.data));
-                let good = valid_agreements(config, keys, secrets, registry, kept.as_ref());
+                let last_good = (!shipped::has_no_partners(config)).then(|| LastKnownGood::in_data(&config.hub.data));
+                let good = valid_agreements(config, keys, secrets, registry, last_good.as_ref());
                 good.map(|(agreements, faults)| log_and_keep(agreements, &faults))
             } else {
                 agreements(config, keys, secrets, registry)
             };
             read.map_err(|found| faults.extend(found)).ok()
         });
-        let systems = if leaves_out { &config.hub.systems[..] } else { &[] };
-        let (adapters, found) = adapters(config, systems, registry.as_ref(), when);
-        if leaves_out && !adapters.is_empty() {
+        let systems = if skip_invalid { &config.hub.systems[..] } else { &[] };
+        let (adapters, found) = adapters(config, systems, registry.as_ref(), compile);
+        if skip_invalid && !adapters.is_empty() {
             // In a running hub, a broken adapter disables only itself.
-            found.iter().for_each(|fault| tracing::error!(reason = %fault, "an adapter is left out"));
+            found.iter().for_each(|fault| tracing::error!(reason = %fault, "skipping an invalid adapter"));
         } else {
             faults.extend(found);
         }
@@ -74,22 +74,22 @@ impl HubDefinitions {
     /// Loads only schemas and partners, for commands about receivers. These commands do not wait for adapters or fail because
     /// of them.
     pub fn of_partners(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
-        let (plans, faults) = Self::of_good_partners(config, keys)?;
-        if faults.is_empty() { Ok(plans) } else { Err(faults) }
+        let (definitions, faults) = Self::of_good_partners(config, keys)?;
+        if faults.is_empty() { Ok(definitions) } else { Err(faults) }
     }
 
     /// Like [`Self::of_partners`], but ignores errors in other partners' files. If `slug` is not found, the errors are
     /// returned, since they may explain why.
     pub fn of_partner(config: &Config, keys: &Keys, slug: &str) -> Result<Self, Vec<Fault>> {
-        let (plans, faults) = Self::of_good_partners(config, keys)?;
-        if faults.is_empty() || plans.agreements.partner(slug).is_some() { Ok(plans) } else { Err(faults) }
+        let (definitions, faults) = Self::of_good_partners(config, keys)?;
+        if faults.is_empty() || definitions.agreements.partner(slug).is_some() { Ok(definitions) } else { Err(faults) }
     }
 
     /// Loads the schemas and the valid partner files, and returns the errors of the others.
     pub fn of_good_partners(config: &Config, keys: &Keys) -> Result<(Self, Vec<Fault>), Vec<Fault>> {
         let registry = registry(config)?;
-        let load = |govern: &AgreementKeys, known: &ValidationContext<'_>| {
-            Agreements::load_good(&config.paths.partners, govern, known, None)
+        let load = |agreement_keys: &AgreementKeys, context: &ValidationContext<'_>| {
+            Agreements::load_good(&config.paths.partners, agreement_keys, context, None)
         };
         let (agreements, faults) =
             with_validation_context(config, keys, SecretsPolicy::Optional, &registry, load).map_err(|fault| vec![fault])?;
@@ -103,14 +103,14 @@ pub(super) fn adapters(
     config: &Config,
     systems: &[String],
     registry: Option<&SchemaRegistry>,
-    when: CompileMode,
+    compile: CompileMode,
 ) -> (Vec<Arc<AdapterSpec>>, Vec<Fault>) {
-    let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems, when);
+    let (mut adapters, mut found) = spec::load_named(&config.paths.adapters, systems, compile);
     if let Some(registry) = registry {
         adapters.retain(|spec| {
-            let wrong = tables::version_faults(spec, registry);
-            let is_good = wrong.is_empty();
-            found.extend(wrong);
+            let errors = tables::version_faults(spec, registry);
+            let is_good = errors.is_empty();
+            found.extend(errors);
             is_good
         });
     }
@@ -122,7 +122,7 @@ pub(super) fn adapters(
 fn log_and_keep(agreements: Agreements, faults: &[Fault]) -> Agreements {
     log_partner_errors(faults);
     if agreements.partners().is_empty() {
-        tracing::warn!("no partner has an agreement, so nothing leaves the hub: `civilhub init` writes examples");
+        tracing::warn!("no partner has an agreement, so nothing is delivered: `civilhub init` writes examples");
     }
     agreements
 }
@@ -130,7 +130,7 @@ fn log_and_keep(agreements: Agreements, faults: &[Fault]) -> Agreements {
 /// Logs the errors of partner files that the hub runs without.
 pub(super) fn log_partner_errors(faults: &[Fault]) {
     for fault in faults {
-        tracing::error!(error = %fault, "a partner file has a fault: its last good version holds, or the partner is away if there was none");
+        tracing::error!(error = %fault, "invalid partner file: its last valid version stays in force, or the partner is unavailable if there is none");
     }
 }
 
@@ -145,8 +145,8 @@ pub fn connected(
     systems: &[String],
     file: Option<&Path>,
 ) -> Result<Vec<Arc<AdapterSpec>>, Vec<Fault>> {
-    let known = |name: &str| adapters.iter().any(|spec| spec.slug.as_str() == name);
-    let unknown = systems.iter().filter(|name| !known(name));
+    let exists = |name: &str| adapters.iter().any(|spec| spec.slug.as_str() == name);
+    let unknown = systems.iter().filter(|name| !exists(name));
     let faults: Vec<Fault> = unknown.map(|name| no_such_system(name, &adapters, file)).collect();
     if !faults.is_empty() {
         return Err(faults);
@@ -188,10 +188,10 @@ pub fn valid_agreements(
     keys: &Keys,
     secrets: SecretsPolicy,
     registry: &SchemaRegistry,
-    kept: Option<&LastKnownGood>,
+    last_good: Option<&LastKnownGood>,
 ) -> Result<(Agreements, Vec<Fault>), Vec<Fault>> {
-    let load = |govern: &AgreementKeys, known: &ValidationContext<'_>| {
-        Agreements::load_good(&config.paths.partners, govern, known, kept)
+    let load = |agreement_keys: &AgreementKeys, context: &ValidationContext<'_>| {
+        Agreements::load_good(&config.paths.partners, agreement_keys, context, last_good)
     };
     let (agreements, faults) = with_validation_context(config, keys, secrets, registry, load).map_err(|fault| vec![fault])?;
     let missing = missing(config, &agreements);
@@ -213,10 +213,12 @@ pub(super) fn changed_agreements(
     config: &Config,
     keys: &Keys,
     registry: &SchemaRegistry,
-    now: &Agreements,
+    current: &Agreements,
 ) -> Result<(Agreements, Vec<Fault>), Vec<Fault>> {
-    let kept = LastKnownGood::in_data(&config.hub.data);
-    let load = |govern: &AgreementKeys, known: &ValidationContext<'_>| now.reload(&config.paths.partners, govern, known, &kept);
+    let last_good = LastKnownGood::in_data(&config.hub.data);
+    let load = |agreement_keys: &AgreementKeys, context: &ValidationContext<'_>| {
+        current.reload(&config.paths.partners, agreement_keys, context, &last_good)
+    };
     with_validation_context(config, keys, SecretsPolicy::Required, registry, load).map_err(|fault| vec![fault])
 }
 
@@ -241,8 +243,8 @@ fn with_validation_context<T>(
         SecretsPolicy::Optional => Vec::new(),
     };
     let datasets = registry.newest().map(|schema| schema.dataset.as_str()).collect();
-    let known = ValidationContext { datasets, fields: &fields, required, schemas: config.schemas_url() };
-    load(&govern, &known)
+    let context = ValidationContext { datasets, fields: &fields, required, schemas: config.schemas_url() };
+    load(&govern, &context)
 }
 
 /// Returns an error for each partner that `hub.partners` names but that is not loaded.
@@ -252,10 +254,10 @@ pub(super) fn missing(config: &Config, agreements: &Agreements) -> Vec<Fault> {
 }
 
 fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {
-    let known = agreements.partners().iter().map(|partner| partner.slug.as_str());
+    let slugs = agreements.partners().iter().map(|partner| partner.slug.as_str());
     Fault::new(BAD_CONFIG, format!("`hub.partners` names `{name}`, which has no partner file")).suggest_closest(
         name,
-        known,
+        slugs,
         "`civilhub partner list` shows the partners",
     )
 }

@@ -67,7 +67,7 @@ impl Hub {
 
 /// The schema of an event's `data`. It also accepts `data.record` on its own, which is what a dataset's own schema describes.
 fn data_schema(title: &str, record: &Value, definitions: &Value) -> Value {
-    let remark = json!({
+    let quality_note = json!({
         "type": "object",
         "properties": { "rule": { "type": "string" }, "level": { "enum": ["fix", "warn"] }, "field": { "type": "string" } },
         "required": ["rule", "level", "field"],
@@ -78,7 +78,7 @@ fn data_schema(title: &str, record: &Value, definitions: &Value) -> Value {
         "description": "The `data` of a delivered event, or its `data.record`.",
         "type": "object",
         "if": { "properties": { "record": { "type": "object" } }, "required": ["record"] },
-        "then": { "properties": { "record": record, "quality": { "type": "array", "items": remark } } },
+        "then": { "properties": { "record": record, "quality": { "type": "array", "items": quality_note } } },
         "else": record,
         "$defs": definitions,
     })

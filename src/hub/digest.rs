@@ -1,5 +1,5 @@
-//! Digests of what a process has read at its start. Files change beside a process that runs, and it goes on with what it has
-//! read: a digest tells the two apart. It is keyed, and tells nothing of the files to who reads the store.
+//! Digests of the configuration that a process loaded at startup. A running process keeps what it loaded when files change, and
+//! comparing digests detects that. The digests are keyed, so they reveal nothing about the files to a reader of the database.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -11,8 +11,8 @@ use bus::rabbit::vhost;
 pub use store::process::KEYS;
 use store::process::{digest, digest_of, hash_of_plans};
 
-/// Parts of the configuration with their digests. Left out is what may differ from process to process: servers, secrets,
-/// folders, logs.
+/// Returns a digest for each part of the configuration. Settings that may differ between processes are excluded: servers,
+/// secrets, folders and logging.
 pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
     let hash = hash_of_plans(keys);
     let (bus, paths) = (&config.bus, &config.paths);
@@ -28,26 +28,27 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
         ("rules", &paths.rules),
         ("workdays", &paths.workdays),
     ];
-    let mut plans = BTreeMap::from([("settings".to_owned(), digest(&hash, &settings)), (KEYS.to_owned(), digest_of(keys))]);
-    // A part of its own: a process of an earlier version has none, and is not told for that.
+    let mut digests = BTreeMap::from([("settings".to_owned(), digest(&hash, &settings)), (KEYS.to_owned(), digest_of(keys))]);
+    // The vhost is a separate part, so that a process of an earlier version, which lacks it, is not reported as different.
     if let Some(name) = vhost(&bus.url).filter(|_| bus.kind == BusKind::Rabbitmq) {
-        plans.insert("vhosts".to_owned(), digest(&hash, &name));
+        digests.insert("vhosts".to_owned(), digest(&hash, &name));
     }
     for (name, folder) in folders {
         let mut text = String::new();
         files(folder, "", &hash, &mut text);
-        plans.insert(name.to_owned(), digest(&hash, &text));
+        digests.insert(name.to_owned(), digest(&hash, &text));
     }
-    plans
+    digests
 }
 
-/// Adds a line for each file that a hub reads: samples and examples are for developers, names with a dot for volumes.
-fn files(folder: &Path, below: &str, hash: &KeyedHash, text: &mut String) {
+/// Appends a line for each file that a hub reads. Skips samples and examples, which are for developers, and dot files, which
+/// belong to volume mounts.
+fn files(folder: &Path, prefix: &str, hash: &KeyedHash, text: &mut String) {
     let Ok(entries) = fs::read_dir(folder) else { return };
     let mut names: Vec<String> = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
     names.sort();
     for name in names.iter().filter(|name| !name.starts_with('.') && !matches!(name.as_str(), "samples" | "examples")) {
-        let (path, name) = (folder.join(name), format!("{below}/{name}"));
+        let (path, name) = (folder.join(name), format!("{prefix}/{name}"));
         if path.is_dir() {
             files(&path, &name, hash, text);
         } else if !name.ends_with(".md") {
@@ -62,35 +63,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_partner_changes_the_digest_of_partners_alone() {
+    fn a_changed_partner_changes_only_the_partners_digest() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::load(None, None).unwrap();
         config.paths.partners = dir.path().to_owned();
-        let look = || plans(&config, &Keys::dry_run());
+        let digests = || plans(&config, &Keys::dry_run());
         fs::write(dir.path().join("bank.toml"), "valid_to = \"2027-12-31\"").unwrap();
-        let before = look();
-        assert_eq!(before, look());
+        let before = digests();
+        assert_eq!(before, digests());
         fs::write(dir.path().join("bank.toml"), "valid_to = \"2026-12-31\"").unwrap();
-        let after = look();
+        let after = digests();
         let changed: Vec<&str> = before.keys().filter(|part| before[*part] != after[*part]).map(String::as_str).collect();
         assert_eq!(changed, ["partners"]);
     }
 
-    /// A role that was not restarted stayed on the former vhost: nothing was delivered, and the doctor found all well.
+    /// The doctor must notice a process that was not restarted and is still on the old vhost.
     #[test]
-    fn of_the_address_of_the_broker_only_the_vhost_counts() {
+    fn only_the_vhost_of_the_broker_url_affects_the_digest() {
         let mut config = Config::load(None, None).unwrap();
         config.bus.kind = BusKind::Rabbitmq;
-        let mut look = |address: &str| {
-            config.bus.url = address.to_owned();
+        let mut digests = |url: &str| {
+            config.bus.url = url.to_owned();
             plans(&config, &Keys::dry_run())
         };
-        let first = look("amqp://hub:secret@a:5672,b:5672/%2f");
-        assert_eq!(first, look("amqps://router:other@b:5671,a:5671/%2F?cacertfile=/etc/ca.pem"));
-        assert_eq!(first, look("amqp://hub:secret@a"));
-        assert_ne!(first, look("amqp://hub:secret@a:5672,b:5672/civilhub"));
-        assert_ne!(look("amqp://a/civilhub"), look("amqp://a/%2fcivilhub"));
-        assert_eq!(look("amqp://a/civil@hub"), look("amqp://a/civil%40hub"));
-        assert!(!look("no address").contains_key("vhosts"), "that is no fault of a process");
+        let first = digests("amqp://hub:secret@a:5672,b:5672/%2f");
+        assert_eq!(first, digests("amqps://router:other@b:5671,a:5671/%2F?cacertfile=/etc/ca.pem"));
+        assert_eq!(first, digests("amqp://hub:secret@a"));
+        assert_ne!(first, digests("amqp://hub:secret@a:5672,b:5672/civilhub"));
+        assert_ne!(digests("amqp://a/civilhub"), digests("amqp://a/%2fcivilhub"));
+        assert_eq!(digests("amqp://a/civil@hub"), digests("amqp://a/civil%40hub"));
+        assert!(!digests("no address").contains_key("vhosts"), "an invalid URL has no vhost digest");
     }
 }

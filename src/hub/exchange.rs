@@ -107,8 +107,8 @@ pub fn provider_at_url(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn 
     // This holds for any `format`. File answers cover only accounts but would look complete, so a family with shares could
     // pass the asset limits.
     if is_folder(endpoint) && !answers.fits_files() {
-        let fault = Fault::new(FOLDER_UNAVAILABLE, "files have columns for accounts only").at_column("url");
-        return Err(vec![in_file(fault.expected("an address that is called, or `answers` of DEPOSIT and WEALTH"))]);
+        let fault = Fault::new(FOLDER_UNAVAILABLE, "the file formats only support bank accounts").at_column("url");
+        return Err(vec![in_file(fault.expected("an HTTP URL, or `answers` limited to DEPOSIT and WEALTH"))]);
     }
     open(keys, partner, answers.format.as_str(), endpoint).map(Some).map_err(|faults| faults.into_iter().map(in_file).collect())
 }
@@ -119,29 +119,29 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
     Box::pin(run_within(hub, providers, FIRST_SCAN_TIMEOUT, cancel)).await;
 }
 
-async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, cancel: CancellationToken) {
-    let (mut lanes, mut folders, books) = (JoinSet::new(), Vec::new(), hub.books());
-    for source in books.roll.iter() {
+async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration, cancel: CancellationToken) {
+    let (mut lanes, mut folders, verification) = (JoinSet::new(), Vec::new(), hub.books());
+    for source in verification.roll.iter() {
         let provider = providers.get(source.code()).cloned();
         let (hub, code) = (Arc::clone(&hub), source.code().to_owned());
-        let looked = CancellationToken::new();
+        let scanned = CancellationToken::new();
         if provider.as_ref().is_some_and(|provider| provider.folder().is_some()) {
-            folders.push(looked.clone());
+            folders.push(scanned.clone());
         }
-        let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), looked.clone(), cancel);
+        let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), scanned.clone(), cancel);
         lanes.spawn(restart::run(cancel.clone(), begin));
     }
     // Expire nothing until the folders have been read: answers may have arrived in time while the hub was down.
     let (started, mut has_begun) = (Instant::now(), false);
-    let may_begin = || folders.iter().all(CancellationToken::is_cancelled) || started.elapsed() >= first_look;
+    let may_begin = || folders.iter().all(CancellationToken::is_cancelled) || started.elapsed() >= scan_timeout;
     while !cancel.is_cancelled() {
         let began = Instant::now();
         has_begun = may_begin();
         if has_begun {
             folders.iter().for_each(CancellationToken::cancel);
-            housekeeping(&hub, &books).await;
-        } else if let Err(error) = report::issue_due(&books).await {
-            tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
+            housekeeping(&hub, &verification).await;
+        } else if let Err(error) = report::issue_due(&verification).await {
+            tracing::warn!(code = %error.fault().code, "cannot update verification reports, will retry");
         }
         // Housekeeping scans everything that is open. Back off so that it does not starve the lanes of the database during a
         // night with half a million queries.
@@ -150,53 +150,53 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, c
     while lanes.join_next().await.is_some() {}
     // Otherwise `serve --once` could always end before housekeeping has run.
     if !has_begun && may_begin() {
-        housekeeping(&hub, &books).await;
+        housekeeping(&hub, &verification).await;
     }
 }
 
 /// Runs housekeeping: expires authorisations and deadlines, and destroys details whose retention has ended.
-async fn housekeeping(hub: &Hub, books: &VerificationStore) {
-    if let Err(error) = worker::housekeeping(books, &hub.agreements, clock::millis()).await {
-        tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
+async fn housekeeping(hub: &Hub, verification: &VerificationStore) {
+    if let Err(error) = worker::housekeeping(verification, &hub.agreements, clock::millis()).await {
+        tracing::warn!(code = %error.fault().code, "cannot update verification reports, will retry");
     }
-    if let Err(error) = report::purge_expired_details(books, clock::millis(), hub.config.exchange.detail_days).await {
-        tracing::warn!(code = %error.fault().code, "details whose time is over are destroyed later");
+    if let Err(error) = report::purge_expired_details(verification, clock::millis(), hub.config.exchange.detail_days).await {
+        tracing::warn!(code = %error.fault().code, "cannot purge expired verification details, will retry");
     }
 }
 
-/// Sends one provider's queries and collects its answers until cancelled. Cancels `looked` after the first pass without a
+/// Sends one provider's queries and collects its answers until cancelled. Cancels `scanned` after the first pass without a
 /// database error, even if the folder failed, so that one folder cannot block all deadlines.
 async fn lane(
     hub: Arc<Hub>,
     code: String,
     provider: Option<Arc<dyn Provider>>,
-    looked: CancellationToken,
+    scanned: CancellationToken,
     cancel: CancellationToken,
 ) {
-    let (books, mailboxes) = (hub.books(), hub.mailboxes());
-    if let Some(source) = books.roll.find(&code)
+    let (verification, mailboxes) = (hub.books(), hub.mailboxes());
+    if let Some(source) = verification.roll.find(&code)
         && let Some(Err(error)) =
             cancel.run_until_cancelled(Box::pin(mailboxes.fill_query_delivery_ids(&code, &source.partner))).await
     {
-        tracing::warn!(code = %error.fault().code, "queries that an earlier version left in a mailbox are looked for at the next start");
+        tracing::warn!(code = %error.fault().code, "cannot update the mailbox queries of an earlier version, will retry at the next start");
     }
     while !cancel.is_cancelled() {
-        let looking = looked.clone().drop_guard();
-        let passed = worker::lane(&books, &hub.agreements, &code, provider.clone(), clock::millis()).await;
+        let scan_guard = scanned.clone().drop_guard();
+        let result = worker::lane(&verification, &hub.agreements, &code, provider.clone(), clock::millis()).await;
         // After a failed first pass, the folder's files may still be unread.
-        let is_in_vain = passed.is_err() && !looked.is_cancelled();
-        if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()).filter(|_| is_in_vain) {
+        let first_pass_failed = result.is_err() && !scanned.is_cancelled();
+        if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()).filter(|_| first_pass_failed) {
             folder.look_again();
-            looking.disarm();
+            scan_guard.disarm();
         } else {
-            drop(looking);
+            drop(scan_guard);
         }
-        match passed {
+        match result {
             // There may be more work, so continue without a pause.
             Ok(counts) if counts.sent + counts.answered > 0 => {}
             Ok(_) => clock::pause(EVERY, &cancel).await,
             Err(error) => {
-                tracing::warn!(code = %error.fault().code, "a lane of the exchange is tried again");
+                tracing::warn!(code = %error.fault().code, "an exchange lane failed, will retry");
                 clock::pause(EVERY, &cancel).await;
             }
         }
@@ -212,12 +212,12 @@ fn open(keys: &Keys, partner: &Partner, format: &str, endpoint: &QueryEndpoint) 
     let client = client(endpoint).map_err(|fault| vec![fault])?;
     let secret = SecretString::from(format!("whsk_{}", STANDARD.encode(seed)));
     let signer = Signer::new(Signing::Ed25519, &[secret]).map_err(|fault| vec![fault])?.for_endpoint(&partner.slug);
-    let speech = match format {
+    let wire_format = match format {
         "xml" => WireFormat::Xml,
         "soap" => WireFormat::Soap,
         _ => WireFormat::Json,
     };
-    Ok(Arc::new(HttpProvider::new(client, signer, speech, &partner.slug)))
+    Ok(Arc::new(HttpProvider::new(client, signer, wire_format, &partner.slug)))
 }
 
 /// Returns whether the endpoint is a local or SFTP folder, not an HTTP URL.
@@ -228,7 +228,7 @@ pub(crate) fn is_folder(endpoint: &QueryEndpoint) -> bool {
 /// Builds the HTTP client for a provider's endpoint, with its allowed networks, timeout and CA file.
 pub(crate) fn client(endpoint: &QueryEndpoint) -> Result<Client, Fault> {
     let ca = endpoint.ca_file.as_ref().map(text_file::bytes).transpose();
-    let ca = ca.map_err(|_| Fault::new(NO_CLIENT, "`ca_file` cannot be read"))?;
+    let ca = ca.map_err(|_| Fault::new(NO_CLIENT, "cannot read `ca_file`"))?;
     Client::new(&endpoint.url, &endpoint.allow, Limits::within(endpoint.timeout), ca.as_deref())
 }
 
@@ -248,7 +248,7 @@ impl Provider for MailboxProvider {
         let delivery = Delivery::new(id, query.clone());
         match self.boxes.append(&self.partner, &[delivery], CAPACITY).await {
             Ok(Some(_)) => Reply::Acknowledged,
-            Ok(None) => Reply::Unavailable(Fault::new(UNAVAILABLE, "the mailbox of the provider is full")),
+            Ok(None) => Reply::Unavailable(Fault::new(UNAVAILABLE, "the provider's mailbox is full")),
             Err(error) => Reply::Unavailable(error.fault()),
         }
     }
@@ -272,8 +272,8 @@ mod tests {
     use super::*;
     use crate::catalog::govern_keys;
 
-    /// A folder whose listing cancels the first token, and takes until the second is cancelled. It fails, or has a file at the looks
-    /// that are due.
+    /// A folder whose listing cancels the first token and then blocks until the second is cancelled. The listing either fails or
+    /// returns one file whenever a scan is due.
     struct Slow(CancellationToken, CancellationToken, Option<AtomicBool>);
 
     #[async_trait]
@@ -331,10 +331,10 @@ mod tests {
         }
     }
 
-    /// After three weeks without a hub, reports blamed a bank whose answers had lain in its folder since the second day.
-    /// Then one that hung held the deadlines of all, and a short run never came to them. And a store that failed passed for a look.
+    /// After downtime, answers may already be waiting in a folder, so deadlines are enforced only after the first scan. A hanging
+    /// folder must not block all deadlines, a short run must still enforce them, and a database failure does not count as a scan.
     #[tokio::test(flavor = "multi_thread")]
-    async fn no_query_runs_out_before_the_first_look_into_the_folders() {
+    async fn no_query_expires_before_the_first_folder_scan() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::load(None, Some(dir.path())).unwrap();
         let paths = &mut config.paths;
@@ -346,42 +346,46 @@ mod tests {
         let bank = example::renewed(include_str!("../../config/partners/bank-citic.toml"));
         std::fs::write(dir.path().join("b/bank-citic.toml"), bank).unwrap();
         let hub = Box::pin(Hub::open(config, None)).await.unwrap();
-        let (books, number) = (hub.books(), "220171197001010053");
-        let paper = json!({ "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+        let (verification, number) = (hub.books(), "220171197001010053");
+        let consent = json!({ "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
             "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab".repeat(32),
             "members": [{ "name": "王建国", "id_number": number, "signed": true }] });
         let asked = json!({ "request_no": "HD1", "authorisation": "SQ1", "purpose": "UD-NEW", "division": "220102000000",
             "operator": "clerk 1", "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": number }] });
-        authorisation::submit_synthetic(&books, &serde_json::from_value(paper).unwrap()).await.unwrap().unwrap();
-        request::begin(&books, &serde_json::from_value(asked).unwrap(), "operator").await.unwrap();
-        let state = async || books.store.read("SELECT state FROM verification_query", &[]).await.unwrap()[0].text(0);
-        let rename = async |from: &str, to: &str| books.store.write(&format!("ALTER TABLE {from} RENAME TO {to}"), &[]).await;
-        for course in ["fails", "is stopped", "hangs", "has no store"] {
-            let first_look = if course == "hangs" { Duration::ZERO } else { FIRST_SCAN_TIMEOUT };
-            assert_eq!(books.store.write("UPDATE verification_query SET state = 'CREATED', due_at = 1", &[]).await.unwrap(), 1);
+        authorisation::submit_synthetic(&verification, &serde_json::from_value(consent).unwrap()).await.unwrap().unwrap();
+        request::begin(&verification, &serde_json::from_value(asked).unwrap(), "operator").await.unwrap();
+        let state = async || verification.store.read("SELECT state FROM verification_query", &[]).await.unwrap()[0].text(0);
+        let rename =
+            async |from: &str, to: &str| verification.store.write(&format!("ALTER TABLE {from} RENAME TO {to}"), &[]).await;
+        for scenario in ["fails", "is stopped", "hangs", "has no store"] {
+            let scan_timeout = if scenario == "hangs" { Duration::ZERO } else { FIRST_SCAN_TIMEOUT };
+            assert_eq!(
+                verification.store.write("UPDATE verification_query SET state = 'CREATED', due_at = 1", &[]).await.unwrap(),
+                1
+            );
             let (asked, listed, cancel) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
-            let has_file = (course == "has no store").then(|| AtomicBool::new(true));
+            let has_file = (scenario == "has no store").then(|| AtomicBool::new(true));
             let folder: Arc<dyn Provider> = Arc::new(Slow(asked.clone(), listed.clone(), has_file));
             let providers = Providers::from([("CITIC".to_owned(), folder)]);
-            let role = tokio::spawn(run_within(Arc::clone(&hub), providers, first_look, cancel.clone()));
+            let role = tokio::spawn(run_within(Arc::clone(&hub), providers, scan_timeout, cancel.clone()));
             asked.cancelled().await;
-            if course == "has no store" {
+            if scenario == "has no store" {
                 rename("verification_file_seen", "away").await.unwrap();
                 listed.cancel();
                 tokio::time::sleep(3 * EVERY).await;
-                assert_eq!(state().await, "CREATED", "{course}");
+                assert_eq!(state().await, "CREATED", "{scenario}");
                 rename("away", "verification_file_seen").await.unwrap();
-            } else if course != "hangs" {
+            } else if scenario != "hangs" {
                 tokio::time::sleep(Duration::from_millis(300)).await;
-                assert_eq!(state().await, "CREATED", "{course}");
-                if course == "is stopped" {
+                assert_eq!(state().await, "CREATED", "{scenario}");
+                if scenario == "is stopped" {
                     cancel.cancel();
                 }
                 listed.cancel();
             }
             let began = Instant::now();
             while state().await != "EXPIRED" {
-                assert!(began.elapsed() < Duration::from_secs(60), "{course}");
+                assert!(began.elapsed() < Duration::from_secs(60), "{scenario}");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             cancel.cancel();
@@ -392,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_serves_no_provider_of_more_than_accounts() {
+    fn a_folder_is_rejected_for_providers_of_non_account_data() {
         let (dir, keys) = (tempfile::tempdir().unwrap(), Keys::dry_run());
         let shipped = include_str!("../../config/partners/industry-commerce.toml");
         for (kinds, expected) in [(r#""DEPOSIT""#, None), (r#""DEPOSIT", "SECURITY""#, Some(FOLDER_UNAVAILABLE))] {

@@ -21,7 +21,7 @@ const STEP: u64 = 2_000;
 
 /// Deletes everything that has expired at `now`. A failure in one table does not stop the others.
 pub async fn delete_expired(store: &Store, now: i64, cancel: &CancellationToken) {
-    let mut done = Vec::new();
+    let mut results = Vec::new();
     for (table, time, before) in [
         // Use the machine clock, as signature checks do.
         ("api_nonce", "expires_at", clock::system_now().unix_timestamp() * 1000),
@@ -29,23 +29,27 @@ pub async fn delete_expired(store: &Store, now: i64, cancel: &CancellationToken)
         // If an older delivery is pushed again, the router deduplicates it by content.
         ("push_seen", "at", now - DEDUP_WINDOW_MS),
     ] {
-        done.push(in_steps(store, &delete_oldest_sql(table, time, ""), &[before.into()], cancel).await);
+        results.push(in_steps(store, &delete_oldest_sql(table, time, ""), &[before.into()], cancel).await);
     }
     // These rows tie a delivery to its file, so keep them as long as that file waits to be uploaded.
-    let put = "NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.name = partner_file_item.name \
+    let uploaded = "NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.name = partner_file_item.name \
                AND (f.state = 'MADE' OR f.at >= $1)) AND";
-    done.push(
-        in_steps(store, &delete_oldest_sql("partner_file_item", "at", put), &[(now - DEDUP_WINDOW_MS).into()], cancel).await,
+    results.push(
+        in_steps(store, &delete_oldest_sql("partner_file_item", "at", uploaded), &[(now - DEDUP_WINDOW_MS).into()], cancel).await,
     );
     // Open resends are closed by their sender. A failed one may have waited a month, and its partner must still be able to
     // see the result.
-    for (only, kept) in [("state = 'sent' AND", COPY_RETENTION_MS), ("state IN ('lost', 'refused') AND", 2 * DEDUP_WINDOW_MS)] {
-        done.push(in_steps(store, &delete_oldest_sql("partner_resend", "at", only), &[(now - kept).into()], cancel).await);
+    for (condition, retention) in
+        [("state = 'sent' AND", COPY_RETENTION_MS), ("state IN ('lost', 'refused') AND", 2 * DEDUP_WINDOW_MS)]
+    {
+        results.push(
+            in_steps(store, &delete_oldest_sql("partner_resend", "at", condition), &[(now - retention).into()], cancel).await,
+        );
     }
     // Keep each partner's last acknowledged file, which shows that it has ever fetched anything.
     let fetched =
         "state = 'ACKED' AND name NOT IN (SELECT MAX(name) FROM partner_file WHERE state = 'ACKED' GROUP BY partner) AND";
-    done.push(
+    results.push(
         in_steps(store, &delete_oldest_sql("partner_file", "at", fetched), &[(now - DEDUP_WINDOW_MS).into()], cancel).await,
     );
     // A voided file keeps its body, which holds only ledger entries, because its partner may mention it at any time. An
@@ -54,19 +58,19 @@ pub async fn delete_expired(store: &Store, now: i64, cancel: &CancellationToken)
     let files = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID') \
                  AND (state <> 'PUT' OR at < $2 \
                  OR NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.partner = partner_file.partner AND f.state = 'ACKED'))";
-    done.push(store.write(files, &[(now - COPY_RETENTION_MS).into(), (now - DEDUP_WINDOW_MS).into()]).await.map(drop));
-    done.push(copies(store, now, cancel).await);
-    done.push(acknowledged(store, now - DEDUP_WINDOW_MS, cancel).await);
-    if let Some(error) = done.into_iter().find_map(Result::err) {
-        tracing::warn!(%error, "what was kept for partners for some days is forgotten a minute later");
+    results.push(store.write(files, &[(now - COPY_RETENTION_MS).into(), (now - DEDUP_WINDOW_MS).into()]).await.map(drop));
+    results.push(copies(store, now, cancel).await);
+    results.push(acknowledged(store, now - DEDUP_WINDOW_MS, cancel).await);
+    if let Some(error) = results.into_iter().find_map(Result::err) {
+        tracing::warn!(%error, "cannot delete expired partner data, will retry in a minute");
     }
 }
 
-/// Builds the SQL that deletes one batch of the oldest rows before `$1` that match `only`. It uses a range, for which
+/// Builds the SQL that deletes one batch of the oldest rows before `$1` that match `condition`. It uses a range, for which
 /// PostgreSQL takes the index. With one unknown bound it would expect a third of the table and scan all of it.
-fn delete_oldest_sql(table: &str, time: &str, only: &str) -> String {
-    let last = format!("SELECT {time} FROM {table} WHERE {only} {time} < $1 ORDER BY {time} LIMIT 1 OFFSET {STEP}");
-    format!("DELETE FROM {table} WHERE {only} {time} BETWEEN 0 AND COALESCE(({last}), $1 - 1)")
+fn delete_oldest_sql(table: &str, time: &str, condition: &str) -> String {
+    let last = format!("SELECT {time} FROM {table} WHERE {condition} {time} < $1 ORDER BY {time} LIMIT 1 OFFSET {STEP}");
+    format!("DELETE FROM {table} WHERE {condition} {time} BETWEEN 0 AND COALESCE(({last}), $1 - 1)")
 }
 
 async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationToken) -> Result<(), Error> {
@@ -78,10 +82,10 @@ async fn in_steps(store: &Store, sql: &str, args: &[Arg], cancel: &CancellationT
 async fn copies(store: &Store, now: i64, cancel: &CancellationToken) -> Result<(), Error> {
     // Keep the whole batch (one timestamp) of a copy with an open resend, because its bytes may be stored in another row of
     // the batch.
-    let asked = "SELECT DISTINCT s.at FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+    let open_resends = "SELECT DISTINCT s.at FROM partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id \
                  WHERE r.state = 'open' AND r.partner = $2";
-    let only = format!("partner = $2 AND (at < $3 OR at NOT IN ({asked})) AND");
-    let (sql, mut partner) = (delete_oldest_sql("partner_sent", "at", &only), String::new());
+    let condition = format!("partner = $2 AND (at < $3 OR at NOT IN ({open_resends})) AND");
+    let (sql, mut partner) = (delete_oldest_sql("partner_sent", "at", &condition), String::new());
     loop {
         let next = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
         let Some(row) = store.read(next, &[partner.into()]).await?.pop() else { return Ok(()) };

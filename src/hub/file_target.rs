@@ -60,17 +60,17 @@ impl FileTarget {
             self.drop_outdated().await.map_err(|error| error.fault())?;
             names = self.assigned_files(batch).await.map_err(|error| error.fault())?;
         }
-        let fresh: Vec<&Delivery> = batch.iter().filter(|delivery| !names.contains_key(delivery.id.as_str())).collect();
-        if !fresh.is_empty() {
-            let name = self.make(&fresh).await?;
-            names.extend(fresh.iter().map(|delivery| (delivery.id.to_string(), name.clone())));
+        let unassigned: Vec<&Delivery> = batch.iter().filter(|delivery| !names.contains_key(delivery.id.as_str())).collect();
+        if !unassigned.is_empty() {
+            let name = self.make(&unassigned).await?;
+            names.extend(unassigned.iter().map(|delivery| (delivery.id.to_string(), name.clone())));
         }
         let sql = "SELECT name, body, at, tries FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
                    ORDER BY day, seq";
         self.put(sql, Arg::rows(names.values().collect::<BTreeSet<_>>())).await?;
         // A file may have been voided meanwhile, because it was damaged or by another task at midnight.
         if self.assigned_files(batch).await.map_err(|error| error.fault())? != names {
-            return Err(Fault::new(AGREEMENT_ENDED, "a file was given up before it was put").hint("it is made anew"));
+            return Err(Fault::new(AGREEMENT_ENDED, "a file was voided before it was uploaded").hint("it will be rebuilt"));
         }
         Ok(names)
     }
@@ -86,10 +86,10 @@ impl FileTarget {
             return Err(sealed::decryption_error());
         }
         if file.int(3) == 0 {
-            tracing::warn!(subscription = %self.partner, code = %sealed::UNDECRYPTABLE, file = name, "a damaged file is made anew");
+            tracing::warn!(subscription = %self.partner, code = %sealed::UNDECRYPTABLE, file = name, "rebuilding a damaged delivery file");
             self.void(name, &[]).await?;
         } else {
-            tracing::error!(subscription = %self.partner, code = %REFUSED, file = name, "a file that a partner wants again is damaged");
+            tracing::error!(subscription = %self.partner, code = %REFUSED, file = name, "cannot resend a file that a partner requested: the stored copy is damaged");
             store.write(NOT_AGAIN, &[name.into()]).await?;
         }
         Ok(None)
@@ -103,7 +103,7 @@ impl FileTarget {
     }
 
     /// Builds a new file from the deliveries, stores it in the database, and returns its name.
-    async fn make(&self, fresh: &[&Delivery]) -> Result<String, Fault> {
+    async fn make(&self, deliveries: &[&Delivery]) -> Result<String, Fault> {
         let failed = |error: Error| error.fault();
         let attributes = self.hub.attributes(&self.partner).await.map_err(failed)?;
         let mut tx = self.hub.store.begin().await.map_err(failed)?;
@@ -113,7 +113,7 @@ impl FileTarget {
         let seq = restored::number(&mut tx, &day, next.first().map_or(1, |row| row.int(0))).await.map_err(failed)?;
         let name = BatchFileName { bank: self.partner.clone(), day, seq };
         let line = |delivery: &&Delivery| [attributes.bytes(&delivery.event).as_slice(), b"\r\n"].concat();
-        let details: Vec<Vec<u8>> = fresh.iter().map(line).collect();
+        let details: Vec<Vec<u8>> = deliveries.iter().map(line).collect();
         let bytes = pack::pack(LineFormat::Csv, &name, &details, |content| self.files.sign(content))?;
         let stem = name.stem_in(DELIVERIES);
         let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ($1, $2, $3, $4, 'MADE', $5, 0, $6, $7)";
@@ -122,12 +122,12 @@ impl FileTarget {
             self.partner.as_str().into(),
             name.day.as_str().into(),
             name.seq.into(),
-            i64::try_from(fresh.len()).unwrap_or_default().into(),
+            i64::try_from(deliveries.len()).unwrap_or_default().into(),
             self.hub.keys.seal(&bytes).into(),
             clock::millis().into(),
         ];
         tx.execute(sql, &args).await.map_err(failed)?;
-        let ids: Vec<Value> = fresh.iter().map(|delivery| json!([delivery.id.as_str()])).collect();
+        let ids: Vec<Value> = deliveries.iter().map(|delivery| json!([delivery.id.as_str()])).collect();
         let sql = "INSERT INTO partner_file_item (delivery_id, name, at) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} WHERE true";
         let args: [Arg; 3] = [Value::Array(ids).to_string().into(), stem.as_str().into(), clock::millis().into()];
         tx.execute(sql, &args).await.map_err(failed)?;
@@ -150,11 +150,11 @@ impl FileTarget {
     }
 
     /// Uploads the files selected by `sql`, which must return name, body, time and tries.
-    async fn put(&self, sql: &str, which: Arg) -> Result<(), Fault> {
-        for row in self.hub.store.read(sql, &[which]).await.map_err(|error| error.fault())? {
+    async fn put(&self, sql: &str, arg: Arg) -> Result<(), Fault> {
+        for row in self.hub.store.read(sql, &[arg]).await.map_err(|error| error.fault())? {
             let Some(bytes) = self.bytes(&row).await.map_err(|error| error.fault())? else { continue };
             if row.int(3) > 0 && self.is_outdated(&bytes) {
-                tracing::error!(subscription = %self.partner, code = %REFUSED, file = row.str(0), "a file that a partner wants again may leave no more");
+                tracing::error!(subscription = %self.partner, code = %REFUSED, file = row.str(0), "cannot resend a file that a partner requested: the agreements no longer permit its records");
                 self.hub.store.write(NOT_AGAIN, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
                 continue;
             }

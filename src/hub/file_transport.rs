@@ -56,23 +56,25 @@ pub(super) fn open(
     form: LineFormat,
     seed: [u8; 32],
 ) -> Result<FileTransport, Vec<Fault>> {
-    let place = match endpoint.url.strip_prefix("file://") {
+    let location = match endpoint.url.strip_prefix("file://") {
         Some(path) if Path::new(path).is_absolute() => FolderLocation::Disk(PathBuf::from(path)),
-        Some(_) => return Err(bad("the folder of the bank is not named in full", "file:///folder")),
+        Some(_) => return Err(bad("the bank's folder is not an absolute path", "file:///folder")),
         None => FolderLocation::Server { place: server(endpoint)?, every: endpoint.every, looked: Mutex::default() },
     };
     let secret = format!("ed25519-secret:{}", STANDARD.encode(seed));
     let key = algorithm::secret(&secret.into()).map_err(|fault| vec![fault])?;
-    let agreed = endpoint.public_key.iter().chain(&endpoint.next_public_key);
-    let bank = agreed.map(String::as_str).map(algorithm::public).collect::<Result<Vec<_>, _>>().map_err(|fault| vec![fault])?;
-    Ok(FileTransport { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
+    let configured = endpoint.public_key.iter().chain(&endpoint.next_public_key);
+    let bank =
+        configured.map(String::as_str).map(algorithm::public).collect::<Result<Vec<_>, _>>().map_err(|fault| vec![fault])?;
+    Ok(FileTransport { partner: partner.to_owned(), lying: Mutex::default(), form, place: location, key, bank })
 }
 
 /// Returns the SFTP server location and credentials from a partner file's query endpoint.
 pub(super) fn server(endpoint: &QueryEndpoint) -> Result<SftpTarget, Vec<Fault>> {
-    let (key, host_key) = endpoint.sftp.as_ref().ok_or_else(|| bad("the folder of the bank has no key", "key_file, host_key"))?;
-    let place = Options::with_key(&endpoint.url, &key.display().to_string(), host_key).to_target()?;
-    place.ok_or_else(|| bad("the folder of the bank cannot be read", "sftp://user@host/folder"))
+    let (key, host_key) =
+        endpoint.sftp.as_ref().ok_or_else(|| bad("the bank's SFTP folder has no key configured", "key_file, host_key"))?;
+    let target = Options::with_key(&endpoint.url, &key.display().to_string(), host_key).to_target()?;
+    target.ok_or_else(|| bad("the URL of the bank's folder is invalid", "sftp://user@host/folder"))
 }
 
 fn bad(text: &str, expected: &str) -> Vec<Fault> {
@@ -97,31 +99,31 @@ impl FileTransport {
     async fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
         match &self.place {
             FolderLocation::Disk(folder) => {
-                let (named, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
+                let (path, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
                 // A new partner's folder is created. Warn anyway, because it may be an unmounted share, and then nobody will
                 // read the file.
-                if on_disk(folder, move || put_into(&named, &name, &bytes)).await? {
-                    tracing::warn!(partner = %self.partner, code = %FOLDER_UNAVAILABLE, "the folder of a partner was not there, and was made");
+                if on_disk(folder, move || put_into(&path, &name, &bytes)).await? {
+                    tracing::warn!(partner = %self.partner, code = %FOLDER_UNAVAILABLE, "a partner's folder did not exist and was created");
                 }
                 Ok(())
             }
-            FolderLocation::Server { place, .. } => {
-                let link = SftpConnection::open(place).await.map_err(source::Error::fault)?;
-                let done = link.write(&format!("{}/out", base(place)), name, bytes).await;
-                link.close().await;
-                done.map_err(source::Error::fault)
+            FolderLocation::Server { place: target, .. } => {
+                let connection = SftpConnection::open(target).await.map_err(source::Error::fault)?;
+                let result = connection.write(&format!("{}/out", base(target)), name, bytes).await;
+                connection.close().await;
+                result.map_err(source::Error::fault)
             }
         }
     }
 
     /// Records a directory listing and returns the names of the finished files.
     fn record_listing(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
-        let mut lying = self.lying.lock().unwrap_or_else(PoisonError::into_inner);
-        if lying.update_listing(listing, clock::system_now().unix_timestamp()) {
+        let mut inbox = self.lying.lock().unwrap_or_else(PoisonError::into_inner);
+        if inbox.update_listing(listing, clock::system_now().unix_timestamp()) {
             // The file name is not logged, because a bank may have named it after a customer.
-            tracing::warn!(partner = %self.partner, code = %FILE_LEFT, "a file lies in the folder of a partner and is not taken");
+            tracing::warn!(partner = %self.partner, code = %FILE_LEFT, "a file in a partner's folder is not being processed");
         }
-        lying.finished()
+        inbox.finished()
     }
 
     /// Removes a file that has stayed empty for a long time, and returns whether it was such a file. Being briefly unchanged
@@ -138,7 +140,7 @@ impl FileTransport {
 #[async_trait]
 impl Provider for FileTransport {
     async fn ask(&self, _: &Event) -> Reply {
-        Reply::Unavailable(Fault::new(UNAVAILABLE, "this bank is asked by files"))
+        Reply::Unavailable(Fault::new(UNAVAILABLE, "this bank is queried by files"))
     }
 
     fn folder(&self) -> Option<&dyn DropBox> {
@@ -156,7 +158,7 @@ impl DropBox for FileTransport {
         // Log the reason here. Callers log only the code, which is the same for a full disk, a missing permission and a hung
         // share.
         self.write(name, bytes).await.inspect_err(|fault| {
-            tracing::warn!(partner = %self.partner, reason = %fault, "a file was not put into the folder of a partner");
+            tracing::warn!(partner = %self.partner, reason = %fault, "cannot write a file to a partner's folder");
         })
     }
 
@@ -167,29 +169,29 @@ impl DropBox for FileTransport {
                 let files = on_disk(folder, move || listing(&inside)).await?;
                 Ok(self.record_listing(files.into_iter()))
             }
-            FolderLocation::Server { place, every, looked } => {
+            FolderLocation::Server { place: target, every: interval, looked: last_listed } => {
                 {
-                    let mut looked = looked.lock().unwrap_or_else(PoisonError::into_inner);
-                    if looked.is_some_and(|looked| looked.elapsed() < *every) {
+                    let mut last_listed = last_listed.lock().unwrap_or_else(PoisonError::into_inner);
+                    if last_listed.is_some_and(|last_listed| last_listed.elapsed() < *interval) {
                         return Ok(Vec::new());
                     }
-                    *looked = Some(Instant::now());
+                    *last_listed = Some(Instant::now());
                 }
-                let link = SftpConnection::open(place).await.map_err(source::Error::fault)?;
-                let listed = link.list(&format!("{}/in", base(place)), inbox_listing::finished).await;
-                link.close().await;
-                let (files, untold) = listed.map_err(source::Error::fault)?;
-                if let Some(fault) = untold {
-                    tracing::warn!(partner = %self.partner, reason = %fault, "a file lies in the folder of a partner and is not taken");
+                let connection = SftpConnection::open(target).await.map_err(source::Error::fault)?;
+                let listed = connection.list(&format!("{}/in", base(target)), inbox_listing::finished).await;
+                connection.close().await;
+                let (files, skipped) = listed.map_err(source::Error::fault)?;
+                if let Some(fault) = skipped {
+                    tracing::warn!(partner = %self.partner, reason = %fault, "a file in a partner's folder is not being processed");
                 }
-                Ok(self.record_listing(files.into_iter().map(|(name, look)| (name, (look.size, i64::from(look.modified))))))
+                Ok(self.record_listing(files.into_iter().map(|(name, stat)| (name, (stat.size, i64::from(stat.modified))))))
             }
         }
     }
 
     fn look_again(&self) {
-        if let FolderLocation::Server { looked, .. } = &self.place {
-            *looked.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        if let FolderLocation::Server { looked: last_listed, .. } = &self.place {
+            *last_listed.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
@@ -211,34 +213,34 @@ impl DropBox for FileTransport {
                 };
                 on_disk(folder, read).await
             }
-            FolderLocation::Server { place, .. } => {
-                let link = SftpConnection::open(place).await.map_err(source::Error::fault)?;
-                let bytes = fetch(&link, &format!("{}/in/{name}", base(place))).await;
-                link.close().await;
+            FolderLocation::Server { place: target, .. } => {
+                let connection = SftpConnection::open(target).await.map_err(source::Error::fault)?;
+                let bytes = fetch(&connection, &format!("{}/in/{name}", base(target))).await;
+                connection.close().await;
                 Ok(bytes.map_err(source::Error::fault)?.map(|(_, bytes)| bytes))
             }
         }
     }
 
-    async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault> {
+    async fn remove(&self, name: &str, expected: &[u8]) -> Result<(), Fault> {
         match &self.place {
             FolderLocation::Disk(folder) => {
-                let (path, taken) = (folder.join("in").join(name), taken.to_vec());
-                let remove = move || match File::open(&path).and_then(|file| remove_if_unchanged(&path, file, &taken)) {
+                let (path, expected) = (folder.join("in").join(name), expected.to_vec());
+                let remove = move || match File::open(&path).and_then(|file| remove_if_unchanged(&path, file, &expected)) {
                     Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
                     other => other,
                 };
                 on_disk(folder, remove).await
             }
-            FolderLocation::Server { place, .. } => {
-                let link = SftpConnection::open(place).await.map_err(source::Error::fault)?;
-                let path = format!("{}/in/{name}", base(place));
-                let done = match fetch(&link, &path).await {
-                    Ok(Some((look, bytes))) if bytes == taken => link.remove_unchanged(&path, look).await,
+            FolderLocation::Server { place: target, .. } => {
+                let connection = SftpConnection::open(target).await.map_err(source::Error::fault)?;
+                let path = format!("{}/in/{name}", base(target));
+                let result = match fetch(&connection, &path).await {
+                    Ok(Some((stat, bytes))) if bytes == expected => connection.remove_unchanged(&path, stat).await,
                     other => other.map(|_| ()),
                 };
-                link.close().await;
-                done.map_err(source::Error::fault)
+                connection.close().await;
+                result.map_err(source::Error::fault)
             }
         }
     }
@@ -253,17 +255,17 @@ impl DropBox for FileTransport {
     }
 }
 
-fn base(place: &SftpTarget) -> &str {
-    place.path.trim_end_matches('/')
+fn base(target: &SftpTarget) -> &str {
+    target.path.trim_end_matches('/')
 }
 
 /// Downloads a file from the server, with its metadata from before the read. Returns `None` if it is missing or too large.
-async fn fetch(link: &SftpConnection, path: &str) -> Result<Option<(RemoteStat, Vec<u8>)>, source::Error> {
-    let Some(look) = link.stat(path).await? else { return Ok(None) };
-    if look.size > MAX_FILE_BYTES {
+async fn fetch(connection: &SftpConnection, path: &str) -> Result<Option<(RemoteStat, Vec<u8>)>, source::Error> {
+    let Some(stat) = connection.stat(path).await? else { return Ok(None) };
+    if stat.size > MAX_FILE_BYTES {
         return Ok(None);
     }
-    link.bytes(path, MAX_FILE_BYTES).await.map(|bytes| Some((look, bytes)))
+    connection.bytes(path, MAX_FILE_BYTES).await.map(|bytes| Some((stat, bytes)))
 }
 
 /// Maps the partner file's `format` setting to a file format: fixed-width or CSV.
@@ -278,13 +280,19 @@ mod tests {
     fn on(dir: &Path) -> FileTransport {
         let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
         std::fs::create_dir(dir.join("in")).unwrap();
-        let place = FolderLocation::Disk(dir.to_owned());
-        FileTransport { partner: "bank".to_owned(), lying: Mutex::default(), form: LineFormat::Csv, place, key, bank: Vec::new() }
+        let location = FolderLocation::Disk(dir.to_owned());
+        FileTransport {
+            partner: "bank".to_owned(),
+            lying: Mutex::default(),
+            form: LineFormat::Csv,
+            place: location,
+            key,
+            bank: Vec::new(),
+        }
     }
 
-    /// With one key at a time, the files of the other were refused, and a correction among them was not taken.
     #[test]
-    fn both_keys_of_a_bank_are_good_while_it_changes_them() {
+    fn both_bank_keys_are_accepted_during_a_rotation() {
         let pairs = [(); 3].map(|()| algorithm::generate(algorithm::Algorithm::Ed25519).unwrap());
         let endpoint = QueryEndpoint {
             url: "file:///bank".to_owned(),
@@ -302,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_empty_file_goes_after_ten_minutes_unless_it_is_written_after_all() {
+    async fn an_empty_file_is_removed_after_ten_minutes_unless_written() {
         let dir = tempfile::tempdir().unwrap();
         let (files, path) = (on(dir.path()), dir.path().join("in/a.ACK"));
         for (now, text, stays) in [(0, "", true), (599, "", true), (600, "late", true), (601, "", false)] {
@@ -313,9 +321,9 @@ mod tests {
         }
     }
 
-    /// A full disk was "partner unavailable" with a code whose page spoke of the address and of rights.
+    /// The error code alone does not distinguish a full disk from a wrong URL or missing permissions.
     #[tokio::test]
-    async fn the_log_says_why_a_file_was_not_put() {
+    async fn logs_the_reason_why_an_upload_failed() {
         let dir = tempfile::tempdir().unwrap();
         let (log, config) = (dir.path().join("log"), base::config::Log { level: "warn".to_owned(), format: "text".to_owned() });
         base::telemetry::log::init_into(&config, File::create(&log).unwrap()).unwrap();
@@ -325,24 +333,24 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_had_to_be_made_is_told_of_once() {
+    fn reports_a_created_folder_only_once() {
         let mount = tempfile::tempdir().unwrap();
         let dir = mount.path().join("bank");
         assert_eq!(["a.REQ", "b.REQ"].map(|name| put_into(&dir, name, b"query").unwrap()), [true, false]);
         assert!(dir.join("out/a.REQ").exists());
     }
 
-    /// A correction that came while the first answer was taken was removed unread.
+    /// A correction that arrives while the first answer is processed must not be removed unread.
     #[tokio::test]
-    async fn a_file_that_took_the_place_of_one_that_was_read_stays() {
+    async fn a_file_replaced_after_reading_is_not_removed() {
         let dir = tempfile::tempdir().unwrap();
         let files = on(dir.path());
         std::fs::write(dir.path().join("in/a.RSP"), "second").unwrap();
-        for (taken, left) in [("first", 1), ("second", 0), ("second", 0)] {
-            files.remove("a.RSP", taken.as_bytes()).await.unwrap();
-            assert_eq!(files.list().await.unwrap().len(), left, "{taken}");
+        for (processed, remaining) in [("first", 1), ("second", 0), ("second", 0)] {
+            files.remove("a.RSP", processed.as_bytes()).await.unwrap();
+            assert_eq!(files.list().await.unwrap().len(), remaining, "{processed}");
         }
-        // It comes while the first is compared.
+        // The replacement arrives while the first file is being compared.
         let path = dir.path().join("in/a.RSP");
         std::fs::write(&path, "first").unwrap();
         let first = File::open(&path).unwrap();

@@ -49,9 +49,9 @@ impl FormerFiles {
 /// The prefix as version 0.2 computed it. This must not follow later changes of [`Config::schemas_url`].
 fn former_url(config: &Config) -> String {
     let http = &config.http;
-    let given = config.variable(FORMER_URL).filter(|url| !url.is_empty()).unwrap_or_else(|| http.url.clone());
+    let configured = config.variable(FORMER_URL).filter(|url| !url.is_empty()).unwrap_or_else(|| http.url.clone());
     let origin = match http.hosts.iter().find(|host| *host != ANY_HOST) {
-        _ if !given.is_empty() => given.trim_end_matches('/').to_owned(),
+        _ if !configured.is_empty() => configured.trim_end_matches('/').to_owned(),
         Some(host) => format!("https://{host}"),
         None => format!("http://{}", http.listen),
     };

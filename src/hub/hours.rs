@@ -70,27 +70,27 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_hour_has_what_came_in_it_and_old_hours_go() {
+    async fn counts_traffic_per_hour_and_deletes_old_hours() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let came = async |records: i64| {
+        let receive = async |records: i64| {
             let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('a', '2017-01-01', $1, 0) \
                        ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + $1";
             store.write(sql, &[records.into()]).await.unwrap();
         };
         let shown = async |now: i64| recent_hours_at(&store, now).await.unwrap().iter().map(|hour| hour.came).collect::<Vec<_>>();
-        came(500).await;
-        assert_eq!(shown(1_000).await, vec![0; 24], "nobody has counted yet");
+        receive(500).await;
+        assert_eq!(shown(1_000).await, vec![0; 24], "there is no snapshot yet");
         record_snapshot_at(&store, 1_000).await.unwrap();
-        assert_eq!(shown(1_000).await, vec![0; 24], "what had been before is of no hour");
-        came(7).await;
-        assert_eq!(shown(1_000).await[23], 7, "the hour that is not over is as it is now");
+        assert_eq!(shown(1_000).await, vec![0; 24], "traffic before the first snapshot belongs to no hour");
+        receive(7).await;
+        assert_eq!(shown(1_000).await[23], 7, "the current hour shows the live counters");
         record_snapshot_at(&store, 1_000).await.unwrap();
-        came(5).await;
+        receive(5).await;
         record_snapshot_at(&store, 1_002).await.unwrap();
         assert_eq!(shown(1_002).await[20..], [0, 7, 0, 5]);
         record_snapshot_at(&store, 1_050).await.unwrap();
-        came(3).await;
+        receive(3).await;
         assert_eq!(shown(1_050).await[22..], [0, 3]);
         assert_eq!(store.read("SELECT COUNT(*) FROM hourly", &[]).await.unwrap()[0].int(0), 2, "older hours are gone");
     }

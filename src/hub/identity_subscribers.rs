@@ -52,11 +52,11 @@ async fn among(
     keys: &Keys,
     today: Date,
 ) -> Result<Vec<SubscriptionId>, Error> {
-    let mut ever = agreement_audit::all_terms_ever(store, keys, agreements).await?;
+    let mut all_terms = agreement_audit::all_terms_ever(store, keys, agreements).await?;
     let today = clock::iso_date(today);
-    ever.retain(|(_, terms)| terms["valid_from"].as_str() <= Some(today.as_str()) && entitles(terms, registry));
+    all_terms.retain(|(_, terms)| terms["valid_from"].as_str() <= Some(today.as_str()) && entitles(terms, registry));
     let mut partners = agreements.subscriptions();
-    partners.retain(|partner| ever.iter().any(|(slug, _)| slug == partner.as_str()));
+    partners.retain(|partner| all_terms.iter().any(|(slug, _)| slug == partner.as_str()));
     Ok(partners)
 }
 
@@ -93,7 +93,7 @@ mod tests {
         Agreements::load(folder, &AgreementKeys::new([1; 32])).unwrap()
     }
 
-    /// A partner whose one agreement holds in a year.
+    /// Writes a partner file with one agreement that is valid for one year.
     fn put(folder: &Path, slug: &str, (dataset, when, year): (&str, &str, u32), field: &str, form: &str) {
         let text = format!(
             "slug = \"{slug}\"\nname = \"Partner\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"{dataset}\"\n\
@@ -103,9 +103,9 @@ mod tests {
         std::fs::write(folder.join(format!("{slug}.toml")), text).unwrap();
     }
 
-    /// It marked a split as told, and the partner that had just been added kept two citizens as one.
+    /// Otherwise an old router would mark a split as published without notifying a newly added partner.
     #[test]
-    fn an_old_router_leaves_the_telling_to_one_with_other_partners() {
+    fn an_outdated_router_leaves_notifications_to_a_newer_one() {
         let of = |started_at, files: &str| Process {
             started_at,
             plans: [("partners".to_owned(), files.to_owned())].into(),
@@ -119,9 +119,8 @@ mod tests {
         assert!(!is_outdated(&renewed, &[of(2, "old")]) && is_outdated(&of(2, "old"), &[renewed]));
     }
 
-    /// The bank of the payroll, the department of finance and the ministry were told too.
     #[tokio::test]
-    async fn of_the_shipped_partners_only_the_lake_hears_of_changed_keys() {
+    async fn only_the_shipped_lake_partner_is_notified_of_key_changes() {
         let data = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run());
         let (agreements, registry) = (load(&shipped("config/partners")), registry());
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_was_ever_given_person_keys_hears_of_changes_and_nobody_else() {
+    async fn only_partners_that_ever_had_person_keys_are_notified() {
         let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (store, keys, registry) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run(), registry());
         let (payments, households) = (("assistance-payment", "recorded", 2020), ("household", "recorded", 2020));
@@ -159,7 +158,7 @@ mod tests {
         assert_eq!(found, ["encrypted", "ended", "narrowed", "persons", "removed"]);
     }
 
-    /// From the day that the draft had named they got merges with plain keys, and no edit of their files could end it.
+    /// Otherwise a corrected draft would entitle a partner to plain keys permanently from its start date.
     #[tokio::test]
     async fn terms_that_were_replaced_before_their_first_day_do_not_count() {
         let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

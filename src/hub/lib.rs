@@ -1,5 +1,5 @@
-//! Assembles a running hub from its configuration. [`Hub`] opens all its resources, most modules are the background loops of
-//! its roles, and [`doctor`] diagnoses its environment.
+//! Assembles a running hub from its configuration. [`Hub`] opens all its resources, most modules are the background loops of its
+//! roles, and [`doctor`] diagnoses its environment.
 
 pub mod agreement_audit;
 pub mod astray;

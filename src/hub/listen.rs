@@ -51,23 +51,23 @@ async fn connection(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     peer: impl Clone + Send + Sync + 'static,
     app: Router,
-    silence: Duration,
+    idle_timeout: Duration,
     cancel: CancellationToken,
 ) {
-    let (app, has_asked) = (TowerToHyperService::new(app), Arc::new(AtomicBool::new(false)));
-    let asks = Arc::clone(&has_asked);
+    let (app, has_request) = (TowerToHyperService::new(app), Arc::new(AtomicBool::new(false)));
+    let request_flag = Arc::clone(&has_request);
     let service = service_fn(move |mut request: Request<Incoming>| {
-        asks.store(true, Ordering::Relaxed);
+        request_flag.store(true, Ordering::Relaxed);
         request.extensions_mut().insert(ConnectInfo(peer.clone()));
         app.call(request)
     });
     let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(silence);
-    builder.http2().timer(TokioTimer::new()).keep_alive_interval(silence);
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(idle_timeout);
+    builder.http2().timer(TokioTimer::new()).keep_alive_interval(idle_timeout);
     // Neither timeout applies until the first bytes reveal the HTTP version, so enforce one here.
-    let mute = async {
-        tokio::time::sleep(silence).await;
-        if has_asked.load(Ordering::Relaxed) {
+    let initial_timeout = async {
+        tokio::time::sleep(idle_timeout).await;
+        if has_request.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
     };
@@ -75,7 +75,7 @@ async fn connection(
     tokio::select! {
         biased;
         _ = served.as_mut() => {}
-        () = mute => {}
+        () = initial_timeout => {}
         () = cancel.cancelled() => {
             served.as_mut().graceful_shutdown();
             let _ = served.await;
@@ -94,9 +94,9 @@ mod tests {
 
     const SHORT: Duration = Duration::from_millis(50);
 
-    /// What a client that says this and no more has heard when the hub hangs up. An answer takes three short silences, and the hub
-    /// may be told to stop meanwhile.
-    async fn heard(said: &str, silence: Duration, stops: bool) -> String {
+    /// Sends `request` and returns everything received until the hub closes the connection. The handler takes three times
+    /// `SHORT`. With `stops`, the hub shuts down during the request.
+    async fn heard(request: &str, idle_timeout: Duration, stops: bool) -> String {
         let ((mut client, hub), cancel) = (duplex(4096), CancellationToken::new());
         let stop = if stops { cancel.clone() } else { CancellationToken::new() };
         let slow = move |ConnectInfo(peer): ConnectInfo<&'static str>| async move {
@@ -104,35 +104,35 @@ mod tests {
             tokio::time::sleep(3 * SHORT).await;
             peer
         };
-        client.write_all(said.as_bytes()).await.unwrap();
-        tokio::spawn(connection(hub, "somebody", Router::new().route("/", get(slow)), silence, cancel));
-        let mut answer = Vec::new();
-        tokio::time::timeout(Duration::from_secs(30), client.read_to_end(&mut answer)).await.expect(said).unwrap();
-        String::from_utf8_lossy(&answer).into_owned()
+        client.write_all(request.as_bytes()).await.unwrap();
+        tokio::spawn(connection(hub, "somebody", Router::new().route("/", get(slow)), idle_timeout, cancel));
+        let mut response = Vec::new();
+        tokio::time::timeout(Duration::from_secs(30), client.read_to_end(&mut response)).await.expect(request).unwrap();
+        String::from_utf8_lossy(&response).into_owned()
     }
 
     #[tokio::test]
-    async fn a_silent_connection_is_closed_and_one_that_waits_for_an_answer_is_not() {
+    async fn closes_idle_connections_but_not_those_awaiting_a_response() {
         let more = format!("{WHOLE}GET / HTTP/1.1\r\nho");
-        for (said, is_answered) in
+        for (request, is_answered) in
             [("", false), ("PRI * HT", false), ("GET / HTTP/1.1\r\nho", false), (WHOLE, true), (&more, true)]
         {
-            assert_eq!(heard(said, SHORT, false).await.ends_with("somebody"), is_answered, "{said}");
+            assert_eq!(heard(request, SHORT, false).await.ends_with("somebody"), is_answered, "{request}");
         }
     }
 
     #[tokio::test]
-    async fn what_was_asked_is_answered_at_a_stop() {
+    async fn a_request_in_progress_is_answered_during_shutdown() {
         assert!(heard(WHOLE, IDLE_TIMEOUT, true).await.ends_with("somebody"));
     }
 
-    /// A renewal that had waited long enough cut what was under way.
+    /// A configuration reload aborts the listener task, and must not cut off requests in progress.
     #[tokio::test]
-    async fn an_answer_outlives_the_task_that_listens() {
+    async fn a_response_outlives_the_listener_task() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (cancel, given_up) = (CancellationToken::new(), CancellationToken::new());
-        let (stop, until) = (cancel.clone(), given_up.clone());
+        let (cancel, aborted) = (CancellationToken::new(), CancellationToken::new());
+        let (stop, until) = (cancel.clone(), aborted.clone());
         let slow = move || async move {
             stop.cancel();
             until.cancelled().await;
@@ -142,10 +142,10 @@ mod tests {
         client.write_all(WHOLE.as_bytes()).await.unwrap();
         cancel.cancelled().await;
         listening.abort();
-        assert!(listening.await.is_err(), "it waits for the answer");
-        given_up.cancel();
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.ends_with("late"), "{answer}");
+        assert!(listening.await.is_err(), "the listener was still waiting for the response");
+        aborted.cancel();
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        assert!(response.ends_with("late"), "{response}");
     }
 }

@@ -41,9 +41,9 @@ pub fn roles(processes: &[Process]) -> Vec<RoleLiveness> {
 
 fn line(role: &str, processes: &[Process]) -> RoleLiveness {
     let of = || processes.iter().filter(|process| process.covers(role));
-    let living = of().filter(|process| process.is_alive()).count();
+    let alive = of().filter(|process| process.is_alive()).count();
     let last = of().map(|process| process.silent_ms / 1000).min();
-    RoleLiveness { role: role.to_owned(), processes: living, silent_seconds: if living > 0 { Some(0) } else { last } }
+    RoleLiveness { role: role.to_owned(), processes: alive, silent_seconds: if alive > 0 { Some(0) } else { last } }
 }
 
 /// Builds the heartbeat record that describes this process to others. Its role is filled in later.
@@ -75,9 +75,9 @@ mod tests {
         roles(processes).into_iter().filter(RoleLiveness::is_missing).map(|line| line.role).collect()
     }
 
-    /// It paged for a day, and `hub.roles` did not name it.
+    /// A role that `hub.roles` does not name must not keep raising alerts after a clean shutdown.
     #[test]
-    fn a_role_that_is_not_wanted_is_let_go_by_its_last_goodbye() {
+    fn a_clean_shutdown_clears_a_role_that_is_not_expected() {
         let mut processes = vec![process("adapters", 0, false), process("router", 0, false), process("api", 900_000, false)];
         assert_eq!(missing(&processes), ["api"]);
         processes.push(process("api", 100_000, true));
@@ -85,11 +85,11 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_missed_when_nobody_has_it() {
+    fn a_role_without_a_live_process_is_missing() {
         assert_eq!(missing(&[process("all", 500, false)]), [""; 0]);
         assert_eq!(missing(&[process("adapters", 500, false)]), ["router"]);
         let gone = [process("adapters", 500, false), process("router", 42_000, true), process("api", 50_000, false)];
-        assert_eq!(missing(&gone), ["router", "api"], "one that was stopped in order and is wanted; one that vanished");
+        assert_eq!(missing(&gone), ["router", "api"], "an expected role that stopped cleanly, and a role that crashed");
         assert_eq!(roles(&gone)[1].silent_seconds, Some(42));
         let replaced = [process("router", 42_000, false), process("router", 500, false), process("adapters", 0, false)];
         assert_eq!((missing(&replaced), roles(&replaced)[1].processes), (Vec::new(), 1));

@@ -56,13 +56,13 @@ impl Hub {
         partner: &str,
         dataset: &str,
         id: &str,
-        asked: &LookupRequest,
+        request: &LookupRequest,
     ) -> Result<LookupResponse, LookupError> {
-        let agreement = self.may_ask(partner, dataset, asked).await?;
+        let agreement = self.may_ask(partner, dataset, request).await?;
         self.count(partner, agreement, id).await?;
-        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
-        self.audit_lookup(partner, (agreement, dataset), id, asked, &shown).await?;
-        Ok(LookupResponse::of(agreement, shown, next))
+        let (records, next) = self.shown(persons, partner, agreement, id, request).await?;
+        self.audit_lookup(partner, (agreement, dataset), id, request, &records).await?;
+        Ok(LookupResponse::of(agreement, records, next))
     }
 
     /// Computes what [`Self::answer`] would return now, for comparison with an earlier response. Nothing is counted or
@@ -76,18 +76,18 @@ impl Hub {
         partner: &str,
         dataset: &str,
         id: &str,
-        asked: &LookupRequest,
+        request: &LookupRequest,
     ) -> Result<LookupResponse, LookupError> {
-        let agreement = self.may_ask(partner, dataset, asked).await?;
-        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
-        Ok(LookupResponse::of(agreement, shown, next))
+        let agreement = self.may_ask(partner, dataset, request).await?;
+        let (records, next) = self.shown(persons, partner, agreement, id, request).await?;
+        Ok(LookupResponse::of(agreement, records, next))
     }
 
     /// Validates a lookup and returns the agreement that permits it.
-    async fn may_ask(&self, partner: &str, dataset: &str, asked: &LookupRequest) -> Result<&Agreement, LookupError> {
-        asked.check()?;
-        let agreement = self.select_agreement(partner, dataset, asked.agreement.as_deref())?;
-        self.check_authorisation(agreement, asked).await?;
+    async fn may_ask(&self, partner: &str, dataset: &str, request: &LookupRequest) -> Result<&Agreement, LookupError> {
+        request.check()?;
+        let agreement = self.select_agreement(partner, dataset, request.agreement.as_deref())?;
+        self.check_authorisation(agreement, request).await?;
         Ok(agreement)
     }
 
@@ -98,21 +98,21 @@ impl Hub {
         partner: &str,
         agreement: &Agreement,
         id: &str,
-        asked: &LookupRequest,
+        request: &LookupRequest,
     ) -> Result<(Vec<Outgoing>, Option<String>), LookupError> {
         let dataset = agreement.dataset.as_str();
-        let (objects, person) = match &asked.person {
+        let (objects, person) = match &request.person {
             Some(named) => match persons.holder(&named.name, &named.id_number).await? {
                 Some(key) => (self.of_person(persons, &key, dataset).await?, Some(key)),
                 None => (BTreeSet::new(), None),
             },
             None => {
-                let number = asked.number.as_deref().unwrap_or_default();
+                let number = request.number.as_deref().unwrap_or_default();
                 let mut objects = self.of_number(partner, number, dataset).await?;
                 // Also try cleaned forms: a pasted number may carry spaces and invisible characters, but so may a real source
                 // key.
-                let seen = visible_text(number);
-                let mut others = BTreeSet::from([number.trim(), seen.trim()]);
+                let visible = visible_text(number);
+                let mut others = BTreeSet::from([number.trim(), visible.trim()]);
                 others.remove(number);
                 for other in others {
                     objects.extend(self.of_number(partner, other, dataset).await?);
@@ -120,61 +120,61 @@ impl Hub {
                 (objects, None)
             }
         };
-        let after = self.agreements.source_key(partner, Scope::Cursor, asked.after.as_deref().unwrap_or_default());
+        let after = self.agreements.source_key(partner, Scope::Cursor, request.after.as_deref().unwrap_or_default());
         let mut rest = latest::kept(&self.store, &objects).await?;
         rest.retain(|object| *object > after);
-        let limit = asked.limit.unwrap_or(DEFAULT_LIMIT);
+        let limit = request.limit.unwrap_or(DEFAULT_LIMIT);
         // A record may since have been linked to someone else, or name the person only as an agent.
         let about = |keys: &[String]| person.as_ref().is_none_or(|person| keys.iter().any(|key| key == person.as_str()));
         // Paginate after filtering, so that the existence of a next page does not reveal hidden records.
-        let mut shown = Vec::new();
+        let mut records = Vec::new();
         for part in rest.chunks(limit.max(DEFAULT_LIMIT) + 1) {
             let named = self.router().with_persons(latest::of(&self.store, &self.keys, part).await?).await?;
             let is_open =
                 |event: &Event| !affairs::community::partners::is_other_platforms_request(&self.agreements, partner, event);
             for (event, _) in named.into_iter().filter(|(event, keys)| about(keys) && is_open(event)) {
                 let event = Event { occurrence: Occurrence::derive(&event.id, id), ..event };
-                shown.extend(
+                records.extend(
                     self.agreements
                         .copy_under_agreement(partner, agreement, &event, clock::today())
                         .map(|copy| (event.object_id(), copy)),
                 );
             }
-            if shown.len() > limit {
+            if records.len() > limit {
                 break;
             }
         }
-        shown.sort_by(|(one, _), (other, _)| one.cmp(other));
+        records.sort_by(|(one, _), (other, _)| one.cmp(other));
         // An object id is an unkeyed hash of the source's key, so a partner could test guesses against it.
-        let next =
-            (shown.len() > limit).then(|| self.agreements.delivered_key(partner, dataset, Scope::Cursor, &shown[limit - 1].0));
-        Ok((shown.into_iter().take(limit).map(|(_, copy)| copy).collect(), next))
+        let next = (records.len() > limit)
+            .then(|| self.agreements.delivered_key(partner, dataset, Scope::Cursor, &records[limit - 1].0));
+        Ok((records.into_iter().take(limit).map(|(_, copy)| copy).collect(), next))
     }
 
     /// Selects the one agreement that a lookup runs under, which determines its purpose, authorisation, quota and fields. If
     /// several fit, `named` must choose one.
     fn select_agreement(&self, partner: &str, dataset: &str, named: Option<&str>) -> Result<&Agreement, LookupError> {
         let all = self.agreements.partner(partner).map_or(&[][..], |partner| &partner.agreements);
-        let open = all
+        let valid = all
             .iter()
             .filter(|one| one.dataset == dataset && one.when == DisclosureMode::Requested && one.is_valid(clock::today()));
-        let mut fitting = open.filter(|one| named.is_none_or(|id| id == one.id));
-        let (found, None) = (fitting.next(), fitting.next()) else {
+        let mut matching = valid.filter(|one| named.is_none_or(|id| id == one.id));
+        let (found, None) = (matching.next(), matching.next()) else {
             return Err(unusable("/agreement", "the id of one of your agreements on this dataset"));
         };
         found.ok_or_else(|| {
-            let fault = Fault::new(NO_AGREEMENT, "no agreement in force lets you ask about this dataset");
+            let fault = Fault::new(NO_AGREEMENT, "no agreement in force permits lookups in this dataset");
             LookupError::Asked(fault.hint("GET /v1/meta/allowed lists your agreements: one with `when` = `requested` is needed"))
         })
     }
 
     /// Checks the person's signed authorisation, if the agreement requires one.
-    async fn check_authorisation(&self, agreement: &Agreement, asked: &LookupRequest) -> Result<(), LookupError> {
+    async fn check_authorisation(&self, agreement: &Agreement, request: &LookupRequest) -> Result<(), LookupError> {
         if !agreement.authorisation {
             return Ok(());
         }
-        let Some(named) = &asked.person else { return Err(unusable("/person", "the person who has signed the authorisation")) };
-        let no = asked.authorisation.as_deref().unwrap_or_default();
+        let Some(named) = &request.person else { return Err(unusable("/person", "the person who has signed the authorisation")) };
+        let no = request.authorisation.as_deref().unwrap_or_default();
         let stored = authorisation::get(&self.books(), no).await?;
         let subject = Subject::resident(&named.name, &named.id_number);
         let (division, kinds) = stored
@@ -190,8 +190,8 @@ impl Hub {
     async fn count(&self, partner: &str, agreement: &Agreement, id: &str) -> Result<(), LookupError> {
         if query_quota::count(&self.store, partner, &agreement.id, id, agreement.questions_per_day).await? == QuotaStatus::Beyond
         {
-            let fault = Fault::new(TOO_MANY, "you have asked as often today as your agreement allows");
-            return Err(LookupError::Asked(fault.hint("go on tomorrow, or ask the department for more")));
+            let fault = Fault::new(TOO_MANY, "you have used up the daily lookup quota of your agreement");
+            return Err(LookupError::Asked(fault.hint("continue tomorrow, or ask the department for a higher quota")));
         }
         Ok(())
     }
@@ -231,24 +231,24 @@ impl Hub {
         partner: &str,
         (agreement, dataset): (&Agreement, &str),
         id: &str,
-        asked: &LookupRequest,
-        shown: &[Outgoing],
+        request: &LookupRequest,
+        records: &[Outgoing],
     ) -> Result<(), Error> {
         // Record the authorisation only if it was checked. An unchecked one proves nothing and could be any text, such as an
         // ID number or a megabyte.
-        let signed = asked.authorisation.as_ref().filter(|_| agreement.authorisation);
-        let who = json!({ "subscription": partner, "question": id, "agreement": agreement.id, "purpose": agreement.purpose,
-            "operator": redact_numbers(&asked.operator), "reason": redact_numbers(&asked.reason), "authorisation": signed });
-        let entry = |one: &Outgoing| {
-            let mut body = who.clone();
-            body["delivery"] = one.delivery.as_str().into();
-            body["occurrence"] = one.event.occurrence.as_str().into();
+        let signed = request.authorisation.as_ref().filter(|_| agreement.authorisation);
+        let common = json!({ "subscription": partner, "question": id, "agreement": agreement.id, "purpose": agreement.purpose,
+            "operator": redact_numbers(&request.operator), "reason": redact_numbers(&request.reason), "authorisation": signed });
+        let entry = |record: &Outgoing| {
+            let mut body = common.clone();
+            body["delivery"] = record.delivery.as_str().into();
+            body["occurrence"] = record.event.occurrence.as_str().into();
             body["receipt"] = id.into();
-            Entry::of(Kind::Delivered, &one.event, body)
+            Entry::of(Kind::Delivered, &record.event, body)
         };
-        let mut entries: Vec<Entry> = shown.iter().map(entry).collect();
+        let mut entries: Vec<Entry> = records.iter().map(entry).collect();
         if entries.is_empty() {
-            entries.push(Entry { dataset: dataset.to_owned(), ..operator_entry(Kind::Asked, "", who) });
+            entries.push(Entry { dataset: dataset.to_owned(), ..operator_entry(Kind::Asked, "", common) });
         }
         let mut tx = self.store.begin().await?;
         append_shared(&self.keys.ledger, &mut tx, "questions", &entries).await?;

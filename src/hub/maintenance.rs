@@ -27,12 +27,12 @@ pub async fn round(lakes: &[Arc<LakeTarget>], store: &Store, cancel: &Cancellati
         lake.run_maintenance(|| !cancel.is_cancelled(), log_lake_failure).await;
     }
     match storage_usage::apparent_downtime(store).await {
-        Ok(unseen) => expiry::delete_expired(store, clock::millis() - unseen, cancel).await,
-        Err(error) => tracing::warn!(%error, "what was kept for partners for some days is forgotten a minute later"),
+        Ok(downtime) => expiry::delete_expired(store, clock::millis() - downtime, cancel).await,
+        Err(error) => tracing::warn!(%error, "cannot delete expired partner data, will retry in a minute"),
     }
 }
 
 fn log_lake_failure(error: lake::Error) {
-    tracing::warn!(%error, "a part of the upkeep of the lake failed, and is tried again later");
+    tracing::warn!(%error, "a lake maintenance step failed, will retry");
     record::upkeep_failed("lake");
 }

@@ -66,9 +66,9 @@ impl Hub {
         Self::open_with(config, file, AT_START)
     }
 
-    /// Like [`Self::open`], with `when` choosing when mapping scripts are compiled. A role that maps rows compiles them at
+    /// Like [`Self::open`], with `compile` choosing when mapping scripts are compiled. A role that maps rows compiles them at
     /// once, so that an adapter with a broken script is skipped and reported at startup.
-    pub async fn open_with(mut config: Config, file: Option<&Path>, when: CompileMode) -> Result<Arc<Self>, Vec<Fault>> {
+    pub async fn open_with(mut config: Config, file: Option<&Path>, compile: CompileMode) -> Result<Arc<Self>, Vec<Fault>> {
         permissions::secure_data_dir(&config.hub.data, &config.inbox())
             .map_err(|error| vec![permissions::data_dir_error(&config.hub.data, &error)])?;
         if let Some(fault) = sqlite::file(&config.store_url()).and_then(|file| permissions::check_sqlite_access(&file)) {
@@ -76,12 +76,12 @@ impl Hub {
         }
         let keys = Box::pin(load_hub_keys(&config)).await.map_err(|fault| vec![fault])?;
         let former = FormerFiles::read(&config);
-        let mut plans = HubDefinitions::load_with(&config, &keys, SecretsPolicy::Required, when)?;
-        let left_out = left_out(&config, &plans.adapters);
+        let mut definitions = HubDefinitions::load_with(&config, &keys, SecretsPolicy::Required, compile)?;
+        let left_out = left_out(&config, &definitions.adapters);
         let systems: Vec<String> = config.hub.systems.iter().filter(|name| !left_out.contains(name)).cloned().collect();
         // An empty list would select every adapter, so handle "all named systems failed" separately.
         let none = systems.is_empty() && !config.hub.systems.is_empty();
-        plans.adapters = if none { Vec::new() } else { connected(plans.adapters, &systems, file)? };
+        definitions.adapters = if none { Vec::new() } else { connected(definitions.adapters, &systems, file)? };
         let faults = crate::oidc::faults(&config);
         if !faults.is_empty() {
             return Err(faults);
@@ -93,28 +93,32 @@ impl Hub {
         Box::pin(former.store_prefixes(&config, &store)).await.map_err(|error| vec![error.fault()])?;
         // Use the settings before they are adjusted below, because the doctor compares them with the file.
         let mut process = liveness::current_process(&config, &keys);
-        let there = partitions(&store).await.map_err(|error| vec![error.fault()])?;
-        if there > config.bus.partitions {
-            tracing::warn!(partition = there, "`bus.partitions` is less than the bus has: all of them are served");
-            config.bus.partitions = there;
+        let existing_partitions = partitions(&store).await.map_err(|error| vec![error.fault()])?;
+        if existing_partitions > config.bus.partitions {
+            tracing::warn!(
+                partition = existing_partitions,
+                "`bus.partitions` is lower than the number of partitions on the bus, so all existing partitions are served"
+            );
+            config.bus.partitions = existing_partitions;
         }
         let departures = Arc::new(SettledCounts::default());
         let policies = Arc::new(Policies::load(&config).map_err(|fault| vec![fault])?);
         let index = policies.index(&store, &keys).map_err(|fault| vec![fault])?;
         // Check the keys before opening the bus, where a wrong key file would look like a different hub.
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
-        let schemes = Box::pin(subjects::sync(&store, &keys, &plans.agreements)).await.map_err(|error| vec![error.fault()])?;
+        let schemes =
+            Box::pin(subjects::sync(&store, &keys, &definitions.agreements)).await.map_err(|error| vec![error.fault()])?;
         pipeline::backfill::rekey::announce(&mut process, &schemes);
-        let topology = Topology { partitions: config.bus.partitions, subscriptions: plans.agreements.subscriptions() };
+        let topology = Topology { partitions: config.bus.partitions, subscriptions: definitions.agreements.subscriptions() };
         let bus = Box::pin(open_bus(&config, &keys, &topology)).await.map_err(|fault| vec![fault])?;
         let bus: Arc<dyn Bus> = Arc::new(MeteredBus::new(bus, Arc::clone(&departures)));
         bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
         let child = child(&config, file);
         Ok(Arc::new(Self {
             recent: RecentBooks::default(),
-            registry: Arc::new(plans.registry),
-            agreements: Arc::new(plans.agreements.with_schemes(schemes)),
-            adapters: plans.adapters,
+            registry: Arc::new(definitions.registry),
+            agreements: Arc::new(definitions.agreements.with_schemes(schemes)),
+            adapters: definitions.adapters,
             left_out,
             config,
             keys,
@@ -152,12 +156,12 @@ pub async fn load_hub_keys(config: &Config) -> Result<Keys, Fault> {
     let file = config.key_file();
     if !file.exists() && has_keys(&config.store_url()).await.map_err(|error| error.fault())? {
         // Another process of a new hub may have created both the database and the key file meanwhile.
-        return Keys::load(&file).map_err(|unread| {
+        return Keys::load(&file).map_err(|load_error| {
             if !matches!(file.try_exists(), Ok(false)) {
-                return unread;
+                return load_error;
             }
-            let fault = Fault::new(WRONG_KEY, "there is no key file, and the store was made with one");
-            fault.in_file(file.display().to_string()).hint("restore it from its copy, or give `keys.file`")
+            let fault = Fault::new(WRONG_KEY, "the key file is missing, but the database was created with one");
+            fault.in_file(file.display().to_string()).hint("restore it from a backup, or set `keys.file`")
         });
     }
     Keys::load_or_create(&file)
@@ -255,9 +259,9 @@ fn child(config: &Config, file: Option<&Path>) -> Option<ProbeCommand> {
 mod tests {
     use super::*;
 
-    /// With an empty `hub.systems` the console said that all was well.
+    /// An empty `hub.systems` selects all adapters, so their failures must be reported too.
     #[test]
-    fn an_adapter_that_is_not_loaded_is_left_out_though_no_list_names_it() {
+    fn a_failed_adapter_is_reported_even_if_hub_systems_is_empty() {
         let mut config = Config::load(None, None).unwrap();
         config.paths.adapters = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters");
         let loaded = [Arc::new(AdapterSpec::load(&config.paths.adapters.join("funeral")).unwrap())];

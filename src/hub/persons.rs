@@ -13,19 +13,19 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Interval between checks for other routers' identity decisions.
 const EVERY: Duration = Duration::from_secs(10);
 
-/// Loads the index, signals completion by cancelling `read`, and keeps it up to date until cancelled.
-pub async fn run(hub: Arc<Hub>, read: CancellationToken, cancel: CancellationToken) {
-    let tell = |done, all| tracing::info!(records = done, batch = all, "the person index is read into memory");
+/// Loads the index, signals completion by cancelling `loaded`, and keeps it up to date until cancelled.
+pub async fn run(hub: Arc<Hub>, loaded: CancellationToken, cancel: CancellationToken) {
+    let log_progress = |done, total| tracing::info!(records = done, batch = total, "loading the person index into memory");
     let work = async {
-        while let Err(error) = hub.index.prepare(&tell).await {
-            tracing::warn!(%error, "the person index is read once more");
+        while let Err(error) = hub.index.prepare(&log_progress).await {
+            tracing::warn!(%error, "cannot load the person index, will retry");
             tokio::time::sleep(PAUSE).await;
         }
-        read.cancel();
+        loaded.cancel();
         loop {
             tokio::time::sleep(EVERY).await;
             if let Err(error) = hub.index.refresh().await {
-                tracing::debug!(%error, "the decisions of others could not be read");
+                tracing::debug!(%error, "cannot read the identity decisions of other routers");
             }
         }
     };

@@ -87,8 +87,8 @@ pub(super) fn wrap_document(inner: &str, soap: bool) -> String {
 
 /// Escapes element text. Control characters that XML cannot contain become U+FFFD.
 fn escaped(text: &str) -> String {
-    let unfit = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r');
-    partial_escape(text.replace(unfit, "\u{fffd}")).into_owned()
+    let is_forbidden = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r');
+    partial_escape(text.replace(is_forbidden, "\u{fffd}")).into_owned()
 }
 
 /// Converts an XML answer into the structure of a JSON answer.
@@ -121,7 +121,7 @@ pub(super) fn answer(bytes: &[u8]) -> Result<Value, Fault> {
 }
 
 fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
-    let wrong = || Fault::new(BAD_ANSWER, "the answer is not of the agreed form").expected("one AssetAnswer");
+    let wrong = || Fault::new(BAD_ANSWER, "the answer is not in the agreed format").expected("one AssetAnswer");
     let options = toml::Table::from_iter([("rows".to_owned(), toml::Value::from(path))]);
     let rules = XmlRules::new(&options).map_err(|_| wrong())?.with_size_limit(MOST_BYTES);
     let rows = document(bytes, &rules)?.rows;
@@ -129,38 +129,38 @@ fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
     row.data.as_object().cloned().ok_or_else(wrong)
 }
 
-/// Returns whether `name` is an attribute that can safely be ignored. Most describe only formatting. But ignoring `Ccy="USD"`
-/// or `unit="万元"` would turn the amount into yuan, and ignoring `per="year"` would turn it into a monthly wage. `known` is
-/// the element table in use, since on an account a period is only its term.
-fn is_ignorable_attribute(name: &str, value: &Value, known: &[(&str, &str)]) -> bool {
+/// Returns whether `name` is an attribute that can safely be ignored. Most describe only formatting. But ignoring `Ccy="USD"` or
+/// `unit="万元"` would turn the amount into yuan, and ignoring `per="year"` would turn it into a monthly wage. `elements` is the
+/// element table in use, since on an account a period is only its term.
+fn is_ignorable_attribute(name: &str, value: &Value, elements: &[(&str, &str)]) -> bool {
     let Some(name) = name.strip_prefix('@') else { return false };
-    let said = value.as_str().unwrap_or_default();
+    let text = value.as_str().unwrap_or_default();
     match name.to_lowercase().as_str() {
-        "per" | "period" | "frequency" | "周期" if known == ITEM => {
-            ["", "month", "monthly", "月", "每月"].contains(&said.to_lowercase().as_str())
+        "per" | "period" | "frequency" | "周期" if elements == ITEM => {
+            ["", "month", "monthly", "月", "每月"].contains(&text.to_lowercase().as_str())
         }
-        _ => !is_other_than_yuan(name, said),
+        _ => !is_other_than_yuan(name, text),
     }
 }
 
-fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, value: Value) {
-    if is_ignorable_attribute(&name, &value, known) {
+fn put(fields: &mut Map<String, Value>, elements: &[(&str, &str)], name: String, value: Value) {
+    if is_ignorable_attribute(&name, &value, elements) {
         return;
     }
-    let name = known.iter().find(|(element, _)| *element == name).map_or(name, |(_, field)| (*field).to_owned());
+    let name = elements.iter().find(|(element, _)| *element == name).map_or(name, |(_, field)| (*field).to_owned());
     // `<Balance>` and `<balance>` together count as a repeated element.
     let value = match fields.remove(&name) {
-        Some(first) => Value::Array(vec![first, plain(value, known)]),
-        None => plain(value, known),
+        Some(first) => Value::Array(vec![first, plain(value, elements)]),
+        None => plain(value, elements),
     };
     fields.insert(name, value);
 }
 
 /// Reduces an element to its text if all its attributes can be ignored.
-fn plain(value: Value, known: &[(&str, &str)]) -> Value {
+fn plain(value: Value, elements: &[(&str, &str)]) -> Value {
     match value {
         Value::Object(mut members)
-            if members.iter().all(|(name, said)| name == "#text" || is_ignorable_attribute(name, said, known)) =>
+            if members.iter().all(|(name, member)| name == "#text" || is_ignorable_attribute(name, member, elements)) =>
         {
             members.remove("#text").unwrap_or_default()
         }
@@ -188,10 +188,10 @@ fn account(element: Value) -> Value {
     Value::Object(account)
 }
 
-fn renamed(element: Value, known: &[(&str, &str)]) -> Value {
+fn renamed(element: Value, elements: &[(&str, &str)]) -> Value {
     let Value::Object(members) = element else { return element };
     let mut fields = Map::new();
-    members.into_iter().for_each(|(name, value)| put(&mut fields, known, name, value));
+    members.into_iter().for_each(|(name, value)| put(&mut fields, elements, name, value));
     Value::Object(fields)
 }
 
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_has_five_fields_and_an_answer_comes_back() {
+    fn serializes_a_query_and_parses_an_answer() {
         let record = json!({ "query_no": "Q-1", "subject": { "name": "王<&>国", "id_type": "01", "id_number": "220171197001010053" }, "as_of": "2017-06-30" });
         let document = query(&record);
         assert!(document.ends_with(
@@ -239,9 +239,9 @@ mod tests {
         }
     }
 
-    /// Dollars and tens of thousands counted as yuan.
+    /// Ignoring such an attribute would count dollars, or units of ten thousand, as yuan.
     #[test]
-    fn an_attribute_that_changes_an_amount_is_handed_on_to_be_refused() {
+    fn an_attribute_that_changes_an_amount_is_kept_for_validation() {
         for (account, expected) in [
             ("><Balance Ccy='USD'>5</Balance>", json!({ "balance": { "@Ccy": "USD", "#text": "5" } })),
             (" unit='万元'><Balance>5</Balance>", json!({ "@unit": "万元", "balance": "5" })),
@@ -261,9 +261,9 @@ mod tests {
         }
     }
 
-    /// The name of the bank was taken for a unit of money, and its answer refused.
+    /// `单位` can mean an organisation or a unit of money.
     #[test]
-    fn a_unit_that_is_an_organisation_is_passed_over() {
+    fn a_unit_attribute_that_names_an_organisation_is_ignored() {
         let is_kept = |attribute: &str| {
             let text = format!("<AssetAnswer {attribute}><Account {attribute}><Balance>5</Balance></Account></AssetAnswer>");
             answer(text.as_bytes()).unwrap().to_string().contains('@')
@@ -277,7 +277,7 @@ mod tests {
         }
     }
 
-    /// The second spelling took the place of the first, and the money in it counted as none.
+    /// A second spelling of an element must not overwrite the first.
     #[test]
     fn an_element_with_the_name_of_a_field_is_not_lost() {
         let accounts = |inner: &str| answer(format!("<AssetAnswer>{inner}</AssetAnswer>").as_bytes()).unwrap()["answers"].clone();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_is_refused() {
+    fn rejects_documents_that_are_not_one_answer() {
         for text in [
             "",
             "hello",
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_handed_on_to_be_refused() {
+    fn unknown_and_repeated_elements_are_kept_for_validation() {
         let text = "<AssetAnswer a='1'><Account><BalanceAmount>5</BalanceAmount><Balance b='1'>6</Balance></Account><Account>7</Account>\
                     <Outcome>NONE</Outcome><Outcome>FOUND</Outcome></AssetAnswer>";
         let read = answer(text.as_bytes()).unwrap();

@@ -38,11 +38,11 @@ impl RegisteredWebhook {
         let sql = "SELECT url, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND state = 'active' ORDER BY at DESC LIMIT 1";
         let rows = self.hub.store.read(sql, &[self.partner.as_str().into()]).await.map_err(|error| error.fault())?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let name = format!("{}\n{}\n{}", row.text(0), row.text(1), row.text(2));
+        let cache_key = format!("{}\n{}\n{}", row.text(0), row.text(1), row.text(2));
         let attributes = self.hub.attributes(&self.partner).await.map_err(|error| error.fault())?;
         let mut current = self.current.lock().await;
-        if let Some((known, webhook)) = current.as_ref()
-            && *known == name
+        if let Some((cached_key, webhook)) = current.as_ref()
+            && *cached_key == cache_key
         {
             webhook.set_attributes(attributes);
             return Ok(Some(Arc::clone(webhook)));
@@ -65,7 +65,7 @@ impl RegisteredWebhook {
         let webhook = Webhook::new(&settings).map_err(|mut faults| faults.remove(0))?.for_endpoint(&self.partner);
         webhook.set_attributes(attributes);
         let webhook = Arc::new(webhook);
-        *current = Some((name, Arc::clone(&webhook)));
+        *current = Some((cache_key, Arc::clone(&webhook)));
         Ok(Some(webhook))
     }
 }

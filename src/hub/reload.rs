@@ -57,23 +57,23 @@ struct PollState {
 
 impl PollState {
     /// Records a snapshot. Returns `None` unless the files have changed and are stable, and otherwise whether this is the
-    /// confirming second load. A doubt lasts for only one poll, so a file that disappears, returns and disappears again
-    /// starts over.
-    fn observe_snapshot(&mut self, now: &FileSnapshot, judged: &FileSnapshot) -> Option<bool> {
-        let is_still = *now == std::mem::replace(&mut self.last, now.clone());
+    /// confirming second load. A pending confirmation lasts for only one poll, so a file that disappears, returns and disappears
+    /// again starts over.
+    fn observe_snapshot(&mut self, current: &FileSnapshot, evaluated: &FileSnapshot) -> Option<bool> {
+        let is_stable = *current == std::mem::replace(&mut self.last, current.clone());
         let is_second = std::mem::take(&mut self.is_doubted);
-        (is_still && is_changed(now, judged)).then_some(is_second)
+        (is_stable && is_changed(current, evaluated)).then_some(is_second)
     }
 }
 
 /// Returns whether the files differ from the evaluated snapshot. A file that became readable counts as changed. A file that
 /// became unreadable does not: it is already loaded, and restarting the roles is risky when other files may be unreadable
 /// too.
-fn is_changed(now: &FileSnapshot, judged: &FileSnapshot) -> bool {
-    let mut pairs = now.iter().zip(judged);
-    now.len() != judged.len()
-        || pairs.any(|((file, stamp, is_open), (old_file, old_stamp, was_open))| {
-            file != old_file || stamp != old_stamp || (*is_open && !*was_open)
+fn is_changed(current: &FileSnapshot, evaluated: &FileSnapshot) -> bool {
+    let mut pairs = current.iter().zip(evaluated);
+    current.len() != evaluated.len()
+        || pairs.any(|((file, stamp, is_readable), (old_file, old_stamp, was_readable))| {
+            file != old_file || stamp != old_stamp || (*is_readable && !*was_readable)
         })
 }
 
@@ -81,8 +81,8 @@ impl ReloadWatcher {
     /// Takes the initial snapshot. Call this before opening the hub, or changes made during startup would be mistaken for
     /// already loaded.
     pub fn of(config: &Config) -> Self {
-        let judged = snapshot_files(config);
-        Self { adapters: Some(of_adapters(&judged, config)), judged, is_partial: false }
+        let evaluated = snapshot_files(config);
+        Self { adapters: Some(of_adapters(&evaluated, config)), judged: evaluated, is_partial: false }
     }
 
     /// Forces a reload at the next poll. This also picks up schemas and secrets, which are not watched.
@@ -97,7 +97,7 @@ impl ReloadWatcher {
     /// can an error in another file. If errors persist, a partner with an invalid file stays unchanged, an invalid adapter or
     /// schema keeps all adapters and schemas unchanged, and everything else is applied.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
-        let mut looks = PollState { last: self.judged.clone(), is_doubted: false };
+        let mut polls = PollState { last: self.judged.clone(), is_doubted: false };
         // A task of its own, so that a slow database does not delay changed files. Dropping the set aborts it.
         let mut schemes = tokio::task::JoinSet::new();
         schemes.spawn(subjects::changed(Arc::clone(hub)));
@@ -106,32 +106,32 @@ impl ReloadWatcher {
                 Some(Ok(renewed)) = schemes.join_next() => return renewed,
                 () = tokio::time::sleep(EVERY) => {}
             }
-            let looked = Arc::clone(hub);
-            let Ok(now) = tokio::task::spawn_blocking(move || snapshot_files(&looked.config)).await else { continue };
-            let Some(is_second) = looks.observe_snapshot(&now, &self.judged) else { continue };
-            let adapters = Some(of_adapters(&now, &hub.config));
-            let (looked, untouched) = (Arc::clone(hub), adapters == self.adapters);
-            let judged = std::mem::replace(&mut self.judged, now);
-            match tokio::task::spawn_blocking(move || renewed(&looked, untouched)).await {
-                Ok(Ok(renewed)) if is_second || needs_no_confirmation(&renewed, hub) => {
+            let shared = Arc::clone(hub);
+            let Ok(current) = tokio::task::spawn_blocking(move || snapshot_files(&shared.config)).await else { continue };
+            let Some(is_second) = polls.observe_snapshot(&current, &self.judged) else { continue };
+            let adapters = Some(of_adapters(&current, &hub.config));
+            let (shared, untouched) = (Arc::clone(hub), adapters == self.adapters);
+            let evaluated = std::mem::replace(&mut self.judged, current);
+            match tokio::task::spawn_blocking(move || renewed(&shared, untouched)).await {
+                Ok(Ok(reloaded)) if is_second || needs_no_confirmation(&reloaded, hub) => {
                     (self.adapters, self.is_partial) = (adapters, false);
-                    return finish_reload(renewed, hub);
+                    return finish_reload(reloaded, hub);
                 }
                 Ok(Err(_)) if is_second => {
-                    let looked = Arc::clone(hub);
-                    if let Ok(Some(renewed)) = tokio::task::spawn_blocking(move || partners_alone(&looked)).await {
+                    let shared = Arc::clone(hub);
+                    if let Ok(Some(reloaded)) = tokio::task::spawn_blocking(move || partners_alone(&shared)).await {
                         self.is_partial = true;
-                        return finish_reload(renewed, hub);
+                        return finish_reload(reloaded, hub);
                     }
                 }
                 Ok(read) => {
-                    (self.judged, looks.is_doubted) = (judged, true);
+                    (self.judged, polls.is_doubted) = (evaluated, true);
                     if let Err(faults) = read {
-                        tracing::error!(error = %Faults(faults), "changed adapters or partners have faults; the hub goes on with those it has");
+                        tracing::error!(error = %Faults(faults), "the changed adapter or partner files are invalid, keeping the current ones");
                     }
                 }
                 Err(_) => {
-                    tracing::error!("changed adapters or partners could not be looked at; the hub goes on with those it has")
+                    tracing::error!("cannot load the changed adapter or partner files, keeping the current ones")
                 }
             }
         }
@@ -140,48 +140,48 @@ impl ReloadWatcher {
 
 /// Returns whether a single load can be trusted: it has no errors and removes no partner. A file may be missing briefly while
 /// an editor saves it, and records routed in that time would bypass the partner.
-fn needs_no_confirmation((renewed, faults): &ReloadResult, hub: &Hub) -> bool {
-    faults.is_empty() && ended(hub, renewed).is_empty()
+fn needs_no_confirmation((reloaded, faults): &ReloadResult, hub: &Hub) -> bool {
+    faults.is_empty() && ended(hub, reloaded).is_empty()
 }
 
-fn ended<'a>(before: &'a Hub, now: &Hub) -> Vec<&'a Partner> {
-    before.agreements.partners().iter().filter(|partner| now.agreements.partner(&partner.slug).is_none()).collect()
+fn ended<'a>(old: &'a Hub, new: &Hub) -> Vec<&'a Partner> {
+    old.agreements.partners().iter().filter(|partner| new.agreements.partner(&partner.slug).is_none()).collect()
 }
 
 /// Finishes a reload: logs the partner file errors, and logs removed partners and deletes their last-known-good copies.
-fn finish_reload((hub, faults): ReloadResult, before: &Hub) -> Arc<Hub> {
+fn finish_reload((hub, faults): ReloadResult, old: &Hub) -> Arc<Hub> {
     catalog::log_partner_errors(&faults);
-    for partner in ended(before, &hub) {
+    for partner in ended(old, &hub) {
         LastKnownGood::in_data(&hub.config.hub.data).forget(partner);
-        tracing::warn!(partner = %partner.slug, "a partner has ended with its file: what arrives from now on passes it by");
+        tracing::warn!(partner = %partner.slug, "a partner's file was removed, so new records are no longer routed to it");
     }
     for fault in catalog::missing(&hub.config, &hub.agreements) {
-        tracing::error!(error = %fault, "the partner has ended; the hub does not start again while `hub.partners` names it");
+        tracing::error!(error = %fault, "the partner was removed, and the hub cannot start again while `hub.partners` names it");
     }
     Arc::new(hub)
 }
 
-fn of_adapters(print: &FileSnapshot, config: &Config) -> FileSnapshot {
-    print.iter().filter(|(file, ..)| file.parent() != Some(config.paths.partners.as_path())).cloned().collect()
+fn of_adapters(snapshot: &FileSnapshot, config: &Config) -> FileSnapshot {
+    snapshot.iter().filter(|(file, ..)| file.parent() != Some(config.paths.partners.as_path())).cloned().collect()
 }
 
 /// Takes a snapshot of the partner files and the adapters' `.toml` and `.vrl` files. Samples and documentation are not
 /// included.
 fn snapshot_files(config: &Config) -> FileSnapshot {
     let paths = &config.paths;
-    let mut print = FileSnapshot::new();
+    let mut snapshot = FileSnapshot::new();
     let of_adapters = entries(&paths.adapters).into_iter().flat_map(|folder| entries(&folder));
-    let counts = |file: &PathBuf| file.extension().is_some_and(|end| end == "toml" || end == "vrl") && file.is_file();
+    let is_watched = |file: &PathBuf| file.extension().is_some_and(|end| end == "toml" || end == "vrl") && file.is_file();
     // Include everything that loading treats as a partner file, even a dangling symlink, because removing it ends its
     // partner.
-    for file in base::text_file::tomls(&paths.partners).unwrap_or_default().into_iter().chain(of_adapters.filter(counts)) {
+    for file in base::text_file::tomls(&paths.partners).unwrap_or_default().into_iter().chain(of_adapters.filter(is_watched)) {
         if let Ok(metadata) = fs::metadata(&file).or_else(|_| fs::symlink_metadata(&file)) {
-            let is_open = metadata.is_file() && fs::File::open(&file).is_ok();
-            print.push((file, (metadata.len(), metadata.mtime(), metadata.mtime_nsec(), metadata.ino()), is_open));
+            let is_readable = metadata.is_file() && fs::File::open(&file).is_ok();
+            snapshot.push((file, (metadata.len(), metadata.mtime(), metadata.mtime_nsec(), metadata.ino()), is_readable));
         }
     }
-    print.sort();
-    print
+    snapshot.sort();
+    snapshot
 }
 
 fn entries(folder: &Path) -> Vec<PathBuf> {
@@ -200,17 +200,17 @@ fn renewed(hub: &Hub, untouched: bool) -> Result<ReloadResult, Vec<Fault>> {
     let (agreements, faults) = catalog::changed_agreements(&hub.config, &hub.keys, &registry, &hub.agreements)?;
     if !faults.is_empty() {
         // A partner that stays unchanged needs its current fields, so reject new schemas that break its file.
-        let (_, anyway) = with_partners(hub, &digests)?;
-        if faults.iter().any(|fault| anyway.iter().all(|other| other.place.file != fault.place.file)) {
+        let (_, existing_errors) = with_partners(hub, &digests)?;
+        if faults.iter().any(|fault| existing_errors.iter().all(|other| other.place.file != fault.place.file)) {
             return Err(faults);
         }
     }
-    let mut renewed = hub.with_definitions(hub.config.clone(), Arc::new(registry), Arc::new(agreements), adapters);
-    renewed.process.plans.extend(digests);
-    stamp_partner_change(&mut renewed, hub);
+    let mut reloaded = hub.with_definitions(hub.config.clone(), Arc::new(registry), Arc::new(agreements), adapters);
+    reloaded.process.plans.extend(digests);
+    stamp_partner_change(&mut reloaded, hub);
     // All adapters are valid at this point.
-    renewed.left_out.clear();
-    Ok((renewed, faults))
+    reloaded.left_out.clear();
+    Ok((reloaded, faults))
 }
 
 /// Loads the current adapters, and fails if any is invalid. As at startup, only connected systems count.
@@ -233,36 +233,36 @@ fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>
 /// Returns `None` unless the partner files still match those of `changed`. A file may by now be half written or briefly
 /// missing, and a single read must not end a partner.
 pub async fn with_partners_alone(hub: &Arc<Hub>, changed: &Hub) -> Option<Arc<Hub>> {
-    let looked = Arc::clone(hub);
-    let (renewed, faults) = tokio::task::spawn_blocking(move || partners_alone(&looked)).await.ok()??;
-    let misses_one = ended(hub, &renewed).iter().any(|partner| changed.agreements.partner(&partner.slug).is_some());
-    if misses_one || renewed.process.plans.get(PARTNERS) != changed.process.plans.get(PARTNERS) {
+    let shared = Arc::clone(hub);
+    let (reloaded, faults) = tokio::task::spawn_blocking(move || partners_alone(&shared)).await.ok()??;
+    let misses_one = ended(hub, &reloaded).iter().any(|partner| changed.agreements.partner(&partner.slug).is_some());
+    if misses_one || reloaded.process.plans.get(PARTNERS) != changed.process.plans.get(PARTNERS) {
         return None;
     }
     catalog::log_partner_errors(&faults);
-    Some(Arc::new(renewed))
+    Some(Arc::new(reloaded))
 }
 
 /// Reloads only the partner files, if they have changed. Used when adapters or schemas are invalid.
 fn partners_alone(hub: &Hub) -> Option<ReloadResult> {
-    let digests = digests(hub).ok().filter(|now| now.get(PARTNERS) != hub.process.plans.get(PARTNERS))?;
+    let digests = digests(hub).ok().filter(|current| current.get(PARTNERS) != hub.process.plans.get(PARTNERS))?;
     with_partners(hub, &digests).ok()
 }
 
 /// Returns the hub with its existing schemas and adapters and the current partner files.
 fn with_partners(hub: &Hub, digests: &BTreeMap<String, String>) -> Result<ReloadResult, Vec<Fault>> {
     let (agreements, faults) = catalog::changed_agreements(&hub.config, &hub.keys, &hub.registry, &hub.agreements)?;
-    let mut renewed =
+    let mut reloaded =
         hub.with_definitions(hub.config.clone(), Arc::clone(&hub.registry), Arc::new(agreements), hub.adapters.clone());
-    renewed.process.plans.extend(digests.get(PARTNERS).map(|digest| (PARTNERS.to_owned(), digest.clone())));
-    stamp_partner_change(&mut renewed, hub);
-    Ok((renewed, faults))
+    reloaded.process.plans.extend(digests.get(PARTNERS).map(|digest| (PARTNERS.to_owned(), digest.clone())));
+    stamp_partner_change(&mut reloaded, hub);
+    Ok((reloaded, faults))
 }
 
 /// Records the time of a partner file change, so that other processes can tell whose files are newer.
-fn stamp_partner_change(renewed: &mut Hub, before: &Hub) {
-    if renewed.process.plans.get(PARTNERS) != before.process.plans.get(PARTNERS) {
-        renewed.process.plans.insert(store::process::RENEWED.to_owned(), base::clock::millis().to_string());
+fn stamp_partner_change(reloaded: &mut Hub, old: &Hub) {
+    if reloaded.process.plans.get(PARTNERS) != old.process.plans.get(PARTNERS) {
+        reloaded.process.plans.insert(store::process::RENEWED.to_owned(), base::clock::millis().to_string());
     }
 }
 
@@ -286,7 +286,7 @@ mod tests {
         )
     }
 
-    /// Without adapters and policies, and with these partners in the folder `b`.
+    /// Returns a configuration without adapters or policies, and with these partners in the folder `b`.
     fn with(dir: &Path, slugs: &[&str]) -> Config {
         let mut config = Config::load(None, Some(dir)).unwrap();
         let paths = &mut config.paths;
@@ -302,9 +302,9 @@ mod tests {
         config
     }
 
-    /// A command with `--data` in another working folder left the hub without any last good version.
+    /// A command run with `--data` from another working directory must not delete the last-known-good copies.
     #[test]
-    fn a_start_without_the_folder_of_partners_leaves_the_kept_copies() {
+    fn a_start_without_the_partners_folder_keeps_last_good_copies() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = with(dir.path(), &["bank"]);
         let keys = base::config::keys::Keys::dry_run();
@@ -318,9 +318,9 @@ mod tests {
         assert!(dir.path().join(".partners/bank.toml").exists());
     }
 
-    /// Each change compiled the programs of all systems, and the draft of one that is not connected held it back.
+    /// An invalid draft of a disconnected adapter must not block a reload.
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_the_connected_adapters_are_read_again() {
+    async fn only_connected_adapters_are_reloaded() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = with(dir.path(), &[]);
         let funeral = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral");
@@ -333,9 +333,9 @@ mod tests {
         hub.bus.close().await;
     }
 
-    /// The doctor told of other settings and asked for a restart, after every restart.
+    /// Otherwise the doctor would report different settings after every restart.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_hub_that_serves_more_partitions_than_its_settings_name_runs_with_those_settings() {
+    async fn serving_extra_partitions_does_not_change_the_settings_digest() {
         let dir = tempfile::tempdir().unwrap();
         let config = with(dir.path(), &[]);
         let store = store::Store::open(&config.store_url()).await.unwrap();
@@ -347,49 +347,53 @@ mod tests {
         hub.bus.close().await;
     }
 
-    /// What was routed until the next renewal passed the partner by; without its copy, all after the next start.
+    /// Otherwise records would bypass the partner until the next reload.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_file_that_one_reading_misses_ends_no_partner() {
+    async fn a_briefly_missing_file_does_not_remove_its_partner() {
         let dir = tempfile::tempdir().unwrap();
         let config = with(dir.path(), &["bank"]);
         let (file, copy) = (dir.path().join("b/bank.toml"), dir.path().join(".partners/bank.toml"));
-        let mut renewal = ReloadWatcher::of(&config);
+        let mut watcher = ReloadWatcher::of(&config);
         let hub = Box::pin(Hub::open(config, None)).await.unwrap();
         let stale = copy.with_file_name("stale.toml");
         fs::write(&stale, "").unwrap();
         fs::remove_file(&file).unwrap();
         let put_back = async {
-            // It goes with the first reading.
+            // The first load deletes this file.
             while stale.exists() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             fs::write(&file, partner("bank", "masket")).unwrap();
         };
-        let both = Box::pin(async { tokio::join!(put_back, renewal.next(&hub)).1 });
-        let renewed = tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
-        assert!(renewed.agreements.partner("bank").is_some() && copy.exists());
+        let both = Box::pin(async { tokio::join!(put_back, watcher.next(&hub)).1 });
+        let reloaded = tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
+        assert!(reloaded.agreements.partner("bank").is_some() && copy.exists());
         fs::remove_file(&file).unwrap();
-        let ended = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&renewed))).await.unwrap();
-        assert!(ended.agreements.partner("bank").is_none() && !copy.exists(), "a draft would bring it back");
+        let ended = tokio::time::timeout(Duration::from_secs(60), Box::pin(watcher.next(&reloaded))).await.unwrap();
+        assert!(
+            ended.agreements.partner("bank").is_none() && !copy.exists(),
+            "otherwise an invalid draft would bring the partner back"
+        );
         hub.bus.close().await;
     }
 
-    /// A file that was moved away for a moment and back ended its partner when that was done again, however much later.
+    /// If the file is briefly moved away a second time, its removal needs a new confirmation.
     #[test]
-    fn a_doubt_does_not_outlast_the_return_of_the_file() {
-        let (there, away): (FileSnapshot, FileSnapshot) = (vec![(PathBuf::from("bank.toml"), (1, 1, 1, 1), true)], Vec::new());
-        let mut looks = PollState { last: there.clone(), is_doubted: false };
-        let seen = [&away, &away, &there, &there, &away, &away, &away].map(|now| {
-            let reading = looks.observe_snapshot(now, &there);
-            looks.is_doubted |= reading == Some(false);
+    fn a_pending_confirmation_is_reset_when_the_file_returns() {
+        let (present, absent): (FileSnapshot, FileSnapshot) =
+            (vec![(PathBuf::from("bank.toml"), (1, 1, 1, 1), true)], Vec::new());
+        let mut polls = PollState { last: present.clone(), is_doubted: false };
+        let seen = [&absent, &absent, &present, &present, &absent, &absent, &absent].map(|now| {
+            let reading = polls.observe_snapshot(now, &present);
+            polls.is_doubted |= reading == Some(false);
             reading
         });
         assert_eq!(seen, [None, Some(false), None, None, None, Some(false), Some(true)]);
     }
 
-    /// Such a link is a file with a fault: its partner stayed when the link was removed, since nothing seemed to have changed.
+    /// A dangling symlink is an invalid partner file, so removing it must count as a change.
     #[test]
-    fn a_link_that_leads_nowhere_is_watched_unless_it_is_the_lock_of_an_editor() {
+    fn dangling_symlinks_are_watched_except_editor_locks() {
         let dir = tempfile::tempdir().unwrap();
         let config = with(dir.path(), &[]);
         for name in ["b/bank.toml", "b/.#bank.toml"] {
@@ -401,16 +405,16 @@ mod tests {
         );
     }
 
-    /// One bad file held back everything: what the operator had narrowed or ended went on as it was.
+    /// Agreements that were narrowed or ended must take effect despite another invalid file.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_partner_file_with_a_fault_holds_back_itself_alone() {
+    async fn an_invalid_partner_file_blocks_only_its_own_update() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = with(dir.path(), &["broken", "ended", "narrowed"]);
         config.hub.partners = vec!["ended".to_owned()];
         let file = |slug: &str| dir.path().join(format!("b/{slug}.toml"));
-        let mut renewal = ReloadWatcher::of(&config);
+        let mut watcher = ReloadWatcher::of(&config);
         let hub = Box::pin(Hub::open(config, None)).await.unwrap();
-        // As where it cannot be written.
+        // Simulate a hub that could not write the last-known-good copies.
         fs::remove_dir_all(dir.path().join(".partners")).unwrap();
         fs::write(file("broken"), partner("broken", "masket")).unwrap();
         fs::write(file("draft"), "unfinished").unwrap();
@@ -418,29 +422,32 @@ mod tests {
         fs::remove_file(file("ended")).unwrap();
         for reads_all in [false, true] {
             if reads_all {
-                renewal.force_reload();
+                watcher.force_reload();
             }
-            let renewed = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&hub))).await.unwrap();
-            let partners = renewed.agreements.partners().iter();
+            let reloaded = tokio::time::timeout(Duration::from_secs(60), Box::pin(watcher.next(&hub))).await.unwrap();
+            let partners = reloaded.agreements.partners().iter();
             let forms =
                 partners.flat_map(|one| one.agreements[0].fields.values().map(move |form| (one.slug.as_str(), form.as_str())));
             assert_eq!(forms.collect::<Vec<_>>(), [("broken", "plain"), ("narrowed", "masked")]);
-            assert_eq!((Arc::ptr_eq(&renewed.registry, &hub.registry), renewal.is_partial), (!reads_all, false));
-            assert_eq!(renewed.process.plans[PARTNERS], digest::plans(&hub.config, &hub.keys)[PARTNERS], "as after a start");
-            assert!(renewed.process.plans[store::process::RENEWED].parse::<i64>().unwrap() > hub.process.started_at);
+            assert_eq!((Arc::ptr_eq(&reloaded.registry, &hub.registry), watcher.is_partial), (!reads_all, false));
+            assert_eq!(reloaded.process.plans[PARTNERS], digest::plans(&hub.config, &hub.keys)[PARTNERS], "as after a start");
+            assert!(reloaded.process.plans[store::process::RENEWED].parse::<i64>().unwrap() > hub.process.started_at);
         }
         hub.bus.close().await;
     }
 
-    /// A narrowed agreement that the hub was allowed to read only later was not taken up: the partner went on getting all.
+    /// A narrowed agreement must be loaded as soon as its file becomes readable.
     #[test]
-    fn a_file_that_is_opened_to_the_hub_is_a_change_and_one_that_is_closed_is_none() {
+    fn becoming_readable_is_a_change_but_becoming_unreadable_is_not() {
         let dir = tempfile::tempdir().unwrap();
-        let open = snapshot_files(&with(dir.path(), &["bank"]));
-        let closed: FileSnapshot = open.iter().map(|(file, stamp, _)| (file.clone(), *stamp, false)).collect();
-        let seen = |now: &FileSnapshot, judged: &FileSnapshot| {
-            PollState { last: now.clone(), is_doubted: false }.observe_snapshot(now, judged)
+        let readable = snapshot_files(&with(dir.path(), &["bank"]));
+        let unreadable: FileSnapshot = readable.iter().map(|(file, stamp, _)| (file.clone(), *stamp, false)).collect();
+        let seen = |now: &FileSnapshot, evaluated: &FileSnapshot| {
+            PollState { last: now.clone(), is_doubted: false }.observe_snapshot(now, evaluated)
         };
-        assert_eq!([seen(&open, &closed), seen(&closed, &open), seen(&open, &open)], [Some(false), None, None]);
+        assert_eq!(
+            [seen(&readable, &unreadable), seen(&unreadable, &readable), seen(&readable, &readable)],
+            [Some(false), None, None]
+        );
     }
 }

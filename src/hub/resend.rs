@@ -31,13 +31,13 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Maximum `Retry-After` delay that is honoured.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
-/// Processes one partner's resends until cancelled. `boxed` is true if its deliveries go to a mailbox or into files, which
+/// Processes one partner's resends until cancelled. `needs_new_id` is true if its deliveries go to a mailbox or into files, which
 /// already know the original delivery IDs.
-pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: CancellationToken) {
-    let mut line = ResendQueue::default();
+pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, cancel: CancellationToken) {
+    let mut queue = ResendQueue::default();
     while !cancel.is_cancelled() {
-        let pause = step(&hub, &lane, boxed, &mut line).await.unwrap_or_else(|error| {
-            tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "resends are tried again");
+        let pause = step(&hub, &lane, needs_new_id, &mut queue).await.unwrap_or_else(|error| {
+            tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "cannot process resends, will retry");
             EVERY
         });
         base::clock::pause(pause, &cancel).await;
@@ -45,19 +45,19 @@ pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: Cancellati
 }
 
 /// Sends one batch of resends and returns the delay before the next.
-async fn step(hub: &Hub, lane: &Lane, boxed: bool, line: &mut ResendQueue) -> Result<Duration, Error> {
+async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueue) -> Result<Duration, Error> {
     let partner = lane.subscription();
-    let first = line.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
+    let first = queue.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
     if first.is_empty() || must_wait(hub, partner.as_str()).await? {
         return Ok(EVERY);
     }
-    let (asked, batch) = prepare_batch(hub, partner, first, boxed).await?;
+    let (requested, batch) = prepare_batch(hub, partner, first, needs_new_id).await?;
     if batch.is_empty() {
         return Ok(EVERY);
     }
     let outcomes = lane.deliver(&batch).await;
     let (mut pause, mut ended, mut entries, mut settled) = (Duration::ZERO, Vec::new(), Vec::new(), Vec::new());
-    for ((asked, again), outcome) in asked.iter().zip(&batch).zip(outcomes) {
+    for ((requested, delivery), outcome) in requested.iter().zip(&batch).zip(outcomes) {
         let state = match outcome {
             Outcome::Delivered { .. } => "sent",
             // It was not attempted, and will be first for its key in the next step.
@@ -68,10 +68,10 @@ async fn step(hub: &Hub, lane: &Lane, boxed: bool, line: &mut ResendQueue) -> Re
                 continue;
             }
         };
-        let body = json!({ "subscription": partner, "delivery": asked.delivery, "purpose": again.event.purpose, "resend": asked.id, "state": state });
-        entries.push(Entry::of(Kind::Replayed, &again.event, body));
-        ended.push((&asked.id, state));
-        settled.push(again.id.as_str());
+        let body = json!({ "subscription": partner, "delivery": requested.delivery, "purpose": delivery.event.purpose, "resend": requested.id, "state": state });
+        entries.push(Entry::of(Kind::Replayed, &delivery.event, body));
+        ended.push((&requested.id, state));
+        settled.push(delivery.id.as_str());
     }
     if !ended.is_empty() {
         let mut chain = Chain::open(&hub.store, &format!("resend.{partner}"), Arc::clone(&hub.keys.ledger)).await?;
@@ -116,34 +116,34 @@ async fn prepare_batch<'a>(
     hub: &Hub,
     partner: &SubscriptionId,
     first: &'a [ResendRequest],
-    boxed: bool,
+    needs_new_id: bool,
 ) -> Result<(Vec<&'a ResendRequest>, Vec<Delivery>), Error> {
-    let deliveries: Vec<&str> = first.iter().map(|one| one.delivery.as_str()).collect();
+    let deliveries: Vec<&str> = first.iter().map(|request| request.delivery.as_str()).collect();
     let copies = DeliveryTable::Sent.read(&hub.store, &hub.keys, &deliveries).await?;
-    let (mut asked, mut batch, mut ended) = (Vec::new(), Vec::new(), Vec::new());
-    for one in first {
-        let ResendRequest { id, delivery } = one;
+    let (mut requests, mut batch, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+    for request in first {
+        let ResendRequest { id, delivery } = request;
         let Some(event) = copies.get(delivery).and_then(|bytes| serde_json::from_slice::<Event<RawRecord>>(bytes).ok()) else {
             ended.push((id, "lost"));
             continue;
         };
-        let Ok(less) = hub.agreements.permit(partner, &event, base::clock::today()) else {
+        let Ok(narrowed) = hub.agreements.permit(partner, &event, base::clock::today()) else {
             ended.push((id, "refused"));
             continue;
         };
         // A mailbox or file target stores each delivery ID only once, so the copy needs a new ID. The event is unchanged.
-        let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
-        batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(less.map_or(event, Event::into_raw)) });
-        asked.push(one);
+        let name = if needs_new_id { format!("{delivery}~{id}") } else { delivery.clone() };
+        batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(narrowed.map_or(event, Event::into_raw)) });
+        requests.push(request);
     }
     let lost = ended.iter().filter(|(_, state)| *state == "lost").count();
     if !ended.is_empty() {
         hub.store.write(SETTLE, &[Arg::rows(ended)]).await?;
     }
     if lost > 0 {
-        tracing::error!(subscription = %partner, code = %LOST, deliveries = lost, "what was asked for again has no copy any more");
+        tracing::error!(subscription = %partner, code = %LOST, deliveries = lost, "cannot resend the requested deliveries: their stored copies are gone");
     }
-    Ok((asked, batch))
+    Ok((requests, batch))
 }
 
 #[cfg(test)]
@@ -152,40 +152,40 @@ mod tests {
 
     use super::*;
 
-    /// The old process of a rollout, whose address was outdated, made a resend that had arrived a refused one.
+    /// During a rollout, an old process with an outdated URL must not mark a delivered resend as refused.
     #[tokio::test]
-    async fn what_is_sent_stays_so() {
+    async fn a_sent_resend_is_never_marked_as_refused() {
         let dir = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ('r', 'bank', 'd', 'open', 0)";
         store.write(sql, &[]).await.unwrap();
-        for (said, expected) in [("refused", "refused"), ("sent", "sent"), ("refused", "sent")] {
-            store.write(SETTLE, &[Arg::rows([("r", said)])]).await.unwrap();
+        for (state, expected) in [("refused", "refused"), ("sent", "sent"), ("refused", "sent")] {
+            store.write(SETTLE, &[Arg::rows([("r", state)])]).await.unwrap();
             assert_eq!(store.read("SELECT state FROM partner_resend", &[]).await.unwrap()[0].str(0), expected);
         }
     }
 
-    /// Each of them sent every resend; then none did, if the oldest could not use the partner's keys.
+    /// Exactly one process must send, even if the oldest cannot use the partner's keys.
     #[test]
-    fn of_two_processes_that_deliver_one_sends() {
+    fn only_the_oldest_able_process_sends_resends() {
         let plans = |files: &str, partner: &str| {
             BTreeMap::from([("partners".to_owned(), files.to_owned()), (process::sends_to(partner), String::new())])
         };
         let of =
             |id: &str, started_at| Process { id: id.to_owned(), plans: plans("same", "bank"), started_at, ..Process::default() };
-        let standing = |first: Process| {
+        let defers = |first: Process| {
             let all = [of("a", 2), first];
             ["b", "a"].map(|id| defers_to_older_process(&all, id, "bank"))
         };
-        assert_eq!(standing(of("b", 1)), [false, true]);
-        assert_eq!(standing(of("b", 2)), [true, false]);
+        assert_eq!(defers(of("b", 1)), [false, true]);
+        assert_eq!(defers(of("b", 2)), [true, false]);
         for unable in [
             Process { ended: true, ..of("b", 1) },
             Process { silent_ms: process::SILENT_MS, ..of("b", 1) },
             Process { plans: plans("same", "finance"), ..of("b", 1) },
             Process { plans: plans("other", "bank"), ..of("b", 1) },
         ] {
-            assert_eq!(standing(unable), [false, false]);
+            assert_eq!(defers(unable), [false, false]);
         }
     }
 }

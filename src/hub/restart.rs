@@ -30,7 +30,7 @@ pub fn keeps_panicking(now: Instant) -> bool {
 }
 
 fn note_panic() {
-    tracing::error!("a loop of the hub starts again after a panic");
+    tracing::error!("restarting a background loop after a panic");
     record::loop_repeated();
     let mut panics = PANICS.lock().unwrap_or_else(PoisonError::into_inner);
     *panics = [panics[1], panics[2], Some(Instant::now())];
@@ -59,16 +59,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_loop_begins_again_after_a_panic_and_not_after_its_end() {
-        let mut begun = 0;
+    async fn a_loop_restarts_after_a_panic_but_not_after_returning() {
+        let mut starts = 0;
         let begin = |_: CancellationToken| {
-            begun += 1;
-            let is_well = begun > 1;
-            async move { assert!(is_well) }
+            starts += 1;
+            let succeeds = starts > 1;
+            async move { assert!(succeeds) }
         };
         run(CancellationToken::new(), begin).await;
-        assert_eq!(begun, 2);
-        // One that panicked again and again was told of in the log alone.
+        assert_eq!(starts, 2);
+        // Three panics within the window are reported.
         assert!(!keeps_panicking(Instant::now()));
         note_panic();
         note_panic();

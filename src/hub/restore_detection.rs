@@ -48,14 +48,14 @@ impl DatabaseMarker {
         Ok(Self { made, restored, rows: rows.first().map_or(0, |row| row.int(0)) })
     }
 
-    fn is_behind(&self, before: &Self) -> bool {
-        self.made == before.made && self.restored <= before.restored && self.rows < before.rows
+    fn is_behind(&self, previous: &Self) -> bool {
+        self.made == previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
 
     /// Returns whether this is a different database with fewer rows. A migration to PostgreSQL does not count, because it
     /// copies all rows.
-    fn takes_the_place_of(&self, before: &Self) -> bool {
-        self.made != before.made && self.restored <= before.restored && self.rows < before.rows
+    fn takes_the_place_of(&self, previous: &Self) -> bool {
+        self.made != previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
 
     async fn write(&self, data: &Path) {
@@ -72,13 +72,13 @@ impl DatabaseMarker {
 /// The database failed.
 pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
     if let Some(hours) = hours_behind(store).await? {
-        tracing::warn!(code = %WRONG_CLOCK, reason = %format!("{hours} h"), "the clock is behind that of the last run: one of the two is wrong");
+        tracing::warn!(code = %WRONG_CLOCK, reason = %format!("{hours} h"), "the clock is behind the time of the last run, so either the current or the previous clock is wrong");
     }
     if was_rolled_back(store, data).await? {
         // Log first, because no later start would report it once the restore is recorded.
         tracing::error!(
             code = %ROLLED_BACK,
-            "the store has gone back and is taken as restored: go through `What to repeat` in docs/backup.md now"
+            "the database was rolled back and is treated as restored: follow `What to repeat` in docs/backup.md now"
         );
         Box::pin(restored::record_restore(store)).await?;
         Box::pin(DatabaseMarker::of(store)).await?.write(data).await;
@@ -96,18 +96,19 @@ async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
 /// Checks for a rollback and updates the marker file forever. It runs periodically because a process may be killed after
 /// months without a clean shutdown.
 pub async fn watch_for_rollback(store: Store, data: PathBuf) {
-    let mut is_told = false;
+    let mut is_logged = false;
     loop {
         tokio::time::sleep(EVERY).await;
         // Database failures are reported elsewhere.
-        let Ok(is_back) = was_rolled_back(&store, &data).await else { continue };
-        if is_back && !is_told {
+        let Ok(is_rolled_back) = was_rolled_back(&store, &data).await else { continue };
+        if is_rolled_back && !is_logged {
             tracing::error!(
                 code = %ROLLED_BACK,
-                "the store has gone back under the running hub: stop it, and go on as after a restore (docs/backup.md)"
+                "the database was rolled back while the hub was running: stop the hub and follow the restore procedure \
+                 (docs/backup.md)"
             );
         }
-        is_told = is_back;
+        is_logged = is_rolled_back;
     }
 }
 
@@ -119,16 +120,16 @@ pub async fn was_rolled_back(store: &Store, data: &Path) -> Result<bool, Error> 
     // Read the file first. Otherwise another process could update it meanwhile, and it would be ahead of the database
     // reading.
     let file = data.join(FILE);
-    let before = on_disk(move || serde_json::from_slice::<DatabaseMarker>(&fs::read(file).ok()?).ok()).await.flatten();
-    let now = Box::pin(DatabaseMarker::of(store)).await?;
-    let is_back = before.as_ref().is_some_and(|before| now.is_behind(before));
-    if before.as_ref().is_some_and(|before| now.takes_the_place_of(before)) {
-        tracing::error!(code = %DIFFERENT_DATABASE, "the store is not the one that this data folder has seen: if that is lost, stop and restore it");
+    let previous = on_disk(move || serde_json::from_slice::<DatabaseMarker>(&fs::read(file).ok()?).ok()).await.flatten();
+    let current = Box::pin(DatabaseMarker::of(store)).await?;
+    let is_rolled_back = previous.as_ref().is_some_and(|previous| current.is_behind(previous));
+    if previous.as_ref().is_some_and(|previous| current.takes_the_place_of(previous)) {
+        tracing::error!(code = %DIFFERENT_DATABASE, "the database is not the one that this data folder was used with: if that one was lost, stop the hub and restore it");
     }
-    if !is_back && before.as_ref() != Some(&now) {
-        now.write(data).await;
+    if !is_rolled_back && previous.as_ref() != Some(&current) {
+        current.write(data).await;
     }
-    Ok(is_back)
+    Ok(is_rolled_back)
 }
 
 /// Replaces the marker file atomically, with mode 0600 because a pod's data folder is open to all users.
@@ -149,7 +150,7 @@ async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 mod tests {
     use super::*;
 
-    /// Whether a start takes the store as restored once its ledger has so many rows.
+    /// Sets the ledger length to `rows`, and returns whether a start then records a restore.
     async fn restores(store: &Store, data: &Path, rows: i64) -> bool {
         let sql = "INSERT OR REPLACE INTO ledger_head (chain, seq, hash, signature) VALUES ('router.0', $1, '', '')";
         store.write(sql, &[rows.into()]).await.unwrap();
@@ -159,23 +160,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_that_has_gone_back_is_taken_as_restored_once() {
+    async fn a_rolled_back_database_is_recorded_as_restored_once() {
         let folder = tempfile::tempdir().unwrap();
         let (store, data) = (Store::scratch(folder.path()).await.unwrap(), folder.path());
         for (rows, expected) in [(5, false), (9, false), (9, false), (5, true), (5, false), (7, false), (6, true)] {
             assert_eq!(restores(&store, data, rows).await, expected, "{rows}");
         }
         store.write("UPDATE restored SET at = at + 86400000", &[]).await.unwrap();
-        assert!(!restores(&store, data, 5).await, "`civilhub restored` was said, with a clock that was ahead");
+        assert!(!restores(&store, data, 5).await, "`civilhub restored` was run with a fast clock");
         let ahead = restored::last(&store).await.unwrap();
         assert!(restores(&store, data, 4).await && !restores(&store, data, 4).await);
-        assert!(restored::last(&store).await.unwrap() > ahead, "no system would be read again");
+        assert!(restored::last(&store).await.unwrap() > ahead, "otherwise no system would be reread");
         store.write("DELETE FROM restored", &[]).await.unwrap();
-        assert!(restores(&store, data, 3).await, "a copy from before all restores");
+        assert!(restores(&store, data, 3).await, "a backup from before all restores");
     }
 
     #[tokio::test]
-    async fn another_store_or_a_damaged_file_is_no_restore() {
+    async fn another_database_or_a_damaged_marker_is_not_a_restore() {
         let folder = tempfile::tempdir().unwrap();
         let (store, data) = (Store::scratch(folder.path()).await.unwrap(), folder.path());
         assert!(!restores(&store, data, 9).await);
@@ -185,17 +186,18 @@ mod tests {
         assert!(!restores(&store, data, 3).await && restores(&store, data, 2).await);
     }
 
-    /// A hub whose `hub.db` was moved away began anew without a word, and gave out the cursors of its partners again.
+    /// With a new database, the hub would silently reuse its partners' cursors.
     #[test]
-    fn a_new_store_in_the_place_of_one_with_rows_is_told() {
-        let seen = |made: &str, rows| DatabaseMarker { made: made.to_owned(), restored: 0, rows };
-        let told = [seen("new", 2), seen("new", 9), seen("old", 2)].map(|now| now.takes_the_place_of(&seen("old", 9)));
-        assert_eq!(told, [true, false, false]);
+    fn detects_a_new_database_that_replaces_a_larger_one() {
+        let marker = |made: &str, rows| DatabaseMarker { made: made.to_owned(), restored: 0, rows };
+        let replaced =
+            [marker("new", 2), marker("new", 9), marker("old", 2)].map(|now| now.takes_the_place_of(&marker("old", 9)));
+        assert_eq!(replaced, [true, false, false]);
     }
 
-    /// Under a clock of two years ago a partner had no agreement yet, and missed its records without a word.
+    /// With a clock far in the past, agreements are not yet in force and partners silently miss records.
     #[tokio::test]
-    async fn a_clock_that_has_gone_back_is_told() {
+    async fn detects_a_clock_that_was_set_back() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         assert_eq!(hours_behind(&store).await.unwrap(), None);
@@ -206,9 +208,9 @@ mod tests {
         }
     }
 
-    /// With the rights of a folder that the hub cannot close, the doctor would warn of it for good.
+    /// If the file were readable by others, the doctor would warn about it permanently.
     #[tokio::test]
-    async fn the_file_is_not_open_to_others_and_a_folder_that_takes_none_hinders_no_start() {
+    async fn the_marker_is_owner_only_and_a_missing_folder_is_tolerated() {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         let (store, data) = (Store::scratch(folder.path()).await.unwrap(), folder.path().join("data"));

@@ -43,9 +43,9 @@ pub async fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: Cancellatio
 pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationToken) {
     match apply_retention(hub, cancel).await {
         Ok(0) => {}
-        Ok(rows) => tracing::info!(records = rows, "old rows of the ledger are in the archive"),
+        Ok(rows) => tracing::info!(records = rows, "archived old ledger rows"),
         Err(error) => {
-            tracing::warn!(%error, "what is old stays in the store for another hour");
+            tracing::warn!(%error, "cannot apply retention, will retry in an hour");
             record::upkeep_failed("archive");
         }
     }
@@ -54,7 +54,7 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
         bytes = Some(bytes.unwrap_or_default() + lake.bytes().await);
     }
     if let Err(error) = storage_usage::record_sizes(&hub.store, bytes).await {
-        tracing::debug!(%error, "how much is held is noted an hour later");
+        tracing::debug!(%error, "cannot record storage usage, will retry in an hour");
     }
 }
 
@@ -63,8 +63,8 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
 /// # Errors
 /// The database or the archive failed.
 pub async fn apply_retention(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
-    let (settings, unseen) = (&hub.config.retention, storage_usage::apparent_downtime(&hub.store).await?);
-    let before = |age| before(age) - unseen;
+    let (settings, downtime) = (&hub.config.retention, storage_usage::apparent_downtime(&hub.store).await?);
+    let before = |age| before(age) - downtime;
     order::forget_words(&hub.store, cancel).await?;
     if let Some(age) = settings.dead_letters {
         purge_dead_letters(&hub.store, before(age)).await?;
@@ -94,13 +94,13 @@ pub(crate) fn before(age: Duration) -> i64 {
 /// # Errors
 /// The database failed.
 pub async fn purge_dead_letters(store: &Store, before: i64) -> Result<(), Error> {
-    let gone = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+    let delete = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                 AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \
                 AND NOT EXISTS (SELECT 1 FROM dead o WHERE o.event_id = dead.event_id AND COALESCE(dead.stage = 'route' \
                 AND o.stage = 'route' AND (o.state = 'replayed') <> (dead.state = 'replayed'), FALSE)) LIMIT 1000)";
-    let emptied = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+    let clear_bodies = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                    AND state IN ('discarded', 'replayed') AND body <> '' LIMIT 1000)";
-    for sql in [gone, emptied] {
+    for sql in [delete, clear_bodies] {
         while store.write(sql, &[before.into()]).await? > 0 {}
     }
     Ok(())
@@ -119,13 +119,13 @@ pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
 pub async fn sweep_once(hub: &Hub) {
     let Some(age) = hub.config.retention.files else { return };
     let swept = async {
-        let unseen = storage_usage::apparent_downtime(&hub.store).await.map_err(io::Error::other)?;
-        purge_source_files(&hub.store, hub.config.inbox(), (clock::system_now() - age).unix_timestamp() - unseen / 1_000).await
+        let downtime = storage_usage::apparent_downtime(&hub.store).await.map_err(io::Error::other)?;
+        purge_source_files(&hub.store, hub.config.inbox(), (clock::system_now() - age).unix_timestamp() - downtime / 1_000).await
     };
     match swept.await {
         Ok(0) => {}
-        Ok(files) => tracing::info!(files, "files that were read long ago are removed"),
-        Err(error) => tracing::warn!(%error, "files that were read long ago could not be removed"),
+        Ok(files) => tracing::info!(files, "removed expired source files"),
+        Err(error) => tracing::warn!(%error, "cannot remove expired source files"),
     }
 }
 

@@ -61,21 +61,21 @@ impl Role {
         Self::named(text).unwrap_or(Self::Viewer)
     }
 
-    pub fn may(self, right: Permission) -> bool {
+    pub fn may(self, permission: Permission) -> bool {
         match self {
             Self::Administrator => true,
             Self::Viewer => false,
-            Self::Operator => matches!(right, Permission::Replay | Permission::Inspect),
-            Self::Reviewer => matches!(right, Permission::Decide | Permission::Unmask),
-            Self::Auditor => matches!(right, Permission::Audit | Permission::Unmask),
-            Self::Security => right == Permission::Manage,
+            Self::Operator => matches!(permission, Permission::Replay | Permission::Inspect),
+            Self::Reviewer => matches!(permission, Permission::Decide | Permission::Unmask),
+            Self::Auditor => matches!(permission, Permission::Audit | Permission::Unmask),
+            Self::Security => permission == Permission::Manage,
         }
     }
 
     /// Returns whether the role has a permission under separation of duties, as China's graded protection scheme (等保)
     /// requires. The administrator only operates the hub, and other people manage accounts and the audit log.
-    pub fn may_with_separate_duties(self, right: Permission) -> bool {
-        self.may(right) && (self != Self::Administrator || matches!(right, Permission::Replay | Permission::Inspect))
+    pub fn may_with_separate_duties(self, permission: Permission) -> bool {
+        self.may(permission) && (self != Self::Administrator || matches!(permission, Permission::Replay | Permission::Inspect))
     }
 }
 
@@ -85,8 +85,8 @@ pub fn check_name(name: &str) -> Result<(), Fault> {
     if plain && (2..=32).contains(&name.len()) && name.as_bytes()[0].is_ascii_lowercase() {
         return Ok(());
     }
-    Err(Fault::new(BAD_ACCOUNT, "the name cannot be used")
-        .expected("2 to 32 small letters, digits, `-`, `.` or `_`, a letter first; it stands in the ledger"))
+    Err(Fault::new(BAD_ACCOUNT, "the account name is invalid")
+        .expected("2 to 32 lower-case letters, digits, `-`, `.` or `_`, starting with a letter (the name appears in the ledger)"))
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_have_their_rights_and_no_other() {
+    fn each_role_has_exactly_its_permissions() {
         let all = [
             Permission::Replay,
             Permission::Decide,
@@ -103,16 +103,19 @@ mod tests {
             Permission::Inspect,
             Permission::Manage,
         ];
-        let rights = |role: Role| all.map(|right| u8::from(role.may(right)));
-        assert_eq!(rights(Role::Viewer), [0, 0, 0, 0, 0, 0]);
-        assert_eq!(rights(Role::Operator), [1, 0, 0, 0, 1, 0]);
-        assert_eq!(rights(Role::Reviewer), [0, 1, 1, 0, 0, 0]);
-        assert_eq!(rights(Role::Auditor), [0, 0, 1, 1, 0, 0]);
-        assert_eq!(rights(Role::Security), [0, 0, 0, 0, 0, 1]);
-        assert_eq!(rights(Role::Administrator), [1, 1, 1, 1, 1, 1]);
-        let apart = |role: Role| all.map(|right| u8::from(role.may_with_separate_duties(right)));
-        assert_eq!(apart(Role::Administrator), [1, 0, 0, 0, 1, 0]);
-        assert_eq!((apart(Role::Security), apart(Role::Auditor)), (rights(Role::Security), rights(Role::Auditor)));
+        let permissions = |role: Role| all.map(|right| u8::from(role.may(right)));
+        assert_eq!(permissions(Role::Viewer), [0, 0, 0, 0, 0, 0]);
+        assert_eq!(permissions(Role::Operator), [1, 0, 0, 0, 1, 0]);
+        assert_eq!(permissions(Role::Reviewer), [0, 1, 1, 0, 0, 0]);
+        assert_eq!(permissions(Role::Auditor), [0, 0, 1, 1, 0, 0]);
+        assert_eq!(permissions(Role::Security), [0, 0, 0, 0, 0, 1]);
+        assert_eq!(permissions(Role::Administrator), [1, 1, 1, 1, 1, 1]);
+        let separated = |role: Role| all.map(|right| u8::from(role.may_with_separate_duties(right)));
+        assert_eq!(separated(Role::Administrator), [1, 0, 0, 0, 1, 0]);
+        assert_eq!(
+            (separated(Role::Security), separated(Role::Auditor)),
+            (permissions(Role::Security), permissions(Role::Auditor))
+        );
         assert_eq!(Role::parse("emperor"), Role::Viewer);
     }
 }

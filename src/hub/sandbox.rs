@@ -68,8 +68,8 @@ pub struct Sandbox {
     pub banks: BTreeMap<String, BankBehaviourSetter>,
 }
 
-fn unknown(what: &str, known: &[&str]) -> Fault {
-    Fault::new(NOT_TRIGGERED, format!("the sandbox knows no such {what}")).expected(format!("one of {}", known.join(", ")))
+fn unknown(kind: &str, known: &[&str]) -> Fault {
+    Fault::new(NOT_TRIGGERED, format!("the sandbox has no such {kind}")).expected(format!("one of {}", known.join(", ")))
 }
 
 impl Sandbox {
@@ -77,13 +77,13 @@ impl Sandbox {
     ///
     /// # Errors
     /// The sandbox has no such bank or behaviour.
-    pub fn behave(&self, bank: &str, manner: &str) -> Result<(), Fault> {
+    pub fn behave(&self, bank: &str, behaviour: &str) -> Result<(), Fault> {
         let known: Vec<&str> = self.banks.keys().map(String::as_str).collect();
-        let found = self.banks.get(bank).ok_or_else(|| unknown("bank", &known))?;
-        if !BANK_BEHAVIOURS.contains(&manner) {
+        let set_behaviour = self.banks.get(bank).ok_or_else(|| unknown("bank", &known))?;
+        if !BANK_BEHAVIOURS.contains(&behaviour) {
             return Err(unknown("manner", &BANK_BEHAVIOURS));
         }
-        found(manner);
+        set_behaviour(behaviour);
         Ok(())
     }
 }
@@ -115,10 +115,10 @@ fn other_kinds<'a>(hub: &'a Hub, partner: &str) -> Option<&'a [String]> {
 
 async fn sign(hub: &Hub, no: &str, scope: &[&str]) -> Result<(), Fault> {
     let members = CITIZENS.map(|(_, name, number)| json!({ "name": name, "id_number": number, "signed": true }));
-    let paper = json!({ "no": no, "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+    let consent = json!({ "no": no, "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
         "scope": scope, "image_sha256": "ab".repeat(32), "members": members });
-    let paper = serde_json::from_value(paper).map_err(|_| unknown("authorisation", &[no]))?;
-    authorisation::submit_synthetic(&hub.books(), &paper).await.map_err(|error| error.fault())?
+    let consent = serde_json::from_value(consent).map_err(|_| unknown("authorisation", &[no]))?;
+    authorisation::submit_synthetic(&hub.books(), &consent).await.map_err(|error| error.fault())?
 }
 
 /// Starts a verification of the citizen whose ID number forces `outcome`, including a query to the partner `by` if it is a
@@ -133,19 +133,19 @@ pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Res
 /// Starts a verification for the account kinds, through which the simulated banks produce the outcome, plus any extra
 /// `kinds`.
 async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds: Option<&[String]>) -> Result<usize, Fault> {
-    let Some((_, name, number)) = CITIZENS.iter().find(|(word, ..)| *word == outcome) else {
-        return Err(unknown("outcome", &CITIZENS.map(|(word, ..)| word)));
+    let Some((_, name, number)) = CITIZENS.iter().find(|(label, ..)| *label == outcome) else {
+        return Err(unknown("outcome", &CITIZENS.map(|(label, ..)| label)));
     };
-    let mut asked = json!({ "request_no": request_no, "authorisation": AUTHORISATION_NO, "purpose": "UD-NEW", "division": "220102000000",
+    let mut body = json!({ "request_no": request_no, "authorisation": AUTHORISATION_NO, "purpose": "UD-NEW", "division": "220102000000",
         "operator": "sandbox", "as_of": "2017-06-30", "standard_month": "480.00", "members": [{ "name": name, "id_number": number }] });
     if let Some(kinds) = kinds {
         let mut all = ACCOUNTS.map(str::to_owned).to_vec();
         all.extend_from_slice(kinds);
-        asked["authorisation"] = json!(ALL_KINDS_AUTHORISATION_NO);
-        asked["kinds"] = json!(all);
+        body["authorisation"] = json!(ALL_KINDS_AUTHORISATION_NO);
+        body["kinds"] = json!(all);
     }
-    let asked = serde_json::from_value(asked).map_err(|_| unknown("request", request_no.as_slice()))?;
-    match request::begin(&hub.books(), &asked, by).await? {
+    let body = serde_json::from_value(body).map_err(|_| unknown("request", request_no.as_slice()))?;
+    match request::begin(&hub.books(), &body, by).await? {
         RequestOutcome::Open { queries, .. } => Ok(queries),
         RequestOutcome::Known { .. } => Ok(0),
         RequestOutcome::Refused { fault, .. } => Err(fault),
@@ -168,17 +168,17 @@ pub async fn records(hub: &Hub, partner: &str) {
 pub async fn trigger_event(hub: &Hub, partner: &str, dataset: &str, name: &str) -> Result<Value, Fault> {
     let found = hub.agreements.partner(partner);
     let agreements = found.map_or(&[][..], |found| &found.agreements);
-    let own = found.and_then(|found| pick_agreement(found, dataset, clock::today()));
-    let Some((found, agreement)) = found.zip(own) else {
+    let picked = found.and_then(|found| pick_agreement(found, dataset, clock::today()));
+    let Some((found, agreement)) = found.zip(picked) else {
         let known: Vec<&str> = agreements.iter().map(|agreement| agreement.dataset.as_str()).collect();
-        return Err(unknown("dataset of yours", &known));
+        return Err(unknown("dataset in your agreements", &known));
     };
     if dataset == QUERY {
         let queries = verify(hub, "found", name, partner).await?;
         return Ok(json!({ "request_no": name, "queries": queries }));
     }
     if !is_pushed(found, agreement) {
-        return Err(Fault::new(NOT_TRIGGERED, "this dataset is given on a request only, never by itself"));
+        return Err(Fault::new(NOT_TRIGGERED, "this dataset is available only on request and is never pushed"));
     }
     let id = publish(hub, found, agreement, name).await;
     id.map(|id| json!({ "event": id })).ok_or_else(|| Fault::new(NOT_TRIGGERED, "the schema of this dataset has no example"))
@@ -271,9 +271,9 @@ mod tests {
 
     use super::*;
 
-    /// A partner saw version 2 in the sandbox, and version 1 from the hub.
+    /// The sandbox must use the same version as the real hub.
     #[test]
-    fn an_example_travels_as_the_lowest_version_that_takes_it() {
+    fn an_example_uses_the_lowest_version_that_accepts_it() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         let registry = SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         for (name, major) in [("marriage", 1), ("office-of-a-prefecture", 2), ("groom-with-a-passport", 3)] {
@@ -283,9 +283,9 @@ mod tests {
         }
     }
 
-    /// The partner heard that the dataset never comes by itself, or got an example that was made for the agreement of last year.
+    /// An on-request or expired agreement on the same dataset must not be chosen.
     #[test]
-    fn an_event_happens_under_the_agreement_that_brings_it() {
+    fn a_triggered_event_uses_a_valid_agreement_that_pushes_it() {
         use base::agreements::{Agreements, keys::AgreementKeys};
         let folder = tempfile::tempdir().unwrap();
         let file = include_str!("../../config/partners/dept-civil-affairs.toml");

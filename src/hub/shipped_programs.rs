@@ -20,10 +20,10 @@ static TABLES: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
 /// one, the error appears at its first row.
 pub fn is_shipped(program: &str, context: &MapContext) -> bool {
     let folder = format!("adapters/{}/", context.system);
-    let is_it =
+    let is_identical =
         |(name, content): &(&str, &[u8])| name.starts_with(&folder) && name.ends_with(".vrl") && *content == program.as_bytes();
     let has_all = |tables: &Vec<String>| tables.iter().all(|name| context.codes.contains_key(name));
-    shipped::FILES.iter().any(is_it) && TABLES.get(context.system.as_str()).is_some_and(has_all)
+    shipped::FILES.iter().any(is_identical) && TABLES.get(context.system.as_str()).is_some_and(has_all)
 }
 
 #[cfg(test)]
@@ -34,12 +34,13 @@ mod tests {
 
     use super::*;
 
-    /// What a start finds wrong with the funeral adapter after a change of one of its files.
+    /// Returns the startup error codes of the funeral adapter after one of its files is changed.
     fn faults(file: &str, change: fn(String) -> String) -> Vec<String> {
-        let (dir, own) = (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral"));
+        let (dir, original) =
+            (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral"));
         fs::create_dir(dir.path().join("funeral")).unwrap();
         for name in ["adapter.toml", "hh.vrl"] {
-            let text = fs::read_to_string(own.join(name)).unwrap();
+            let text = fs::read_to_string(original.join(name)).unwrap();
             fs::write(dir.path().join("funeral").join(name), if name == file { change(text) } else { text }).unwrap();
         }
         let (_, faults) = spec::load_named(dir.path(), &[], CompileMode::Unless(is_shipped));
@@ -47,15 +48,15 @@ mod tests {
     }
 
     #[test]
-    fn a_start_still_finds_a_changed_program_and_a_lost_table() {
+    fn startup_still_detects_a_changed_script_or_a_missing_code_table() {
         assert_eq!(faults("hh.vrl", |text| text), [""; 0]);
         assert_eq!(faults("hh.vrl", |text| text + "\n. = ["), ["CH-3001"]);
         assert_eq!(faults("adapter.toml", |text| text.replace("[codes.swyy", "[codes.causes")), ["CH-3001"]);
     }
 
-    /// Else a start would take as long as ever, and nothing would tell.
+    /// Otherwise startup would silently become slow again.
     #[test]
-    fn every_program_of_the_product_is_known_as_such() {
+    fn every_shipped_script_is_recognized() {
         let (specs, faults) = spec::list_all(&shipped::embedded_adapters().unwrap());
         assert_eq!((specs.len(), faults), (TABLES.len(), Vec::new()));
         for spec in specs {

@@ -24,7 +24,7 @@ const SAMPLE: &str = "SET LOCAL default_statistics_target = 25";
 pub async fn run(store: Store, cancel: CancellationToken) {
     while store.backend() == Backend::Postgres && !cancel.is_cancelled() {
         if let Err(error) = analyze_outgrown(&store).await {
-            tracing::debug!(%error, "the database counts its tables by itself, a minute later");
+            tracing::debug!(%error, "cannot analyze tables, leaving it to autovacuum");
         }
         clock::pause(EVERY, &cancel).await;
     }

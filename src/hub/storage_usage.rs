@@ -31,14 +31,14 @@ pub async fn record_sizes(store: &Store, lake: Option<i64>) -> Result<(), Error>
     let day = clock::iso_date(clock::today());
     let archive = "SELECT COALESCE(CAST(SUM(bytes) AS BIGINT), 0) FROM ledger_part";
     let mut found = Vec::new();
-    for (what, sql) in [("store", size), ("archive", archive)] {
-        found.extend(store.read(sql, &[]).await?.first().map(|row| (what, row.int(0))));
+    for (area, sql) in [("store", size), ("archive", archive)] {
+        found.extend(store.read(sql, &[]).await?.first().map(|row| (area, row.int(0))));
     }
     found.extend(lake.map(|bytes| ("lake", bytes)));
-    for (what, bytes) in found {
+    for (area, bytes) in found {
         let sql = "INSERT INTO held (day, what, bytes) VALUES ($1, $2, $3) ON CONFLICT (day, what) DO UPDATE SET bytes = excluded.bytes";
-        store.write(sql, &[day.as_str().into(), what.into(), bytes.into()]).await?;
-        record::storage_bytes(what, bytes);
+        store.write(sql, &[day.as_str().into(), area.into(), bytes.into()]).await?;
+        record::storage_bytes(area, bytes);
     }
     Ok(())
 }
@@ -67,11 +67,11 @@ pub async fn current_usage(store: &Store) -> Result<BTreeMap<String, StorageUsag
     let mut first: BTreeMap<String, (String, i64)> = BTreeMap::new();
     let mut all = BTreeMap::new();
     for row in store.read(sql, &[since.into()]).await? {
-        let (what, day, bytes) = (row.text(0), row.text(1), row.int(2));
-        let (begin, before) = first.entry(what.clone()).or_insert_with(|| (day.clone(), bytes));
+        let (area, day, bytes) = (row.text(0), row.text(1), row.int(2));
+        let (begin, first_bytes) = first.entry(area.clone()).or_insert_with(|| (day.clone(), bytes));
         let at = |day: &str| clock::beginning_of(day).unwrap_or_default() / clock::DAY_MS;
-        let growth = (bytes - *before) / (at(&day) - at(begin)).max(1);
-        all.insert(what, StorageUsage { bytes, growth });
+        let growth = (bytes - *first_bytes) / (at(&day) - at(begin)).max(1);
+        all.insert(area, StorageUsage { bytes, growth });
     }
     Ok(all)
 }
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn growth_is_counted_over_the_days_that_are_known() {
+    async fn growth_is_averaged_over_the_recorded_days() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let day = |ago: i64| clock::day_of(clock::millis() - ago * clock::DAY_MS);
@@ -97,11 +97,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leap_of_the_calendar_counts_when_the_hub_has_run_on_two_more_days() {
+    async fn a_clock_jump_counts_as_downtime_for_two_more_days_of_running() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         assert_eq!(apparent_downtime(&store).await.unwrap(), 0);
-        // Each day comes on top of those before. The last is what a clock left that has been put right.
+        // The rows accumulate. The last one was left by a fast clock that has since been corrected.
         for (ago, days) in [(366, 364), (365, 364), (0, 364), (1, 363), (2, 0), (-365, 0)] {
             let day = clock::day_of(clock::millis() - ago * clock::DAY_MS);
             store.write("INSERT INTO held (day, what, bytes) VALUES ($1, 'store', 1)", &[day.into()]).await.unwrap();

@@ -1,4 +1,4 @@
-//! Keeps the subject schemes of this process and those in the database in step.
+//! Synchronises the subject schemes of this process with those in the database.
 
 use std::{sync::Arc, time::Duration};
 
@@ -43,10 +43,10 @@ pub(super) async fn changed(hub: Arc<Hub>) -> Arc<Hub> {
         match Box::pin(sync(&hub.store, &hub.keys, &hub.agreements)).await {
             Ok(stored) if differs(hub.agreements.schemes(), &stored) => {
                 let agreements = Arc::new(Agreements::clone(&hub.agreements).with_schemes(stored));
-                let mut renewed =
+                let mut reloaded =
                     hub.with_definitions(hub.config.clone(), Arc::clone(&hub.registry), agreements, hub.adapters.clone());
-                rekey::announce(&mut renewed.process, renewed.agreements.schemes());
-                return Arc::new(renewed);
+                rekey::announce(&mut reloaded.process, reloaded.agreements.schemes());
+                return Arc::new(reloaded);
             }
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "the subject schemes could not be read; retrying"),

@@ -29,11 +29,11 @@ pub fn lake_faults(partners: &[Partner], registry: &SchemaRegistry) -> Vec<Fault
 fn faults(registry: &SchemaRegistry) -> Vec<Fault> {
     let mut faults = Vec::new();
     for newest in registry.newest() {
-        let mut before: Vec<Columns> = Vec::new();
+        let mut earlier: Vec<Columns> = Vec::new();
         for schema in registry.versions(&newest.dataset) {
             let found = Columns::of(&lake_schema(schema)).map(|columns| {
-                let clashes = before.iter().map(|old| old.clashing_with(&columns)).find(|clashes| !clashes.is_empty());
-                before.push(columns);
+                let clashes = earlier.iter().map(|old| old.clashing_with(&columns)).find(|clashes| !clashes.is_empty());
+                earlier.push(columns);
                 clashes.unwrap_or_default()
             });
             faults.extend(
@@ -55,8 +55,8 @@ pub(crate) fn version_faults(spec: &AdapterSpec, registry: &SchemaRegistry) -> V
     for (dataset, major) in written {
         let versions = registry.versions(dataset);
         for (old, new) in versions.iter().zip(versions.iter().skip(1)).filter(|(_, new)| (2..=*major).contains(&new.major)) {
-            let Ok(before) = Columns::of(&lake_schema(old)) else { continue };
-            let found = Columns::of(&lake_schema(new)).map_or_else(|found| found, |columns| before.changed_by(&columns));
+            let Ok(old_columns) = Columns::of(&lake_schema(old)) else { continue };
+            let found = Columns::of(&lake_schema(new)).map_or_else(|found| found, |columns| old_columns.changed_by(&columns));
             faults.extend(found.into_iter().map(|fault| fault.in_file(format!("{}.json", new.id()))));
         }
     }
@@ -85,9 +85,9 @@ mod tests {
         assert_eq!(titles, ["v1", "v2", "v10"]);
     }
 
-    /// `check` said good and `doctor` advised a restart, after which the hub was down.
+    /// An incompatible version keeps the lake from opening at the next start, even if no adapter uses it.
     #[test]
-    fn a_version_that_nobody_writes_yet_must_fit_the_lake() {
+    fn an_unused_schema_version_must_still_fit_the_lake() {
         for (name, kind, code) in
             [("b", "string", None), ("b c", "string", Some(lake::SCHEMA)), ("a", "integer", Some(lake::INCOMPATIBLE))]
         {

@@ -82,26 +82,27 @@ pub struct CounterSample {
     paused: BTreeMap<(PauseTarget, String), Pause>,
 }
 
-/// Takes a sample of the counters. The dead letter counts of `before` are reused while they are fresh.
+/// Takes a sample of the counters. The dead letter counts of `previous` are reused while they are fresh.
 ///
 /// # Errors
 /// The database failed.
-pub async fn look(store: &Store, before: Option<&CounterSample>) -> Result<CounterSample, Error> {
-    let mut look = CounterSample { at: clock::millis(), ..CounterSample::default() };
+pub async fn look(store: &Store, previous: Option<&CounterSample>) -> Result<CounterSample, Error> {
+    let mut sample = CounterSample { at: clock::millis(), ..CounterSample::default() };
     let received = "SELECT system, CAST(SUM(records + refused) AS BIGINT) FROM handed_over GROUP BY system";
-    look.received = store.read(received, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
-    look.letters = match before.map(|before| &before.letters).filter(|letters| is_fresh(look.at, letters.at, letters.took)) {
-        Some(letters) => letters.clone(),
+    sample.received = store.read(received, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+    sample.letters = match previous.map(|previous| &previous.letters).filter(|cached| is_fresh(sample.at, cached.at, cached.took))
+    {
+        Some(cached) => cached.clone(),
         None => count(store).await?,
     };
     let queues = "SELECT queue, messages, settled, oldest_at, at FROM queue_depth";
     let row = |row: &Row| (row.text(0), (row.int(1), row.int(2), row.int(3), row.int(4)));
-    look.queues = store.read(queues, &[]).await?.iter().map(row).collect();
+    sample.queues = store.read(queues, &[]).await?.iter().map(row).collect();
     // A database that no newer binary has opened yet has no process table.
-    look.roles = liveness::roles(&process::list(store).await.unwrap_or_default());
+    sample.roles = liveness::roles(&process::list(store).await.unwrap_or_default());
     // A database that has not been migrated has no pauses.
-    look.paused = control::load_state(store).await.map(|asked| asked.paused).unwrap_or_default();
-    Ok(look)
+    sample.paused = control::load_state(store).await.map(|state| state.paused).unwrap_or_default();
+    Ok(sample)
 }
 
 /// Returns whether a cached count is still fresh, given when it was made (`at`) and how many milliseconds it `took`. It lasts
@@ -112,19 +113,19 @@ pub fn is_fresh(now: i64, at: i64, took: i64) -> bool {
 }
 
 async fn count(store: &Store) -> Result<DeadLetterCounts, Error> {
-    let mut letters = DeadLetterCounts { at: clock::millis(), ..DeadLetterCounts::default() };
+    let mut counts = DeadLetterCounts { at: clock::millis(), ..DeadLetterCounts::default() };
     let sql = "SELECT system, subscription, division, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') \
                GROUP BY system, subscription, division";
     for row in store.read(sql, &[]).await? {
         let count = row.int(3);
         match row.text(1) {
-            none if none.is_empty() => *letters.systems.entry(row.text(0)).or_default() += count,
-            receiver => *letters.receivers.entry(receiver).or_default() += count,
+            none if none.is_empty() => *counts.systems.entry(row.text(0)).or_default() += count,
+            receiver => *counts.receivers.entry(receiver).or_default() += count,
         }
-        *letters.divisions.entry(row.text(2)).or_default() += count;
+        *counts.divisions.entry(row.text(2)).or_default() += count;
     }
-    letters.took = clock::millis() - letters.at;
-    Ok(letters)
+    counts.took = clock::millis() - counts.at;
+    Ok(counts)
 }
 
 /// Builds the display statistics from the sample `now`, with rates since `before`.
@@ -133,11 +134,11 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
     let rate = |now: i64, before: Option<i64>| ((now - before.unwrap_or(now)).max(0) as f64 / seconds * 10.0).round() / 10.0;
     let mut systems: BTreeMap<&str, SystemStats> = BTreeMap::new();
     for (system, received) in &now.received {
-        let line = systems.entry(system).or_default();
-        (line.received, line.rate) = (*received, rate(*received, before.received.get(system).copied()));
+        let stats = systems.entry(system).or_default();
+        (stats.received, stats.rate) = (*received, rate(*received, before.received.get(system).copied()));
     }
-    for (system, letters) in &now.letters.systems {
-        systems.entry(system).or_default().dead = *letters;
+    for (system, count) in &now.letters.systems {
+        systems.entry(system).or_default().dead = *count;
     }
     for ((_, system), pause) in now.paused.iter().filter(|((subject, _), _)| *subject == PauseTarget::Adapter) {
         systems.entry(system).or_default().paused = Some(pause.clone());
@@ -153,7 +154,7 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
     });
     ThroughputReport {
         at: clock::rfc3339(clock::now()),
-        systems: systems.into_iter().map(|(system, line)| SystemStats { system: system.to_owned(), ..line }).collect(),
+        systems: systems.into_iter().map(|(system, stats)| SystemStats { system: system.to_owned(), ..stats }).collect(),
         queues: queues.collect(),
         roles: now.roles.clone(),
         letters: now.letters.clone(),
@@ -165,9 +166,9 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
 mod tests {
     use super::*;
 
-    /// After a day ahead and back, new dead letters were not shown for a day.
+    /// After the clock is set back, a cached count must not hide new dead letters.
     #[test]
-    fn a_count_of_the_future_is_made_again() {
+    fn a_count_dated_in_the_future_is_stale() {
         assert_eq!([9_999, 10_000, 14_999, 15_000].map(|now| is_fresh(now, 10_000, 1)), [false, true, true, false]);
     }
 }

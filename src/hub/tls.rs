@@ -55,7 +55,7 @@ pub struct Peer {
 }
 
 fn log_unusable_files(fault: &Fault) {
-    tracing::error!(code = %fault.code, error = %fault, "the new certificate files cannot be used; the old ones stay");
+    tracing::error!(code = %fault.code, error = %fault, "the new certificate files are unusable, keeping the old ones");
 }
 
 /// The TLS settings and the configuration currently loaded from their files.
@@ -74,29 +74,29 @@ impl CertificateState {
     async fn watch(self: Arc<Self>, mut seen: Option<Stamps>, cancel: CancellationToken) {
         // Keep retrying rejected files, because they may become valid without changing, as when a certificate's first day
         // arrives.
-        let (mut warned, mut are_taken) = (None, seen.is_some());
+        let (mut warned, mut are_accepted) = (None, seen.is_some());
         loop {
             warn_of_expiry(self.loaded().validity(), &mut warned);
             tokio::select! {
                 () = cancel.cancelled() => return,
                 () = tokio::time::sleep(EVERY) => {}
             }
-            let now = stamps(&self.files);
-            let is_news = seen.as_ref().is_some_and(|seen| *seen != now);
-            if are_taken && !is_news {
+            let current = stamps(&self.files);
+            let is_changed = seen.as_ref().is_some_and(|seen| *seen != current);
+            if are_accepted && !is_changed {
                 continue;
             }
-            let before = self.loaded();
-            let (loaded, faults) = before.renewed(&self.files);
-            are_taken = faults.is_empty();
-            if are_taken || !Arc::ptr_eq(&before.config, &loaded.config) {
+            let previous = self.loaded();
+            let (loaded, faults) = previous.renewed(&self.files);
+            are_accepted = faults.is_empty();
+            if are_accepted || !Arc::ptr_eq(&previous.config, &loaded.config) {
                 warned = None;
                 tracing::info!("new certificate files are in use");
             }
             *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
             // Perhaps only one of certificate and key has been replaced so far. The next poll will see both.
-            faults.iter().filter(|_| is_news).for_each(log_unusable_files);
-            seen = Some(now);
+            faults.iter().filter(|_| is_changed).for_each(log_unusable_files);
+            seen = Some(current);
         }
     }
 }
@@ -107,7 +107,7 @@ fn warn_of_expiry(validity: Option<Validity>, warned: &mut Option<Date>) {
     record::certificate_days(days);
     let today = clock::today();
     if days < SOON_DAYS && warned.replace(today) != Some(today) {
-        tracing::warn!("the certificate of the partner API expires soon: `civilhub doctor` tells when");
+        tracing::warn!("the partner API's certificate expires soon: `civilhub doctor` shows the date");
     }
 }
 
@@ -135,22 +135,26 @@ impl TlsListener {
     ///
     /// # Errors
     /// The files are unusable and there is no previous listener, or the address is in use.
-    pub async fn open_after(before: Option<&ActiveCertificates>, files: &Tls, cancel: &CancellationToken) -> Result<Self, Fault> {
+    pub async fn open_after(
+        previous: Option<&ActiveCertificates>,
+        files: &Tls,
+        cancel: &CancellationToken,
+    ) -> Result<Self, Fault> {
         let seen = stamps(files);
-        let (loaded, faults) = match before {
+        let (loaded, faults) = match previous {
             None => (load(files)?, Vec::new()),
-            Some(before) => before.0.loaded().renewed(files),
+            Some(previous) => previous.0.loaded().renewed(files),
         };
         faults.iter().for_each(log_unusable_files);
         if let Some(fault) = loaded.flaw(files) {
-            tracing::error!(code = %fault.code, error = %fault, "partners may not get through with these certificate files");
+            tracing::error!(code = %fault.code, error = %fault, "partners may be unable to connect with these certificate files");
         }
-        let taken = |error: std::io::Error| {
+        let bind_error = |error: std::io::Error| {
             let text = format!("cannot listen on `{}`: {error}", files.listen);
             Fault::new(LISTEN, text).hint("choose another `tls.listen`")
         };
-        let tcp = TcpListener::bind(&files.listen).await.map_err(taken)?;
-        let address = tcp.local_addr().map_err(taken)?;
+        let tcp = TcpListener::bind(&files.listen).await.map_err(bind_error)?;
+        let address = tcp.local_addr().map_err(bind_error)?;
         let current = Arc::new(CertificateState { files: files.clone(), loaded: RwLock::new(loaded) });
         tokio::spawn(Arc::clone(&current).watch(faults.is_empty().then_some(seen), cancel.clone()));
         let (send, ready) = mpsc::channel(64);
@@ -188,10 +192,15 @@ impl Listener for TlsListener {
 
 /// Accepts connections and performs their handshakes. Releases the address as soon as the receiver is dropped, because a
 /// reload binds it again immediately.
-async fn accept(tcp: TcpListener, current: Arc<CertificateState>, send: mpsc::Sender<(TlsStream<TcpStream>, Peer)>, most: usize) {
+async fn accept(
+    tcp: TcpListener,
+    current: Arc<CertificateState>,
+    send: mpsc::Sender<(TlsStream<TcpStream>, Peer)>,
+    max_handshakes: usize,
+) {
     tokio::select! {
         () = send.closed() => {}
-        () = shake_hands(&tcp, &current, &send, most) => {}
+        () = shake_hands(&tcp, &current, &send, max_handshakes) => {}
     }
 }
 
@@ -199,11 +208,11 @@ async fn shake_hands(
     tcp: &TcpListener,
     current: &CertificateState,
     send: &mpsc::Sender<(TlsStream<TcpStream>, Peer)>,
-    most: usize,
+    max_handshakes: usize,
 ) {
-    let places = Arc::new(Semaphore::new(most));
+    let permits = Arc::new(Semaphore::new(max_handshakes));
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         let Ok((stream, address)) = tcp.accept().await else {
             // The process may be out of file descriptors. Retry shortly.
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -211,15 +220,15 @@ async fn shake_hands(
         };
         let (acceptor, send) = (TlsAcceptor::from(current.loaded().config), send.clone());
         tokio::spawn(async move {
-            let shaken = timeout(HANDSHAKE, acceptor.accept(stream)).await;
-            drop(place);
-            let stream = match shaken {
+            let handshake = timeout(HANDSHAKE, acceptor.accept(stream)).await;
+            drop(permit);
+            let stream = match handshake {
                 Ok(Ok(stream)) => stream,
                 Ok(Err(error)) => return log_rejected_client(address, &error.to_string()),
                 Err(_) => return,
             };
-            let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-            let certificate = shown.map(|certificate| hex::encode(Sha256::digest(certificate)));
+            let presented = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+            let certificate = presented.map(|certificate| hex::encode(Sha256::digest(certificate)));
             let _ = send.send((stream, Peer { address, certificate })).await;
         });
     }
@@ -232,7 +241,7 @@ fn log_rejected_client(peer: SocketAddr, error: &str) {
     let minute = clock::millis() / 60_000;
     if let Some(reason) = multi_host_url::certificate_rejection(error).filter(|_| TOLD.swap(minute, Ordering::Relaxed) != minute)
     {
-        tracing::warn!(connection = %peer, reason, "the certificate of a caller is not accepted");
+        tracing::warn!(connection = %peer, reason, "rejected a client certificate");
     }
 }
 
@@ -242,9 +251,9 @@ mod tests {
 
     use super::*;
 
-    /// The address was still taken when a renewal came to listen there, and the hub ended.
+    /// A reload binds the same address again immediately.
     #[tokio::test]
-    async fn the_address_is_let_go_while_all_handshakes_are_under_way() {
+    async fn the_address_is_released_even_if_all_handshake_slots_are_busy() {
         let loaded = RwLock::new(LoadedTls::bare());
         let files = Tls {
             listen: String::new(),

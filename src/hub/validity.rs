@@ -16,9 +16,9 @@ pub(crate) struct Validity {
 /// Returns the readable certificates of a PEM file, and whether all of them were readable.
 pub(crate) fn certificates(text: &[u8]) -> (Vec<CertificateDer<'static>>, bool) {
     let found: Vec<_> = CertificateDer::pem_slice_iter(text).filter_map(Result::ok).collect();
-    let begun = String::from_utf8_lossy(text).lines().filter(|line| line.starts_with("-----BEGIN CERTIFICATE-----")).count();
-    let is_whole = found.len() >= begun;
-    (found, is_whole)
+    let headers = String::from_utf8_lossy(text).lines().filter(|line| line.starts_with("-----BEGIN CERTIFICATE-----")).count();
+    let is_intact = found.len() >= headers;
+    (found, is_intact)
 }
 
 impl Validity {

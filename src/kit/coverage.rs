@@ -60,25 +60,30 @@ impl Coverage {
 
 /// Computes the coverage of every field of every object of an adapter.
 pub fn measure(spec: &AdapterSpec) -> Coverage {
-    let studied = analyze_scripts(spec);
+    let analyzed = analyze_scripts(spec);
     let mut found = Vec::new();
-    for one in &studied {
+    for one in &analyzed {
         let samples = fields::samples(spec, one.object);
         for (path, origin) in fields::of_object(one, &samples) {
-            let fate = field_usage(spec, &studied, one, &path);
-            found.push(FieldCoverage { object: one.object.name.clone(), field: path.to_string(), origin, fate });
+            let usage = field_usage(spec, &analyzed, one, &path);
+            found.push(FieldCoverage { object: one.object.name.clone(), field: path.to_string(), origin, fate: usage });
         }
     }
     Coverage { system: spec.slug.to_string(), fields: found }
 }
 
 /// Determines how one field of one object is used.
-pub fn field_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], one: &AnalyzedObject<'_>, path: &FieldPath) -> FieldUsage {
-    if one.flow.reads(path) || child_is_mapped(all, one, path) || parent_maps_it(all, one, path) {
+pub fn field_usage(
+    spec: &AdapterSpec,
+    all: &[AnalyzedObject<'_>],
+    analyzed: &AnalyzedObject<'_>,
+    path: &FieldPath,
+) -> FieldUsage {
+    if analyzed.flow.reads(path) || child_is_mapped(all, analyzed, path) || parent_maps_it(all, analyzed, path) {
         FieldUsage::Mapped
-    } else if ignore_key(&spec.ignore, &one.object.name, path).is_some() {
+    } else if ignore_key(&spec.ignore, &analyzed.object.name, path).is_some() {
         FieldUsage::Ignored
-    } else if used_by_source(one, path) {
+    } else if used_by_source(analyzed, path) {
         FieldUsage::Source
     } else {
         FieldUsage::Unmapped
@@ -89,26 +94,28 @@ pub fn field_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], one: &Analyze
 /// optionally prefixed with `object:`.
 pub fn ignore_key<'a>(ignore: &'a BTreeMap<String, String>, object: &str, path: &FieldPath) -> Option<&'a str> {
     let covers = |key: &str| {
-        adapter::spec::ignored_field(key, object).is_some_and(|own| own == path.last() || FieldPath::parse(own).covers(path))
+        adapter::spec::ignored_field(key, object)
+            .is_some_and(|field| field == path.last() || FieldPath::parse(field).covers(path))
     };
     ignore.iter().find(|(key, reason)| covers(key) && !reason.trim().is_empty()).map(|(key, _)| key.as_str())
 }
 
 /// Returns whether the field is a child table's column that is mapped by that table's own object.
-fn child_is_mapped(all: &[AnalyzedObject<'_>], one: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
+fn child_is_mapped(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
     let [name, any, column] = &path.parts[..] else { return false };
-    let children = tables(one.object.options.get("children"));
+    let children = tables(analyzed.object.options.get("children"));
     let table = children.iter().find(|child| child.get("name").and_then(toml::Value::as_str) == Some(name));
     let Some(table) = table.and_then(|child| child.get("table")).and_then(toml::Value::as_str).filter(|_| any == ANY) else {
         return false;
     };
-    let own = |other: &&AnalyzedObject<'_>| other.object.options.get("table").and_then(toml::Value::as_str) == Some(table);
-    all.iter().filter(own).any(|other| other.flow.reads(&FieldPath::row(vec![column.clone()])))
+    let reads_table =
+        |other: &&AnalyzedObject<'_>| other.object.options.get("table").and_then(toml::Value::as_str) == Some(table);
+    all.iter().filter(reads_table).any(|other| other.flow.reads(&FieldPath::row(vec![column.clone()])))
 }
 
 /// Returns whether the field is mapped by another object that reads this object's table as a child.
-pub(crate) fn parent_maps_it(all: &[AnalyzedObject<'_>], one: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
-    let (Some(table), [column]) = (one.object.options.get("table").and_then(toml::Value::as_str), &path.parts[..]) else {
+pub(crate) fn parent_maps_it(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
+    let (Some(table), [column]) = (analyzed.object.options.get("table").and_then(toml::Value::as_str), &path.parts[..]) else {
         return false;
     };
     all.iter().any(|other| {
@@ -120,13 +127,13 @@ pub(crate) fn parent_maps_it(all: &[AnalyzedObject<'_>], one: &AnalyzedObject<'_
 }
 
 /// Returns whether the source connector uses the field for joining, polling or sequencing.
-fn used_by_source(one: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
-    let option = |name: &str| one.object.options.get(name).and_then(toml::Value::as_str);
-    let polled = ["watermark", "updated"].into_iter().filter_map(option).chain(one.object.sequence.as_deref());
+fn used_by_source(analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
+    let option = |name: &str| analyzed.object.options.get(name).and_then(toml::Value::as_str);
+    let polled = ["watermark", "updated"].into_iter().filter_map(option).chain(analyzed.object.sequence.as_deref());
     if polled.into_iter().any(|name| path.parts == [name]) {
         return true;
     }
-    tables(one.object.options.get("children")).iter().any(|child| {
+    tables(analyzed.object.options.get("children")).iter().any(|child| {
         let text = |name: &str| child.get(name).and_then(toml::Value::as_str);
         let parent = text("parent").or_else(|| text("on"));
         let on = text("name").zip(text("on")).is_some_and(|(name, on)| path.parts == [name, ANY, on]);

@@ -45,9 +45,9 @@ fn page(spec: &AdapterSpec, registry: &SchemaRegistry) -> String {
         spec.kind.as_str(),
         spec.every.as_secs()
     );
-    let studied = analyze_scripts(spec);
-    for one in &studied {
-        object(&mut text, spec, &studied, one, registry);
+    let analyzed = analyze_scripts(spec);
+    for one in &analyzed {
+        object(&mut text, spec, &analyzed, one, registry);
     }
     text
 }
@@ -56,21 +56,21 @@ fn object(
     text: &mut String,
     spec: &AdapterSpec,
     all: &[AnalyzedObject<'_>],
-    one: &AnalyzedObject<'_>,
+    analyzed: &AnalyzedObject<'_>,
     registry: &SchemaRegistry,
 ) {
-    let datasets: Vec<String> = one.object.datasets.iter().map(|dataset| format!("`{dataset}`")).collect();
+    let datasets: Vec<String> = analyzed.object.datasets.iter().map(|dataset| format!("`{dataset}`")).collect();
     let _ = writeln!(
         text,
         "\n## {}\n\nKey: `{}`. Datasets: {}.\n",
-        one.object.name,
-        one.object.key.join("`, `"),
+        analyzed.object.name,
+        analyzed.object.key.join("`, `"),
         datasets.join(", ")
     );
     text.push_str("| source field | canonical field | name | sensitivity | translated by |\n|---|---|---|---|---|\n");
-    let targets = targets(one);
-    for path in fields::of_object(one, &fields::samples(spec, one.object)).keys() {
-        let lists: Vec<&str> = one.flow.lists_of(path).into_iter().collect();
+    let targets = targets(analyzed);
+    for path in fields::of_object(analyzed, &fields::samples(spec, analyzed.object)).keys() {
+        let lists: Vec<&str> = analyzed.flow.lists_of(path).into_iter().collect();
         let lists = lists.join(", ");
         let of_path: BTreeSet<&(String, String)> =
             targets.iter().filter(|(source, _)| source.meets(path)).flat_map(|(_, targets)| targets).collect();
@@ -84,11 +84,11 @@ fn object(
             let _ = writeln!(text, "| `{path}` | `{dataset}{pointer}` | {} | {sensitivity} | {lists} |", cell(name));
         }
         if of_path.is_empty() {
-            let fate = describe_usage(spec, all, one, path);
-            let _ = writeln!(text, "| `{path}` | {} | | - | {lists} |", cell(&fate));
+            let usage = describe_usage(spec, all, analyzed, path);
+            let _ = writeln!(text, "| `{path}` | {} | | - | {lists} |", cell(&usage));
         }
     }
-    let constants: Vec<String> = one
+    let constants: Vec<String> = analyzed
         .flow
         .lineage()
         .iter()
@@ -101,12 +101,12 @@ fn object(
 }
 
 /// Describes the usage of a source field that ends up in no record.
-fn describe_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], one: &AnalyzedObject<'_>, path: &FieldPath) -> String {
-    match coverage::field_usage(spec, all, one, path) {
-        FieldUsage::Mapped if one.flow.reads(path) => "read, but in no record: key, division, time, or a check".to_owned(),
+fn describe_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> String {
+    match coverage::field_usage(spec, all, analyzed, path) {
+        FieldUsage::Mapped if analyzed.flow.reads(path) => "read, but in no record: key, division, time, or a check".to_owned(),
         FieldUsage::Mapped => "mapped with the object of its table".to_owned(),
         FieldUsage::Ignored => {
-            let key = ignore_key(&spec.ignore, &one.object.name, path);
+            let key = ignore_key(&spec.ignore, &analyzed.object.name, path);
             format!("ignored: {}", key.and_then(|key| spec.ignore.get(key)).map_or("", String::as_str))
         }
         FieldUsage::Source => "the source polls or joins by it".to_owned(),
@@ -115,9 +115,9 @@ fn describe_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], one: &Analyzed
 }
 
 /// Maps each source field to the canonical fields derived from it.
-fn targets(one: &AnalyzedObject<'_>) -> BTreeMap<FieldPath, BTreeSet<(String, String)>> {
+fn targets(analyzed: &AnalyzedObject<'_>) -> BTreeMap<FieldPath, BTreeSet<(String, String)>> {
     let mut targets: BTreeMap<FieldPath, BTreeSet<(String, String)>> = BTreeMap::new();
-    for (target, sources) in one.flow.lineage() {
+    for (target, sources) in analyzed.flow.lineage() {
         for source in sources {
             targets.entry(source).or_default().insert(target.clone());
         }

@@ -45,7 +45,7 @@ pub struct Sample {
 }
 
 /// Returns every field of an object, with where it was first discovered. Fields added by the hub are excluded.
-pub fn of_object(studied: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<FieldPath, FieldOrigin> {
+pub fn of_object(analyzed: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<FieldPath, FieldOrigin> {
     let mut found: BTreeMap<FieldPath, FieldOrigin> = BTreeMap::new();
     let mut add = |path: FieldPath, origin: FieldOrigin| {
         // In row metadata, only the header record's fields come from the source. The hub supplies the rest.
@@ -55,10 +55,10 @@ pub fn of_object(studied: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<F
             found.entry(path).or_insert(origin);
         }
     };
-    for (path, origin) in declared(studied.object) {
+    for (path, origin) in declared(analyzed.object) {
         add(path, origin);
     }
-    let key_and_clock = studied.object.key.iter().chain(&studied.object.sequence);
+    let key_and_clock = analyzed.object.key.iter().chain(&analyzed.object.sequence);
     let mut in_samples = BTreeSet::new();
     for row in samples.iter().flat_map(|sample| &sample.rows) {
         leaves(&row.data, &FieldPath::default(), &mut in_samples);
@@ -67,15 +67,16 @@ pub fn of_object(studied: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<F
         }
     }
     // A list that is empty in one row and filled in another does not count as a separate field.
-    let whole = |path: &FieldPath| in_samples.iter().any(|other| path.parts.len() < other.parts.len() && path.covers(other));
-    for path in in_samples.iter().filter(|path| !whole(path)) {
+    let is_container =
+        |path: &FieldPath| in_samples.iter().any(|other| path.parts.len() < other.parts.len() && path.covers(other));
+    for path in in_samples.iter().filter(|path| !is_container(path)) {
         add(path.clone(), FieldOrigin::Sample);
     }
     // A key such as `meta.no` that is a nested field in the samples must not also be added as a top-level field.
     let is_within = |name: &str| in_samples.iter().any(|path| !path.meta && path.parts.len() > 1 && path.to_string() == name);
-    let known: Vec<FieldPath> =
+    let key_paths: Vec<FieldPath> =
         key_and_clock.filter(|name| !is_within(name.as_str())).map(|name| FieldPath::row(vec![name.clone()])).collect();
-    for path in studied.flow.reads.keys().filter(|path| !path.parts.is_empty()).chain(&known) {
+    for path in analyzed.flow.reads.keys().filter(|path| !path.parts.is_empty()).chain(&key_paths) {
         add(path.clone(), FieldOrigin::Program);
     }
     // Drop a field that only the script mentions if it contains, or is contained in, another field. Also drop keys that are

@@ -101,8 +101,8 @@ pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Resul
     if declared == Some("xlsx") && !object.options.contains_key("archive") {
         drifts.extend(unread_sheets(spec, input, &bytes));
     }
-    if let Some(one) = analyze_scripts(spec).iter().find(|one| one.object.name == object.name) {
-        compare_columns(spec, one, &rows, &mut drifts);
+    if let Some(analyzed) = analyze_scripts(spec).iter().find(|analyzed| analyzed.object.name == object.name) {
+        compare_columns(spec, analyzed, &rows, &mut drifts);
     }
     Ok(drifts)
 }
@@ -120,23 +120,23 @@ fn declared_rows(
         Err(faults) => faults,
     };
     let of_header = faults.iter().filter(|fault| fault.code == xlsx::HEADER);
-    let gone: Vec<String> = of_header.filter_map(|fault| fault.place.column.clone()).collect();
+    let missing: Vec<String> = of_header.filter_map(|fault| fault.place.column.clone()).collect();
     let mut lenient = object.clone();
     let Some(columns) = lenient.options.get_mut("columns").and_then(toml::Value::as_array_mut) else { return Err(faults) };
-    columns.retain(|column| !gone.contains(&nfkc(column.as_str().unwrap_or_default()).into_owned()));
+    columns.retain(|column| !missing.contains(&nfkc(column.as_str().unwrap_or_default()).into_owned()));
     // With too few names, a data row could be mistaken for the header, and its values would be shown as column names.
-    if gone.is_empty() || columns.len() <= gone.len() {
+    if missing.is_empty() || columns.len() <= missing.len() {
         return Err(faults);
     }
-    drifts.extend(gone.into_iter().map(|name| Drift::gone(&FieldPath::row(vec![name]))));
+    drifts.extend(missing.into_iter().map(|name| Drift::gone(&FieldPath::row(vec![name]))));
     sample::rows_of(spec, &lenient, input).map_err(|_| faults)
 }
 
 /// Returns the sheets of a workbook that none of the objects matching its file name reads.
 fn unread_sheets(spec: &AdapterSpec, input: &FilePath, bytes: &[u8]) -> Vec<Drift> {
     let name = input.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
-    let own = spec.objects.iter().filter(|object| sample::is_file_of(object, &name));
-    let objects: Vec<_> = own.map(|object| object.options.clone()).collect();
+    let matching = spec.objects.iter().filter(|object| sample::is_file_of(object, &name));
+    let objects: Vec<_> = matching.map(|object| object.options.clone()).collect();
     let unread = if objects.is_empty() { Vec::new() } else { preview::unread_sheets(bytes, &objects).unwrap_or_default() };
     unread.into_iter().map(|sheet| Drift::sheet(&sheet.to_string())).collect()
 }
@@ -173,17 +173,19 @@ fn options(object: &ObjectSpec, form: &sniff::FileFormat, bytes: &[u8], drifts: 
 }
 
 /// Finds columns that were added or removed, or whose content type differs from the golden samples.
-fn compare_columns(spec: &AdapterSpec, one: &AnalyzedObject<'_>, rows: &[Value], drifts: &mut Vec<Drift>) {
-    let samples = fields::samples(spec, one.object);
-    let known = fields::of_object(one, &samples);
+fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Value], drifts: &mut Vec<Drift>) {
+    let samples = fields::samples(spec, analyzed.object);
+    let known = fields::of_object(analyzed, &samples);
     let of_row = |path: &&FieldPath| !path.meta && path.parts.first().is_some_and(|part| !part.starts_with('_'));
     let found = columns::of(rows);
-    let near = |path: &FieldPath, other: &FieldPath| path.meets(other);
-    let lacks = |columns: &[columns::Column], path: &FieldPath| !columns.iter().any(|column| near(path, &column.path));
+    let overlaps = |path: &FieldPath, other: &FieldPath| path.meets(other);
+    let lacks = |columns: &[columns::Column], path: &FieldPath| !columns.iter().any(|column| overlaps(path, &column.path));
     // A column that is missing from any golden sample is optional, as is common in JSON.
-    let each = samples.iter().map(|sample| columns::of(&Vec::from_iter(sample.rows.iter().map(|row| Value::clone(&row.data)))));
-    let each: Vec<_> = each.filter(|columns| !columns.is_empty()).collect();
-    for path in known.keys().filter(of_row).filter(|path| lacks(&found, path) && !each.iter().any(|columns| lacks(columns, path)))
+    let per_sample =
+        samples.iter().map(|sample| columns::of(&Vec::from_iter(sample.rows.iter().map(|row| Value::clone(&row.data)))));
+    let per_sample: Vec<_> = per_sample.filter(|columns| !columns.is_empty()).collect();
+    for path in
+        known.keys().filter(of_row).filter(|path| lacks(&found, path) && !per_sample.iter().any(|columns| lacks(columns, path)))
     {
         let drift = Drift::gone(path);
         if !drifts.contains(&drift) {
@@ -191,21 +193,21 @@ fn compare_columns(spec: &AdapterSpec, one: &AnalyzedObject<'_>, rows: &[Value],
         }
     }
     let is_known = |path: &FieldPath| {
-        known.keys().any(|known| near(known, path)) || ignore_key(&spec.ignore, &one.object.name, path).is_some()
+        known.keys().any(|known| overlaps(known, path)) || ignore_key(&spec.ignore, &analyzed.object.name, path).is_some()
     };
-    let format = one.object.options.get("format").and_then(toml::Value::as_str);
-    let harmless = if matches!(format, Some("csv" | "dbf" | "fixed" | "xlsx")) { found.clone() } else { without_data(rows) };
+    let format = analyzed.object.options.get("format").and_then(toml::Value::as_str);
+    let safe_columns = if matches!(format, Some("csv" | "dbf" | "fixed" | "xlsx")) { found.clone() } else { without_data(rows) };
     for column in found.iter().filter(|column| of_row(&&column.path) && !is_known(&column.path)) {
-        let drift = Drift::new(format!("column {}", shown(&column.path, &harmless)), None, Some(&column.sort.text()));
+        let drift = Drift::new(format!("column {}", shown(&column.path, &safe_columns)), None, Some(&column.sort.text()));
         if !drifts.contains(&drift) {
             drifts.push(drift);
         }
     }
-    let before: Vec<Value> = samples.iter().flat_map(|sample| &sample.rows).map(|row| Value::clone(&row.data)).collect();
-    for old in columns::of(&before).iter().filter(|column| is_strict(&column.sort)) {
-        let now = found.iter().find(|column| column.path == old.path && !matches!(column.sort, ColumnType::Blank));
-        if let Some(now) = now.filter(|now| now.sort != old.sort) {
-            drifts.push(Drift::new(format!("column {}", old.path), Some(&old.sort.text()), Some(&now.sort.text())));
+    let golden_rows: Vec<Value> = samples.iter().flat_map(|sample| &sample.rows).map(|row| Value::clone(&row.data)).collect();
+    for old in columns::of(&golden_rows).iter().filter(|column| is_strict(&column.sort)) {
+        let current = found.iter().find(|column| column.path == old.path && !matches!(column.sort, ColumnType::Blank));
+        if let Some(current) = current.filter(|current| current.sort != old.sort) {
+            drifts.push(Drift::new(format!("column {}", old.path), Some(&old.sort.text()), Some(&current.sort.text())));
         }
     }
 }
@@ -219,11 +221,11 @@ fn without_data(rows: &[Value]) -> Vec<columns::Column> {
 }
 
 /// Returns the part of a path that matches a column that is safe to show, and masks the rest.
-fn shown(path: &FieldPath, harmless: &[columns::Column]) -> FieldPath {
+fn shown(path: &FieldPath, safe_columns: &[columns::Column]) -> FieldPath {
     let shared = |other: &columns::Column| {
         path.parts.iter().zip(&other.path.parts).take_while(|(own, other)| own == other && !data_keys::has_number(own)).count()
     };
-    let mut parts = path.parts[..harmless.iter().map(shared).max().unwrap_or_default()].to_vec();
+    let mut parts = path.parts[..safe_columns.iter().map(shared).max().unwrap_or_default()].to_vec();
     if parts.len() < path.parts.len() {
         parts.push(HIDDEN.to_owned());
     }
@@ -231,9 +233,9 @@ fn shown(path: &FieldPath, harmless: &[columns::Column]) -> FieldPath {
 }
 
 /// Returns whether a column type can be recognized from its values alone.
-fn is_strict(sort: &ColumnType) -> bool {
+fn is_strict(column_type: &ColumnType) -> bool {
     matches!(
-        sort,
+        column_type,
         ColumnType::Identity | ColumnType::Uscc | ColumnType::Mobile | ColumnType::Division | ColumnType::Time | ColumnType::Date
     )
 }

@@ -41,11 +41,11 @@ pub struct AnalyzedObject<'a> {
 
 /// Analyzes the mapping scripts of an adapter, in object order.
 pub fn analyze_scripts(spec: &AdapterSpec) -> Vec<AnalyzedObject<'_>> {
-    let mut studied = Vec::with_capacity(spec.objects.len());
+    let mut analyzed = Vec::with_capacity(spec.objects.len());
     for object in &spec.objects {
         // The script existed when the spec was loaded. If it has since been deleted, treat it as having no fields.
         let text = base::text_file::read(&object.program).unwrap_or_default();
-        studied.push(AnalyzedObject { object, flow: DataFlow::of(&text).unwrap_or_default(), text });
+        analyzed.push(AnalyzedObject { object, flow: DataFlow::of(&text).unwrap_or_default(), text });
     }
-    studied
+    analyzed
 }

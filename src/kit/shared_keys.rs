@@ -33,8 +33,8 @@ impl SharedKeys {
             return;
         }
         let content = self.hasher.hash_one(event.contenthash.as_str());
-        let before = self.said.insert(self.hasher.hash_one((event.dataset_name(), &event.subject)), (content, row));
-        if let Some((_, earlier)) = before.filter(|(said, _)| *said != content) {
+        let previous = self.said.insert(self.hasher.hash_one((event.dataset_name(), &event.subject)), (content, row));
+        if let Some((_, earlier)) = previous.filter(|(hash, _)| *hash != content) {
             let first = KeyCollisions { records: 0, rows: [earlier, row] };
             self.by_dataset.entry(event.dataset_name().to_owned()).or_insert(first).records += 1;
         }
@@ -54,7 +54,7 @@ mod tests {
     use base::envelope::EventId;
 
     #[test]
-    fn only_another_content_under_a_key_of_the_same_dataset_counts() {
+    fn counts_only_different_content_under_the_same_key_and_dataset() {
         let mut keys = SharedKeys::default();
         let rows = [
             ("donation.upsert", "1", "10.00"),

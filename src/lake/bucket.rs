@@ -31,8 +31,8 @@ impl ArchiveStorage for Bucket {
 
     async fn get(&self, name: &str) -> io::Result<Vec<u8>> {
         let failed = |error: StorageError| failed(&self.root, error);
-        let answer = self.server.get(&self.path(name)).await.map_err(failed)?;
-        Ok(answer.bytes().await.map_err(failed)?.to_vec())
+        let response = self.server.get(&self.path(name)).await.map_err(failed)?;
+        Ok(response.bytes().await.map_err(failed)?.to_vec())
     }
 }
 
@@ -45,24 +45,23 @@ impl Bucket {
 /// Converts an object store error. Failures that affect all files get their own hint, because restoring a backup would not
 /// help.
 fn failed(root: &str, error: StorageError) -> io::Error {
-    let (why, cure) = match &error {
-        StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => {
-            ("the key is refused".to_owned(), format!("check {KEY} and {SECRET}, and their right to read, write and list there"))
-        }
+    let (reason, hint) = match &error {
+        StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => (
+            "the access key was rejected".to_owned(),
+            format!("check {KEY} and {SECRET}, and their permission to read, write and list there"),
+        ),
         // Only the response body distinguishes a missing bucket from a missing file.
         StorageError::NotFound { source, .. } if source.to_string().contains("NoSuchBucket") => {
-            ("there is no such bucket".to_owned(), "correct `retention.archive`, or make the bucket".to_owned())
+            ("there is no such bucket".to_owned(), "correct `retention.archive`, or create the bucket".to_owned())
         }
         StorageError::NotFound { .. } => return error.into(),
         _ => (
             redact_message(&error.to_string()),
-            "check AWS_ENDPOINT_URL and AWS_REGION, the network, and that the server runs".to_owned(),
+            "check AWS_ENDPOINT_URL and AWS_REGION, the network, and that the server is running".to_owned(),
         ),
     };
     io::Error::other(
-        Fault::new(ARCHIVE_UNAVAILABLE, format!("the object store of the archive cannot be used: {why}"))
-            .in_file(root)
-            .hint(cure),
+        Fault::new(ARCHIVE_UNAVAILABLE, format!("the archive's object store cannot be used: {reason}")).in_file(root).hint(hint),
     )
 }
 
@@ -84,18 +83,18 @@ pub fn files(root: &str, access: &HashMap<String, String>) -> Result<Arc<dyn Arc
 mod tests {
     use super::*;
 
-    /// Each was a file that had to be put back from a backup.
+    /// None of these errors is fixed by restoring a backup.
     #[test]
-    fn key_bucket_and_server_have_cures_of_their_own() {
+    fn key_bucket_and_server_errors_have_their_own_hints() {
         let missing = |body: &str| StorageError::NotFound { path: String::new(), source: body.into() };
-        for (error, cure) in [
+        for (error, hint) in [
             (StorageError::PermissionDenied { path: String::new(), source: "403".into() }, SECRET),
-            (missing("<Code>NoSuchBucket</Code>"), "make the bucket"),
-            (StorageError::Generic { store: "S3", source: "error sending request".into() }, "that the server runs"),
+            (missing("<Code>NoSuchBucket</Code>"), "create the bucket"),
+            (StorageError::Generic { store: "S3", source: "error sending request".into() }, "that the server is running"),
             (StorageError::Generic { store: "S3", source: "GET http://u:s3cret@objects/a".into() }, "GET http://objects/a"),
         ] {
             let fault = store::ledger::archive::storage_error("a.zst", &failed("s3://civil/archive", error)).fault().to_string();
-            assert!(fault.contains(cure) && fault.contains("s3://civil/archive") && !fault.contains("backup"), "{fault}");
+            assert!(fault.contains(hint) && fault.contains("s3://civil/archive") && !fault.contains("backup"), "{fault}");
         }
         assert_eq!(failed("", missing("<Code>NoSuchKey</Code>")).kind(), io::ErrorKind::NotFound);
     }

@@ -28,9 +28,9 @@ impl HungCallLimiter {
 
     /// Runs a call to completion, even if the caller stops waiting. Fails at once if too many calls are hung.
     pub(super) async fn make<T: Send + 'static>(&self, call: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
-        let begun = self.begin()?;
+        let started = self.begin()?;
         let done = tokio::spawn(async move {
-            let _begun = begun;
+            let _begun = started;
             call.await
         });
         done.await.map_err(|source| Error::JoinError { source })?
@@ -39,8 +39,11 @@ impl HungCallLimiter {
     fn begin(&self) -> Result<Arc<Instant>> {
         let mut all = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|call| call.strong_count() > 0);
-        if all.iter().filter_map(Weak::upgrade).filter(|begun| begun.elapsed() >= self.limit).count() >= MAX_HUNG_CALLS {
-            return Err(Error::Generic { store: "folder", source: "earlier calls have not come back: its share hangs".into() });
+        if all.iter().filter_map(Weak::upgrade).filter(|started| started.elapsed() >= self.limit).count() >= MAX_HUNG_CALLS {
+            return Err(Error::Generic {
+                store: "folder",
+                source: "earlier calls have not returned: the network share is hanging".into(),
+            });
         }
         let now = Arc::new(Instant::now());
         all.push(Arc::downgrade(&now));

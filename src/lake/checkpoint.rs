@@ -16,10 +16,10 @@ const ACTIONS_A_COMMIT: u64 = 500;
 /// The number of newest checkpoints kept for active readers. Of older ones, one in this many is kept.
 const ONE_IN: usize = 16;
 
-/// Writes a checkpoint if one is due, and returns whether it did. `least` is the minimum interval in commits.
-pub(super) async fn write(table: &Table, least: u64) -> Result<bool, Error> {
+/// Writes a checkpoint if one is due, and returns whether it did. `min_interval` is in commits.
+pub(super) async fn write(table: &Table, min_interval: u64) -> Result<bool, Error> {
     let (version, last) = (table.version().unwrap_or_default(), table.pointer().await?);
-    if version < last.version + distance(last, least) {
+    if version < last.version + distance(last, min_interval) {
         return Ok(false);
     }
     table.with_long_timeout(checkpoints::create_checkpoint(&table.delta)).await?.map_err(|error| table.error(error))?;
@@ -31,13 +31,13 @@ pub(super) async fn write(table: &Table, least: u64) -> Result<bool, Error> {
 
 /// Returns the checkpoints among `versions` that can be deleted. Every version stays readable from an earlier checkpoint and
 /// the commits since.
-pub(super) async fn deletable_checkpoints(table: &Table, least: u64, versions: Vec<u64>) -> Result<Vec<u64>, Error> {
+pub(super) async fn deletable_checkpoints(table: &Table, min_interval: u64, versions: Vec<u64>) -> Result<Vec<u64>, Error> {
     let last = table.pointer().await?;
-    Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, least)))
+    Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, min_interval)))
 }
 
-fn distance(last: LastCheckpoint, least: u64) -> u64 {
-    least.max(last.actions / ACTIONS_A_COMMIT)
+fn distance(last: LastCheckpoint, min_interval: u64) -> u64 {
+    min_interval.max(last.actions / ACTIONS_A_COMMIT)
 }
 
 fn thinned(mut versions: Vec<u64>, distance: u64) -> Vec<u64> {
@@ -59,17 +59,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_the_newest_and_one_in_sixteen_stay() {
+    fn keeps_the_oldest_the_newest_and_one_in_sixteen() {
         let mut versions: Vec<u64> = (1..=60).rev().map(|number| number * 100).collect();
-        let gone = thinned(versions.clone(), 100);
-        versions.retain(|version| !gone.contains(version));
+        let deleted = thinned(versions.clone(), 100);
+        versions.retain(|version| !deleted.contains(version));
         versions.reverse();
         assert_eq!((&versions[..4], versions.len()), (&[100, 1_700, 3_300, 4_500][..], 19));
-        assert!(thinned(versions, 100).is_empty(), "a second time");
+        assert!(thinned(versions, 100).is_empty(), "thinning again deletes nothing");
     }
 
     #[test]
-    fn large_checkpoints_lie_further_apart() {
+    fn large_checkpoints_are_written_less_often() {
         let distances = [0, 45_000, 2_600_000].map(|actions| distance(LastCheckpoint { version: 0, actions }, 100));
         assert_eq!(distances, [100, 100, 5_200]);
     }

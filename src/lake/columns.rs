@@ -135,17 +135,19 @@ impl Columns {
         taken.insert(INGEST_DATE.to_owned());
         for (field, property) in properties {
             let name = if taken.contains(&field.to_lowercase()) { format!("record_{field}") } else { field.clone() };
-            let place = format!("/properties/{field}");
+            let pointer = format!("/properties/{field}");
             if !taken.insert(name.to_lowercase()) || name.contains(|c: char| " ,;{}()\n\t=".contains(c)) {
-                let fault = Fault::new(SCHEMA, format!("field `{field}` of `{}` cannot name a column", schema.dataset));
-                faults.push(fault.at_pointer(place).expected("names that differ in more than case, without space , ; { } ( ) ="));
+                let fault = Fault::new(SCHEMA, format!("field `{field}` of `{}` is not a valid column name", schema.dataset));
+                faults
+                    .push(fault.at_pointer(pointer).expected("names that differ in more than case, without space , ; { } ( ) ="));
                 continue;
             }
             match schema.kind(property) {
                 Some(kind) => record.push(Column { name, field: field.clone(), kind }),
                 None => {
-                    let message = format!("the reference of field `{field}` of `{}` leads nowhere", schema.dataset);
-                    faults.push(Fault::new(SCHEMA, message).at_pointer(place).hint("refer to a definition that the schema has"));
+                    let message = format!("field `{field}` of `{}` has a dangling reference", schema.dataset);
+                    faults
+                        .push(Fault::new(SCHEMA, message).at_pointer(pointer).hint("refer to a definition that the schema has"));
                 }
             }
         }
@@ -192,7 +194,7 @@ impl Columns {
 fn changed(column: &Column) -> Fault {
     Fault::new(INCOMPATIBLE, format!("column `{}` of the lake would change its name or type", column.name))
         .at_pointer(format!("/properties/{}", column.field))
-        .hint("keep the type of the field, and let no new name differ from it in case alone")
+        .hint("keep the field's type, and do not add a name that differs from it only in case")
 }
 
 impl LakeSchema {

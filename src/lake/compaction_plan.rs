@@ -19,8 +19,8 @@ pub(super) const WEEK_MS: i64 = 7 * clock::DAY_MS;
 /// Returns the partitions that need compaction, those with the most files first.
 pub(super) fn due(files: Vec<LogicalFileView>, options: &LakeOptions) -> Vec<String> {
     let last_week = clock::day_of(clock::millis() - WEEK_MS)..clock::iso_date(clock::today());
-    let most = |day: &String| if last_week.contains(day) { 1 } else { options.small_files };
-    let mut due: Vec<_> = by_day(files, options).into_iter().filter(|(day, files)| files.len() > most(day)).collect();
+    let max_files = |day: &String| if last_week.contains(day) { 1 } else { options.small_files };
+    let mut due: Vec<_> = by_day(files, options).into_iter().filter(|(day, files)| files.len() > max_files(day)).collect();
     due.sort_by_key(|(_, files)| std::cmp::Reverse(files.len()));
     due.into_iter().map(|(day, _)| day).collect()
 }
@@ -49,12 +49,12 @@ pub(super) fn select_files(
 /// Given ascending row counts, returns how many files to merge so that none is more than half of the result. Takes at least
 /// two.
 fn similar_size_count(rows: &[u64]) -> usize {
-    let (mut before, mut taken) = (0, rows.len().min(2));
-    for (place, own) in rows.iter().enumerate() {
-        if *own <= before {
-            taken = taken.max(place + 1);
+    let (mut total_before, mut taken) = (0, rows.len().min(2));
+    for (index, count) in rows.iter().enumerate() {
+        if *count <= total_before {
+            taken = taken.max(index + 1);
         }
-        before += own;
+        total_before += count;
     }
     taken
 }
@@ -79,16 +79,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_file_waits_for_its_like() {
+    fn a_large_file_is_merged_only_with_files_of_similar_size() {
         assert_eq!(
             [&[][..], &[5], &[1, 100], &[1, 1, 1, 100], &[1, 1, 3, 5], &[1, 1, 1, 4, 8]].map(similar_size_count),
             [0, 1, 2, 3, 4, 3]
         );
     }
 
-    /// With all small files in each merge it was 45 times.
+    /// Merging all small files every time would write each row 45 times.
     #[test]
-    fn a_day_of_minutes_writes_a_row_a_few_times() {
+    fn a_day_of_minutely_commits_rewrites_each_row_only_a_few_times() {
         let (mut files, mut written) = (Vec::new(), 0);
         for _ in 0..1_440 {
             files.insert(0, 1);

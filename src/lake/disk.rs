@@ -67,8 +67,8 @@ impl DiskStorage {
 
     async fn list_from(self, prefix: Option<Path>, offset: Path) -> Result<Vec<ObjectMeta>> {
         let log = prefix.clone().filter(|prefix| prefix.filename() == Some(LOG));
-        let (disk, asked) = (self.clone(), log.zip(offset.filename().and_then(|version| version.parse().ok())));
-        let tail = move || asked.and_then(|(log, from)| disk.tail(&log, from).ok()?);
+        let (disk, request) = (self.clone(), log.zip(offset.filename().and_then(|version| version.parse().ok())));
+        let tail = move || request.and_then(|(log, from)| disk.tail(&log, from).ok()?);
         // If the fast path fails, the full listing reports the error.
         let entries = match tokio::task::spawn_blocking(tail).await.ok().flatten() {
             Some(entries) => entries,
@@ -151,7 +151,8 @@ impl ObjectStore for DiskStorage {
 mod tests {
     use super::*;
 
-    /// A log of ten commits with a checkpoint at the fifth, which its disk has read once. Only the whole folder shows its `stray`.
+    /// A log of ten commits with a checkpoint at version 5, which its storage has listed once. Only a full listing shows the file
+    /// `stray`.
     struct Log(tempfile::TempDir, DiskStorage);
 
     impl Log {
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_end_of_a_log_is_found_without_reading_its_folder() {
+    async fn the_end_of_a_log_is_found_without_a_full_listing() {
         let log = Log::new().await;
         assert_eq!(log.from(5).await, "5.checkpoint.parquet 5.json 6.json 7.json 8.json 9.json");
         assert_eq!(log.from(10).await, "");
@@ -190,13 +191,13 @@ mod tests {
         assert_eq!(log.from(9).await, "9.json 10.json");
     }
 
-    /// A writer that took it for the end would put its commit there, where no reader looks.
+    /// A writer that mistook a gap for the end would commit there, where no reader looks.
     #[tokio::test]
-    async fn a_gap_is_no_end() {
+    async fn a_gap_in_the_log_is_not_its_end() {
         let log = Log::new().await;
         fs::remove_file(log.file(&entry::commit(8))).unwrap();
         assert_eq!(log.from(7).await, "7.json 9.json _last_checkpoint stray");
-        // While this one slept another went on, and has begun to remove what is old.
+        // Another writer has advanced the log in the meantime and has begun to delete old entries.
         log.put(&entry::commit(20), "");
         log.put(&entry::checkpoint(20), "");
         log.put(POINTER, r#"{"version":20,"size":1}"#);
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_checkpoint_in_parts_is_found() {
+    async fn a_multi_part_checkpoint_is_found() {
         let log = Log::new().await;
         log.put(&format!("{:020}.checkpoint.0000000001.0000000001.parquet", 9), "");
         log.put(POINTER, r#"{"version":9,"size":1,"parts":1}"#);

@@ -31,20 +31,20 @@ impl FileSyncer {
     /// Fsyncs a new file and its directory. For a new directory, also its ancestors up to the lake's root.
     pub(super) async fn flush(&self, path: &Path) -> io::Result<()> {
         let Some(root) = self.root.clone() else { return Ok(()) };
-        let (path, entered) = (path.clone(), Arc::clone(&self.entered));
+        let (path, synced_dirs) = (path.clone(), Arc::clone(&self.entered));
         let work = move || {
             let file = root.join(path.as_ref());
             File::open(&file)?.sync_all()?;
             let Some(folder) = file.parent() else { return Ok(()) };
             flush_folder(folder)?;
-            if entered.lock().unwrap_or_else(PoisonError::into_inner).contains(folder) {
+            if synced_dirs.lock().unwrap_or_else(PoisonError::into_inner).contains(folder) {
                 return Ok(());
             }
-            let above = root.parent().unwrap_or(&root);
-            for folder in folder.ancestors().skip(1).take_while(|folder| folder.starts_with(above)) {
+            let lake_root = root.parent().unwrap_or(&root);
+            for folder in folder.ancestors().skip(1).take_while(|folder| folder.starts_with(lake_root)) {
                 flush_folder(folder)?;
             }
-            entered.lock().unwrap_or_else(PoisonError::into_inner).insert(folder.to_owned());
+            synced_dirs.lock().unwrap_or_else(PoisonError::into_inner).insert(folder.to_owned());
             Ok(())
         };
         tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?

@@ -20,8 +20,8 @@ pub(super) struct LastCheckpoint {
 
 impl LastCheckpoint {
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
-        let said: Value = serde_json::from_slice(bytes).ok()?;
-        Some(Self { version: said["version"].as_u64()?, actions: said["size"].as_u64().unwrap_or_default() })
+        let json: Value = serde_json::from_slice(bytes).ok()?;
+        Some(Self { version: json["version"].as_u64()?, actions: json["size"].as_u64().unwrap_or_default() })
     }
 }
 

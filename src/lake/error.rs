@@ -45,12 +45,12 @@ pub enum Error {
     /// The table or its storage failed.
     #[error("the table of `{dataset}` failed: {reason}")]
     Table { dataset: String, reason: String },
-    #[error("the table of `{dataset}` did not answer within {seconds} s")]
+    #[error("the table of `{dataset}` did not respond within {seconds} s")]
     TimedOut { dataset: String, seconds: u64 },
     /// Another writer committed first on every attempt.
     #[error("the table of `{dataset}` is being changed by another writer")]
     Conflict { dataset: String },
-    /// See [`super::step::Watch`].
+    /// See [`super::step::StepHook`].
     #[error("stopped between two steps")]
     Stopped,
 }
@@ -71,10 +71,12 @@ impl Error {
                 return faults.first().cloned().unwrap_or_else(|| Fault::new(SCHEMA, "no schema was given"));
             }
             Self::Store(error) => return error.fault(),
-            Self::Table { .. } => (UNREACHABLE, "check `lake.url`: space, permissions, network; the deliveries come again"),
-            Self::TimedOut { .. } => (TIMED_OUT, "check the network to the object store, or raise the lake's time limit"),
+            Self::Table { .. } => {
+                (UNREACHABLE, "check `lake.url`: free space, permissions and network. The deliveries are retried")
+            }
+            Self::TimedOut { .. } => (TIMED_OUT, "check the network to the object store, or raise the lake's timeout"),
             Self::Conflict { .. } => (CONFLICT, "run fewer lake writers, or let each wait longer for bigger batches"),
-            Self::Stopped => (STOPPED, "start the process again: the open batch is then finished or forgotten"),
+            Self::Stopped => (STOPPED, "restart the process: the pending batch is then completed or discarded"),
         };
         Fault::new(code, self.to_string()).hint(hint)
     }

@@ -153,9 +153,9 @@ fn millis_text(millis: i64) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    /// The last time of .NET gave its file the upper bound 1970: a query by time missed all its rows.
+    /// With a wrong upper bound, as for .NET's maximum time, a query by time would skip the whole file.
     #[test]
-    fn a_time_that_cannot_be_a_bound_leaves_its_file_without_one() {
+    fn an_out_of_range_time_omits_the_bounds() {
         let micros = |text: &str| crate::cell::micros(text).unwrap();
         for (last, bound) in
             [("2017-07-03T09:00:00.0001+08:00", Some("2017-07-03T01:00:00.001Z")), ("9999-12-31T23:59:59.9999999Z", None)]
@@ -167,9 +167,9 @@ mod tests {
         }
     }
 
-    /// It was `civilhub` alone, which Java's `VersionParser` refuses.
+    /// Java's `VersionParser` rejects any other format.
     #[test]
-    fn the_writer_is_named_as_parquet_prescribes() {
+    fn created_by_follows_the_parquet_format() {
         let properties = super::properties();
         let words: Vec<&str> = properties.created_by().split(' ').collect();
         std::assert_matches!(words[..], [_, "version", _, "(build", build] if build.ends_with(')'), "{words:?}");

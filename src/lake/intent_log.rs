@@ -162,20 +162,20 @@ impl IntentLog {
     pub(super) async fn mark_missing(&self, app_id: &str, found: i64, done: i64) -> Result<u64, Error> {
         let sql =
             "SELECT COALESCE(MAX(txn_version), 0) FROM lake_batch WHERE app_id = $1 AND txn_version <= $2 AND version <> $3";
-        let mut there = self.number(sql, app_id, found, NO_VERSION).await?.unwrap_or(0);
+        let mut unmarked_to = self.number(sql, app_id, found, NO_VERSION).await?.unwrap_or(0);
         // Start each step at an existing batch, so that gaps in the numbering cost nothing.
         let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 \
                    ORDER BY txn_version LIMIT 1";
-        while let Some(first) = self.number(sql, app_id, there, found.min(done)).await? {
-            there = found.min(first.saturating_add(MARKS_AT_ONCE - 1));
-            self.mark(app_id, first - 1, there, -1).await?;
+        while let Some(first) = self.number(sql, app_id, unmarked_to, found.min(done)).await? {
+            unmarked_to = found.min(first.saturating_add(MARKS_AT_ONCE - 1));
+            self.mark(app_id, first - 1, unmarked_to, -1).await?;
         }
         let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 \
                    ORDER BY txn_version DESC LIMIT 1";
-        let (mut left, mut new) = (done, 0);
-        while let Some(last) = self.number(sql, app_id, found, left).await? {
-            left = found.max(last - MARKS_AT_ONCE);
-            new += self.mark(app_id, left, last, NO_VERSION).await?;
+        let (mut upper, mut new) = (done, 0);
+        while let Some(last) = self.number(sql, app_id, found, upper).await? {
+            upper = found.max(last - MARKS_AT_ONCE);
+            new += self.mark(app_id, upper, last, NO_VERSION).await?;
         }
         Ok(new)
     }
@@ -216,11 +216,11 @@ impl IntentLog {
         let sql = "SELECT batch_id, records FROM lake_batch WHERE state = 'done' AND batch_id < $1 ORDER BY batch_id LIMIT $2";
         let old = self.0.read(sql, &[(millis << RANDOM_BITS).into(), BATCHES_AT_ONCE.into()]).await?;
         let mut deliveries = 0;
-        let has_room = |row: &&Row| {
+        let fits = |row: &&Row| {
             deliveries += row.int(1);
             deliveries - row.int(1) < DELIVERIES_AT_ONCE
         };
-        Ok(old.iter().take_while(has_room).map(|row| row.int(0)).collect())
+        Ok(old.iter().take_while(fits).map(|row| row.int(0)).collect())
     }
 }
 
@@ -237,16 +237,17 @@ pub async fn busiest(store: &Store, millis: i64) -> Result<Option<(String, i64)>
 mod tests {
     use super::*;
 
-    /// One statement for the batches of 90 days passed the time limit of the store, at every try.
+    /// A single statement for 90 days of batches would exceed the database timeout.
     #[tokio::test]
-    async fn batches_are_noted_in_steps_that_stay_after_a_failure() {
+    async fn missing_batches_are_marked_in_steps_that_survive_a_failure() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let (book, done) = (IntentLog(store.clone()), 2 * MARKS_AT_ONCE + 5);
+        let (log, done) = (IntentLog(store.clone()), 2 * MARKS_AT_ONCE + 5);
         let sql = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < $1) \
                    INSERT INTO lake_batch SELECT n, 'person', 'a', n, 'done', n, 1, 0 FROM n";
         store.write(sql, &[done.into()]).await.unwrap();
-        // What the table has, the batch at which the store fails, and how many are missing then.
+        // Each case has the table's last transaction, the batch at which the database fails, and the resulting number of missing
+        // batches.
         for (found, fails, missing) in
             [(0, MARKS_AT_ONCE, MARKS_AT_ONCE), (done, 0, 0), (2, 0, done - 2), (done, done, 3), (done - 1, 0, 1)]
         {
@@ -254,17 +255,17 @@ mod tests {
                 "CREATE TRIGGER held BEFORE UPDATE ON lake_batch WHEN OLD.txn_version = {fails} BEGIN SELECT RAISE(ABORT, 'held'); END"
             );
             store.write(&sql, &[]).await.unwrap();
-            assert_eq!(book.mark_missing("a", found, done).await.is_err(), fails > 0);
+            assert_eq!(log.mark_missing("a", found, done).await.is_err(), fails > 0);
             store.write("DROP TRIGGER held", &[]).await.unwrap();
-            let noted = store.read("SELECT COUNT(*) FROM lake_batch WHERE version = $1", &[NO_VERSION.into()]).await.unwrap();
-            assert_eq!((noted[0].int(0), book.last_done("a").await.unwrap()), (missing, (done, missing > 0)), "{found}");
+            let marked = store.read("SELECT COUNT(*) FROM lake_batch WHERE version = $1", &[NO_VERSION.into()]).await.unwrap();
+            assert_eq!((marked[0].int(0), log.last_done("a").await.unwrap()), (missing, (done, missing > 0)), "{found}");
         }
-        // A table may name any number, and the next batch follows it: a step for each 10,000 up to there never ended.
+        // A table may have any transaction number, so a large gap must not cost a step per 10,000 numbers.
         let far: i64 = 1 << 50;
         store.write("INSERT INTO lake_batch VALUES ($1, 'person', 'a', $1, 'done', 1, 1, 0)", &[far.into()]).await.unwrap();
         for (found, new, is_missing) in [(done - 1, 1, true), (far, 0, false)] {
-            let compared = tokio::time::timeout(Duration::from_secs(60), book.mark_missing("a", found, far)).await;
-            assert_eq!((compared.unwrap().unwrap(), book.last_done("a").await.unwrap()), (new, (far, is_missing)));
+            let compared = tokio::time::timeout(Duration::from_secs(60), log.mark_missing("a", found, far)).await;
+            assert_eq!((compared.unwrap().unwrap(), log.last_done("a").await.unwrap()), (new, (far, is_missing)));
         }
     }
 }

@@ -110,11 +110,11 @@ impl LakeTarget {
         let root = location(root)?;
         storage::probe_conditional_writes(&root, &options.storage, options.time_limit).await?;
         let options = Arc::new(options);
-        let book = IntentLog(store);
+        let intent_log = IntentLog(store);
         let mut writers = BTreeMap::new();
         let mut faults = Vec::new();
         for schema in schemas {
-            match Self::writer(&root, schema, &book, &options).await {
+            match Self::writer(&root, schema, &intent_log, &options).await {
                 Ok(writer) => {
                     writers.insert(schema.dataset.clone(), Arc::new(Mutex::new(writer)));
                 }
@@ -125,11 +125,16 @@ impl LakeTarget {
         if !faults.is_empty() {
             return Err(Faults(faults).into());
         }
-        mount::record_tables(&book.0, writers.keys().map(String::as_str)).await?;
-        Ok(Self { writers, options, book, sweep: Mutex::default(), upkeep: Mutex::default() })
+        mount::record_tables(&intent_log.0, writers.keys().map(String::as_str)).await?;
+        Ok(Self { writers, options, book: intent_log, sweep: Mutex::default(), upkeep: Mutex::default() })
     }
 
-    async fn writer(root: &Url, schema: &LakeSchema, book: &IntentLog, options: &Arc<LakeOptions>) -> Result<Writer, Error> {
+    async fn writer(
+        root: &Url,
+        schema: &LakeSchema,
+        intent_log: &IntentLog,
+        options: &Arc<LakeOptions>,
+    ) -> Result<Writer, Error> {
         let dataset = schema.dataset.as_str();
         let columns = columns::Columns::of(schema).map_err(Faults)?;
         let url = table_url(root, dataset)?;
@@ -138,7 +143,7 @@ impl LakeTarget {
         let mut writer = Writer {
             table,
             columns,
-            book: book.clone(),
+            book: intent_log.clone(),
             options: Arc::clone(options),
             app_id,
             transaction: 0,
@@ -150,11 +155,11 @@ impl LakeTarget {
         Ok(writer)
     }
 
-    /// Merges small files of one partition (`yyyy-mm-dd`) into one of at most `target_bytes`; `None` when there are
-    /// fewer than two. Rows stay as they are, and deliveries go on meanwhile.
+    /// Merges small files of one partition (`yyyy-mm-dd`) into one file of at most `target_bytes`. Returns `None` if there are
+    /// fewer than two. The rows are unchanged, and deliveries continue meanwhile.
     ///
     /// # Errors
-    /// [`UNREACHABLE`], [`TIMED_OUT`] or [`CONFLICT`]; the table is then as before.
+    /// [`UNREACHABLE`], [`TIMED_OUT`] or [`CONFLICT`]. The table is then unchanged.
     pub async fn compact(&self, dataset: &str, ingest_date: &str, target_bytes: u64) -> Result<Option<Compacted>, Error> {
         match self.writers.get(dataset) {
             Some(writer) => compact::compact(writer, ingest_date, target_bytes).await,
@@ -162,16 +167,16 @@ impl LakeTarget {
         }
     }
 
-    /// Runs maintenance rounds while they merge files and `goes_on` returns true. Call it about once a minute.
+    /// Runs maintenance rounds while they merge files and `should_continue` returns true. Call it about once a minute.
     ///
-    /// Every failure is passed to `tell`. A failed table is skipped until the next call, because it would fail, perhaps
+    /// Every failure is passed to `on_error`. A failed table is skipped until the next call, because it would fail, perhaps
     /// slowly, in every round.
-    pub async fn run_maintenance(&self, goes_on: impl Fn() -> bool, mut tell: impl FnMut(Error)) {
-        let _alone = self.upkeep.lock().await;
+    pub async fn run_maintenance(&self, should_continue: impl Fn() -> bool, mut on_error: impl FnMut(Error)) {
+        let _guard = self.upkeep.lock().await;
         let mut failed = Vec::new();
-        while goes_on() {
+        while should_continue() {
             let (done, failures) = self.round(&mut failed).await;
-            failures.into_iter().for_each(&mut tell);
+            failures.into_iter().for_each(&mut on_error);
             if done.compacted.is_empty() {
                 return;
             }
@@ -229,7 +234,7 @@ impl LakeTarget {
         let work = async { write::write(Arc::clone(writer).lock_owned().await, batch).await };
         let written = table::limited(dataset, limit, work).await.and_then(|written| written);
         written.unwrap_or_else(|error| {
-            tracing::warn!(%dataset, deliveries = batch.len(), %error, "the lake did not take a batch");
+            tracing::warn!(%dataset, deliveries = batch.len(), %error, "cannot write a batch to the lake");
             all(Outcome::Unavailable { fault: error.fault(), retry_after: None })
         })
     }
@@ -244,11 +249,13 @@ impl Target for LakeTarget {
         }
         let work = datasets.iter().map(|(dataset, batch)| self.deliver_dataset(dataset, batch));
         let mut outcomes: HashMap<String, Outcome> = HashMap::with_capacity(batch.len());
-        for answered in futures_util::future::join_all(work).await {
-            outcomes.extend(answered);
+        for results in futures_util::future::join_all(work).await {
+            outcomes.extend(results);
         }
-        let missing =
-            || Outcome::Unavailable { fault: Fault::new(UNREACHABLE, "no answer for this delivery"), retry_after: None };
+        let missing = || Outcome::Unavailable {
+            fault: Fault::new(UNREACHABLE, "no outcome was recorded for this delivery"),
+            retry_after: None,
+        };
         batch.iter().map(|delivery| outcomes.get(delivery.id.as_str()).cloned().unwrap_or_else(missing)).collect()
     }
 

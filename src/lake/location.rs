@@ -31,7 +31,7 @@ pub(super) fn location(root: &str) -> Result<Url, Error> {
         if let Some(misread) = check_folder_name(&path) {
             return Err(Faults(vec![misread]).into());
         }
-        std::fs::create_dir_all(&path).map_err(|error| fault(format!("`{root}` cannot be made: {error}")))?;
+        std::fs::create_dir_all(&path).map_err(|error| fault(format!("`{root}` cannot be created: {error}")))?;
         return Url::from_directory_path(path).map_err(|()| fault(format!("`{root}` is not a folder")));
     }
     if !deltalake_core::logstore::object_store_factories().iter().any(|factory| factory.key().scheme() == url.scheme()) {
@@ -49,7 +49,7 @@ pub(super) fn table_url(root: &Url, dataset: &str) -> Result<Url, Error> {
         !dataset.is_empty() && dataset.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
     let fault = || {
         Faults(vec![
-            Fault::new(SCHEMA, format!("`{dataset}` is no name of a dataset")).expected("lower-case letters, digits and -"),
+            Fault::new(SCHEMA, format!("`{dataset}` is not a valid dataset name")).expected("lower-case letters, digits and -"),
         ])
     };
     if !plain {

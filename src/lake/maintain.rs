@@ -72,8 +72,8 @@ impl<'a> MaintenanceRound<'a> {
     }
 
     /// Finishes the round with the result of pruning the intent log.
-    pub(super) fn end(mut self, forgotten: Result<u64, Error>) -> (MaintenanceReport, Vec<Error>) {
-        self.done.forgotten = self.collect_error(forgotten).unwrap_or_default();
+    pub(super) fn end(mut self, pruned: Result<u64, Error>) -> (MaintenanceReport, Vec<Error>) {
+        self.done.forgotten = self.collect_error(pruned).unwrap_or_default();
         (self.done, self.failures)
     }
 
@@ -96,16 +96,16 @@ async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
 async fn swept(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::SweepResult, Error> {
     // Move the writer to this round's checkpoint, because the sweep may delete the log entries that its state is based on.
     let mut table = fresh(writer).await?;
-    let (book, app_id) = {
+    let (intent_log, app_id) = {
         let writer = writer.lock().await;
         (writer.book.clone(), writer.app_id.clone())
     };
     // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
-    let (done, _) = book.last_done(&app_id).await?;
+    let (done, _) = intent_log.last_done(&app_id).await?;
     // Cached state may be based on another log, such as one under the mount point before the share was mounted.
     table.reload_from_log().await?;
     let found = table.transaction(&app_id).await?;
-    let lost = book.lost_range(&app_id, found, done).await?;
+    let lost = intent_log.lost_range(&app_id, found, done).await?;
     // Merges of the previous week may be lost too, and a batch recorded before midnight may be written after it.
     let spared =
         lost.map(|(from, to)| clock::day_of((from - compaction_plan::WEEK_MS).max(0))..=clock::day_of(to + clock::DAY_MS));

@@ -47,7 +47,7 @@ impl Merge {
             && let Some(mut upload) = upload
             && self.ask(upload.abort()).await.is_err()
         {
-            tracing::warn!(dataset = %self.dataset, "the parts of a merge that failed may be left in the storage");
+            tracing::warn!(dataset = %self.dataset, "cannot abort the upload of a failed merge, so its parts may remain in the storage");
         }
         merged
     }
@@ -77,12 +77,12 @@ impl Merge {
     /// Sends whole parts, and leaves at least a byte for the last.
     async fn send_parts(&self, upload: &mut Upload, bytes: &mut Vec<u8>) -> Result<(), Error> {
         while bytes.len() > PART {
-            let begun = match upload.take() {
-                Some(begun) => begun,
+            let started = match upload.take() {
+                Some(started) => started,
                 None => self.ask(self.store.put_multipart(&self.output)).await?,
             };
             let part: Vec<u8> = bytes.drain(..PART).collect();
-            self.ask(upload.insert(begun).put_part(part.into())).await?;
+            self.ask(upload.insert(started).put_part(part.into())).await?;
         }
         Ok(())
     }
@@ -121,7 +121,7 @@ mod tests {
         }
     }
 
-    /// Takes parts and never completes; notes whether it was aborted.
+    /// An upload that accepts parts, never completes, and records whether it was aborted.
     #[derive(Debug)]
     struct Silent(Arc<AtomicBool>);
 
@@ -141,16 +141,16 @@ mod tests {
         }
     }
 
-    /// Its parts stayed in the bucket for ever.
+    /// Otherwise its parts would stay in the bucket forever.
     #[tokio::test]
-    async fn an_upload_that_runs_out_of_time_is_aborted() {
+    async fn a_timed_out_upload_is_aborted() {
         let aborted = Arc::new(AtomicBool::new(false));
         let merged = merge(Duration::from_millis(10)).whole_or_aborted(Some(Box::new(Silent(Arc::clone(&aborted))))).await;
         assert!(matches!(merged, Err(Error::TimedOut { .. })) && aborted.load(Ordering::SeqCst));
     }
 
     #[tokio::test]
-    async fn a_file_arrives_whole_however_many_parts_it_has() {
+    async fn a_file_is_uploaded_intact_with_any_number_of_parts() {
         for length in [PART, PART + 1, 2 * PART + 1] {
             let (merge, bytes) = (merge(Duration::from_secs(60)), b"1234567".repeat(length / 7 + 1)[..length].to_vec());
             merge.finish(&mut None, bytes.clone()).await.unwrap();

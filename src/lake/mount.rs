@@ -33,7 +33,7 @@ pub async fn check_mounted(root: &str, store: &Store) -> Result<(), Error> {
         }
     }
     let hint = format!(
-        "mount its share or correct `lake.url`; to start a new lake in this folder, create an empty file `{MARKER}` in it"
+        "mount its share or correct `lake.url`. To start a new lake in this folder, create an empty file `{MARKER}` in it"
     );
     let fault = Fault::new(NOT_MOUNTED, "the lake's folder has none of the tables that this hub has created");
     Err(Faults(vec![fault.in_file(folder.display().to_string()).hint(hint)]).into())

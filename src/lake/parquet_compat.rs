@@ -21,14 +21,15 @@ use deltalake_core::{
 pub(super) fn open(bytes: Bytes) -> Result<ParquetRecordBatchReaderBuilder<Bytes>, ParquetError> {
     let opened = ParquetRecordBatchReaderBuilder::try_new(bytes.clone())?;
     let stored = opened.parquet_schema().root_schema().get_fields();
-    let is_old = |place: usize| stored.get(place).is_some_and(|one| one.is_primitive() && one.get_physical_type() == Type::INT96);
-    if !(0..stored.len()).any(is_old) {
+    let is_int96 =
+        |index: usize| stored.get(index).is_some_and(|one| one.is_primitive() && one.get_physical_type() == Type::INT96);
+    if !(0..stored.len()).any(is_int96) {
         return Ok(opened);
     }
     let micros = |field: &Field| field.clone().with_data_type(DataType::Timestamp(TimeUnit::Microsecond, None));
     let fields = opened.schema().fields().iter().enumerate();
     let fields: Vec<Field> =
-        fields.map(|(place, field)| if is_old(place) { micros(field) } else { Field::clone(field) }).collect();
+        fields.map(|(index, field)| if is_int96(index) { micros(field) } else { Field::clone(field) }).collect();
     ParquetRecordBatchReaderBuilder::try_new_with_options(
         bytes,
         ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields))),
@@ -61,14 +62,14 @@ mod tests {
 
     use super::*;
 
-    /// A merge made 1816 of it, and called the rows unchanged.
+    /// Read as nanoseconds, this date would overflow to the year 1816.
     #[test]
-    fn the_last_day_of_the_calendar_as_spark_writes_it() {
+    fn reads_a_spark_int96_timestamp_of_the_year_9999() {
         let stored = Arc::new(parse_message_type("message spark_schema { optional int96 paid_at; }").unwrap());
         let mut writer = SerializedFileWriter::new(Vec::new(), stored, Arc::default()).unwrap();
         let mut group = writer.next_row_group().unwrap();
         let mut column = group.next_column().unwrap().unwrap();
-        // Nanoseconds of the day in two words, and the Julian day.
+        // The nanoseconds of the day in two 32-bit words, followed by the Julian day.
         column.typed::<Int96Type>().write_batch(&[Int96::from(vec![0, 0, 5_373_484])], Some(&[1]), None).unwrap();
         column.close().unwrap();
         group.close().unwrap();

@@ -5,13 +5,13 @@
 const BEFORE_BODY: [&str; 2] = ["Server returned non-2xx status code: ", "Server returned error response"];
 
 /// Redacts an error message. Replaces the response body with its status and error code, and removes credentials from URLs.
-pub(super) fn redact_message(said: &str) -> String {
-    let Some(at) = BEFORE_BODY.iter().filter_map(|words| Some(said.find(words)? + words.len())).min() else {
-        return without_logins(said);
+pub(super) fn redact_message(message: &str) -> String {
+    let Some(at) = BEFORE_BODY.iter().filter_map(|phrase| Some(message.find(phrase)? + phrase.len())).min() else {
+        return without_logins(message);
     };
-    let (status, body) = said[at..].split_once(':').unwrap_or_default();
+    let (status, body) = message[at..].split_once(':').unwrap_or_default();
     let code = code(body).map(|code| format!(", `{code}`")).unwrap_or_default();
-    format!("{}{status}{code}", without_logins(&said[..at]))
+    format!("{}{status}{code}", without_logins(&message[..at]))
 }
 
 /// Extracts the S3 error code from a response body. Accepts only a short word, because a server could put anything there.
@@ -20,8 +20,8 @@ fn code(body: &str) -> Option<&str> {
     (code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric())).then_some(code)
 }
 
-fn without_logins(said: &str) -> String {
-    let mut parts = said.split("://");
+fn without_logins(message: &str) -> String {
+    let mut parts = message.split("://");
     let first = parts.next().unwrap_or_default();
     let rest = parts.map(|part| {
         let server = part.split(['/', ' ']).next().unwrap_or_default();
@@ -37,12 +37,11 @@ mod tests {
     use super::*;
     use crate::error::Error;
 
-    /// Both stood in the log, in `doctor` and in the last words of `serve`.
     #[test]
-    fn the_token_in_an_answer_and_the_password_in_an_address_are_not_told() {
-        let said = "Error performing PUT http://u:s3cret@objects:9000/b/l in 38ms - Server returned non-2xx status code: \
+    fn redacts_the_token_in_a_response_and_the_password_in_a_url() {
+        let message = "Error performing PUT http://u:s3cret@objects:9000/b/l in 38ms - Server returned non-2xx status code: \
                     400 Bad Request: <?xml version=\"1.0\"?>\n<Error><Code>ExpiredToken</Code><Token-0>s3cret</Token-0></Error>";
-        let error = || StorageError::Generic { store: "S3", source: said.into() };
+        let error = || StorageError::Generic { store: "S3", source: message.into() };
         for error in [Error::reason("a", error()), Error::table("a", error())] {
             let text = error.to_string();
             assert!(text.contains("http://objects:9000/b/l") && text.ends_with("400 Bad Request, `ExpiredToken`"), "{text}");
@@ -51,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_without_a_code_is_left_out_and_other_words_stay() {
+    fn a_body_without_a_code_is_dropped_and_other_text_is_kept() {
         assert_eq!(redact_message("Server returned error response: <Code>a b</Code> s3cret"), "Server returned error response");
         let plain = "cannot open file:///lake/a@b: No space left on device";
         assert_eq!(redact_message(plain), plain);

@@ -64,17 +64,17 @@ impl<'c> Rows<'c> {
                     .at_pointer("/data/record"),
             )
         })?;
-        let mut misfits = InvalidFields::default();
+        let mut invalid = InvalidFields::default();
         let mut cells = Vec::with_capacity(self.builders.len());
         let subject = &delivery.event.subject;
         let taken = self.taken.get(subject).map_or(0, |last| last + MILLISECOND).max(self.began + self.rows as i64);
-        event_cells(delivery, taken, &mut cells, &mut misfits);
-        let extra = record_cells(self.columns, &record, &mut cells, &mut misfits);
+        event_cells(delivery, taken, &mut cells, &mut invalid);
+        let extra = record_cells(self.columns, &record, &mut cells, &mut invalid);
         // `extra` is the last event column, and its content is known only after the record is read.
         if let (Some(extra), Some(cell)) = (extra, cells.get_mut(EVENT_COLUMNS.len() - 1)) {
             *cell = Cell::Json(extra);
         }
-        if let Some(fault) = misfits.into_fault() {
+        if let Some(fault) = invalid.into_fault() {
             return Err(Box::new(fault));
         }
         for (builder, cell) in self.builders.iter_mut().zip(cells) {
@@ -110,20 +110,20 @@ impl InvalidFields {
             let others: Vec<_> = self.0[1..].iter().map(|(pointer, kind)| format!("`{pointer}` ({})", kind.expected())).collect();
             message = format!("{message}; nor do {}", others.join(", "));
         }
-        let hint = "correct the record at its source, or deliver the field to the lake in plain form or not at all and back-fill; \
-                    then discard this delivery";
+        let hint = "correct the record at its source, or deliver the field to the lake in plain form (or not at all) and run a \
+             backfill. Then discard this delivery";
         Some(Fault::new(MISFIT, message).at_pointer(pointer).expected(kind.expected()).hint(hint))
     }
 }
 
 /// Appends the cells of [`EVENT_COLUMNS`], in order.
-fn event_cells<'a>(delivery: &'a Delivery, taken: i64, cells: &mut Vec<Cell<'a>>, misfits: &mut InvalidFields) {
+fn event_cells<'a>(delivery: &'a Delivery, taken: i64, cells: &mut Vec<Cell<'a>>, invalid: &mut InvalidFields) {
     let event = &delivery.event;
     // Use the raw suffix of the type, because `merged` and `split` are not record operations but must appear in the row.
     let op = event.kind.rsplit_once('.').map_or("", |(_, op)| op);
     let occurred_at = micros(&event.time).map_or_else(
         || {
-            misfits.0.push(("/time".to_owned(), Kind::Time));
+            invalid.0.push(("/time".to_owned(), Kind::Time));
             Cell::Null
         },
         Cell::Time,
@@ -149,7 +149,7 @@ fn record_cells<'a>(
     columns: &Columns,
     record: &'a Value,
     cells: &mut Vec<Cell<'a>>,
-    misfits: &mut InvalidFields,
+    invalid: &mut InvalidFields,
 ) -> Option<String> {
     let Some(record) = record.as_object() else {
         // A record that is not an object has no fields. A delete may carry null, and any other value is kept in `extra`.
@@ -164,7 +164,7 @@ fn record_cells<'a>(
             keep(&mut extra, name, value);
         }
         match fields.next_if(|(name, _)| **name == column.field) {
-            Some((name, value)) => cells.push(misfits.take(|| format!("/data/record/{name}"), column.kind, value)),
+            Some((name, value)) => cells.push(invalid.take(|| format!("/data/record/{name}"), column.kind, value)),
             None => cells.push(Cell::Null),
         }
     }

@@ -44,8 +44,8 @@ const PROBE_OBJECT: &str = "_civilhub";
 /// ends with a line break.
 pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String> {
     let names = [KEY, SECRET, TOKEN, AUTHORITIES, VIRTUAL_HOSTED].into_iter().chain(ENDPOINTS).chain(REGIONS);
-    let said = names.filter_map(|name| Some((name.to_owned(), value(name)?.trim().to_owned())));
-    said.filter(|(_, value)| !value.is_empty()).collect()
+    let values = names.filter_map(|name| Some((name.to_owned(), value(name)?.trim().to_owned())));
+    values.filter(|(_, value)| !value.is_empty()).collect()
 }
 
 /// Returns the endpoint URL among the options from [`access`], if one is set.
@@ -61,7 +61,7 @@ pub fn check_folder_name(folder: &std::path::Path) -> Option<Fault> {
     folder.to_str().is_none_or(|path| path.as_bytes().windows(3).any(is_escape)).then(|| {
         let message = format!("no table can be read under `{}`", folder.display());
         let fault = Fault::new(LOCATION, message).expected("a path in UTF-8, without `%` before two hexadecimal digits");
-        fault.hint("set `lake.url` to another folder; a blank is written as it is")
+        fault.hint("set `lake.url` to another folder, and write spaces literally")
     })
 }
 
@@ -97,25 +97,25 @@ impl LogStoreFactory for S3 {
 
 /// Returns an error for an option that would make the library panic when it signs a request. Never quotes the value.
 fn invalid_option(access: &HashMap<String, String>) -> Option<Fault> {
-    let is_word = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
+    let is_printable = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
     let is_server = |address: &str| {
         let is_web = Url::parse(address).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-        is_web && address.contains("://") && is_word(address)
+        is_web && address.contains("://") && is_printable(address)
     };
     if endpoint(access).is_some_and(|address| !is_server(address)) {
-        let fault = Fault::new(NO_ACCESS, "AWS_ENDPOINT_URL is no address of a server");
-        return Some(fault.hint("write it with its scheme and without blanks: `https://objects.example.gov.cn:9000`"));
+        let fault = Fault::new(NO_ACCESS, "AWS_ENDPOINT_URL is not a valid server URL");
+        return Some(fault.hint("include the scheme and remove any spaces: `https://objects.example.gov.cn:9000`"));
     }
     let is_broken = |name: &&str| access.get(*name).is_some_and(|value| value.contains(char::is_control));
     let name = [KEY, TOKEN].into_iter().chain(REGIONS).find(is_broken)?;
-    Some(Fault::new(NO_ACCESS, format!("{name} has a line break or another control character")).hint("write it in one line"))
+    Some(Fault::new(NO_ACCESS, format!("{name} has a line break or another control character")).hint("write it on one line"))
 }
 
 pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<AmazonS3, Fault> {
     let value = |name: &str| access.get(name).map(String::as_str);
     // Without keys, the library would query the cloud's instance metadata endpoint.
     let (Some(key), Some(secret)) = (value(KEY), value(SECRET)) else {
-        return Err(Fault::new(NO_ACCESS, format!("`{url}` needs a key")).hint(format!("set {KEY} and {SECRET}")));
+        return Err(Fault::new(NO_ACCESS, format!("`{url}` needs an access key")).hint(format!("set {KEY} and {SECRET}")));
     };
     if let Some(fault) = invalid_option(access) {
         return Err(fault);
@@ -126,8 +126,8 @@ pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<Amaz
     if let Some(file) = value(AUTHORITIES) {
         let bad = |error: String| Fault::new(NO_ACCESS, format!("the certificates cannot be read: {error}")).in_file(file);
         let pem = base::text_file::bytes(file).map_err(|error| bad(error.kind().to_string()))?;
-        for authority in Certificate::from_pem_bundle(&pem).map_err(|error| bad(error.to_string()))? {
-            client = client.with_root_certificate(authority);
+        for ca in Certificate::from_pem_bundle(&pem).map_err(|error| bad(error.to_string()))? {
+            client = client.with_root_certificate(ca);
         }
     }
     let region = REGIONS.iter().find_map(|name| value(name)).unwrap_or(ANY_REGION);
@@ -137,7 +137,7 @@ pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<Amaz
         .with_secret_access_key(secret)
         .with_region(region)
         .with_client_options(client)
-        .with_virtual_hosted_style_request(value(VIRTUAL_HOSTED).is_some_and(|said| said.eq_ignore_ascii_case("true")));
+        .with_virtual_hosted_style_request(value(VIRTUAL_HOSTED).is_some_and(|flag| flag.eq_ignore_ascii_case("true")));
     if let Some(token) = value(TOKEN) {
         server = server.with_token(token);
     }
@@ -154,9 +154,9 @@ pub(super) async fn probe_conditional_writes(root: &Url, access: &HashMap<String
         return Ok(());
     }
     let server = server(root, access).map_err(|fault| Faults(vec![fault]))?;
-    let mark = Path::from_url_path(root.path()).map_err(|error| Error::reason(PROBE_OBJECT, error))?.join(PROBE_OBJECT);
+    let probe = Path::from_url_path(root.path()).map_err(|error| Error::reason(PROBE_OBJECT, error))?.join(PROBE_OBJECT);
     let is_written = async || {
-        let put = server.put_opts(&mark, "being tried\n".into(), PutOptions::from(PutMode::Create));
+        let put = server.put_opts(&probe, "being tried\n".into(), PutOptions::from(PutMode::Create));
         match limited(PROBE_OBJECT, limit, put).await? {
             Ok(_) => Ok(true),
             Err(StorageError::AlreadyExists { .. } | StorageError::Precondition { .. }) => Ok(false),
@@ -166,34 +166,34 @@ pub(super) async fn probe_conditional_writes(root: &Url, access: &HashMap<String
     if !is_written().await? {
         return Ok(());
     }
-    let again = is_written().await;
+    let overwritten = is_written().await;
     // Only the creator deletes the probe, so that another process's second write is not disturbed.
-    let _ = limited(PROBE_OBJECT, limit, server.delete(&mark)).await;
-    if !again? {
+    let _ = limited(PROBE_OBJECT, limit, server.delete(&probe)).await;
+    if !overwritten? {
         return Ok(());
     }
-    let fault = Fault::new(OVERWRITES, "the object store writes over what is there, though it was asked not to");
-    let hint = "use a server that knows `If-None-Match`, or a newer version of it";
+    let fault = Fault::new(OVERWRITES, "the object store overwrites existing objects despite a conditional write");
+    let hint = "use a server that supports `If-None-Match`, or upgrade it";
     Err(Faults(vec![fault.in_file(root.as_str()).hint(hint)]).into())
 }
 
 fn refused(root: &Url, error: &StorageError) -> Error {
-    let why = match error {
-        StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => "the key may not write there",
+    let reason = match error {
+        StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => "the access key has no write permission",
         StorageError::NotFound { .. } => "there is no such bucket",
         _ => return Error::reason(PROBE_OBJECT, distrust(error).unwrap_or_else(|| error.to_string())),
     };
-    let fault = Fault::new(NO_ACCESS, format!("the object store does not let the hub in: {why}")).in_file(root.as_str());
-    Faults(vec![fault.hint(format!("make the bucket, and give {KEY} the right to read, write, list and delete in it"))]).into()
+    let fault = Fault::new(NO_ACCESS, format!("the object store denied access: {reason}")).in_file(root.as_str());
+    Faults(vec![fault.hint(format!("create the bucket, and give {KEY} permission to read, write, list and delete in it"))]).into()
 }
 
 /// Searches the error's source chain for a rejected certificate, because the library's own message ends at "error sending
 /// request".
 fn distrust(error: &(dyn std::error::Error + 'static)) -> Option<String> {
-    let said = error.to_string();
-    match multi_host_url::certificate_rejection(&said) {
-        Some(why) => {
-            Some(format!("the certificate of the server is not accepted: {why} ({AUTHORITIES} names authorities, in PEM)"))
+    let message = error.to_string();
+    match multi_host_url::certificate_rejection(&message) {
+        Some(reason) => {
+            Some(format!("the server's certificate was rejected: {reason} (set {AUTHORITIES} to a PEM file of trusted CAs)"))
         }
         None => distrust(error.source()?),
     }
@@ -203,14 +203,13 @@ fn distrust(error: &(dyn std::error::Error + 'static)) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn told(said: &[(&str, &str)]) -> Result<AmazonS3, Fault> {
-        let said: HashMap<&str, &str> = said.iter().copied().collect();
-        server(&Url::parse("s3://lake/civil/").unwrap(), &access(|name| said.get(name).map(|value| (*value).to_owned())))
+    fn told(variables: &[(&str, &str)]) -> Result<AmazonS3, Fault> {
+        let variables: HashMap<&str, &str> = variables.iter().copied().collect();
+        server(&Url::parse("s3://lake/civil/").unwrap(), &access(|name| variables.get(name).map(|value| (*value).to_owned())))
     }
 
-    /// The first table was made, and the start ended with CH-6320 and the name of another folder.
     #[test]
-    fn a_folder_that_would_be_misread_is_refused() {
+    fn rejects_a_folder_name_that_would_be_misread() {
         let dir = tempfile::tempdir().unwrap();
         let located = |name: &str| crate::location(dir.path().join(name).to_str().unwrap());
         assert_eq!(located("a%20b/lake").unwrap_err().fault().code, LOCATION);
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_keys_is_not_asked() {
+    fn an_object_store_needs_access_keys() {
         assert_eq!(told(&[]).unwrap_err().code, NO_ACCESS);
         assert_eq!(told(&[(KEY, "k"), (SECRET, "")]).unwrap_err().code, NO_ACCESS);
         assert!(told(&[(KEY, "k"), (SECRET, "s"), ("AWS_ENDPOINT_URL", "http://127.0.0.1:9")]).is_ok());
@@ -231,9 +230,9 @@ mod tests {
         assert_eq!(told(&nowhere).unwrap_err().code, NO_ACCESS);
     }
 
-    /// Consoles of clouds show the endpoint without a scheme. It ended in a panic, as did a line break behind a key.
+    /// Cloud consoles show the endpoint without a scheme. That, or a line break after a key, would make the library panic.
     #[test]
-    fn values_of_which_no_request_can_be_made_are_trimmed_or_named() {
+    fn invalid_options_are_trimmed_or_reported_by_name() {
         let with = |name: &str, value: &str| told(&[(KEY, "k"), (SECRET, "s"), (name, value)]).map(drop);
         for address in ["127.0.0.1:9", "localhost:9", "localhost", "https://127.0.0.1：9", "https://127.0.0.1/a b"] {
             assert!(with("AWS_ENDPOINT_URL", address).unwrap_err().message.contains("AWS_ENDPOINT_URL"), "{address}");
@@ -243,15 +242,14 @@ mod tests {
         assert_eq!(access(|name| (name == KEY).then(|| "k\n".to_owned()))[KEY], "k");
     }
 
-    /// Space, permissions and network were to be checked.
     #[test]
-    fn a_certificate_that_is_not_trusted_is_named() {
+    fn an_untrusted_certificate_has_its_own_message() {
         #[derive(Debug, thiserror::Error)]
         #[error("error sending request")]
         struct Sending(#[source] std::io::Error);
 
         let source = Box::new(Sending(std::io::Error::other("invalid peer certificate: UnknownIssuer")));
-        let said = refused(&Url::parse("s3://lake/").unwrap(), &StorageError::Generic { store: "S3", source }).to_string();
-        assert!(said.contains("UnknownIssuer") && said.contains(AUTHORITIES), "{said}");
+        let message = refused(&Url::parse("s3://lake/").unwrap(), &StorageError::Generic { store: "S3", source }).to_string();
+        assert!(message.contains("UnknownIssuer") && message.contains(AUTHORITIES), "{message}");
     }
 }

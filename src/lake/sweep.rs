@@ -38,25 +38,25 @@ pub(super) async fn sweep(
 ) -> Result<SweepResult, Error> {
     table.refuse_misread_retention()?;
     refuse_missing_files(table).await?;
-    let young = MIN_FILE_AGE.min(options.file_retention);
-    let mut files = unreferenced(table, young).await?;
+    let min_age = MIN_FILE_AGE.min(options.file_retention);
+    let mut files = unreferenced(table, min_age).await?;
     if let Some(days) = spared {
         files.retain(|file| file.split(['=', '/']).nth(1).is_some_and(|day| !days.contains(&day.to_owned())));
     }
-    let removed = remove(table, &files).await? + remove_partial(table, young).await?;
+    let removed = remove(table, &files).await? + remove_partial(table, min_age).await?;
     if removed > 0 {
         tracing::info!(dataset = %table.dataset, files = removed, "unreferenced files removed");
     }
     shorten_log(table).await?;
     let failed = |error: StorageError| Error::reason(&table.dataset, error);
     let FolderUsage { mut bytes, checkpoints } = table.with_long_timeout(measure_folder(table)).await?.map_err(failed)?;
-    let needless = checkpoint::deletable_checkpoints(
+    let redundant = checkpoint::deletable_checkpoints(
         table,
         options.checkpoint_every,
         checkpoints.iter().map(|(version, _)| *version).collect(),
     )
     .await?;
-    for (version, size) in checkpoints.into_iter().filter(|(version, _)| needless.contains(version)) {
+    for (version, size) in checkpoints.into_iter().filter(|(version, _)| redundant.contains(version)) {
         match table.limited(table.delta.object_store().delete(&entry::path(&entry::checkpoint(version)))).await? {
             // Another process may have deleted it already.
             Ok(()) | Err(StorageError::NotFound { .. }) => bytes -= size,
@@ -75,15 +75,16 @@ async fn refuse_missing_files(table: &Table) -> Result<(), Error> {
         missing.remove(&file.location);
     }
     let Some(first) = missing.iter().min() else { return Ok(()) };
-    let message = format!("the table of `{}` lacks {} files that its log names, such as {first}", table.dataset, missing.len());
-    let hint = "put them back from a later copy of the lake; until then nothing is removed from the table";
+    let message =
+        format!("the table of `{}` lacks {} files that its log refers to, such as {first}", table.dataset, missing.len());
+    let hint = "restore them from a later backup of the lake. Until then, nothing is removed from the table";
     Err(Faults(vec![Fault::new(MISSING, message).hint(hint)]).into())
 }
 
 /// Lists unreferenced files with a vacuum dry run. A real vacuum would also commit and clean the log on its own terms.
-async fn unreferenced(table: &Table, young: Duration) -> Result<Vec<String>, Error> {
-    let kept = table.delta.state().map_err(|error| table.error(error))?.table_config().deleted_file_retention_duration();
-    let age = chrono::Duration::from_std(kept.max(young)).map_err(|error| Error::reason(&table.dataset, error))?;
+async fn unreferenced(table: &Table, min_age: Duration) -> Result<Vec<String>, Error> {
+    let retention = table.delta.state().map_err(|error| table.error(error))?.table_config().deleted_file_retention_duration();
+    let age = chrono::Duration::from_std(retention.max(min_age)).map_err(|error| Error::reason(&table.dataset, error))?;
     // `VacuumMode::Lite` would leak most replaced files, because a checkpoint forgets them as soon as they expire.
     let vacuum = table.delta.clone().vacuum().with_mode(VacuumMode::Full).with_retention_period(age).with_dry_run(true);
     let (_, found) = table.with_long_timeout(vacuum.into_future()).await?.map_err(|error| table.error(error))?;
@@ -93,9 +94,9 @@ async fn unreferenced(table: &Table, young: Duration) -> Result<Vec<String>, Err
 /// Deletes the files and returns how many existed.
 async fn remove(table: &Table, files: &[String]) -> Result<usize, Error> {
     let paths: Vec<_> = files.iter().map(|file| Ok(Path::parse(file)?)).collect();
-    let (mut answers, mut removed) = (table.delta.object_store().delete_stream(stream::iter(paths).boxed()), 0);
-    while let Some(answer) = table.limited(answers.next()).await? {
-        match answer {
+    let (mut results, mut removed) = (table.delta.object_store().delete_stream(stream::iter(paths).boxed()), 0);
+    while let Some(result) = table.limited(results.next()).await? {
+        match result {
             Ok(_) => removed += 1,
             Err(StorageError::NotFound { .. }) => {}
             Err(error) => return Err(Error::reason(&table.dataset, error)),
@@ -114,14 +115,14 @@ async fn remove_partial(table: &Table, age: Duration) -> Result<usize, Error> {
 /// Deletes expired log entries, at most up to the checkpoint in `_last_checkpoint`. The library would mistake a killed
 /// engine's partial checkpoint for a complete one.
 async fn shorten_log(table: &Table) -> Result<(), Error> {
-    let set = table.delta.state().map_err(|error| table.error(error))?.table_config();
-    if !set.enable_expired_log_cleanup() {
+    let config = table.delta.state().map_err(|error| table.error(error))?.table_config();
+    if !config.enable_expired_log_cleanup() {
         return Ok(());
     }
-    let before = clock::millis().saturating_sub(i64::try_from(set.log_retention_duration().as_millis()).unwrap_or(i64::MAX));
-    let whole = table.pointer().await?.version.min(table.version().unwrap_or_default());
+    let before = clock::millis().saturating_sub(i64::try_from(config.log_retention_duration().as_millis()).unwrap_or(i64::MAX));
+    let last_complete = table.pointer().await?.version.min(table.version().unwrap_or_default());
     let log = table.delta.log_store();
-    let cleaned = checkpoints::cleanup_expired_logs_for(whole, log.as_ref(), before.max(0));
+    let cleaned = checkpoints::cleanup_expired_logs_for(last_complete, log.as_ref(), before.max(0));
     table.with_long_timeout(cleaned).await?.map(drop).map_err(|error| table.error(error))
 }
 

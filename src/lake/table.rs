@@ -114,7 +114,7 @@ impl Table {
     }
 
     async fn refuse_other_log(&self) -> Result<(), Error> {
-        if self.is_in_place().await? { Ok(()) } else { Err(Error::reason(&self.dataset, "another log has taken its place")) }
+        if self.is_in_place().await? { Ok(()) } else { Err(Error::reason(&self.dataset, "its log was replaced by another one")) }
     }
 
     /// Returns the content of a commit file, or `None` if it is missing.
@@ -146,8 +146,9 @@ impl Table {
             Ok(()) if has("catalogManaged") => "commits through a catalog".to_owned(),
             Ok(()) => return Ok(()),
         };
-        let message = format!("the table of `{}` has features of Delta that the hub cannot write ({features})", self.dataset);
-        let hint = "stop the hub and put its `_delta_log` back as it was before them, or move the table out of the lake";
+        let message = format!("the table of `{}` uses Delta features that the hub cannot write ({features})", self.dataset);
+        let hint =
+            "stop the hub and restore its `_delta_log` to the state before they were enabled, or move the table out of the lake";
         Err(Faults(vec![Fault::new(FOREIGN_FEATURE, message).hint(hint)]).into())
     }
 

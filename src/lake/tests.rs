@@ -1,4 +1,4 @@
-//! Columns and rows; what needs a store and a table is in `tests/it/lake.rs`.
+//! Tests of columns and rows. Tests that need a database and a table are in `tests/it/lake.rs`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -43,12 +43,12 @@ fn one_row(columns: &Columns, record: Value) -> RecordBatch {
 fn misfit(columns: &Columns, record: Value) -> base::error::Fault {
     let mut rows = Rows::new(columns, 1);
     let fault = rows.push(&Delivery::new(DeliveryId::from("d1"), event(record))).unwrap_err();
-    assert_eq!(rows.finish().unwrap().num_rows(), 0, "a refused row leaves no trace");
+    assert_eq!(rows.finish().unwrap().num_rows(), 0, "a rejected row appends nothing");
     *fault
 }
 
 #[test]
-fn every_kind_has_its_column() {
+fn every_schema_type_has_a_column_type() {
     let kinds: BTreeMap<_, _> = all_kinds().record.into_iter().map(|column| (column.field, column.kind)).collect();
     let expected = [
         ("alive", Kind::Bool),
@@ -64,7 +64,7 @@ fn every_kind_has_its_column() {
 }
 
 #[test]
-fn the_one_text_of_a_field_is_text() {
+fn a_constant_string_field_is_a_text_column() {
     assert_eq!(columns(json!({ "kind": { "const": "A" } })).record[0].kind, Kind::Text);
 }
 
@@ -88,7 +88,7 @@ fn references_and_choices_are_followed() {
 }
 
 #[test]
-fn all_faults_of_a_schema_at_once() {
+fn all_schema_errors_are_reported_together() {
     let schema = json!({ "properties": { "a": { "$ref": "#/$defs/no" }, "b c": { "type": "string" } } });
     let faults = Columns::of(&LakeSchema::new("sample", schema)).unwrap_err();
     assert_eq!(faults.len(), 2);
@@ -109,7 +109,7 @@ fn a_field_named_as_an_event_column_is_prefixed() {
 }
 
 #[test]
-fn values_arrive_typed() {
+fn values_are_converted_to_their_column_types() {
     let record = json!({
         "name": "欧阳·买买提", "count": -3, "amount": "-480.05", "born": "1969-12-31", "seen": "2017-07-03T09:00:00.5+08:00",
         "alive": false, "members": [{ "b": 1 }], "ratio": 0.5,
@@ -129,9 +129,9 @@ fn values_arrive_typed() {
     assert!(column("extra").is_null(0) && column("quality").is_null(0));
 }
 
-/// The router let `3.0` pass as an integer, and the lake parked it with all later versions of its record.
+/// The router accepts `3.0` as an integer, so the lake must accept it too.
 #[test]
-fn a_whole_number_may_have_a_point() {
+fn an_integer_may_have_a_decimal_point() {
     let row = one_row(&all_kinds(), json!({ "count": -3.0 }));
     assert_eq!(row.column_by_name("count").unwrap().as_primitive::<Int64Type>().value(0), -3);
 }
@@ -146,7 +146,7 @@ fn withheld_fields_are_null_and_unknown_ones_are_kept() {
 }
 
 #[test]
-fn what_does_not_fit_is_named_but_not_quoted() {
+fn an_invalid_value_is_reported_by_pointer_and_not_quoted() {
     let cases = [
         ("amount", json!("480.5")),
         ("amount", json!("12345678901.00")),
@@ -171,9 +171,9 @@ fn what_does_not_fit_is_named_but_not_quoted() {
     assert!(several.message.contains("/data/record/born") && several.message.contains("/data/record/count"), "{several}");
 }
 
-/// They were a microsecond apart: Trino saw one time, and gave an older or a deleted version as the latest.
+/// Trino reads only milliseconds, so a smaller difference could make an older version look like the latest.
 #[test]
-fn a_later_row_is_taken_later() {
+fn rows_of_a_subject_are_at_least_a_millisecond_apart() {
     let columns = all_kinds();
     let (mut files, mut taken_by) = (Vec::new(), 0);
     for ids in [&["d1", "d2"][..], &["d3"][..]] {
@@ -190,7 +190,7 @@ fn a_later_row_is_taken_later() {
 }
 
 #[test]
-fn statistics_hold_nothing_of_the_record() {
+fn statistics_contain_no_record_data() {
     let row = one_row(&all_kinds(), json!({ "name": "王某某", "amount": "1.00" }));
     let mut stats = file::Stats::default();
     stats.add(&row);

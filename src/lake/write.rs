@@ -67,8 +67,9 @@ impl Writer {
     /// Resolves a pending batch from an earlier run, and loads the last transaction number.
     pub(super) async fn recover(&mut self) -> Result<(), Error> {
         // No fence can be written to a table with unsupported features. Leave its batch pending, so that the hub can start.
-        if let Some(open) = self.book.pending(&self.app_id).await?.filter(|_| self.table.reject_unsupported_features().is_ok()) {
-            self.resolve(&open).await?;
+        if let Some(pending) = self.book.pending(&self.app_id).await?.filter(|_| self.table.reject_unsupported_features().is_ok())
+        {
+            self.resolve(&pending).await?;
         }
         let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;
         self.transaction = self.sync_with_table(&self.app_id.clone()).await?.max(last);
@@ -86,7 +87,7 @@ impl Writer {
         let table = self.table.reopen(&self.columns, &self.options).boxed().await?;
         self.table = table;
         self.known_at = None;
-        tracing::warn!(dataset = %self.table.dataset, "the log of a table is not the one that was read, and is read anew");
+        tracing::warn!(dataset = %self.table.dataset, "a table's log was replaced, reloading it");
         self.sync_with_table(&self.app_id.clone()).await.map(drop)
     }
 
@@ -104,26 +105,26 @@ impl Writer {
     }
 
     /// Resolves a pending batch: marks it done if the table has it, or else commits a fence and deletes it.
-    pub(super) async fn resolve(&mut self, open: &Batch) -> Result<(), Error> {
+    pub(super) async fn resolve(&mut self, pending: &Batch) -> Result<(), Error> {
         for _ in 0..ATTEMPTS {
-            let found = self.sync_with_table(&open.app_id).await?;
-            if found >= open.txn_version {
+            let found = self.sync_with_table(&pending.app_id).await?;
+            if found >= pending.txn_version {
                 // The process may have died between the commit and its flush.
                 self.table.flush_commit(self.table.version().unwrap_or_default()).await?;
-                tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch found in the table");
-                return self.book.finish(open, -1).await;
+                tracing::info!(dataset = %pending.dataset, transaction = pending.txn_version, "a pending batch was found in the table");
+                return self.book.finish(pending, -1).await;
             }
-            let fence = Transaction::new(&open.app_id, found);
+            let fence = Transaction::new(&pending.app_id, found);
             match self.table.append(Vec::new(), fence).await {
                 Ok(_) => {
-                    tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch forgotten: not in the table");
-                    return self.book.forget(open).await;
+                    tracing::info!(dataset = %pending.dataset, transaction = pending.txn_version, "a pending batch is not in the table and was discarded");
+                    return self.book.forget(pending).await;
                 }
                 Err(Error::Conflict { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        Err(Error::Conflict { dataset: open.dataset.clone() })
+        Err(Error::Conflict { dataset: pending.dataset.clone() })
     }
 
     fn reached(&self, step: WriteStep) -> Result<(), Error> {
@@ -133,14 +134,14 @@ impl Writer {
     /// Returns the batches that already contain some of the deliveries, after resolving pending ones.
     async fn existing_batches(&mut self, batch: &[&Delivery]) -> Result<HashMap<String, Batch>, Error> {
         for _ in 0..ATTEMPTS {
-            let known = self.book.batches_of(batch.iter().map(|delivery| delivery.id.as_str())).await?;
-            let mut open: Vec<&Batch> = known.values().filter(|batch| !batch.done).collect();
-            open.sort_by_key(|batch| batch.id);
-            open.dedup();
-            if open.is_empty() {
-                return Ok(known);
+            let existing = self.book.batches_of(batch.iter().map(|delivery| delivery.id.as_str())).await?;
+            let mut pending: Vec<&Batch> = existing.values().filter(|batch| !batch.done).collect();
+            pending.sort_by_key(|batch| batch.id);
+            pending.dedup();
+            if pending.is_empty() {
+                return Ok(existing);
             }
-            for batch in open {
+            for batch in pending {
                 self.resolve(batch).await?;
             }
         }
@@ -249,10 +250,10 @@ pub(super) async fn write(mut writer: OwnedMutexGuard<Writer>, batch: &[&Deliver
     // Check before claiming a batch, because the fence commit that would undo the claim would fail too.
     writer.table.reject_unsupported_features()?;
     for _ in 0..ATTEMPTS {
-        let known = writer.existing_batches(batch).await?;
+        let existing = writer.existing_batches(batch).await?;
         writer.reached(WriteStep::LookedUp)?;
         let mut outcomes: HashMap<String, Outcome> =
-            known.into_iter().map(|(id, batch)| (id, Outcome::Delivered { receipt: batch.receipt() })).collect();
+            existing.into_iter().map(|(id, batch)| (id, Outcome::Delivered { receipt: batch.receipt() })).collect();
         let encoded = writer.encode(batch, &mut outcomes).await?;
         writer.reached(WriteStep::Encoded)?;
         if encoded.deliveries.is_empty() {
@@ -263,14 +264,14 @@ pub(super) async fn write(mut writer: OwnedMutexGuard<Writer>, batch: &[&Deliver
             let committed = writer.commit(&encoded).await;
             (writer, encoded, committed)
         });
-        let (back, encoded, committed) = task.await.map_err(|error| Error::reason(&dataset, error))?;
+        let (returned, encoded, committed) = task.await.map_err(|error| Error::reason(&dataset, error))?;
         if let Some(batch) = committed? {
             for id in encoded.deliveries {
                 outcomes.insert(id, Outcome::Delivered { receipt: batch.receipt() });
             }
             return Ok(outcomes);
         }
-        writer = back;
+        writer = returned;
     }
     Err(Error::Conflict { dataset: writer.table.dataset.clone() })
 }

@@ -31,7 +31,7 @@ pub fn check(text: &str) -> Result<(), String> {
             return Err(format!("the program is nested deeper than {MAX_NESTING} brackets and operators"));
         }
         if scan.levels.last().is_some_and(|level| level.parts > MAX_PATH_SEGMENTS) {
-            return Err(format!("a path of the program has more than {MAX_PATH_SEGMENTS} parts"));
+            return Err(format!("a path in the program has more than {MAX_PATH_SEGMENTS} segments"));
         }
     }
     Ok(())
@@ -136,9 +136,9 @@ impl<'a> NestingScanner<'a> {
     fn line(&mut self) {
         let rest = self.bytes[self.at..].trim_ascii_start();
         self.at += 1;
-        let goes_on =
+        let continues =
             rest.starts_with(b"else") || rest.starts_with(b"#") || rest.first().is_some_and(|byte| b"|&?+*/=<>".contains(byte));
-        if !self.open && !goes_on {
+        if !self.open && !continues {
             self.end_statement();
         }
     }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
     use crate::{MapContext, Mapper, PROGRAM_INVALID};
 
-    /// Forms that nest, so many times.
+    /// Returns each nesting construct, repeated `times` times.
     fn forms(times: usize) -> Vec<(&'static str, String)> {
         vec![
             ("plus", format!("x = {}1", "1 + ".repeat(times))),
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_fill_a_stack_is_refused() {
+    fn rejects_scripts_that_would_overflow_the_stack() {
         for (name, text) in forms(50_000 / 4) {
             assert!(check(&text).is_err(), "{name}");
             assert_eq!(Mapper::compile(&text, "p.vrl", &MapContext::default()).unwrap_err()[0].code, PROGRAM_INVALID, "{name}");
@@ -184,11 +184,11 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_fits_the_stack_of_a_worker() {
+    fn accepted_scripts_fit_a_worker_stack() {
         let work = || {
             for (name, text) in forms(MAX_NESTING - 6) {
                 assert_eq!(check(&text), Ok(()), "{name}");
-                // Some are wrong by type; none ends the process.
+                // Some have type errors, but none may crash the process.
                 let _ = Mapper::compile(&text, "p.vrl", &MapContext::default());
             }
         };
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_texts_and_comments_do_not_add_up() {
+    fn statements_strings_and_comments_do_not_add_to_the_depth() {
         let many = "x = 1 + 2 # a || b || c\n".repeat(500) + &"y = {\"a\": 1 + 1, \"b\": -1}\n".repeat(100);
         assert_eq!(check(&many), Ok(()));
         assert_eq!(check(&format!("x = \"{}\"\ny = r'{}'", "(".repeat(1000), "+\\'".repeat(1000))), Ok(()));

@@ -50,9 +50,9 @@ impl PackedStrings {
         Self { all: String::with_capacity(bytes), places: Vec::with_capacity(count) }
     }
 
-    /// Wraps an existing buffer. `places` are the byte ranges of the values, and must lie on character boundaries.
-    pub fn from_ranges(all: String, places: Vec<Option<Range<usize>>>) -> Self {
-        Self { all, places }
+    /// Wraps an existing buffer. `ranges` are the byte ranges of the values, and must lie on character boundaries.
+    pub fn from_ranges(all: String, ranges: Vec<Option<Range<usize>>>) -> Self {
+        Self { all, places: ranges }
     }
 
     #[inline]
@@ -66,9 +66,9 @@ impl PackedStrings {
 
     /// Appends to the last string, unless it is null.
     pub fn extend_last(&mut self, more: &str) {
-        if let Some(Some(place)) = self.places.last_mut() {
+        if let Some(Some(range)) = self.places.last_mut() {
             self.all.push_str(more);
-            place.end = self.all.len();
+            range.end = self.all.len();
         }
     }
 
@@ -79,12 +79,12 @@ impl PackedStrings {
     }
 
     #[inline]
-    pub fn get(&self, place: usize) -> Option<&str> {
-        self.slice(self.places.get(place)?.as_ref())
+    pub fn get(&self, index: usize) -> Option<&str> {
+        self.slice(self.places.get(index)?.as_ref())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Option<&str>> {
-        self.places.iter().map(|place| self.slice(place.as_ref()))
+        self.places.iter().map(|range| self.slice(range.as_ref()))
     }
 
     /// Returns the whole buffer, which may include bytes between the values.
@@ -101,8 +101,8 @@ impl PackedStrings {
     }
 
     #[inline]
-    fn slice(&self, place: Option<&Range<usize>>) -> Option<&str> {
-        self.all.get(place?.clone())
+    fn slice(&self, range: Option<&Range<usize>>) -> Option<&str> {
+        self.all.get(range?.clone())
     }
 }
 
@@ -121,7 +121,7 @@ impl Cells {
 
     /// Iterates over the names and values, sorted by name and without duplicate names.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
-        self.names.0.sorted.iter().map(|place| (self.names[*place].as_str(), self.texts.get(*place)))
+        self.names.0.sorted.iter().map(|index| (self.names[*index].as_str(), self.texts.get(*index)))
     }
 
     pub fn texts(&self) -> &PackedStrings {

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn there_and_back() {
+    fn json_round_trips_through_vrl() {
         let row = json!({"a": "吉林", "b": [1, -2, null, true, {"c": 1.5, "": ""}], "d": i64::MIN});
         assert_eq!(to_json(there(&row)).unwrap(), row);
         let mut values = 0;
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_floats_would_spoil_become_text() {
+    fn numbers_that_a_float_cannot_hold_become_strings() {
         for text in ["18446744073709551615", "0.1234567890123456"] {
             let number: Json = serde_json::from_str(text).unwrap();
             assert_eq!(to_json(there(&number)).unwrap(), json!(text), "{text}");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn deep_values_are_refused_both_ways() {
+    fn deep_values_are_rejected_in_both_directions() {
         let mut deep = json!(1);
         let mut value = Value::Integer(1);
         for _ in 0..100 {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_json_has_a_pointer() {
+    fn a_non_json_value_is_reported_with_its_pointer() {
         let bad = Value::Object([("a/b".into(), Value::Array(vec![Value::Null, Value::Bytes(vec![0xff].into())]))].into());
         assert_eq!(to_json(bad).unwrap_err(), NotJson { pointer: "/a~1b/1".into(), reason: "is not text" });
     }

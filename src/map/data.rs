@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_are_the_object_they_stand_for() {
+    fn cells_behave_like_the_equivalent_json_object() {
         let expected = json!({"XM": "张三", "DH": null, "BZ": ""});
         let data = flat();
         assert_eq!(serde_json::to_string(&data).unwrap(), expected.to_string());
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_is_changed_is_what_it_was_changed_to() {
+    fn a_modified_flat_row_keeps_the_modification() {
         let mut data = flat();
         data["XM"] = json!("李四");
         assert!(data.cells().is_none());

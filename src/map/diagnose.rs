@@ -48,9 +48,9 @@ impl ScriptSource {
             return self.full_width_typo_error(&faults).into_iter().chain(faults).collect();
         };
         let (line, column) = line_column(&self.text, at);
-        let fault = Fault::new(PROGRAM_INVALID, format!("the field `.{name}` stands without quotes"));
+        let fault = Fault::new(PROGRAM_INVALID, format!("the field `.{name}` is not quoted"));
         let fault = fault.in_file(self.file.as_str()).at_row(line).at_column(column.to_string());
-        vec![fault.expected(format!("`.\"{name}\"`")).hint("names in Chinese, with spaces or signs, stand in quotes")]
+        vec![fault.expected(format!("`.\"{name}\"`")).hint("quote field names that contain Chinese, spaces or punctuation")]
     }
 
     /// Finds the last line with full-width punctuation at or before the first syntax error. After a curly quote the compiler
@@ -58,7 +58,12 @@ impl ScriptSource {
     fn full_width_typo_error(&self, faults: &[Fault]) -> Option<Fault> {
         let last = faults.iter().find(|fault| fault.message.starts_with("syntax error"))?.place.row?;
         let (row, _) = (1..=last).zip(self.text.lines()).filter(|(_, line)| is_mistyped(line)).last()?;
-        Some(Fault::new(PROGRAM_INVALID, "the line cannot be read").in_file(self.file.as_str()).at_row(row).hint(FULL_WIDTH_HINT))
+        Some(
+            Fault::new(PROGRAM_INVALID, "the line cannot be parsed")
+                .in_file(self.file.as_str())
+                .at_row(row)
+                .hint(FULL_WIDTH_HINT),
+        )
     }
 
     fn compile_fault(&self, diagnostic: &Diagnostic) -> Fault {
@@ -76,8 +81,10 @@ impl ScriptSource {
                 let name = function_name(self.snippet(label.span));
                 fault.message = format!("{} `{name}`", fault.message);
                 if functions::is_disabled(name) {
-                    return fault
-                        .hint("not available: the same row must always give the same record; see `%read_at` and `%today`");
+                    return fault.hint(
+                        "this function is disabled, because the same row must always give the same record. Use \
+                             `%read_at` or `%today`",
+                    );
                 }
             }
         }
@@ -148,8 +155,10 @@ impl ScriptSource {
             .and_then(|rest| rest.strip_prefix('"'))
             .and_then(|rest| rest.split_once('"'));
         let reason = literal.map(|(text, _)| text).filter(|text| !text.contains("{{") && !text.contains('\\'));
-        let message = reason
-            .map_or_else(|| "the program refused the row".to_owned(), |reason| format!("the program refused the row: {reason}"));
+        let message = reason.map_or_else(
+            || "the program rejected the row".to_owned(),
+            |reason| format!("the program rejected the row: {reason}"),
+        );
         self.with_snippet_hint(Fault::new(PROGRAM_ABORTED, message), span)
     }
 
@@ -225,14 +234,14 @@ fn find_unquoted_field(program: &str) -> Option<(usize, &str)> {
 
 /// Returns the first row field in a call, such as `SFZH` in `resident_id!(.SFZH)`.
 fn first_field_in(call: &str) -> Option<String> {
-    let mut before = ' ';
-    for (place, c) in call.char_indices() {
-        let starts = c == '.' && !before.is_alphanumeric() && !matches!(before, '_' | '.' | ')' | ']' | '"' | '%');
-        before = c;
+    let mut previous = ' ';
+    for (offset, c) in call.char_indices() {
+        let starts = c == '.' && !previous.is_alphanumeric() && !matches!(previous, '_' | '.' | ')' | ']' | '"' | '%');
+        previous = c;
         if !starts {
             continue;
         }
-        let rest = &call[place + 1..];
+        let rest = &call[offset + 1..];
         if let Some(quoted) = rest.strip_prefix('"') {
             return quoted.split_once('"').map(|(name, _)| name.to_owned());
         }
@@ -250,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_of_calls() {
+    fn finds_the_first_field_of_a_call() {
         let cases = [
             ("resident_id!(.SFZH)", Some("SFZH")),
             ("code!(\"sex\", .XB)", Some("XB")),
@@ -267,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn names_without_quotes_are_found_where_they_stand() {
+    fn finds_unquoted_field_names_and_their_offsets() {
         for (program, expected) in [
             ("a = .姓名", Some((4, "姓名"))),
             ("# .姓名\na = \".姓\\\".名\" + .ry.身份证号 + .X", Some((32, "身份证号"))),
@@ -278,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_curly_quote_is_found_above_the_line_at_which_the_compiler_stops() {
+    fn a_curly_quote_is_found_above_the_reported_line() {
         let source = ScriptSource::new("a.vrl", "a = \"，\"\nb = \"x”\nc = \"y\"\nd = （1）");
         let found = |message: &str| source.full_width_typo_error(&[Fault::new(PROGRAM_INVALID, message).at_row(3)]);
         assert_eq!(found("syntax error").unwrap().place.row, Some(2));

@@ -118,7 +118,7 @@ impl OutputValidator {
             None | Some(Json::Null) => None,
             Some(Json::String(text)) if text.len() <= MAX_TEXT => Some(text).filter(|text| !text.is_empty()),
             Some(_) => {
-                self.add_error(name, "the field is not a short text", &format!("a text of at most {MAX_TEXT} bytes"));
+                self.add_error(name, "the field is not a short string", &format!("a string of at most {MAX_TEXT} bytes"));
                 None
             }
         }
@@ -126,12 +126,12 @@ impl OutputValidator {
 
     fn dataset(&mut self, context: &MapContext) -> Dataset {
         let name = self.required("dataset");
-        let form = !name.is_empty() && name.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-');
-        if !form {
+        let is_well_formed = !name.is_empty() && name.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-');
+        if !is_well_formed {
             self.add_error(
                 "dataset",
                 "the dataset is missing or malformed",
-                "the name of a dataset, such as `person`; did the program end with `. = [...]`?",
+                "the name of a dataset, such as `person` (check that the program ends with `. = [...]`)",
             );
         } else if !context.datasets.is_empty() && !context.datasets.iter().any(|dataset| dataset.as_str() == name) {
             let known: Vec<&str> = context.datasets.iter().map(Dataset::as_str).collect();
@@ -162,7 +162,7 @@ impl OutputValidator {
             self.add_error(
                 "division",
                 "the division is missing or does not exist",
-                "12 digits of a division; see the function `division`",
+                "a 12-digit division code (see the function `division`)",
             );
         }
         code
@@ -176,7 +176,7 @@ impl OutputValidator {
                 self.add_error(
                     "occurred_at",
                     "the time is missing or malformed",
-                    "RFC 3339, such as `2017-07-03T09:00:00+08:00`; see the function `cn_time`",
+                    "RFC 3339, such as `2017-07-03T09:00:00+08:00` (see the function `cn_time`)",
                 );
                 (String::new(), 0)
             }
@@ -198,7 +198,7 @@ impl OutputValidator {
         match self.fields.remove("record") {
             Some(record @ Json::Object(_)) => record,
             _ => {
-                self.add_error("record", "the record is missing or no object", "the canonical record");
+                self.add_error("record", "the record is missing or is not an object", "the canonical record");
                 Json::Null
             }
         }
@@ -214,12 +214,12 @@ impl OutputValidator {
             }
         };
         let mut remarks = Vec::with_capacity(items.len());
-        for (place, item) in items.iter().enumerate() {
+        for (index, item) in items.iter().enumerate() {
             match parse_quality_remark(item) {
                 Some(remark) => remarks.push(remark),
                 None => self.add_error(
-                    &format!("quality/{place}"),
-                    "the quality remark has a wrong form",
+                    &format!("quality/{index}"),
+                    "the quality remark is malformed",
                     "{rule, level `fix` or `warn`, field}, nothing else",
                 ),
             }

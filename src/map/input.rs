@@ -142,7 +142,7 @@ mod tests {
         mapper.evaluate(&mut MapRuntime::new(&KeyedHash::new(b"key"), clock::now()), input).unwrap()
     }
 
-    /// It was empty for every text, so that a rule found any two equal.
+    /// Without the key, every hash would be empty and a rule would find any two values equal.
     #[test]
     fn a_condition_hashes_with_the_key() {
         let mut input = ConditionInput::default();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_takes_the_place_of_the_one_before() {
+    fn a_part_replaces_the_previous_one_at_its_path() {
         let mut input = ConditionInput::default();
         input.put(&["facts", "a-b"], &json!([1, 2])).unwrap();
         input.put(&["fact"], &json!({ "old": 1 })).unwrap();
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_program_writes_the_next_does_not_see() {
+    fn writes_of_one_script_are_not_visible_to_the_next() {
         let mut input = ConditionInput::default();
         input.put(&[], &json!({ "a": 1, "b": 2 })).unwrap();
         assert_eq!(answer(".a = 5\ndel(.b)\n.", &input), json!({ "a": 5 }));

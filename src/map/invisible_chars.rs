@@ -65,7 +65,7 @@ pub(super) fn add_invisible_char_hint(mut fault: Fault, row: &Row) -> Fault {
         return fault;
     };
     let more = fault.hint.take().map(|hint| format!("; {hint}")).unwrap_or_default();
-    fault.hint(format!("the cell holds U+{:04X}, which cannot be seen: have it typed again{more}", u32::from(found)))
+    fault.hint(format!("the cell contains the invisible character U+{:04X}: have it retyped{more}", u32::from(found)))
 }
 
 /// Adds a quality warning for the key and each `_ref` or `_no` field that contains an invisible character. Such a value looks
@@ -110,9 +110,9 @@ mod tests {
         map(".BH", r#"{ "person_ref": .BH, "id_number": resident_id!(.SFZH) }"#, json!({ "BH": key, "SFZH": number }))
     }
 
-    /// It became a second object without a word.
+    /// Such a key creates a second object, so it needs a warning.
     #[test]
-    fn a_key_with_an_unseen_character_stays_and_is_remarked() {
+    fn a_key_with_an_invisible_character_is_kept_with_a_warning() {
         assert!(run("R1", "220171197001010053").unwrap()[0].quality.is_empty());
         let mapped = run("R1\u{200b}", "220171197001010053").unwrap().remove(0);
         assert_eq!(mapped.key, "R1\u{200b}");
@@ -120,9 +120,8 @@ mod tests {
         assert_eq!(output::from_json(mapped.to_json(), 0, &MapContext::default()).unwrap(), mapped);
     }
 
-    /// They were refused.
     #[test]
-    fn a_pasted_number_date_or_amount_is_read() {
+    fn invisible_characters_in_numbers_dates_and_amounts_are_ignored() {
         let record = r#"{ "id_number": resident_id!(.SFZH), "day": cn_date!(.ry.rq), "amount": yuan!(.JE) }"#;
         let plain = json!({ "BH": "R1\u{200b}", "SFZH": "220171197001010053", "ry": { "rq": "2017-7-3" }, "JE": "480" });
         let pasted = json!({ "BH": "R1\u{200b}", "SFZH": "\u{202d}220171197001010053\u{202c}",
@@ -133,9 +132,9 @@ mod tests {
         assert!(run("R1", "\u{202d}220171197001010054\u{202c}").unwrap_err()[0].message.contains("check character"));
     }
 
-    /// A row that needs no valid number, such as a deletion, has its key with the marks.
+    /// A row that needs no valid number, such as a delete, keeps the invisible characters in its key.
     #[test]
-    fn a_cell_is_not_read_where_that_would_make_another_key() {
+    fn invisible_characters_are_not_removed_if_the_key_would_change() {
         let pasted = json!({ "SFZH": "\u{202d}220171197001010053\u{202c}" });
         for key in [".SFZH", "hmac(nfkc(.SFZH))", r#"(resident_id(.SFZH) ?? "by name")"#] {
             let faults = map(key, r#"{ "id_number": resident_id!(.SFZH) }"#, pasted.clone()).unwrap_err();
@@ -143,11 +142,11 @@ mod tests {
         }
     }
 
-    /// Eighteen good digits had "a character that is not a digit".
+    /// Otherwise the error would be puzzling, because the cell looks correct.
     #[test]
-    fn a_refusal_names_what_cannot_be_seen() {
+    fn a_rejection_names_the_invisible_character() {
         let hint = |number: &str| run("R1", number).unwrap_err().remove(0).hint.unwrap_or_default();
-        assert!(hint("\u{202e}220171197001010053\u{202c}").starts_with("the cell holds U+202E"));
+        assert!(hint("\u{202e}220171197001010053\u{202c}").starts_with("the cell contains the invisible character U+202E"));
         assert!(!hint("220171197001010054").contains("U+"));
         let garbled = Fault::new(MOJIBAKE, "the text is cut").at_column("BH");
         assert_eq!(add_invisible_char_hint(garbled, &row(json!({ "BH": "½\u{ad}Ê" }))).hint, None);

@@ -156,11 +156,11 @@ pub fn hide_panic_payloads() {
 }
 
 /// Logs the location of a panic. Falls back to the terminal, because most commands have no log and would exit silently.
-fn report_panic(place: &str, terminal: &mut impl std::io::Write) {
+fn report_panic(location: &str, terminal: &mut impl std::io::Write) {
     if tracing::enabled!(tracing::Level::ERROR) {
-        tracing::error!(place = %place, "a panic was caught");
+        tracing::error!(place = %location, "a panic was caught");
     } else {
-        let _ = writeln!(terminal, "civilhub: a fault of the program at {place}; please report it");
+        let _ = writeln!(terminal, "civilhub: internal error at {location}, please report it");
     }
 }
 

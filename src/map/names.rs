@@ -213,16 +213,17 @@ impl Walker {
         if let Some(closure) = call.closure {
             let closure = closure.into_inner();
             let is_of_items = matches!(name.as_str(), "filter" | "for_each");
-            let (mut value, mut hidden) = (if is_of_items { first.clone().part(ANY) } else { AbstractValue::open() }, Vec::new());
+            let (mut value, mut shadowed) =
+                (if is_of_items { first.clone().part(ANY) } else { AbstractValue::open() }, Vec::new());
             // The last closure parameter is the item. The one before it is the index or key.
             for variable in closure.variables.iter().rev().map(ToString::to_string) {
-                let before = self.variables.insert(variable.clone(), std::mem::replace(&mut value, AbstractValue::open()));
-                hidden.push((variable, before));
+                let previous = self.variables.insert(variable.clone(), std::mem::replace(&mut value, AbstractValue::open()));
+                shadowed.push((variable, previous));
             }
             self.block(closure.block.into_inner().0);
-            for (variable, before) in hidden.into_iter().rev() {
+            for (variable, previous) in shadowed.into_iter().rev() {
                 self.variables.remove(&variable);
-                self.variables.extend(before.map(|before| (variable, before)));
+                self.variables.extend(previous.map(|previous| (variable, previous)));
             }
         }
         match name.as_str() {

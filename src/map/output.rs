@@ -14,7 +14,7 @@ const MAX_OUTPUTS: usize = 1000;
 
 /// Converts and validates the outputs that a script left in `.`.
 pub(super) fn read(value: Value, row: &Row, context: &MapContext, source: &ScriptSource) -> Result<Vec<Mapped>, Vec<Fault>> {
-    let refuse = |pointer: String, message: String, hint: &str| {
+    let reject = |pointer: String, message: String, hint: &str| {
         vec![locate_at_row(
             Fault::new(OUTPUT_INVALID, message)
                 .at_pointer(pointer)
@@ -27,12 +27,16 @@ pub(super) fn read(value: Value, row: &Row, context: &MapContext, source: &Scrip
         Ok(Json::Null) => vec![],
         Ok(output @ Json::Object(_)) => vec![output],
         Ok(_) => {
-            return Err(refuse(String::new(), "the program left neither outputs nor nothing".into(), ": end with `. = [...]`"));
+            return Err(reject(
+                String::new(),
+                "the program's result is not an array of outputs, an object or null".into(),
+                ": end with `. = [...]`",
+            ));
         }
-        Err(error) => return Err(refuse(error.pointer, format!("a value {}", error.reason), "")),
+        Err(error) => return Err(reject(error.pointer, format!("a value {}", error.reason), "")),
     };
     if outputs.len() > MAX_OUTPUTS {
-        return Err(refuse(String::new(), format!("the program made more than {MAX_OUTPUTS} outputs of one row"), ""));
+        return Err(reject(String::new(), format!("the program produced more than {MAX_OUTPUTS} outputs for one row"), ""));
     }
     let mut mapped = Vec::with_capacity(outputs.len());
     let mut faults = Vec::new();

@@ -48,8 +48,8 @@ fn meets(value: &Json, path: &[OwnedSegment]) -> bool {
         _ if is_reference(value) => true,
         (Json::Array(items), []) => items.iter().any(|item| meets(item, path)),
         (Json::Array(items), [OwnedSegment::Index(index), rest @ ..]) => {
-            let place = if *index < 0 { items.len().checked_add_signed(*index) } else { Some(index.unsigned_abs()) };
-            place.and_then(|place| items.get(place)).is_some_and(|item| meets(item, rest))
+            let position = if *index < 0 { items.len().checked_add_signed(*index) } else { Some(index.unsigned_abs()) };
+            position.and_then(|position| items.get(position)).is_some_and(|item| meets(item, rest))
         }
         (_, [OwnedSegment::Field(name), rest @ ..]) => value.get(name.as_str()).is_some_and(|field| meets(field, rest)),
         _ => false,

@@ -335,8 +335,9 @@ mod tests {
             ("family = .F[0]; x = family.A", "F F.A"),
             ("for_each(array(.M) ?? []) -> |_index, row| { row.B = 1; x = [row.A, row.B] }", "M M.A"),
         ] {
-            let shown = |alternatives: BTreeSet<Column>| Vec::from_iter(alternatives.iter().map(|path| path.join("."))).join("|");
-            assert_eq!(Vec::from_iter(columns(program, "FULL").into_iter().map(shown)).join(" "), expected, "{program}");
+            let format_item =
+                |alternatives: BTreeSet<Column>| Vec::from_iter(alternatives.iter().map(|path| path.join("."))).join("|");
+            assert_eq!(Vec::from_iter(columns(program, "FULL").into_iter().map(format_item)).join(" "), expected, "{program}");
         }
     }
 }

@@ -115,9 +115,9 @@ impl Mapper {
         &self,
         runtime: &mut MapRuntime,
         row: &Row,
-        refusal: Vec<Fault>,
+        rejection: Vec<Fault>,
     ) -> Result<Vec<Mapped>, Vec<Fault>> {
-        let Some(mut clean) = invisible_chars::without_invisible_chars(row, &refusal) else { return Err(refusal) };
+        let Some(mut clean) = invisible_chars::without_invisible_chars(row, &rejection) else { return Err(rejection) };
         let outputs = loop {
             match self.run_once(runtime, &clean) {
                 Ok(outputs) => break outputs,
@@ -127,10 +127,10 @@ impl Mapper {
         // Other rows may have been accepted with their invisible characters and stored under the uncleaned keys. Check that
         // cleaning keeps the keys.
         runtime.secrets.insert(invisible_chars::LENIENT, "");
-        let written = self.run_once(runtime, row);
+        let lenient = self.run_once(runtime, row);
         runtime.secrets.remove(invisible_chars::LENIENT);
-        let same = written.is_ok_and(|written| written.iter().map(|one| &one.key).eq(outputs.iter().map(|one| &one.key)));
-        if same { Ok(outputs) } else { Err(refusal) }
+        let same = lenient.is_ok_and(|lenient| lenient.iter().map(|one| &one.key).eq(outputs.iter().map(|one| &one.key)));
+        if same { Ok(outputs) } else { Err(rejection) }
     }
 
     fn run_once(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
@@ -141,14 +141,14 @@ impl Mapper {
         {
             return Err(vec![locate_at_row(fault, row)]);
         }
-        let mut beside = self.metadata_for(runtime, row).ok_or_else(|| too_deep_error(row))?;
-        let metadata = std::mem::replace(&mut beside.value, Value::Null);
+        let mut cache = self.metadata_for(runtime, row).ok_or_else(|| too_deep_error(row))?;
+        let metadata = std::mem::replace(&mut cache.value, Value::Null);
         let mut target = TargetValue { value, metadata, secrets: std::mem::take(&mut runtime.secrets) };
-        let ended = self.resolve(runtime, &mut target, BASE_STEPS + STEPS_PER_VALUE * values);
+        let result = self.resolve(runtime, &mut target, BASE_STEPS + STEPS_PER_VALUE * values);
         runtime.secrets = target.secrets;
-        beside.value = target.metadata;
-        runtime.beside = Some(beside);
-        match ended {
+        cache.value = target.metadata;
+        runtime.beside = Some(cache);
+        match result {
             Ok(_) => output::read(target.value, row, &self.context, &self.source),
             Err(fault) => Err(vec![locate_at_row(invisible_chars::add_invisible_char_hint(*fault, row), row)]),
         }
@@ -160,8 +160,8 @@ impl Mapper {
     /// # Errors
     /// The script failed or exceeded its limits, or the value is nested too deeply.
     pub fn evaluate(&self, runtime: &mut MapRuntime, input: &ConditionInput) -> Result<Json, Fault> {
-        let beside = Value::Object(ObjectMap::from([("today".into(), runtime.today.clone())]));
-        let mut target = input.as_target(beside, runtime.secrets.clone());
+        let metadata = Value::Object(ObjectMap::from([("today".into(), runtime.today.clone())]));
+        let mut target = input.as_target(metadata, runtime.secrets.clone());
         let result = self.resolve(runtime, &mut target, BASE_STEPS + STEPS_PER_VALUE * input.values()).map_err(|fault| *fault)?;
         convert::to_json(result).map_err(|_| input::too_deep())
     }
@@ -169,18 +169,18 @@ impl Mapper {
     pub(super) fn resolve(&self, runtime: &mut MapRuntime, target: &mut dyn Target, steps: u64) -> Result<Value, Box<Fault>> {
         runtime.runtime.clear();
         let zone = runtime.zone;
-        let mut patience = RowTimeout { since: Instant::now(), is_renewed: false };
-        let mut left = steps;
+        let mut timeout = RowTimeout { since: Instant::now(), is_renewed: false };
+        let mut remaining = steps;
         let mut control = || {
-            left = left.saturating_sub(1);
-            let late = left.is_multiple_of(CLOCK_STRIDE) && patience.is_expired(Instant::now());
-            if left == 0 || late { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            remaining = remaining.saturating_sub(1);
+            let timed_out = remaining.is_multiple_of(CLOCK_STRIDE) && timeout.is_expired(Instant::now());
+            if remaining == 0 || timed_out { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let engine = &mut runtime.runtime;
         let run = AssertUnwindSafe(|| engine.resolve_with_control(target, &self.program, &zone, &mut control));
-        let ended = catch_unwind(run);
-        runtime.steps += steps - left;
-        match ended {
+        let result = catch_unwind(run);
+        runtime.steps += steps - remaining;
+        match result {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(Terminate::Interrupted)) => Err(Box::new(self.limit_exceeded_error(steps))),
             Ok(Err(Terminate::Abort(error) | Terminate::Error(error))) => Err(Box::new(self.source.run_fault(&error))),
@@ -188,45 +188,45 @@ impl Mapper {
                 // The interpreter's state cannot be trusted after a panic.
                 runtime.runtime = Runtime::new(RuntimeState::default());
                 let fault = Fault::new(PROGRAM_CRASHED, format!("the program `{}` crashed on the row", self.source.file()));
-                Err(Box::new(fault.hint("report it with the program and an invented row that shows it")))
+                Err(Box::new(fault.hint("report this bug with the program and a made-up row that reproduces it")))
             }
         }
     }
 
     fn limit_exceeded_error(&self, steps: u64) -> Fault {
-        Fault::new(PROGRAM_RUNAWAY, format!("the program `{}` did not end", self.source.file()))
-            .expected(format!("an end within {steps} steps and {} seconds for this row", TIME_LIMIT.as_secs()))
-            .hint("look for a loop inside a loop; go over the row's own lists only")
+        Fault::new(PROGRAM_RUNAWAY, format!("the program `{}` did not finish", self.source.file()))
+            .expected(format!("completion within {steps} steps and {} seconds for this row", TIME_LIMIT.as_secs()))
+            .hint("look for nested loops, and iterate only over the row's own lists")
     }
 
     fn metadata_for(&self, runtime: &mut MapRuntime, row: &Row) -> Option<MetadataCache> {
         let number = Value::Integer(i64::try_from(row.number).unwrap_or(i64::MAX));
-        if let Some(mut beside) = runtime.beside.take().filter(|beside| beside.is_valid_for(&self.context, row)) {
-            if let Some(row) = beside.value.as_object_mut().and_then(|facts| facts.get_mut("row")) {
+        if let Some(mut cache) = runtime.beside.take().filter(|cache| cache.is_valid_for(&self.context, row)) {
+            if let Some(row) = cache.value.as_object_mut().and_then(|metadata| metadata.get_mut("row")) {
                 *row = number;
             }
-            return Some(beside);
+            return Some(cache);
         }
-        let mut facts = ObjectMap::new();
+        let mut metadata = ObjectMap::new();
         if let Json::Object(meta) = &*row.meta {
             let mut values = 0;
             for (name, value) in meta {
-                facts.insert(name.as_str().into(), convert::to_vrl(value, &mut values)?);
+                metadata.insert(name.as_str().into(), convert::to_vrl(value, &mut values)?);
             }
         }
-        facts.insert("system".into(), self.context.system.as_str().into());
-        facts.insert("object".into(), row.object.as_str().into());
-        facts.insert("file".into(), row.file.as_str().into());
-        facts.insert("row".into(), number);
+        metadata.insert("system".into(), self.context.system.as_str().into());
+        metadata.insert("object".into(), row.object.as_str().into());
+        metadata.insert("file".into(), row.file.as_str().into());
+        metadata.insert("row".into(), number);
         // A row replayed from its dead letter carries the clock of its first read.
-        facts.entry("read_at".into()).or_insert_with(|| runtime.read_at.clone());
-        facts.entry("today".into()).or_insert_with(|| runtime.today.clone());
+        metadata.entry("read_at".into()).or_insert_with(|| runtime.read_at.clone());
+        metadata.entry("today".into()).or_insert_with(|| runtime.today.clone());
         Some(MetadataCache {
             context: Arc::clone(&self.context),
             facts: Arc::clone(&row.meta),
             object: row.object.clone(),
             file: row.file.clone(),
-            value: Value::Object(facts),
+            value: Value::Object(metadata),
         })
     }
 }
@@ -241,12 +241,12 @@ fn too_deep_error(row: &Row) -> Vec<Fault> {
 mod tests {
     use super::*;
 
-    /// Each pause of the machine had the row in hand refused.
+    /// A suspended machine must not cause the current row to be rejected.
     #[test]
-    fn one_stall_ends_no_program() {
+    fn a_single_stall_does_not_time_out_a_row() {
         let since = Instant::now();
-        let mut patience = RowTimeout { since, is_renewed: false };
-        let over = [1, 600, 601, 603].map(|seconds| patience.is_expired(since + Duration::from_secs(seconds)));
-        assert_eq!(over, [false, false, false, true]);
+        let mut timeout = RowTimeout { since, is_renewed: false };
+        let expired = [1, 600, 601, 603].map(|seconds| timeout.is_expired(since + Duration::from_secs(seconds)));
+        assert_eq!(expired, [false, false, false, true]);
     }
 }

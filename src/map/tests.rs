@@ -67,7 +67,7 @@ fn run(text: &str, data: Json) -> Result<Vec<Mapped>, Vec<Fault>> {
     compile(text).run(&mut runtime(), &row(data))
 }
 
-/// Runs an expression over `.` and gives what it made as the record's `x`.
+/// Evaluates an expression on a row and returns its value.
 fn eval(expression: &str, data: Json) -> Result<Json, Vec<Fault>> {
     let text = format!(
         "x = {expression}\n. = {{\"dataset\": \"person\", \"op\": \"event\", \"key\": \"k\", \"division\": \"220105000000\", \"occurred_at\": %read_at, \"record\": {{\"x\": x}}}}"
@@ -94,7 +94,7 @@ fn a_row_becomes_a_record() {
 }
 
 #[test]
-fn functions_do_what_they_say() {
+fn hub_functions_return_the_documented_values() {
     let cases = [
         (r"resident_id_upgrade!(.x)", json!("220171800315004"), json!("220171198003150046")),
         (r"resident_id_sex!(.x)", json!("220171198003150046"), json!("2")),
@@ -131,7 +131,7 @@ fn functions_do_what_they_say() {
         (r"unnamed(.x)", json!("无名男尸"), json!(true)),
         (r"unnamed(.missing)", json!("王芳"), json!(true)),
         (r"unnamed(.x)", json!("王芳"), json!(false)),
-        // No name for the index; but keys of stored deaths are made by this verdict.
+        // This is not a name for the person index, but the keys of stored death records depend on this result.
         (r"unnamed(.x)", json!("流浪者"), json!(false)),
         (r"filler_number(.x)", json!(123_456_789), json!(true)),
         (r"nameless(.x)", json!("流浪者"), json!(true)),
@@ -154,15 +154,15 @@ fn functions_do_what_they_say() {
 }
 
 #[test]
-fn only_filler_date_knows_fillers() {
-    let verdicts = |x: Json| eval("[filler_date(.x), filler_date(.x, old: true), placeholder(.x)]", json!({ "x": x })).unwrap();
-    assert_eq!(verdicts(json!(19_700_101)), json!([true, false, false]));
-    assert_eq!(verdicts(json!("9999-12-31")), json!([true, true, false]));
-    assert_eq!(verdicts(json!(null)), json!([true, true, true]));
+fn only_filler_date_detects_dummy_dates() {
+    let results = |x: Json| eval("[filler_date(.x), filler_date(.x, old: true), placeholder(.x)]", json!({ "x": x })).unwrap();
+    assert_eq!(results(json!(19_700_101)), json!([true, false, false]));
+    assert_eq!(results(json!("9999-12-31")), json!([true, true, false]));
+    assert_eq!(results(json!(null)), json!([true, true, true]));
 }
 
 #[test]
-fn birthdays_may_count_from_1970() {
+fn birth_dates_may_be_unix_timestamps() {
     let day = |unit: &str, count: Json| eval(&format!("cn_date!({unit}!(.x))"), json!({ "x": count })).ok();
     assert_eq!(day("unix", json!(-315_648_000)), Some(json!("1960-01-01")));
     assert_eq!(day("unix_ms", json!("631123200000")), Some(json!("1990-01-01")));
@@ -173,13 +173,13 @@ fn birthdays_may_count_from_1970() {
 }
 
 #[test]
-fn facts_beside_the_row() {
-    let facts = eval("[%system, %object, %file, %row, %today, %county]", json!({})).unwrap();
-    assert_eq!(facts, json!(["tekun", "RY", "RY.DBF", 7, "2017-07-03", "220105"]));
+fn row_metadata_is_available_to_the_script() {
+    let metadata = eval("[%system, %object, %file, %row, %today, %county]", json!({})).unwrap();
+    assert_eq!(metadata, json!(["tekun", "RY", "RY.DBF", 7, "2017-07-03", "220105"]));
 }
 
 #[test]
-fn a_row_may_bring_its_own_clock() {
+fn row_metadata_may_override_the_clock() {
     let text = r#". = {"dataset": "person", "op": "event", "key": "k", "division": "220105000000", "occurred_at": %read_at, "record": {"x": [%read_at, %today]}}"#;
     let (read_at, today) = ("2016-01-02T03:04:05+08:00", "2016-01-02");
     let row = Row { meta: json!({ "read_at": read_at, "today": today }).into(), ..row(json!({})) };
@@ -187,7 +187,7 @@ fn a_row_may_bring_its_own_clock() {
 }
 
 #[test]
-fn a_refused_value_has_its_place_and_no_content() {
+fn a_rejection_has_its_location_but_not_the_value() {
     let mut data = person_row();
     data["SFZH"] = json!("220171197001010054");
     let fault = only(run(PERSON, data).unwrap_err());
@@ -201,7 +201,7 @@ fn a_refused_value_has_its_place_and_no_content() {
 }
 
 #[test]
-fn the_field_of_a_variable_is_told() {
+fn an_error_names_the_field_behind_a_variable() {
     let text = "day = .RQ\nday, error = to_string(.SWRQ)\nother = cn_date!(day)\n. = []";
     assert_eq!(only(run(text, json!({"SWRQ": "never"})).unwrap_err()).place.column.as_deref(), Some("SWRQ"));
 }
@@ -268,7 +268,7 @@ fn errors_of_the_library_and_of_abort_show_the_program_not_the_value() {
 }
 
 #[test]
-fn programs_that_do_not_compile_name_line_column_and_remedy() {
+fn compile_errors_name_the_line_and_a_remedy() {
     let cases = [
         ("a = 1\n  b = resident_id(.x)\n", 2, "resident_id"),
         ("a = 1\nb = residnt_id!(.x)", 2, "resident_id"),
@@ -279,24 +279,24 @@ fn programs_that_do_not_compile_name_line_column_and_remedy() {
         ("x = now()", 1, "now"),
         ("x = random_int!(1, 2)", 1, "random_int"),
     ];
-    for (text, line, word) in cases {
+    for (text, line, expected) in cases {
         let faults = Mapper::compile(text, "ry.vrl", &context()).unwrap_err();
         assert_eq!((faults[0].code, faults[0].place.file.as_deref()), (PROGRAM_INVALID, Some("ry.vrl")));
         let texts = faults.iter().map(ToString::to_string).collect::<String>();
-        assert!(texts.contains(word), "{text}: {texts}");
-        assert!(faults[0].place.row == Some(line) || word.is_empty(), "{text}: {texts}");
+        assert!(texts.contains(expected), "{text}: {texts}");
+        assert!(faults[0].place.row == Some(line) || expected.is_empty(), "{text}: {texts}");
     }
 }
 
 #[test]
-fn huge_and_deep_programs_are_refused() {
+fn huge_and_deep_programs_are_rejected() {
     for text in [format!("x = {}1{}", "[".repeat(10_000), "]".repeat(10_000)), "# ".repeat(128 * 1024)] {
         assert_eq!(only(Mapper::compile(&text, "ry.vrl", &context()).unwrap_err()).code, PROGRAM_INVALID);
     }
 }
 
 #[test]
-fn outputs_of_a_wrong_form_name_every_fault() {
+fn a_malformed_output_reports_every_error() {
     let bad = r#". = [{"dataset": "persn", "op": "insert", "key": " ", "division": "2201", "occurred_at": "2017", "sequence": "1", "recrd": {}, "quality": [{"rule": "r"}]}]"#;
     let faults = run(bad, json!({})).unwrap_err();
     let pointers: Vec<&str> = faults.iter().map(|fault| fault.place.pointer.as_deref().unwrap()).collect();
@@ -319,7 +319,7 @@ fn outputs_of_a_wrong_form_name_every_fault() {
 }
 
 #[test]
-fn a_forgotten_assignment_and_other_shapes() {
+fn rejects_a_forgotten_assignment_and_other_wrong_results() {
     for (text, count) in [("x = 1\n[x]", 5), (". = \"text\"", 1), (". = [1, 2]", 2), (". = [{\"a\": r'x'}]", 1)] {
         let faults = run(text, person_row()).unwrap_err();
         assert!(faults.len() >= count.min(2) && faults.iter().all(|fault| fault.code == OUTPUT_INVALID), "{text}: {faults:?}");
@@ -331,7 +331,7 @@ fn a_forgotten_assignment_and_other_shapes() {
 }
 
 #[test]
-fn loops_without_end_are_stopped_and_the_next_row_is_mapped() {
+fn runaway_loops_are_stopped_and_the_next_row_is_mapped() {
     let text = "count = 0\nlist = range!(0, 1000)\nfor_each(list) -> |_i, _a| { for_each(list) -> |_j, _b| { count = count + 1 } }\n. = []";
     let mapper = compile(text);
     let mut runtime = runtime();
@@ -361,7 +361,7 @@ fn long_lists_in_a_row_get_the_steps_they_need() {
 }
 
 #[test]
-fn hostile_rows_are_faults() {
+fn hostile_rows_are_rejected_with_errors() {
     let mut deep = json!(1);
     for _ in 0..100 {
         deep = json!([deep]);
@@ -388,7 +388,7 @@ fn hostile_rows_are_faults() {
 }
 
 #[test]
-fn a_crash_of_the_interpreter_is_a_fault() {
+fn an_interpreter_panic_becomes_an_error() {
     let mapper = compile(PERSON);
     let mut runtime = runtime();
     let hook = std::panic::take_hook();
@@ -396,7 +396,7 @@ fn a_crash_of_the_interpreter_is_a_fault() {
     let caught = crash(&mapper, &mut runtime);
     std::panic::set_hook(hook);
     assert_eq!(caught.code, PROGRAM_CRASHED);
-    assert_eq!(mapper.run(&mut runtime, &row(person_row())).unwrap().len(), 1, "the runtime goes on");
+    assert_eq!(mapper.run(&mut runtime, &row(person_row())).unwrap().len(), 1, "the runtime is still usable");
 }
 
 /// Runs the mapper over a target that panics, as a faulty function would.
@@ -438,7 +438,7 @@ fn speed() {
     let mapper = compile(PERSON);
     let mut runtime = runtime();
     let row = row(person_row());
-    // Of this process: what else the machine does is not its affair.
+    // Use this process's CPU time, so that other load on the machine does not count.
     let started = cpu_time();
     let mut rows = 0u32;
     while cpu_time() - started < Duration::from_millis(200) {
@@ -450,9 +450,9 @@ fn speed() {
     assert!(rows > 10, "slower than 50 rows a second even for a debug build");
 }
 
-/// The second member of a household came without what the household says.
+/// Otherwise the second member of a household would silently lack the household's data.
 #[test]
-fn a_reference_that_the_program_reads_refuses_the_row() {
+fn a_reference_that_the_program_reads_rejects_the_row() {
     let data = json!({"no": 2, "home": {"$ref": "$[0].home"}, "kin": [{"$ref": "1"}], "pay": [{"fen": 5, "of": {"$ref": ".."}}]});
     for expression in [".home.phone", ".home", ".kin", ".kin[0].name"] {
         assert_eq!(only(eval(expression, data.clone()).unwrap_err()).code, REFERENCE, "{expression}");
@@ -463,16 +463,16 @@ fn a_reference_that_the_program_reads_refuses_the_row() {
 }
 
 #[test]
-fn a_link_with_fields_and_another_item_of_a_list_refuse_nothing() {
+fn links_with_fields_and_unread_references_are_accepted() {
     let data = json!({"home": {"$ref": "homes", "$id": "7"}, "kin": [{"no": 1}, {"$ref": "1"}]});
     assert_eq!(eval(r#"[.home."$id", .kin[0].no]"#, data.clone()).unwrap(), json!(["7", 1]));
     assert_eq!(only(eval(".kin[-1].no", data).unwrap_err()).code, REFERENCE);
 }
 
-/// A command that panicked ended with 101 and printed nothing.
+/// Otherwise a command that panics would exit with 101 and print nothing.
 #[test]
-fn a_panic_names_its_place_where_there_is_no_log() {
+fn a_panic_prints_its_location_if_there_is_no_log() {
     let mut terminal = Vec::new();
     super::report_panic("src/a.rs:1:2", &mut terminal);
-    assert!(String::from_utf8(terminal).unwrap().contains("at src/a.rs:1:2;"));
+    assert!(String::from_utf8(terminal).unwrap().contains("at src/a.rs:1:2,"));
 }

@@ -1,4 +1,4 @@
-//! Deliveries that the ledger tells of and nobody answered for.
+//! Finds deliveries that are in the ledger but have neither a receipt nor a dead letter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,26 +11,26 @@ use store::{
     ledger::{Kind, holders, line::LedgerRow},
 };
 
-/// A record that went to a receiver and did not get there.
+/// A record that was routed to a receiver and never arrived.
 pub(super) struct Missed {
     pub(super) to: String,
-    /// For which it went there.
+    /// The purpose under which the record was routed.
     pub(super) purpose: String,
     pub(super) delivery: DeliveryId,
     pub(super) object: String,
-    /// What is known of it without a copy.
+    /// A stub event with the attributes that the ledger has, without the record's content.
     pub(super) stands: Event,
-    /// It takes back what its receiver has, whatever the object says now.
+    /// Whether it withdraws the receiver's copy, regardless of the object's current state.
     pub(super) withdraws: bool,
-    /// Whether it went under a pseudonym.
+    /// Whether it was sent under a pseudonym.
     pub(super) is_opaque: bool,
     /// Whether it deletes the old subject of a record that moved to a pseudonym. No later version replaces such a delete.
     pub(super) is_rekey: bool,
-    /// The dispute whose withdrawal it is.
+    /// The dispute that caused this withdrawal.
     pub(super) dispute: Option<String>,
 }
 
-/// The deliveries on a page of the ledger of which there is neither a receipt nor a dead letter.
+/// Returns the deliveries in a page of the ledger that have neither a receipt nor a dead letter.
 pub(super) async fn missed(
     hub: &Hub,
     page: &[LedgerRow],
@@ -38,35 +38,35 @@ pub(super) async fn missed(
     is_settled: impl Fn(&str, i64) -> bool,
 ) -> Result<Vec<Missed>, Error> {
     let mut missed = Vec::new();
-    for line in page.iter().filter(|line| line.is(Kind::Received)) {
-        let body = line.body_json();
-        for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && is_settled(to, line.at)) {
-            missed.push(one(line, &body, to));
+    for entry in page.iter().filter(|entry| entry.is(Kind::Received)) {
+        let body = entry.body_json();
+        for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && is_settled(to, entry.at)) {
+            missed.push(one(entry, &body, to));
         }
     }
     if missed.is_empty() {
         return Ok(missed);
     }
-    let asked: Value = missed.iter().map(|one| json!([one.delivery, one.stands.id])).collect();
+    let ids: Value = missed.iter().map(|one| json!([one.delivery, one.stands.id])).collect();
     let sql = "SELECT delivery_id, '' FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
                UNION ALL SELECT occurrence, subscription FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
                AND COALESCE(stage = 'deliver', FALSE)";
-    let known = hub.store.read(sql, &[(&asked).into()]).await?;
-    let known: BTreeSet<(String, String)> = known.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let accounted = hub.store.read(sql, &[(&ids).into()]).await?;
+    let accounted: BTreeSet<(String, String)> = accounted.iter().map(|row| (row.text(0), row.text(1))).collect();
     missed.retain(|one| {
         let (delivery, occurrence) = (one.delivery.as_str().to_owned(), one.stands.occurrence.as_str().to_owned());
-        !known.contains(&(delivery, String::new())) && !known.contains(&(occurrence, one.to.clone()))
+        !accounted.contains(&(delivery, String::new())) && !accounted.contains(&(occurrence, one.to.clone()))
     });
     Ok(missed)
 }
 
-/// Gives each its object, and the schema that names it.
+/// Fills in each delivery's schema, object ID and partition key.
 pub(super) async fn name(hub: &Hub, missed: &mut [Missed]) -> Result<(), Error> {
-    let mut said = Vec::new();
+    let mut keys = Vec::new();
     for Missed { stands, .. } in &*missed {
-        said.push([stands.id.as_str(), stands.system_name(), stands.dataset_name(), stands.subject.as_str()]);
+        keys.push([stands.id.as_str(), stands.system_name(), stands.dataset_name(), stands.subject.as_str()]);
     }
-    let schemas = hub.object_schemas(&said).await?;
+    let schemas = hub.object_schemas(&keys).await?;
     for (one, schema) in missed.iter_mut().zip(schemas) {
         one.stands.dataschema = schema;
         one.object = one.stands.object_id();
@@ -79,24 +79,24 @@ pub(super) fn receivers(body: &Value) -> impl Iterator<Item = &str> {
     body["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str())
 }
 
-fn one(line: &LedgerRow, body: &Value, to: &str) -> Missed {
+fn one(entry: &LedgerRow, body: &Value, to: &str) -> Missed {
     let text = |name: &str| body[name].as_str().unwrap_or_default();
-    let (system, dataset, subject) = (&line.system, &line.dataset, without_groups(text("subject")));
+    let (system, dataset, subject) = (&entry.system, &entry.dataset, without_groups(text("subject")));
     let occurrence = Occurrence::from(text("occurrence"));
     let delivery = DeliveryId::derive(&occurrence, &SubscriptionId::from(to));
-    let event = Event::new(system, line.event_id.as_str().into(), dataset, json!({}));
-    let stands = Event {
+    let event = Event::new(system, entry.event_id.as_str().into(), dataset, json!({}));
+    let stub = Event {
         subject,
         division: text("division").to_owned(),
         occurrence,
-        bookdate: line.bookdate.clone(),
+        bookdate: entry.bookdate.clone(),
         backfill: body["backfill"].as_str().map(str::to_owned),
         ..event
     };
     let withdraws = body["withdraws"].is_string() || body["withdrawn"][to].is_string();
     let dispute = body["dispute"].as_str().map(str::to_owned);
-    let went = body["to"].as_array().into_iter().flatten().find(|went| went[0] == to);
-    let purpose = went.and_then(|went| went[2].as_str()).unwrap_or_default().to_owned();
+    let route = body["to"].as_array().into_iter().flatten().find(|route| route[0] == to);
+    let purpose = route.and_then(|route| route[2].as_str()).unwrap_or_default().to_owned();
     let (is_opaque, is_rekey) = (holders::is_opaque(body, to), body["rekey"] == true);
-    Missed { to: to.to_owned(), purpose, delivery, object: String::new(), stands, withdraws, is_opaque, is_rekey, dispute }
+    Missed { to: to.to_owned(), purpose, delivery, object: String::new(), stands: stub, withdraws, is_opaque, is_rekey, dispute }
 }

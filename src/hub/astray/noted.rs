@@ -1,20 +1,20 @@
-//! How old the notes of queues are. Every process writes them with its own clock, and those of two machines may be minutes apart:
-//! only times of one note are compared, and whether it still changes.
+//! Tracks the age of the rows in `queue_depth`. Each process writes them with its own clock, and clocks may differ by minutes. A
+//! row's age is therefore the local time since its timestamp last changed.
 
 use std::{collections::BTreeMap, time::Instant};
 
-/// The time in the last note of each queue, and since when it stands there.
+/// The latest timestamp of each queue's row, and when this process first saw it.
 #[derive(Debug, Default)]
 pub(super) struct Noted(BTreeMap<String, (i64, Instant)>);
 
 impl Noted {
-    /// Milliseconds since the note with the time `at` was first seen.
+    /// Returns the milliseconds since the row with timestamp `at` was first seen.
     pub(super) fn age(&mut self, queue: &str, at: i64, now: Instant) -> i64 {
-        let known = self.0.entry(queue.to_owned()).or_insert((at, now));
-        if known.0 != at {
-            *known = (at, now);
+        let seen = self.0.entry(queue.to_owned()).or_insert((at, now));
+        if seen.0 != at {
+            *seen = (at, now);
         }
-        i64::try_from(now.duration_since(known.1).as_millis()).unwrap_or(i64::MAX)
+        i64::try_from(now.duration_since(seen.1).as_millis()).unwrap_or(i64::MAX)
     }
 }
 
@@ -24,12 +24,12 @@ mod tests {
 
     use super::*;
 
-    /// Beside a process whose clock was behind every note was stale, and nothing that a queue had lost was sent again.
+    /// Rows written by a process with a slow clock must not look stale, or lost deliveries would never be resent.
     #[test]
-    fn a_note_is_as_old_as_it_has_not_changed() {
-        let (mut noted, began) = (Noted::default(), Instant::now());
-        let looks = [(0, 900_000), (2, 602_000), (4, 904_000), (6, 904_000), (16, 904_000)];
-        let ages = looks.map(|(second, at)| noted.age("deliver.bank", at, began + Duration::from_secs(second)));
+    fn age_is_the_time_since_the_timestamp_last_changed() {
+        let (mut tracker, began) = (Noted::default(), Instant::now());
+        let samples = [(0, 900_000), (2, 602_000), (4, 904_000), (6, 904_000), (16, 904_000)];
+        let ages = samples.map(|(second, at)| tracker.age("deliver.bank", at, began + Duration::from_secs(second)));
         assert_eq!(ages, [0, 0, 0, 2_000, 12_000]);
     }
 }

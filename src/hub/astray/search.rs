@@ -1,4 +1,4 @@
-//! Finds in the ledger which deliveries nobody answered for, and sends the latest version of their records.
+//! Searches the ledger for deliveries without a receipt or dead letter, and resends the latest version of their records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,48 +12,51 @@ use store::{
     ledger::{outstanding, page},
 };
 
-/// Rows of the ledger that are looked at in one go.
+/// The number of ledger rows read at a time.
 const PAGE: i64 = 1_000;
 
-/// A delivery that is younger may be on its way.
+/// A delivery younger than this may still be in flight.
 const SETTLED_MS: i64 = 30_000;
 
-/// By so much the time at which the oldest message of a queue came may be wrong.
+/// The margin of error of the arrival time of a queue's oldest message.
 const UNSURE_MS: i64 = 5_000;
 
-/// Before when a delivery without a receipt is in no queue, whose oldest message came at `head`. A younger one that was taken for lost
-/// would hide one that is, and be written off although it arrives.
+/// Returns the time before which a delivery without a receipt cannot be in a queue whose oldest message arrived at `head`.
+/// Treating a younger delivery as lost would hide one that really is, and would write off a delivery that still arrives.
 fn settled(head: Option<i64>, now: i64) -> i64 {
     (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - UNSURE_MS))
 }
 
-/// Whether a delivery that was routed `at` some time is in no queue. Of one that a clock has dated far ahead only an empty queue tells.
+/// Returns whether a delivery routed at time `at` can no longer be in its queue. If its timestamp is far in the future, only an
+/// empty queue proves that.
 fn is_in_no_queue(at: i64, head: Option<i64>, now: i64) -> bool {
     at < settled(head, now) || (head.is_none() && at > now + SETTLED_MS)
 }
 
-/// Whether no record that was routed `at` some time is of a `day` of the books. That day is by the adapter's clock, which may be ahead.
+/// Returns whether a record routed at time `at` is too old to belong to the reconciliation day `day`. That day comes from the
+/// adapter's clock, which may be ahead.
 fn is_before(at: i64, day: &str) -> bool {
     clock::day_of(at + clock::DAY_MS).as_str() < day
 }
 
-/// Dead letters on their way again that no queue has go once more: those for the router, whose queues are empty, and for `quiet` receivers.
-pub(super) async fn letters(store: &Store, quiet: &BTreeSet<String>) -> Result<(), Error> {
+/// Replays again the dead letters whose replay was lost from the bus: those for the router, whose queues are empty, and those for
+/// `idle` receivers.
+pub(super) async fn letters(store: &Store, idle: &BTreeSet<String>) -> Result<(), Error> {
     let underway = store.read("SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'", &[]).await?;
-    for row in underway.iter().filter(|row| row.str(0) != "deliver" || quiet.contains(row.str(1))) {
+    for row in underway.iter().filter(|row| row.str(0) != "deliver" || idle.contains(row.str(1))) {
         let mut tx = store.begin().await?;
         let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' AND stage = $1 AND subscription = $2";
-        let again = tx.execute(sql, &[row.str(0).into(), row.str(1).into()]).await?;
+        let count = tx.execute(sql, &[row.str(0).into(), row.str(1).into()]).await?;
         if row.str(0) == "deliver" {
-            outstanding::add(&mut tx, &[(row.str(1), -i64::try_from(again).unwrap_or_default())]).await?;
+            outstanding::add(&mut tx, &[(row.str(1), -i64::try_from(count).unwrap_or_default())]).await?;
         }
         tx.commit().await?;
     }
     Ok(())
 }
 
-/// Looks for so many deliveries of each receiver, the newest first, and takes care of them. `heads` says when the oldest message of
-/// each queue came.
+/// Searches for the given number of missing deliveries per receiver, newest first, and resends them. `heads` has the arrival time
+/// of each queue's oldest message.
 pub(super) async fn search(
     hub: &Hub,
     mut missing: BTreeMap<String, i64>,
@@ -66,13 +69,13 @@ pub(super) async fn search(
         tracing::warn!(
             subscription = receiver,
             records = messages,
-            "deliveries are in no queue: they are looked for and sent again"
+            "deliveries are missing from their queue, searching the ledger to resend them"
         );
     }
     if let Some(since) = oldest(&hub.store).await? {
-        // A day that has not come yet lies behind lines of today.
+        // Entries for a future day are among today's ledger entries.
         let since = since.min(clock::day_of(now));
-        // Lanes and sources write of what they did themselves.
+        // Skip the chains of delivery lanes and adapters, which contain no routing entries.
         let sql =
             "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
         for chain in hub.store.read(sql, &[]).await? {
@@ -88,7 +91,7 @@ pub(super) async fn search(
                     break;
                 }
             }
-            // They go in the order in which they came.
+            // Resend in the original order.
             for (below, wanted) in pages.into_iter().rev().take_while(|_| !cancel.is_cancelled()) {
                 let mut page = page::before(&hub.store, &chain, below, PAGE).await?;
                 page.reverse();
@@ -99,15 +102,15 @@ pub(super) async fn search(
     if cancel.is_cancelled() {
         return Ok(());
     }
-    // What is nowhere was counted wrongly: by a process of an earlier version, or twice.
+    // Deliveries that were not found were miscounted, either twice or by a process of an earlier version.
     missing.retain(|receiver, _| settled(heads.get(receiver).copied(), now) == settled(None, now));
     let mut tx = hub.store.begin().await?;
-    let wrong = missing.iter().filter(|(_, messages)| **messages > 0 && **messages < i64::MAX / 2);
-    outstanding::add(&mut tx, &wrong.map(|(receiver, messages)| (receiver.as_str(), -messages)).collect::<Vec<_>>()).await?;
+    let miscounted = missing.iter().filter(|(_, messages)| **messages > 0 && **messages < i64::MAX / 2);
+    outstanding::add(&mut tx, &miscounted.map(|(receiver, messages)| (receiver.as_str(), -messages)).collect::<Vec<_>>()).await?;
     tx.commit().await
 }
 
-/// The first day of the books with a record that is open; none if there is none.
+/// Returns the earliest reconciliation day that has an open record, if any.
 async fn oldest(store: &Store) -> Result<Option<String>, Error> {
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what IN ('open', 'parked') GROUP BY bookdate HAVING SUM(records) > 0) AS days";
     Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
@@ -117,21 +120,21 @@ async fn oldest(store: &Store) -> Result<Option<String>, Error> {
 mod tests {
     use super::*;
 
-    /// They stayed in flight until their day came.
+    /// Otherwise they would stay in flight until their date arrives.
     #[test]
-    fn what_a_clock_has_dated_ahead_is_missed_in_an_empty_queue() {
+    fn future_dated_deliveries_are_lost_if_the_queue_is_empty() {
         let missed = [(60_000, None), (110_000, None), (900_000, None), (900_000, Some(99_000))];
         assert_eq!(missed.map(|(at, head)| is_in_no_queue(at, head, 100_000)), [true, false, true, false]);
     }
 
     #[test]
-    fn what_is_younger_than_the_head_of_its_queue_is_not_missed() {
+    fn deliveries_younger_than_the_queue_head_are_not_lost() {
         assert_eq!([None, Some(99_000), Some(20_000)].map(|head| settled(head, 100_000)), [70_000, 70_000, 15_000]);
     }
 
-    /// The search ended at them, and they were written off as counted wrongly.
+    /// If the search stopped at these entries, the deliveries would be written off as miscounted.
     #[test]
-    fn what_was_routed_before_midnight_may_be_of_the_next_day() {
+    fn records_routed_before_midnight_may_belong_to_the_next_day() {
         let before = clock::beginning_of("2017-07-03").unwrap() - 60_000;
         assert_eq!([before, before - clock::DAY_MS].map(|at| is_before(at, "2017-07-03")), [false, true]);
     }

@@ -1,5 +1,5 @@
-//! Deliveries from before they were counted by receiver: no number says that one is missing. So those of each receiver are looked for
-//! once, when its own queue is empty, whatever waits for others and however late its file comes.
+//! Finds lost deliveries that predate the per-receiver counts, so that no count shows them as missing. Each receiver is searched
+//! once, when its own queue is empty. This does not depend on other receivers' backlogs or on when its partner file is added.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,39 +14,40 @@ use crate::Hub;
 use base::clock;
 use store::{Error, Store, ledger::outstanding};
 
-/// Before the name of a receiver in `astray`: its search has come to an end.
+/// The prefix of a receiver's name in the table `astray` that marks its search as complete.
 const DONE: &str = "*";
-/// The turn of the process that searches.
+/// The name of the search lease.
 const TURN: &str = "+";
-/// So long after a search that failed, or whose process died, no other begins: it may read much of the ledger.
+/// The delay before retrying a search that failed or whose process died. It is long because a search may read much of the ledger.
 const AGAIN_MS: i64 = 3_600_000;
 const RENEW: Duration = Duration::from_secs(45);
 
-/// Looks for the `quiet` receivers that have not had their search, and says whether there are any. None needs it while every open
-/// record is accounted for.
-pub(super) async fn look(hub: &Hub, quiet: &BTreeSet<String>, cancel: &CancellationToken) -> Result<bool, Error> {
+/// Searches for the `idle` receivers that have not been searched yet, and returns whether there are any. No search is needed if
+/// every open record is counted.
+pub(super) async fn look(hub: &Hub, idle: &BTreeSet<String>, cancel: &CancellationToken) -> Result<bool, Error> {
     if !outstanding::some_are_uncounted(&hub.store).await? {
         return Ok(false);
     }
     let heads = BTreeMap::new();
-    Box::pin(in_turn(&hub.store, quiet, cancel, |all| Box::pin(search(hub, all, &heads, cancel)))).await
+    Box::pin(in_turn(&hub.store, idle, cancel, |all| Box::pin(search(hub, all, &heads, cancel)))).await
 }
 
-/// Lets `search` look for all deliveries of those who are due, unless another process has the turn; whether any are due.
+/// Runs `search` for all deliveries of the receivers that are due, unless another process holds the lease. Returns whether any
+/// are due.
 async fn in_turn<F: Future<Output = Result<(), Error>>>(
     store: &Store,
-    quiet: &BTreeSet<String>,
+    idle: &BTreeSet<String>,
     cancel: &CancellationToken,
     search: impl FnOnce(BTreeMap<String, i64>) -> F,
 ) -> Result<bool, Error> {
-    if due(store, quiet).await?.is_empty() {
+    if due(store, idle).await?.is_empty() {
         return Ok(false);
     }
     if !turn(store, TURN, AGAIN_MS).await? {
         return Ok(true);
     }
-    // Asked again: who had the turn before may just have ended.
-    let receivers = due(store, quiet).await?;
+    // Check again, because the previous lease holder may just have finished.
+    let receivers = due(store, idle).await?;
     let all = receivers.iter().map(|receiver| (receiver.clone(), i64::MAX)).collect();
     let ended = cancel.child_token();
     let searching = async {
@@ -56,7 +57,7 @@ async fn in_turn<F: Future<Output = Result<(), Error>>>(
     };
     let (searched, ()) = tokio::join!(searching, keep_turn(store, &ended));
     searched?;
-    // A search that was broken off is made again.
+    // A cancelled search must be repeated.
     if !cancel.is_cancelled() {
         done(store, &receivers).await?;
     }
@@ -64,20 +65,20 @@ async fn in_turn<F: Future<Output = Result<(), Error>>>(
     Ok(true)
 }
 
-/// However long the search takes, no other process begins the same.
+/// Renews the lease until the search ends, so that no other process starts the same search.
 async fn keep_turn(store: &Store, ended: &CancellationToken) {
     while !ended.is_cancelled() {
         if let Err(error) = turn(store, TURN, 0).await {
-            tracing::debug!(%error, "the turn to search is renewed later");
+            tracing::debug!(%error, "cannot renew the search lease, will retry");
         }
         clock::pause(RENEW, ended).await;
     }
 }
 
-async fn due(store: &Store, quiet: &BTreeSet<String>) -> Result<Vec<String>, Error> {
+async fn due(store: &Store, idle: &BTreeSet<String>) -> Result<Vec<String>, Error> {
     let rows = store.read("SELECT subscription FROM astray", &[]).await?;
     let searched: BTreeSet<&str> = rows.iter().filter_map(|row| row.str(0).strip_prefix(DONE)).collect();
-    Ok(quiet.iter().filter(|receiver| !searched.contains(receiver.as_str())).cloned().collect())
+    Ok(idle.iter().filter(|receiver| !searched.contains(receiver.as_str())).cloned().collect())
 }
 
 async fn done(store: &Store, receivers: &[String]) -> Result<(), Error> {
@@ -93,37 +94,37 @@ mod tests {
 
     use super::*;
 
-    /// One search a day was for all, and only when every queue was empty: a partner that was away put it off without end.
+    /// An unavailable partner must not postpone the search for other receivers.
     #[tokio::test]
     async fn each_receiver_is_due_until_its_own_search_has_ended() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let quiet = BTreeSet::from(["bank".to_owned(), "lake".to_owned()]);
-        // Neither the turn of the day nor what was found for a receiver says so.
+        let idle = BTreeSet::from(["bank".to_owned(), "lake".to_owned()]);
+        // Neither the daily lease nor a receiver's result row marks the search as complete.
         for name in ["*", "bank"] {
             assert!(turn(&store, name, AGAIN_MS).await.unwrap());
         }
-        assert_eq!(due(&store, &quiet).await.unwrap(), ["bank", "lake"]);
+        assert_eq!(due(&store, &idle).await.unwrap(), ["bank", "lake"]);
         for _ in 0..2 {
             done(&store, &["lake".to_owned()]).await.unwrap();
         }
-        assert_eq!(due(&store, &quiet).await.unwrap(), ["bank"]);
+        assert_eq!(due(&store, &idle).await.unwrap(), ["bank"]);
     }
 
-    /// Whether a process that comes now searches. Its search ends as it is told.
-    async fn searches(store: &Store, cancel: &CancellationToken, end: Result<(), Error>) -> bool {
-        let (quiet, fails, mut has_searched) = (BTreeSet::from(["bank".to_owned()]), end.is_err(), false);
+    /// Returns whether a process would search now. Its search returns the given result.
+    async fn searches(store: &Store, cancel: &CancellationToken, result: Result<(), Error>) -> bool {
+        let (idle, fails, mut has_searched) = (BTreeSet::from(["bank".to_owned()]), result.is_err(), false);
         let search = |_| {
             has_searched = true;
-            ready(end)
+            ready(result)
         };
-        assert_eq!(Box::pin(in_turn(store, &quiet, cancel, search)).await.is_err(), fails);
+        assert_eq!(Box::pin(in_turn(store, &idle, cancel, search)).await.is_err(), fails);
         has_searched
     }
 
-    /// A search may read much of the ledger: no two run at once, and none soon after a failure.
+    /// A search may read much of the ledger, so searches must not overlap or start soon after a failure.
     #[tokio::test]
-    async fn one_process_searches_and_only_a_whole_search_counts() {
+    async fn one_process_searches_and_only_a_complete_search_counts() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let (running, stopped) = (CancellationToken::new(), CancellationToken::new());
@@ -131,7 +132,7 @@ mod tests {
         let hour_passes = async || store.write("UPDATE astray SET at = at - $1", &[AGAIN_MS.into()]).await.unwrap();
 
         assert!(searches(&store, &running, Err(Error::Unreachable("away".to_owned()))).await);
-        assert!(!searches(&store, &running, Ok(())).await, "a search that failed keeps the turn");
+        assert!(!searches(&store, &running, Ok(())).await, "a failed search keeps the lease");
 
         hour_passes().await;
         let ended = CancellationToken::new();
@@ -139,11 +140,11 @@ mod tests {
             tokio::task::yield_now().await;
             ended.cancel();
         });
-        assert!(!searches(&store, &running, Ok(())).await, "a long search renews it");
+        assert!(!searches(&store, &running, Ok(())).await, "a long search renews the lease");
 
         hour_passes().await;
-        assert!(searches(&store, &stopped, Ok(())).await, "the turn of a process that died runs out");
-        assert!(searches(&store, &running, Ok(())).await, "a search that was broken off gives it back, and is made again");
-        assert!(!searches(&store, &running, Ok(())).await, "a whole one is not");
+        assert!(searches(&store, &stopped, Ok(())).await, "the lease of a dead process expires");
+        assert!(searches(&store, &running, Ok(())).await, "a cancelled search releases the lease and is repeated");
+        assert!(!searches(&store, &running, Ok(())).await, "a complete search is not repeated");
     }
 }

@@ -1,6 +1,7 @@
-//! Records without a source: settlements, requests of platforms, batches of partners. The store keeps each message until a router
-//! has counted it ([`store::ledger::source_counts::count_and_save`]). One that is still there when the routers have worked past it was lost,
-//! and goes again as it was. If it was only late, the router knows its occurrence.
+//! The outbox of records without a source to reread: settlements, platform requests and partner batches. The database keeps each
+//! message until a router has counted it ([`store::ledger::source_counts::count_and_save`]). A message that is still there after
+//! the routers have passed it was lost, and is republished unchanged. If it was only late, the router deduplicates it by its
+//! occurrence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,15 +18,15 @@ use bus::Bus;
 use pipeline::router::check::parse;
 use store::{Arg, Error, Store, dead, sealed::UNDECRYPTABLE};
 
-/// The turn of the process that sends.
+/// The name of the lease for republishing.
 const TURN: &str = "-";
-/// Rows that one statement forgets.
+/// The number of rows deleted per statement.
 const SWEPT: i64 = 2_048;
-/// Messages of one turn, and of one publish: each may have a MiB.
+/// The maximum number of messages per lease, and per publish call. Each message may be 1 MiB.
 const MOST: i64 = 100_000;
 const PAGE: usize = 128;
 
-/// Forgets what a router has counted. It goes through all that waits: 100,000 rows take a fifth of a second.
+/// Deletes the messages that a router has counted. It scans the whole outbox, which takes 0.2 seconds for 100,000 rows.
 pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
     let sql = "SELECT u.occurrence FROM unrouted u WHERE u.occurrence > $1 \
                AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
@@ -38,10 +39,10 @@ pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
     }
 }
 
-/// Whether a record that the bus had before a moment is neither counted by a router nor was tried again since.
+/// Returns whether a record published before the time `before` has been neither counted by a router nor republished since.
 ///
 /// # Errors
-/// The store failed.
+/// The database failed.
 pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
     Box::pin(sweep(store)).await?;
     Ok(!store.read("SELECT at FROM unrouted WHERE at < $1 LIMIT 1", &[before.into()]).await?.is_empty())
@@ -56,7 +57,8 @@ async fn forget(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
     Ok(())
 }
 
-/// After a sweep: publishes again, in its order, what the bus had before `front`, up to which the routers have worked through their queues.
+/// Republishes, in their original order, the messages published before `front`, the time up to which the routers have processed
+/// their queues. Call [`sweep`] first.
 pub(super) async fn again(
     bus: &dyn Bus,
     store: &Store,
@@ -80,7 +82,7 @@ pub(super) async fn again(
         if cancel.is_cancelled() || !Box::pin(publish_records(bus, store, keys, messages, cancel)).await? {
             break;
         }
-        // The routers have to work past it once more.
+        // Update the timestamp, so that the routers must pass it again before the next attempt.
         let sql = "UPDATE unrouted SET at = $2 WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
         store.write(sql, &[page, clock::millis().into()]).await?;
         for event in &events {
@@ -88,13 +90,17 @@ pub(super) async fn again(
         }
     }
     for (system, records) in systems {
-        tracing::warn!(system = system.as_str(), records, "records that no router got were in no queue, and are sent again");
+        tracing::warn!(
+            system = system.as_str(),
+            records,
+            "records were lost before they reached a router and were published again"
+        );
     }
     Ok(())
 }
 
-/// Those of a page that are to go, as the router would read them and as they were published. One that has a dead letter is forgotten
-/// instead: no arrival tells of it if the broker gave it up, if it was replayed, or if the router took it for no event.
+/// Returns the messages of a page to republish, both parsed and as published. A message that has a dead letter is deleted
+/// instead. Such a message has no arrival row if the broker dead-lettered it, it was replayed, or the router could not parse it.
 async fn lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
     let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
     let rows = store.read(sql, &[page]).await?;
@@ -105,13 +111,13 @@ async fn lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<
         opened.push((row.text(0), dead::letter_id(&event, "route", ""), event, body));
     }
     if opened.len() < rows.len() {
-        tracing::warn!(code = %UNDECRYPTABLE, records = rows.len() - opened.len(), "records that no router got cannot be opened, and wait");
+        tracing::warn!(code = %UNDECRYPTABLE, records = rows.len() - opened.len(), "cannot decrypt records that no router received, so they stay in the outbox");
     }
     let ids = Arg::rows(opened.iter().map(|one| &one.1));
     let filed = store.read("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids]).await?;
     let filed: BTreeSet<String> = filed.iter().map(|row| row.text(0)).collect();
-    let over: Vec<String> = opened.extract_if(.., |one| filed.contains(&one.1)).map(|one| one.0).collect();
-    forget(store, over).await?;
+    let dead_lettered: Vec<String> = opened.extract_if(.., |one| filed.contains(&one.1)).map(|one| one.0).collect();
+    forget(store, dead_lettered).await?;
     Ok(opened.into_iter().map(|(_, _, event, body)| (event, body)).unzip())
 }
 
@@ -145,7 +151,7 @@ mod tests {
     }
 
     impl Site {
-        /// These were handed over, and the bus does not have them.
+        /// Creates a fixture in which these events are in the outbox but not on the bus.
         async fn without(events: &[Event]) -> Self {
             let dir = tempfile::tempdir().unwrap();
             let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
@@ -158,7 +164,7 @@ mod tests {
             Self { store, keys, bus, _dir: dir }
         }
 
-        /// All that the queue has afterwards.
+        /// Republishes up to `front` and returns the queue's contents.
         async fn after(&self, front: i64) -> Vec<Vec<u8>> {
             sweep(&self.store).await.unwrap();
             Box::pin(again(self.bus.as_ref(), &self.store, &self.keys, front, &CancellationToken::new())).await.unwrap();
@@ -175,47 +181,46 @@ mod tests {
         }
     }
 
-    /// Nothing could send them again.
     #[tokio::test]
-    async fn what_the_routers_have_passed_goes_again_once_unchanged_and_in_order() {
+    async fn lost_records_are_republished_once_unchanged_and_in_order() {
         let events: Vec<Event> = (0..150).map(event).collect();
         let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
         let site = Site::without(&events).await;
-        assert!(site.after(1_000).await.is_empty(), "they may still wait in a queue");
+        assert!(site.after(1_000).await.is_empty(), "they may still be queued");
         assert_eq!(site.after(1_001).await, bodies);
-        assert_eq!(site.after(i64::MAX).await.len(), 150, "another process has not the turn");
+        assert_eq!(site.after(i64::MAX).await.len(), 150, "another process does not get the lease");
         site.store.write("DELETE FROM astray", &[]).await.unwrap();
-        assert_eq!(site.after(1_001).await.len(), 150, "the routers have not passed the repeat");
+        assert_eq!(site.after(1_001).await.len(), 150, "the routers have not passed the republished messages");
         assert_eq!(site.number("SELECT records FROM handed_over").await, 150);
     }
 
     #[tokio::test]
-    async fn what_has_arrived_or_has_a_dead_letter_is_forgotten_and_a_damaged_one_stops_only_itself() {
+    async fn skips_arrived_dead_lettered_and_damaged_records() {
         let mut events: Vec<Event> = (0..7).map(event).collect();
         events[3].division = "none".to_owned();
         let site = Site::without(&events).await;
-        for (place, state) in [(0, "dispatched"), (1, "rejected"), (5, "early")] {
-            site.arrives(&events[place], state).await;
+        for (index, state) in [(0, "dispatched"), (1, "rejected"), (5, "early")] {
+            site.arrives(&events[index], state).await;
         }
-        let letters = [events[2].clone(), placeholder_event(&events[3].to_bytes())];
-        let letters = letters.map(|event| DeadLetter::of_event(&event, "route", "", State::Parked, Vec::new(), b"{}"));
+        let dead_letters = [events[2].clone(), placeholder_event(&events[3].to_bytes())];
+        let dead_letters = dead_letters.map(|event| DeadLetter::of_event(&event, "route", "", State::Parked, Vec::new(), b"{}"));
         let mut tx = site.store.begin().await.unwrap();
-        dead::file(&mut tx, &site.keys, &letters).await.unwrap();
+        dead::file(&mut tx, &site.keys, &dead_letters).await.unwrap();
         tx.commit().await.unwrap();
         let damage = "UPDATE unrouted SET sealed = 'damaged' WHERE occurrence = $1";
         site.store.write(damage, &[events[4].occurrence.as_str().into()]).await.unwrap();
         assert!(has_unrouted(&site.store, 1_001).await.unwrap());
         assert_eq!(site.after(1_001).await, [events[5].to_bytes(), events[6].to_bytes()]);
-        assert!(!has_unrouted(&site.store, 1_001).await.unwrap(), "a single run would wait for ever");
+        assert!(!has_unrouted(&site.store, 1_001).await.unwrap(), "a one-shot run would wait forever");
         assert_eq!(site.number("SELECT COUNT(*) FROM unrouted").await, 3);
     }
 
     #[tokio::test]
-    async fn a_request_is_kept_sealed_until_it_is_counted_and_not_for_its_repeat() {
+    async fn a_request_is_stored_encrypted_only_until_it_is_counted() {
         let (site, request) = (Site::without(&[]).await, event(1));
         submit_request(site.bus.as_ref(), &site.store, &site.keys, &request).await.unwrap();
-        let kept = site.store.read("SELECT sealed FROM unrouted", &[]).await.unwrap();
-        assert_eq!(site.after(0).await, [site.keys.open(kept[0].str(0)).unwrap()]);
+        let stored = site.store.read("SELECT sealed FROM unrouted", &[]).await.unwrap();
+        assert_eq!(site.after(0).await, [site.keys.open(stored[0].str(0)).unwrap()]);
         site.arrives(&request, "dispatched").await;
         sweep(&site.store).await.unwrap();
         submit_request(site.bus.as_ref(), &site.store, &site.keys, &request).await.unwrap();

@@ -62,7 +62,7 @@ impl Fields {
     }
 }
 
-/// What the dataset's schema says about one value.
+/// The constraints that the dataset's schema puts on one value.
 struct Source<'a> {
     /// The subschemas that apply to the value in every record.
     schemas: Vec<&'a Value>,

@@ -47,14 +47,14 @@ mod tests {
     use base::error::Code;
 
     #[test]
-    fn the_page_is_found() {
+    fn finds_the_title_and_advice_of_a_code() {
         assert!(what_to_do(Code::new(8242)).starts_with("chmod 600"));
         assert_eq!((title(Code::new(8306)), title(Code::new(7777))), ("no reason", ""));
         assert_eq!(what_to_do(Code::new(7777)), "see docs/errors.md, CH-7777");
     }
 
     #[test]
-    fn a_terminal_shows_no_marks_of_links() {
+    fn markdown_links_become_plain_text() {
         let text = "See [keys](keys.md#change-the-keys), or [this](books.md).";
         assert_eq!(unlinked(text), "See keys (docs/keys.md#change-the-keys), or this (docs/books.md).");
         assert_eq!(unlinked("[x] stays"), "[x] stays");

@@ -40,8 +40,8 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
 async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Finding>, Error> {
     let all = spans(&store.read(ROWS, &[CHAIN.into()]).await?);
     let mut findings = Vec::new();
-    for ((partner, dataset), held) in all {
-        let Some((from, to, id)) = last_gap(held, now) else { continue };
+    for ((partner, dataset), periods) in all {
+        let Some((from, to, id)) = last_gap(periods, now) else { continue };
         if to < now - REPORT_FOR_MS || !slugs.contains(&partner) {
             continue;
         }
@@ -49,10 +49,11 @@ async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Findi
             // Show exact times: a briefly missing file also leaves a gap, and only the operator knows whether records arrived
             // during it.
             let (from, to) = (clock::rfc3339_of(from), clock::rfc3339_of(to));
-            let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it may lack what changed");
+            let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it may have missed changes");
             let hint = format!(
-                "nothing, if no router took such records in that time; else, when all that waited for it has arrived, \
-                 `civilhub partner backfill {partner}`; the manual says when it may then drop what does not come again (agreements, \"Back-fill\")"
+                "no action is needed if no such records were routed in that period. Otherwise wait until the partner's \
+                 backlog is delivered, then run `civilhub partner backfill {partner}`. The manual explains when the \
+                 partner may drop records that are not resent (agreements, \"Back-fill\")"
             );
             findings.push(Finding::warn(Agreements, AGREEMENT_EXPIRED, message, hint));
         }
@@ -82,11 +83,11 @@ fn spans(rows: &[Row]) -> BTreeMap<(String, String), Vec<Span>> {
 
 /// Returns the latest gap between periods, with the ID of the agreement that ended it. Returns `None` unless an agreement is
 /// in force now.
-fn last_gap(mut held: Vec<Span>, now: i64) -> Option<Span> {
-    held.retain(|span| span.0 <= now);
-    held.sort();
-    let (mut until, mut gap) = (held.first()?.1, None);
-    for (from, to, id) in held {
+fn last_gap(mut periods: Vec<Span>, now: i64) -> Option<Span> {
+    periods.retain(|span| span.0 <= now);
+    periods.sort();
+    let (mut until, mut gap) = (periods.first()?.1, None);
+    for (from, to, id) in periods {
         if from > until + EDIT {
             gap = Some((until, from, id));
         }
@@ -101,11 +102,11 @@ mod tests {
 
     use super::*;
 
-    /// An agreement was renewed ten days late: its partner kept entitlements that had ended, and all was "in force".
+    /// After a late renewal, the partner may keep entitlements that ended during the gap.
     #[tokio::test]
-    async fn a_late_renewal_is_told_until_a_back_fill_is_done() {
+    async fn a_late_renewal_is_reported_until_a_backfill_is_done() {
         let at = |day: &str| clock::beginning_of(day).unwrap();
-        for (noted, id, valid_from, filled, told) in [
+        for (recorded, id, valid_from, filled, expected) in [
             ("2018-01-10", "a", "2017-01-01", "2018-01-09", 1),
             ("2018-01-10", "a", "2017-01-01", "2018-01-10", 0),
             ("2018-01-10", "a", "2017-01-01", "2018-01-11", 0),
@@ -117,7 +118,8 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let store = Store::scratch(dir.path()).await.unwrap();
             let sql = "INSERT INTO ledger VALUES ('agreements', $1, $1, 'agreed', '', '', '', '', $2, '')";
-            for (day, id, from, to) in [("2017-06-01", "a", "2017-01-01", "2017-12-31"), (noted, id, valid_from, "2018-12-31")] {
+            for (day, id, from, to) in [("2017-06-01", "a", "2017-01-01", "2017-12-31"), (recorded, id, valid_from, "2018-12-31")]
+            {
                 let terms = json!({ "dataset": "person", "when": "recorded", "valid_from": from, "valid_to": to });
                 let body = json!({ "change": "added", "partner": "bank", "agreement": id, "terms": terms });
                 store.write(sql, &[at(day).into(), body.to_string().into()]).await.unwrap();
@@ -125,7 +127,7 @@ mod tests {
             let sql = "INSERT INTO backfill VALUES ('x', 'bank', '', '', 'done', 0, 0, 0, 0, 0, $1, $2)";
             store.write(sql, &[(at(filled) - 2_000).into(), (at(filled) + 2_000).into()]).await.unwrap();
             let findings = inspect(store, vec!["bank".to_owned()], at("2018-01-20")).await.unwrap();
-            assert_eq!(findings.len(), told, "{noted} {id} {valid_from} {filled}");
+            assert_eq!(findings.len(), expected, "{recorded} {id} {valid_from} {filled}");
             assert!(findings.iter().all(|finding| finding.message.contains("from 2018-01-01T00:00:00+08:00 to 2018-01-10T")));
         }
     }

@@ -59,27 +59,28 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
 /// Checks each broker node separately. A failing node is only a warning as long as another node works.
 async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> CheckOutput {
     let nodes = multi_host_url::split_hosts(url);
-    let looks = futures_util::future::join_all(nodes.iter().map(|node| health::check_broker(node, prefix, queues, LIMIT))).await;
-    let status = if looks.iter().any(Result::is_ok) { Status::Warn } else { Status::Fail };
+    let results =
+        futures_util::future::join_all(nodes.iter().map(|node| health::check_broker(node, prefix, queues, LIMIT))).await;
+    let status = if results.iter().any(Result::is_ok) { Status::Warn } else { Status::Fail };
     let (mut findings, mut serving) = (Vec::new(), None);
-    for (node, look) in nodes.iter().zip(&looks) {
+    for (node, result) in nodes.iter().zip(&results) {
         let shown = without_secrets(node);
-        match look {
-            Ok(lacks) => {
-                serving = Some((node, lacks.queues.len()));
-                findings.extend(node_findings(&shown, lacks, pre));
+        match result {
+            Ok(warnings) => {
+                serving = Some((node, warnings.queues.len()));
+                findings.extend(node_findings(&shown, warnings, pre));
             }
-            Err(trouble) => {
-                let (code, hint) = advice(trouble);
-                findings.push(Finding::new(Broker, status, code, format!("`{shown}`: {trouble}"), hint));
+            Err(problem) => {
+                let (code, hint) = advice(problem);
+                findings.push(Finding::new(Broker, status, code, format!("`{shown}`: {problem}"), hint));
             }
         }
     }
     // Check one node only, because the queue limit applies to the whole vhost.
-    if let Some((node, wanted @ 1..)) = serving
-        && let Some(room) = health::queue_capacity(node, prefix, wanted, LIMIT).await
+    if let Some((node, needed @ 1..)) = serving
+        && let Some(capacity) = health::queue_capacity(node, prefix, needed, LIMIT).await
     {
-        let message = format!("the vhost has room for {room} more queues, and the hub needs {wanted}");
+        let message = format!("the vhost allows {capacity} more queues, but the hub needs {needed}");
         findings.retain(|finding| finding.status != Status::Ok);
         findings.push(Finding::fail(Broker, NO_CONNECTION, message, bus::RAISE_LIMIT));
     }
@@ -91,69 +92,78 @@ async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> 
 async fn rejecting_queues(store: Option<&str>) -> Vec<Finding> {
     let Some(url) = store else { return Vec::new() };
     match store::process::refusals(url, LIMIT).await {
-        Ok(told) => told.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect(),
-        Err(why) => vec![check_incomplete(Broker, "queues that refuse messages", &why)],
+        Ok(refusals) => refusals.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect(),
+        Err(error) => vec![check_incomplete(Broker, "queues that reject messages", &error)],
     }
 }
 
 /// Builds the findings for a reachable node. With `pre` (before installation), missing queues are fine.
-fn node_findings(shown: &str, lacks: &BrokerWarnings, pre: bool) -> Vec<Finding> {
+fn node_findings(shown: &str, warnings: &BrokerWarnings, pre: bool) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if !pre && !lacks.queues.is_empty() {
-        let message = format!("{} queues are not there: {}", lacks.queues.len(), lacks.queues.join(", "));
-        let hint = "the next start of a role declares them; in a running hub, look who removed them";
+    if !pre && !warnings.queues.is_empty() {
+        let message = format!("{} queues are missing: {}", warnings.queues.len(), warnings.queues.join(", "));
+        let hint = "they are declared when a role next starts. If the hub is running, find out who deleted them";
         findings.push(Finding::warn(Broker, NO_QUEUES, message, hint));
     }
     // Only a warning: most records are a few kilobytes, so the limit may never be reached.
-    if lacks.small {
-        let message = format!("`{shown}`: it takes no message of 4 MiB: a record above its limit becomes a dead letter");
+    if warnings.small {
+        let message =
+            format!("`{shown}`: the broker rejects messages of 4 MiB, so records above its size limit become dead letters");
         let hint = "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node";
         findings.push(Finding::warn(Broker, MESSAGE_LIMIT_TOO_LOW, message, hint));
     }
     if findings.is_empty() {
-        findings.push(Finding::ok(Broker, format!("`{shown}` answers and can do what the hub needs")));
+        findings.push(Finding::ok(Broker, format!("`{shown}` is reachable and supports all features that the hub needs")));
     }
     findings
 }
 
-fn advice(trouble: &BrokerProblem) -> (Code, &'static str) {
-    match trouble {
+fn advice(problem: &BrokerProblem) -> (Code, &'static str) {
+    match problem {
         BrokerProblem::Url => (
             UNREACHABLE,
-            "write `bus.url` as `amqp://user:password@host:5672/vhost`, several nodes as `host1:5672,host2:5672`; the vhost `/` is `%2f`; percent-encode `#`, `/` and `?` in the password",
+            "write `bus.url` as `amqp://user:password@host:5672/vhost`, with several nodes as `host1:5672,host2:5672`. \
+             Write the vhost `/` as `%2f`, and percent-encode `#`, `/` and `?` in the password",
         ),
-        BrokerProblem::File(_) => (NOT_TRUSTED, "give the hub's user a PEM file that it may read"),
+        BrokerProblem::File(_) => (NOT_TRUSTED, "provide a PEM file that the hub's user can read"),
         BrokerProblem::Unusable(_) => (UNREACHABLE, multi_host_url::CORRECT_ADDRESS),
         BrokerProblem::Certificate(_) => (
             NOT_TRUSTED,
-            "name the file of its authority, `amqps://host:5671/vhost?cacertfile=/etc/civilhub/ca.pem`, and the host as its certificate does",
+            "set the broker's CA file, as in `amqps://host:5671/vhost?cacertfile=/etc/civilhub/ca.pem`, and use the host \
+             name in its certificate",
         ),
-        BrokerProblem::Unreachable => {
-            (UNREACHABLE, "check host and port of `bus.url`, that the broker runs, and that no network policy is between")
-        }
+        BrokerProblem::Unreachable => (
+            UNREACHABLE,
+            "check the host and port in `bus.url`, that the broker is running, and that no network policy blocks the \
+                 connection",
+        ),
         BrokerProblem::Credentials => (
             CREDENTIALS,
-            "check user and password in `bus.url` (CIVILHUB__BUS__URL); `guest` may only come from the broker's own machine",
+            "check the user and password in `bus.url` (CIVILHUB__BUS__URL). `guest` can only connect from the broker's own \
+             machine",
         ),
         BrokerProblem::Vhost => (
             NO_VHOST,
-            "make the vhost (`rabbitmqctl add_vhost`), give the user access (`rabbitmqctl set_permissions`), or correct its name in `bus.url`",
+            "create the vhost (`rabbitmqctl add_vhost`), give the user access (`rabbitmqctl set_permissions`), or correct \
+             its name in `bus.url`",
         ),
         BrokerProblem::Limit => (NO_CONNECTION, bus::RAISE_LIMIT),
         BrokerProblem::Plugin => (NO_PLUGIN, "rabbitmq-plugins enable rabbitmq_consistent_hash_exchange"),
         BrokerProblem::Permission => (NO_PERMISSION, "rabbitmqctl set_permissions -p VHOST USER '.*' '.*' '.*'"),
-        BrokerProblem::Blocked => {
-            (BLOCKED, "give the broker memory or disk; `rabbitmqctl status` names the alarm. Nothing is lost meanwhile")
-        }
+        BrokerProblem::Blocked => (
+            BLOCKED,
+            "give the broker more memory or disk space. `rabbitmqctl status` shows the alarm. No data is lost in the \
+                 meantime",
+        ),
     }
 }
 
 /// Returns the check of the broker's TLS certificate, if the URL uses `amqps`.
 fn certificate(url: &str) -> Option<Check> {
-    let door = reachability::probe_target(&url::Url::parse(url).ok().filter(|url| url.scheme() == "amqps")?, 5671)?;
+    let target = reachability::probe_target(&url::Url::parse(url).ok().filter(|url| url.scheme() == "amqps")?, 5671)?;
     Some(Check::new(super::Category::Certificate, "the broker's certificate", 20, async move {
-        let addresses = probe::resolve(&door).await.unwrap_or_default();
-        let sight = probe::probe_server(&door, &addresses).await.unwrap_or_default();
-        CheckOutput::from(sight.certificate.map(|validity| validity.judge("the broker")).into_iter().collect::<Vec<_>>())
+        let addresses = probe::resolve(&target).await.unwrap_or_default();
+        let probed = probe::probe_server(&target, &addresses).await.unwrap_or_default();
+        CheckOutput::from(probed.certificate.map(|validity| validity.judge("the broker")).into_iter().collect::<Vec<_>>())
     }))
 }

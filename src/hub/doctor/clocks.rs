@@ -22,7 +22,7 @@ pub struct ClockOffset {
 
 pub(super) fn judge(readings: &[ClockOffset]) -> Vec<Finding> {
     if readings.is_empty() {
-        return vec![Finding::ok(Clock, "no other clock is in reach to compare with")];
+        return vec![Finding::ok(Clock, "no other clock is reachable to compare with")];
     }
     let agrees = |reading: &ClockOffset| reading.ahead.abs() <= WARN_SKEW_SECS * 1000;
     let confirmed = readings.iter().any(agrees);
@@ -33,12 +33,12 @@ pub(super) fn judge(readings: &[ClockOffset]) -> Vec<Finding> {
 /// itself and causes only a warning.
 fn assess_offset(reading: &ClockOffset, confirmed: bool) -> Finding {
     let seconds = (reading.ahead + reading.ahead.signum() * 500) / 1000;
-    let way = if seconds < 0 { "behind" } else { "ahead of" };
-    let message = format!("this machine's clock is {} s {way} that of {}", seconds.abs(), reading.of);
-    let hint = "let NTP set the clock (`timedatectl`, chrony); if only one of several differs, that one is wrong";
+    let direction = if seconds < 0 { "behind" } else { "ahead of" };
+    let message = format!("this machine's clock is {} s {direction} that of {}", seconds.abs(), reading.of);
+    let hint = "synchronise the clock with NTP (`timedatectl`, chrony). If only one of several clocks differs, that one is wrong";
     let status = match seconds.abs() {
-        apart if apart <= WARN_SKEW_SECS => return Finding::ok(Clock, message),
-        apart if apart <= FAIL_SKEW_SECS || (confirmed && !reading.own) => Status::Warn,
+        skew if skew <= WARN_SKEW_SECS => return Finding::ok(Clock, message),
+        skew if skew <= FAIL_SKEW_SECS || (confirmed && !reading.own) => Status::Warn,
         _ => Status::Fail,
     };
     Finding::new(Clock, status, WRONG_CLOCK, message, hint)
@@ -48,12 +48,12 @@ fn assess_offset(reading: &ClockOffset, confirmed: bool) -> Finding {
 mod tests {
     use super::*;
 
-    fn reading(seconds: i64, own: bool) -> ClockOffset {
-        ClockOffset { of: "x".to_owned(), ahead: seconds * 1000, own }
+    fn reading(seconds: i64, internal: bool) -> ClockOffset {
+        ClockOffset { of: "x".to_owned(), ahead: seconds * 1000, own: internal }
     }
 
     #[test]
-    fn the_odd_one_out_is_wrong() {
+    fn skew_is_only_a_warning_if_one_external_clock_differs() {
         let status = |readings: &[ClockOffset]| judge(readings).iter().map(|finding| finding.status).max();
         assert_eq!(status(&[]), Some(Status::Ok));
         assert_eq!(status(&[reading(600, false)]), Some(Status::Fail));

@@ -36,7 +36,7 @@ async fn ending(store: &Store, keys: &Keys, today: Date) -> Result<Vec<Finding>,
         let (last, named) = (clock::iso_date(last), codes[..codes.len().min(NAMED)].join("`, `"));
         let more = if codes.len() > NAMED { format!(" and {} more", codes.len() - NAMED) } else { String::new() };
         let message = format!("the contract of `{named}`{more} ends on {last}, and none follows it");
-        let hint = "let the counties renew them in their system: from the next day on patients get no aid there";
+        let hint = "ask the counties to renew them in their system, or patients get no assistance there from the next day";
         Finding::warn(Partners, CONTRACTS_END, message, hint)
     };
     Ok(ending.into_iter().map(finding).collect())
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_that_end_within_a_month_and_are_not_renewed_are_told() {
+    async fn reports_contracts_that_end_within_a_month_without_renewal() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let year = || hospital("2027-01-01", "2027-12-31");
@@ -85,14 +85,14 @@ mod tests {
             store.write(sql, &args).await.unwrap();
         }
         store.write(sql, &["damaged".into(), "H7".into(), 0_i64.into(), "not sealed".into()]).await.unwrap();
-        let told = async |today| -> Vec<String> {
+        let messages_on = async |today| -> Vec<String> {
             ending(&store, &keys, today).await.unwrap().into_iter().map(|finding| finding.message).collect()
         };
         let early = "the contract of `early` ends on 2027-12-15, and none follows it";
         let many = "the contract of `A-gap`, `H1`, `H2`, `H3`, `H4` and 2 more ends on 2027-12-31, and none follows it";
-        assert_eq!(told(date!(2027 - 12 - 01)).await, [early]);
-        assert_eq!(told(date!(2027 - 12 - 02)).await, [early, many]);
-        assert_eq!(told(date!(2027 - 12 - 31)).await, [many]);
-        assert!(told(date!(2028 - 01 - 01)).await.is_empty());
+        assert_eq!(messages_on(date!(2027 - 12 - 01)).await, [early]);
+        assert_eq!(messages_on(date!(2027 - 12 - 02)).await, [early, many]);
+        assert_eq!(messages_on(date!(2027 - 12 - 31)).await, [many]);
+        assert!(messages_on(date!(2028 - 01 - 01)).await.is_empty());
     }
 }

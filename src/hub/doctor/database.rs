@@ -57,29 +57,29 @@ async fn look(url: &str, connections: u32, pre: bool) -> CheckOutput {
     }
     match inspect_twice(url).await {
         Err(ConnectError::NoFile) if pre => {
-            Finding::ok(Database, format!("there is no `{shown}` yet; the first start makes it")).into()
+            Finding::ok(Database, format!("`{shown}` does not exist yet and is created at the first start")).into()
         }
-        Err(trouble) => connection_failure(&trouble, &shown).into(),
-        Ok(look) => {
-            let clocks = look.ahead.map(|ahead| ClockOffset { of: "the database".to_owned(), ahead, own: true });
-            let mut findings = tables(&look.steps, &shown, pre);
+        Err(error) => connection_failure(&error, &shown).into(),
+        Ok(report) => {
+            let clocks = report.ahead.map(|ahead| ClockOffset { of: "the database".to_owned(), ahead, own: true });
+            let mut findings = tables(&report.steps, &shown, pre);
             // Check indexes only if the schema is current, because other versions have other indexes.
-            if look.steps.iter().all(|step| step.state == MigrationState::Applied) {
-                let lacking = tokio::time::timeout(SECOND_LOOK, Box::pin(indexes::find_missing(url, LIMIT))).await;
-                match lacking.unwrap_or(Err(ConnectError::Unreachable)) {
-                    Ok(lacking) => findings.extend(lacking.iter().map(missing_index)),
-                    Err(why) => findings.push(check_incomplete(Database, "the indexes", &why)),
+            if report.steps.iter().all(|step| step.state == MigrationState::Applied) {
+                let missing = tokio::time::timeout(SECOND_LOOK, Box::pin(indexes::find_missing(url, LIMIT))).await;
+                match missing.unwrap_or(Err(ConnectError::Unreachable)) {
+                    Ok(missing) => findings.extend(missing.iter().map(missing_index)),
+                    Err(error) => findings.push(check_incomplete(Database, "the indexes", &error)),
                 }
             }
-            if look.setup.is_none() {
+            if report.setup.is_none() {
                 findings.extend(Box::pin(pages(url, &shown)).await);
             }
-            findings.extend(look.setup.iter().flat_map(settings));
-            if let Some(rights) = &look.rights {
-                let steps_to_do = look.steps.iter().any(|step| step.state == MigrationState::Pending);
-                findings.extend(rights.missing_permission(steps_to_do).map(|fault| Finding::fault(Database, &fault)));
+            findings.extend(report.setup.iter().flat_map(settings));
+            if let Some(permissions) = &report.rights {
+                let has_pending = report.steps.iter().any(|step| step.state == MigrationState::Pending);
+                findings.extend(permissions.missing_permission(has_pending).map(|fault| Finding::fault(Database, &fault)));
                 let processes = Box::pin(running(url)).await.max(1);
-                findings.extend(rights.too_few_connections(processes, connections).as_ref().map(warning));
+                findings.extend(permissions.too_few_connections(processes, connections).as_ref().map(warning));
             }
             CheckOutput { findings, clocks: clocks.into_iter().collect() }
         }
@@ -91,11 +91,11 @@ async fn pages(url: &str, shown: &str) -> Option<Finding> {
     match tokio::time::timeout(LIMIT, health::passes_integrity_check(url, LIMIT)).await {
         Ok(Ok(Some(true))) => None,
         Ok(Ok(Some(false))) => {
-            let hint = "stop the hub, keep the file, look at the disk, and restore the latest copy that is whole";
+            let hint = "stop the hub, keep the file, check the disk, and restore the latest intact backup";
             Some(Finding::fail(Database, DAMAGED, format!("`{shown}` has damaged pages"), hint))
         }
         _ => {
-            let message = format!("the pages of `{shown}` were not read through: `PRAGMA quick_check` of `sqlite3` does that");
+            let message = format!("the integrity check of `{shown}` did not finish: run `PRAGMA quick_check` in `sqlite3`");
             Some(Finding::ok(Database, message))
         }
     }
@@ -117,104 +117,110 @@ async fn inspect_twice(url: &str) -> Result<HealthReport, ConnectError> {
         return Ok(first);
     }
     match tokio::time::timeout(SECOND_LOOK, Box::pin(health::inspect(url, LIMIT))).await {
-        Ok(Err(trouble @ ConnectError::Hindered(ServerMisconfiguration::Pooler))) => Err(trouble),
+        Ok(Err(error @ ConnectError::Hindered(ServerMisconfiguration::Pooler))) => Err(error),
         _ => Ok(first),
     }
 }
 
 fn missing_index(index: &Index) -> Finding {
     let Index { name, table, cure, .. } = index;
-    let what = format!("the index `{name}` of the table `{table}` is {}", if index.is_invalid { "invalid" } else { "missing" });
-    let hint = format!("run `{cure}`; after a restore that broke off, restore again");
+    let problem =
+        format!("the index `{name}` of the table `{table}` is {}", if index.is_invalid { "invalid" } else { "missing" });
+    let hint = format!("run `{cure}`. If a restore was interrupted, restore again");
     if index.is_unique {
-        Finding::fail(Database, NO_INDEX, format!("{what}: what must be there once can be written twice"), hint)
+        Finding::fail(Database, NO_INDEX, format!("{problem}: duplicate rows can be written"), hint)
     } else {
-        Finding::warn(Database, NO_INDEX, format!("{what}: the hub may read the whole table"), hint)
+        Finding::warn(Database, NO_INDEX, format!("{problem}: queries may scan the whole table"), hint)
     }
 }
 
 fn settings(setup: &ServerSetup) -> Vec<Finding> {
-    let unfit = setup.unfit().map(|fault| Finding::fault(Database, &fault));
-    unfit.into_iter().chain(setup.drawbacks().iter().map(warning)).collect()
+    let unsupported = setup.unfit().map(|fault| Finding::fault(Database, &fault));
+    unsupported.into_iter().chain(setup.drawbacks().iter().map(warning)).collect()
 }
 
 fn warning(fault: &Fault) -> Finding {
     Finding { status: Status::Warn, ..Finding::fault(Database, fault) }
 }
 
-fn connection_failure(trouble: &ConnectError, shown: &str) -> Finding {
-    let (code, hint) = match trouble {
-        ConnectError::Hindered(hindrance) => return Finding::fault(Database, &hindrance.fault()),
-        ConnectError::Url => {
-            (UNREACHABLE, "write `store.url` as `postgres://user:password@host:5432/database`; escape special characters with %")
-        }
+fn connection_failure(error: &ConnectError, shown: &str) -> Finding {
+    let (code, hint) = match error {
+        ConnectError::Hindered(misconfiguration) => return Finding::fault(Database, &misconfiguration.fault()),
+        ConnectError::Url => (
+            UNREACHABLE,
+            "write `store.url` as `postgres://user:password@host:5432/database`, and percent-encode special characters",
+        ),
         ConnectError::Unusable(_) => (UNREACHABLE, multi_host_url::CORRECT_ADDRESS),
         ConnectError::NoFile => {
-            (NO_DATABASE, "`civilhub migrate` or the first start makes it; else check `hub.data` and `store.url`")
+            (NO_DATABASE, "`civilhub migrate` or the first start creates it. Otherwise check `hub.data` and `store.url`")
         }
-        ConnectError::Unreachable => {
-            (UNREACHABLE, "check host and port of `store.url`, that the server runs, and that no network policy is between")
-        }
+        ConnectError::Unreachable => (
+            UNREACHABLE,
+            "check the host and port in `store.url`, that the server is running, and that no network policy blocks the \
+                 connection",
+        ),
         ConnectError::Full => {
             (UNREACHABLE, "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database")
         }
         ConnectError::Certificate(_) => (
             NOT_TRUSTED,
-            "name its authorities in `store.url` (`sslrootcert=`, PEM without a byte order mark); \
-             it must be in date and have the host in `subjectAltName`",
+            "set its CA file in `store.url` (`sslrootcert=`, PEM without a byte order mark). The certificate must be valid \
+             today and list the host in `subjectAltName`",
         ),
         ConnectError::Credentials => {
             (CREDENTIALS, "check user and password in `store.url` (CIVILHUB__STORE__URL) and the server's pg_hba.conf")
         }
         ConnectError::Incompatible(cause) => (REFUSED, cause.cure()),
         ConnectError::Unreadable => (REFUSED, multi_host_url::READ_THE_LOG),
-        ConnectError::NoDatabase => (NO_DATABASE, "make the database (`createdb`), or correct its name in `store.url`"),
-        ConnectError::Refused(_) if shown.starts_with("sqlite") => {
-            (REFUSED, "check free space and rights of its folder; if those are well the file is damaged: restore its copy")
-        }
-        ConnectError::Refused(_) => {
-            (REFUSED, "look into the server's log; the user needs the right to make tables in its schema")
-        }
+        ConnectError::NoDatabase => (NO_DATABASE, "create the database (`createdb`), or correct its name in `store.url`"),
+        ConnectError::Refused(_) if shown.starts_with("sqlite") => (
+            REFUSED,
+            "check the free space and permissions of its folder. If they are fine, the file is damaged: restore a backup",
+        ),
+        ConnectError::Refused(_) => (REFUSED, "check the server's log. The user needs permission to create tables in its schema"),
     };
-    Finding::fail(Database, code, format!("`{shown}`: {trouble}"), hint)
+    Finding::fail(Database, code, format!("`{shown}`: {error}"), hint)
 }
 
-fn tables(steps: &[MigrationInfo], shown: &str, pre: bool) -> Vec<Finding> {
-    let of = |state: MigrationState| steps.iter().filter(move |step| step.state == state).collect::<Vec<_>>();
-    let numbers = |steps: &[&MigrationInfo]| steps.iter().map(|step| step.version.to_string()).collect::<Vec<_>>().join(", ");
+fn tables(migrations: &[MigrationInfo], shown: &str, pre: bool) -> Vec<Finding> {
+    let of = |state: MigrationState| migrations.iter().filter(move |step| step.state == state).collect::<Vec<_>>();
+    let numbers =
+        |migrations: &[&MigrationInfo]| migrations.iter().map(|step| step.version.to_string()).collect::<Vec<_>>().join(", ");
     let (pending, newer) = (of(MigrationState::Pending), of(MigrationState::Newer));
     let broken = [of(MigrationState::Broken), of(MigrationState::Changed)].concat();
     let mut findings = Vec::new();
     if !newer.is_empty() {
         let message =
-            format!("the tables of `{shown}` are newer than this program: it does not know the steps {}", numbers(&newer));
+            format!("the schema of `{shown}` is newer than this binary, which does not know the migrations {}", numbers(&newer));
         findings.push(Finding::fail(
             Database,
             NEW_TABLES,
             message,
-            "start the newer program again, or restore the copy of the store made before the upgrade",
+            "run the newer binary again, or restore the database backup from before the upgrade",
         ));
     }
     if !broken.is_empty() {
-        let message = format!("steps of the tables broke off or differ from this program's: {}", numbers(&broken));
+        let message = format!("migrations were interrupted or differ from those in this binary: {}", numbers(&broken));
         findings.push(Finding::fail(
             Database,
             BROKEN_TABLES,
             message,
-            "restore the copy of the store made before the upgrade and run `civilhub migrate`; never edit a released step",
+            "restore the database backup from before the upgrade and run `civilhub migrate`. Never edit a released migration",
         ));
     }
     if !pending.is_empty() {
-        let message = format!("{} steps of the tables of `{shown}` are not done: {}", pending.len(), numbers(&pending));
+        let message = format!("{} migrations of `{shown}` are pending: {}", pending.len(), numbers(&pending));
         let hint = "run `civilhub migrate` (`civilhub migrate plan` shows what it would do)";
-        findings.push(match (pre, pending.len() == steps.len()) {
-            (true, true) => Finding::ok(Database, format!("`{shown}` answers; the tables are made on installation")),
+        findings.push(match (pre, pending.len() == migrations.len()) {
+            (true, true) => {
+                Finding::ok(Database, format!("`{shown}` is reachable, and the tables will be created during installation"))
+            }
             (true, false) => Finding::warn(Database, OLD_TABLES, message, hint),
             (false, _) => Finding::fail(Database, OLD_TABLES, message, hint),
         });
     }
     if findings.is_empty() {
-        findings.push(Finding::ok(Database, format!("`{shown}` answers and its tables are up to date")));
+        findings.push(Finding::ok(Database, format!("`{shown}` is reachable and its tables are up to date")));
     }
     findings
 }

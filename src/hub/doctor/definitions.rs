@@ -62,42 +62,44 @@ impl LoadedDefinitions {
 }
 
 pub(super) fn read(config: &Config, file: Option<&Path>) -> LoadedDefinitions {
-    let mut plans = LoadedDefinitions::default();
-    let registry = schemas(config, &mut plans.findings);
-    adapters(config, file, &mut plans);
+    let mut loaded = LoadedDefinitions::default();
+    let registry = schemas(config, &mut loaded.findings);
+    adapters(config, file, &mut loaded);
     if let Some(registry) = registry {
-        let wrong = plans
+        let wrong = loaded
             .adapters
             .iter()
             .flat_map(|spec| [spec.missing_schemas(&registry), tables::version_faults(spec, &registry)].concat());
-        plans.findings.extend(wrong.map(|fault| Finding::fault(Adapters, &fault)));
-        partners(config, &registry, &mut plans);
-        plans.findings.extend(tables::lake_faults(&plans.partners, &registry).iter().map(|fault| Finding::fault(Schemas, fault)));
+        loaded.findings.extend(wrong.map(|fault| Finding::fault(Adapters, &fault)));
+        partners(config, &registry, &mut loaded);
+        loaded
+            .findings
+            .extend(tables::lake_faults(&loaded.partners, &registry).iter().map(|fault| Finding::fault(Schemas, fault)));
         // Rules that fail to load are reported by the startup check.
         let rules = rule::load(&config.paths.rules).unwrap_or_default();
         let misspelt = rules.iter().flat_map(|rule| rule.warnings(&registry));
-        plans.findings.extend(misspelt.map(|fault| Finding::warn_from(Configuration, &fault)));
+        loaded.findings.extend(misspelt.map(|fault| Finding::warn_from(Configuration, &fault)));
     }
-    let mut doubtful = moot(config, &plans.adapters, &plans.partners);
-    doubtful.extend(shared(config, &plans.adapters, &plans.partners));
-    plans.findings.extend(doubtful.iter().map(|fault| Finding::warn_from(Configuration, fault)));
-    plans
+    let mut warnings = moot(config, &loaded.adapters, &loaded.partners);
+    warnings.extend(shared(config, &loaded.adapters, &loaded.partners));
+    loaded.findings.extend(warnings.iter().map(|fault| Finding::warn_from(Configuration, fault)));
+    loaded
 }
 
 fn schemas(config: &Config, findings: &mut Vec<Finding>) -> Option<SchemaRegistry> {
     match crate::registry(config) {
         Ok(registry) if registry.iter().next().is_none() => {
-            let message = format!("the folder `{}` holds no schema", config.paths.schemas.display());
+            let message = format!("the folder `{}` contains no schema", config.paths.schemas.display());
             findings.push(Finding::fail(
                 Schemas,
                 NO_SCHEMAS,
                 message,
-                "check `paths.schemas` and what is mounted there: without schemas every record is refused",
+                "check `paths.schemas` and what is mounted there: without schemas every record is rejected",
             ));
             None
         }
         Ok(registry) => {
-            findings.push(Finding::ok(Schemas, format!("{} schemas are understood", registry.iter().count())));
+            findings.push(Finding::ok(Schemas, format!("{} schemas are valid", registry.iter().count())));
             findings.extend(registry.warnings().iter().map(|fault| Finding::warn_from(Schemas, fault)));
             Some(registry)
         }
@@ -108,15 +110,15 @@ fn schemas(config: &Config, findings: &mut Vec<Finding>) -> Option<SchemaRegistr
     }
 }
 
-fn adapters(config: &Config, file: Option<&Path>, plans: &mut LoadedDefinitions) {
+fn adapters(config: &Config, file: Option<&Path>, loaded: &mut LoadedDefinitions) {
     let folder = &config.paths.adapters;
     let (found, faults) = spec::load_named(folder, &[], crate::AT_START);
-    plans.findings.extend(faults.iter().map(|fault| Finding::fault(Adapters, fault)));
-    plans.findings.extend(non_adapter_folders(folder));
+    loaded.findings.extend(faults.iter().map(|fault| Finding::fault(Adapters, fault)));
+    loaded.findings.extend(non_adapter_folders(folder));
     let all: Vec<Arc<AdapterSpec>> = found.into_iter().map(Arc::new).collect();
     if all.is_empty() && faults.is_empty() {
-        let message = format!("the folder `{}` holds no adapter", folder.display());
-        plans.findings.push(Finding::warn(
+        let message = format!("the folder `{}` contains no adapter", folder.display());
+        loaded.findings.push(Finding::warn(
             Adapters,
             NO_ADAPTERS,
             message,
@@ -126,13 +128,13 @@ fn adapters(config: &Config, file: Option<&Path>, plans: &mut LoadedDefinitions)
     }
     match crate::connected(all.clone(), &config.hub.systems, file) {
         Ok(connected) => {
-            let message = format!("{} adapters are understood, {} of them connected", all.len(), connected.len());
-            plans.findings.push(Finding::ok(Adapters, message));
-            plans.adapters = connected;
+            let message = format!("{} adapters are valid, {} of them connected", all.len(), connected.len());
+            loaded.findings.push(Finding::ok(Adapters, message));
+            loaded.adapters = connected;
         }
         Err(faults) => {
-            plans.findings.extend(faults.iter().map(|fault| Finding::fault(Adapters, fault)));
-            plans.adapters =
+            loaded.findings.extend(faults.iter().map(|fault| Finding::fault(Adapters, fault)));
+            loaded.adapters =
                 all.into_iter().filter(|spec| config.hub.systems.iter().any(|name| name == spec.slug.as_str())).collect();
         }
     }
@@ -147,49 +149,50 @@ fn non_adapter_folders(folder: &Path) -> Vec<Finding> {
         .retain(|path| !spec::is_adapter(path) && !path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.')));
     folders.sort();
     let finding = |path: &std::path::PathBuf| {
-        let message = format!("the folder `{}` has no `adapter.toml` and is passed over", path.display());
+        let message = format!("the folder `{}` has no `adapter.toml` and is skipped", path.display());
         Finding::fail(
             Adapters,
             NOT_AN_ADAPTER,
             message,
-            "put the file back (`civilhub adapter test` tries it), or take the folder away",
+            "restore the file (`civilhub adapter test` checks it), or remove the folder",
         )
     };
     folders.iter().map(finding).collect()
 }
 
-fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut LoadedDefinitions) {
+fn partners(config: &Config, registry: &SchemaRegistry, loaded: &mut LoadedDefinitions) {
     let keys = Keys::load(&config.key_file()).unwrap_or_else(|_| Keys::dry_run());
     let read = crate::agreements(config, &keys, SecretsPolicy::Required, registry).or_else(|faults| {
-        plans.findings.extend(faults.iter().map(|fault| Finding::fault(Agreements, fault)));
+        loaded.findings.extend(faults.iter().map(|fault| Finding::fault(Agreements, fault)));
         // Fall back to loading without secrets and skipping bad files, so that the remaining partners are still checked.
         crate::valid_agreements(config, &keys, SecretsPolicy::Optional, registry, None).map(|(good, _)| good)
     });
     let Ok(read) = read else { return };
-    plans.partners = read.partners().to_vec();
-    let before = plans.findings.len();
-    for partner in &plans.partners {
-        plans.findings.extend(validity(partner, clock::today()));
+    loaded.partners = read.partners().to_vec();
+    let before = loaded.findings.len();
+    for partner in &loaded.partners {
+        loaded.findings.extend(validity(partner, clock::today()));
     }
-    if plans.findings.len() == before {
-        plans.findings.push(summary(&plans.partners, clock::today()));
+    if loaded.findings.len() == before {
+        loaded.findings.push(summary(&loaded.partners, clock::today()));
     }
-    let hint = "make the number `hashed`, or take the other field out or give it another form";
-    let halves = plans.partners.iter().flat_map(reidentification::warnings);
-    plans.findings.extend(halves.map(|message| Finding::warn(Agreements, ID_NUMBER_REVEALED, message, hint)));
-    let hint = "write the value as the schema has it: a code in quotes; correct a division, or add a new one";
-    let never = plans.partners.iter().flat_map(|partner| unmet(partner, registry));
-    plans.findings.extend(never.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
-    let in_vain = plans.partners.iter().flat_map(|partner| [withheld(partner, registry), unfit(partner, registry)].concat());
-    plans.findings.extend(in_vain.map(|fault| Finding::warn_from(Agreements, &fault)));
-    plans.findings.extend(plans.partners.iter().flat_map(unanswerable).map(|fault| Finding::warn_from(Agreements, &fault)));
+    let hint = "deliver the number as `hashed`, or remove the other field or change its form";
+    let revealing = loaded.partners.iter().flat_map(reidentification::warnings);
+    loaded.findings.extend(revealing.map(|message| Finding::warn(Agreements, ID_NUMBER_REVEALED, message, hint)));
+    let hint = "write the value as the schema defines it, with codes in quotes. For a division, correct the code or add the new \
+         division";
+    let unmatchable = loaded.partners.iter().flat_map(|partner| unmet(partner, registry));
+    loaded.findings.extend(unmatchable.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
+    let ineffective = loaded.partners.iter().flat_map(|partner| [withheld(partner, registry), unfit(partner, registry)].concat());
+    loaded.findings.extend(ineffective.map(|fault| Finding::warn_from(Agreements, &fault)));
+    loaded.findings.extend(loaded.partners.iter().flat_map(unanswerable).map(|fault| Finding::warn_from(Agreements, &fault)));
 }
 
 /// Summarizes the agreements. Having none is only a warning, because a hub may be installed before its first partner.
 fn summary(partners: &[Partner], today: Date) -> Finding {
     if partners.iter().all(|partner| partner.agreements.is_empty()) {
-        let hint = "check `paths.partners` and what is mounted there; `civilhub init` writes examples";
-        return Finding::warn(Agreements, NO_AGREEMENTS, "no partner has an agreement: every record is set aside", hint);
+        let hint = "check `paths.partners` and what is mounted there. `civilhub init` writes examples";
+        return Finding::warn(Agreements, NO_AGREEMENTS, "no partner has an agreement: every record is dead-lettered", hint);
     }
     Finding::ok(Agreements, in_force(partners, today))
 }
@@ -204,11 +207,12 @@ fn in_force(partners: &[Partner], today: Date) -> String {
 }
 
 fn validity(partner: &Partner, today: Date) -> Vec<Finding> {
-    let hint = "agree on a new term and set `valid_to` in the partner's file, or take the agreement out if another partner receives the dataset";
+    let hint = "renew the agreement and update `valid_to` in the partner file, or remove the agreement if another partner \
+         receives the dataset";
     let followed = |agreement: &Agreement, day: Date| {
         partner.agreements.iter().any(|other| other.is_valid(day) && follows(other, agreement))
     };
-    let one = |agreement: &Agreement| {
+    let finding_for = |agreement: &Agreement| {
         let name = format!("agreement `{}` of `{}` for `{}`", agreement.id, partner.slug, agreement.dataset);
         let last = clock::iso_date(agreement.valid_to);
         let days = (agreement.valid_to - today).whole_days();
@@ -216,22 +220,22 @@ fn validity(partner: &Partner, today: Date) -> Vec<Finding> {
             // If another agreement on the dataset is valid, this one may have been meant to end, so only warn.
             let is_alone = !partner.agreements.iter().any(|other| other.dataset == agreement.dataset && other.is_valid(today));
             let status = if is_alone { Status::Fail } else { Status::Warn };
-            let message = format!("{name} ran out on {last}: nothing is delivered under it");
+            let message = format!("{name} expired on {last}: nothing is delivered under it");
             return (!followed(agreement, today)).then(|| Finding::new(Agreements, status, AGREEMENT_EXPIRED, message, hint));
         }
         let next = agreement.valid_to.next_day().unwrap_or(agreement.valid_to);
         (days < SOON_DAYS && !followed(agreement, next))
-            .then(|| Finding::warn(Agreements, AGREEMENT_EXPIRING, format!("{name} runs out in {days} days, on {last}"), hint))
+            .then(|| Finding::warn(Agreements, AGREEMENT_EXPIRING, format!("{name} expires in {days} days, on {last}"), hint))
     };
-    partner.agreements.iter().filter_map(one).collect()
+    partner.agreements.iter().filter_map(finding_for).collect()
 }
 
 /// Returns whether `next` can succeed `ended`: it has the same dataset and delivery mode, an overlapping division and no
 /// additional filter.
 fn follows(next: &Agreement, ended: &Agreement) -> bool {
-    let meets = |one: &String| ended.divisions.iter().any(|other| one.starts_with(other) || other.starts_with(one));
-    let asks_no_more = next.filter.iter().all(|wanted| ended.filter.contains(wanted));
-    next.dataset == ended.dataset && next.when == ended.when && asks_no_more && next.divisions.iter().any(meets)
+    let overlaps = |one: &String| ended.divisions.iter().any(|other| one.starts_with(other) || other.starts_with(one));
+    let has_no_extra_filter = next.filter.iter().all(|wanted| ended.filter.contains(wanted));
+    next.dataset == ended.dataset && next.when == ended.when && has_no_extra_filter && next.divisions.iter().any(overlaps)
 }
 
 #[cfg(test)]
@@ -241,9 +245,9 @@ mod tests {
     use super::*;
     use base::agreements::{self, keys::AgreementKeys};
 
-    /// The deliveries of a partner had ended, and its agreements were "all in force" because it might still ask.
+    /// An agreement for lookups does not replace an expired agreement for deliveries.
     #[test]
-    fn only_an_agreement_for_the_same_records_follows_one_that_ends() {
+    fn a_successor_agreement_must_cover_the_same_records() {
         let dir = tempfile::tempdir().unwrap();
         let agreement = |year: u32, when: &str, division: &str, filter: &str| {
             format!(
@@ -252,7 +256,7 @@ mod tests {
             )
         };
         let (men, women) = ("where = { sex = '1' }", "where = { sex = '2' }");
-        for (when, division, filter, is_told) in [
+        for (when, division, filter, is_reported) in [
             ("recorded", "22", "", false),
             ("recorded", "22", men, false),
             ("recorded", "22", women, true),
@@ -265,12 +269,15 @@ mod tests {
             let read = agreements::Agreements::load(dir.path(), &AgreementKeys::new([1; 32])).unwrap();
             for (day, code) in [(date!(2017 - 12 - 20), AGREEMENT_EXPIRING), (date!(2018 - 01 - 02), AGREEMENT_EXPIRED)] {
                 let found: Vec<_> = validity(&read.partners()[0], day).iter().map(|one| (one.code, one.status)).collect();
-                assert_eq!(found, Vec::from_iter(is_told.then_some((code, Status::Warn))), "{when} {division} {filter} {day}");
+                assert_eq!(
+                    found,
+                    Vec::from_iter(is_reported.then_some((code, Status::Warn))),
+                    "{when} {division} {filter} {day}"
+                );
             }
         }
     }
 
-    /// They were "all in force", and nothing was delivered.
     #[test]
     fn an_agreement_that_has_not_begun_is_not_in_force() {
         let dir = tempfile::tempdir().unwrap();
@@ -284,9 +291,8 @@ mod tests {
         assert_eq!(summary(read.partners(), date!(2017 - 01 - 01)).status, Status::Ok);
     }
 
-    /// An empty folder of partners was in order: "0 partners have 0 agreements, all in force".
     #[test]
-    fn a_hub_without_any_agreement_is_warned() {
+    fn warns_if_there_is_no_agreement() {
         let finding = summary(&[], date!(2017 - 01 - 01));
         assert_eq!((finding.code, finding.status), (NO_AGREEMENTS, Status::Warn));
     }

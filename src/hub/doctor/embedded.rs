@@ -19,12 +19,13 @@ fn inspect(dir: &Path) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Some(damage) = health::damage(dir) {
         let message = format!("the embedded bus `{}` is damaged: {damage}", dir.display());
-        let hint = "look at the disk; the next start goes on with what is whole, then see `civilhub books`";
+        let hint = "check the disk. The next start recovers the intact messages, then check `civilhub books`";
         findings.push(Finding::warn(Broker, bus::DAMAGED, message, hint));
     }
     for trace in health::traces(dir) {
-        let message = format!("the embedded bus was damaged, which left `{}`", trace.display());
-        let hint = "look at the disk, and for a gap in `civilhub books`; then delete it: a folder holds personal data";
+        let message = format!("the embedded bus was damaged earlier, which left `{}` behind", trace.display());
+        let hint = "check the disk, and check `civilhub books` for a gap. Then delete the leftover, because a leftover folder \
+             contains personal data";
         findings.push(Finding::warn(Broker, WAS_DAMAGED, message, hint));
     }
     if findings.is_empty() {
@@ -41,7 +42,7 @@ mod tests {
     use crate::doctor::IN_ORDER;
 
     #[test]
-    fn a_bus_that_is_or_was_damaged_is_told() {
+    fn reports_current_and_earlier_bus_damage() {
         let data = tempfile::tempdir().unwrap();
         let dir = data.path().join("bus");
         let codes = || inspect(&dir).iter().map(|finding| finding.code).collect::<Vec<_>>();

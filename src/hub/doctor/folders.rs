@@ -33,27 +33,27 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
     let mut folders = vec![("data folder", config.hub.data.clone()), ("inbox", config.inbox())];
     folders.extend(lake_folder(config).map(|folder| ("lake", folder)));
     if let Some(file) = base::config::sqlite::file(&config.store_url()) {
-        folders.push(("folder of the store", file.parent().map(Path::to_owned).unwrap_or_default()));
+        folders.push(("database folder", file.parent().map(Path::to_owned).unwrap_or_default()));
     }
     if config.archive_after().is_some() && !config.archive_url().contains("://") {
         folders.push(("archive", PathBuf::from(config.archive_url())));
     }
     // Check it separately, because it may be a symlink or a mount on another disk.
     if config.bus.kind == BusKind::Embedded && config.bus_dir().symlink_metadata().is_ok() {
-        folders.push(("folder of the bus", config.bus_dir()));
+        folders.push(("bus folder", config.bus_dir()));
     }
     let (data, inbox, keys) = (config.hub.data.clone(), config.inbox(), config.key_file());
-    let (above, lake) = (data.clone(), lake_folder(config).unwrap_or_default());
+    let (data_dir, lake) = (data.clone(), lake_folder(config).unwrap_or_default());
     let mut checks = vec![
         Check::local(Disk, "the folders", move || inspect(&folders)),
-        Check::local(Disk, "the rights of the files", move || check_permissions(&data, &inbox, &keys)),
-        Check::local(Disk, "the files of root", move || root_ownership(&above, &lake)),
+        Check::local(Disk, "the file permissions", move || check_permissions(&data, &inbox, &keys)),
+        Check::local(Disk, "files owned by root", move || root_ownership(&data_dir, &lake)),
     ];
     if config.bus.kind == BusKind::Embedded {
         let (lock, listen) = (config.bus_dir().join("lock"), config.http.listen.clone());
         checks.push(Check::new(Disk, "the lock of the data folder", 20, async move {
-            let answers = !pre && super::http::answers(&listen).await;
-            locked(&lock, answers)
+            let is_responding = !pre && super::http::answers(&listen).await;
+            locked(&lock, is_responding)
         }));
     }
     checks
@@ -71,12 +71,12 @@ pub fn lake_folder(config: &Config) -> Option<PathBuf> {
 fn inspect(folders: &[(&str, PathBuf)]) -> Vec<Finding> {
     let (mut findings, mut seen) = (Vec::new(), Vec::new());
     for (name, folder) in folders {
-        let Some(there) = existing(folder) else { continue };
-        findings.extend(writable(name, folder, &there));
-        let Ok(meta) = there.metadata() else { continue };
+        let Some(nearest) = existing(folder) else { continue };
+        findings.extend(writable(name, folder, &nearest));
+        let Ok(meta) = nearest.metadata() else { continue };
         if !seen.contains(&meta.dev()) {
             seen.push(meta.dev());
-            findings.push(free_space(name, &there));
+            findings.push(free_space(name, &nearest));
         }
     }
     findings
@@ -86,8 +86,8 @@ fn inspect(folders: &[(&str, PathBuf)]) -> Vec<Finding> {
 fn check_permissions(data: &Path, inbox: &Path, keys: &Path) -> Vec<Finding> {
     let open = permissions::open_to_others(data, &[inbox, keys]);
     let finding = |file: PathBuf| {
-        let message = format!("every user of the machine can read `{}`, and what is beside it", file.display());
-        let hint = format!("restart the hub, which takes these rights away, or `chmod -R go= {}`", data.display());
+        let message = format!("every user on this machine can read `{}` and the files next to it", file.display());
+        let hint = format!("restart the hub, which removes these permissions, or run `chmod -R go= {}`", data.display());
         Finding::warn(Disk, OPEN_FILES, message, hint)
     };
     open.map(finding).into_iter().collect()
@@ -100,7 +100,7 @@ fn root_ownership(data: &Path, lake: &Path) -> Vec<Finding> {
         permissions::root_user_warning(data).map(|fault| Finding { status: Status::Warn, ..Finding::fault(Disk, &fault) });
     let left = permissions::left_by_root(lake).map(|path| {
         let message = format!("`{}` in the lake belongs to root, and this user cannot use it", path.display());
-        let hint = format!("give `{}` and all in it to the user of the hub (`chown -R`)", lake.display());
+        let hint = format!("make the hub's user the owner of `{}` and its contents (`chown -R`)", lake.display());
         Finding::warn(Disk, NOT_WRITABLE, message, hint)
     });
     is_root.into_iter().chain(left).collect()
@@ -114,25 +114,26 @@ pub(super) fn existing(folder: &Path) -> Option<PathBuf> {
 
 /// Tests a folder by writing a probe file, because permissions do not reveal a read-only file system. Returns a finding if it
 /// is not writable.
-fn writable(name: &str, folder: &Path, there: &Path) -> Option<Finding> {
-    let fail = |why: String| {
-        let message = format!("the {name} `{}` cannot be written: {why}", folder.display());
+fn writable(name: &str, folder: &Path, nearest: &Path) -> Option<Finding> {
+    let fail = |reason: String| {
+        let message = format!("the {name} `{}` cannot be written: {reason}", folder.display());
         Some(Finding::fail(
             Disk,
             NOT_WRITABLE,
             message,
-            "give the user of the hub the right to write there, or choose another folder (`hub.data`, `paths.inbox`, `lake.url`, `retention.archive`)",
+            "give the hub's user write permission there, or choose another folder (`hub.data`, `paths.inbox`, `lake.url`, \
+             `retention.archive`)",
         ))
     };
-    let Ok(meta) = there.metadata() else { return fail("it is a link to nowhere".to_owned()) };
+    let Ok(meta) = nearest.metadata() else { return fail("it is a broken symlink".to_owned()) };
     if !meta.is_dir() {
-        return fail(format!("`{}` is no folder", there.display()));
+        return fail(format!("`{}` is not a folder", nearest.display()));
     }
     // Check the mode too: root can write regardless, but the service user cannot.
     if meta.permissions().mode() & 0o222 == 0 {
-        return fail("nobody has the right to".to_owned());
+        return fail("no user has write permission".to_owned());
     }
-    let probe = there.join(format!(".civilhub-doctor-{}", std::process::id()));
+    let probe = nearest.join(format!(".civilhub-doctor-{}", std::process::id()));
     let written = File::options()
         .write(true)
         .create_new(true)
@@ -148,13 +149,13 @@ fn writable(name: &str, folder: &Path, there: &Path) -> Option<Finding> {
     }
 }
 
-fn free_space(name: &str, there: &Path) -> Finding {
-    let hint = "make room or give it a larger disk: the hub takes nothing in that it cannot keep";
-    let Ok(stat) = rustix::fs::statvfs(there) else {
-        return Finding::warn(Disk, LITTLE_SPACE, format!("the free space of the {name} cannot be told"), hint);
+fn free_space(name: &str, path: &Path) -> Finding {
+    let hint = "free up space or use a larger disk: the hub accepts no data that it cannot store";
+    let Ok(stat) = rustix::fs::statvfs(path) else {
+        return Finding::warn(Disk, LITTLE_SPACE, format!("cannot determine the free space of the {name}"), hint);
     };
     let free = stat.f_bavail.saturating_mul(stat.f_frsize);
-    let message = format!("{} MiB are free for the {name} `{}`", free >> 20, there.display());
+    let message = format!("{} MiB are free for the {name} `{}`", free >> 20, path.display());
     if free < MIN_FREE_BYTES {
         return Finding::fail(Disk, LITTLE_SPACE, format!("{message}, less than {} MiB", MIN_FREE_BYTES >> 20), hint);
     }
@@ -172,25 +173,25 @@ fn free_space(name: &str, there: &Path) -> Finding {
     Finding::ok(Disk, message)
 }
 
-/// Checks whether another process holds the lock of the embedded bus, which only one process may use. `answers` is true if a
-/// hub responds on this hub's listen address.
-fn locked(lock: &Path, answers: bool) -> Finding {
-    let Ok(file) = File::open(lock) else { return Finding::ok(Disk, "no process works with the data folder") };
+/// Checks whether another process holds the lock of the embedded bus, which only one process may use. `is_responding` is true if
+/// a hub responds on this hub's listen address.
+fn locked(lock: &Path, is_responding: bool) -> Finding {
+    let Ok(file) = File::open(lock) else { return Finding::ok(Disk, "no process is using the data folder") };
     if file.try_lock().is_ok() {
-        return Finding::ok(Disk, "no process works with the data folder");
+        return Finding::ok(Disk, "no process is using the data folder");
     }
     let holder = holder(&file);
     if holder.as_deref() == Some(std::process::id().to_string().as_str()) {
-        return Finding::ok(Disk, "this hub works with the data folder, and no other");
+        return Finding::ok(Disk, "only this hub is using the data folder");
     }
     let holder = holder.map(|pid| format!(" (process {pid})")).unwrap_or_default();
-    let message = format!("a hub{holder} works with the data folder; a second one cannot start on it");
-    if answers {
+    let message = format!("a hub{holder} is using the data folder, so a second hub cannot start on it");
+    if is_responding {
         return Finding::warn(
             Disk,
             IN_USE,
             message,
-            "good if that is this hub; else stop it, or give this one another `hub.data`",
+            "this is fine if it is this hub. Otherwise stop it, or give this hub another `hub.data`",
         );
     }
     Finding::fail(Disk, IN_USE, message, "stop the other hub, or give this one another `hub.data`")
@@ -212,7 +213,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_bus_whose_disk_is_gone_is_told() {
+    async fn reports_a_bus_folder_whose_disk_is_missing() {
         let data = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink(data.path().join("volume"), data.path().join("bus")).unwrap();
         let config = Config::load(None, Some(data.path())).unwrap();
@@ -220,9 +221,8 @@ mod tests {
         assert!(findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("of the bus")));
     }
 
-    /// Only a line of the log told, once an hour, that nothing left the store.
     #[tokio::test]
-    async fn an_archive_that_takes_no_files_is_told_where_some_are_to_go() {
+    async fn reports_an_unwritable_archive_only_if_archiving_is_enabled() {
         let data = tempfile::tempdir().unwrap();
         fs::create_dir(data.path().join("archive")).unwrap();
         fs::set_permissions(data.path().join("archive"), fs::Permissions::from_mode(0o555)).unwrap();
@@ -230,14 +230,14 @@ mod tests {
         for age in [None, Some(std::time::Duration::from_secs(90))] {
             config.retention.ledger = age;
             let findings = checks(&config, true).remove(0).run().await.findings;
-            let is_told = findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("the archive"));
-            assert_eq!(is_told, age.is_some(), "{findings:?}");
+            let is_reported =
+                findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("the archive"));
+            assert_eq!(is_reported, age.is_some(), "{findings:?}");
         }
     }
 
-    /// It was taken for a server, and found in order.
     #[tokio::test]
-    async fn a_lake_that_is_given_as_an_address_is_a_folder_too() {
+    async fn a_lake_with_a_file_url_is_checked_as_a_folder() {
         let data = tempfile::tempdir().unwrap();
         fs::create_dir(data.path().join("the lake")).unwrap();
         fs::set_permissions(data.path().join("the lake"), fs::Permissions::from_mode(0o555)).unwrap();

@@ -60,9 +60,10 @@ async fn retention_findings(store: &Store, ledger: Option<Duration>, keeps_recei
 }
 
 fn held_back(day: &str) -> Finding {
-    let message = format!("a record of {day} is still on its way: nothing since then goes to the archive");
-    let hint =
-        format!("`civilhub books --date {day}` names its system; resume the partner that it waits for, or read the system again");
+    let message = format!("a record of {day} is still in flight, which blocks archiving from that day on");
+    let hint = format!(
+        "`civilhub books --date {day}` shows its system. Resume the partner that it is waiting for, or reread the system"
+    );
     Finding::warn(Database, OLD_DATA_GROWS, message, hint)
 }
 
@@ -99,10 +100,10 @@ pub(super) fn lake(config: &Config) -> Check {
 
 pub(super) fn gaps(config: &Config) -> Check {
     let url = config.store_url();
-    Check::with_database(Sources, "the books", async move {
-        let lines = query_database(&url, reconciliation_rows).await;
+    Check::with_database(Sources, "the reconciliation", async move {
+        let rows = query_database(&url, reconciliation_rows).await;
         let since = clock::day_of(clock::millis() - GAP_MS);
-        lines.map(|lines| lines.iter().filter(|line| line.gap > 0 && line.date >= since).map(gap_finding).collect())
+        rows.map(|rows| rows.iter().filter(|row| row.gap > 0 && row.date >= since).map(gap_finding).collect())
     })
 }
 
@@ -117,11 +118,14 @@ async fn reconciliation_rows(store: Store) -> Result<Vec<BalanceRow>, store::Err
     books::confirmed_books(&store, None).await
 }
 
-fn gap_finding(line: &BalanceRow) -> Finding {
-    let BalanceRow { gap, system, date, .. } = line;
-    let message = format!("the books of {date} have a gap: {gap} records of `{system}` were read and are on no queue");
+fn gap_finding(row: &BalanceRow) -> Finding {
+    let BalanceRow { gap, system, date, .. } = row;
+    let message =
+        format!("the reconciliation of {date} has a gap: {gap} records of `{system}` were read but are not on any queue");
     let hint = format!(
-        "`civilhub adapter reread {system}` if it has an adapter (docs/books.md has the records without a source), and when all is back `civilhub books write-off`; look for a purged queue, or a policy of the broker with `message-ttl` or `expires`"
+        "run `civilhub adapter reread {system}` if it has an adapter (see docs/books.md for records without a source), \
+         then `civilhub books write-off` once all records are recovered. Check for a purged queue, or a broker policy with \
+         `message-ttl` or `expires`"
     );
     Finding::warn(Sources, GAP, message, hint)
 }
@@ -130,7 +134,7 @@ fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
     let message =
         format!("table `{dataset}` of the lake had {commits} commits within a day: {} files in a month", commits * 2 * 30);
     (commits >= MANY_COMMITS)
-        .then(|| Finding::warn(Disk, COMMITS, message, "take `lake.linger` out of the settings, or make it a minute"))
+        .then(|| Finding::warn(Disk, COMMITS, message, "remove the setting `lake.linger`, or set it to one minute"))
 }
 
 /// Returns whether the database at `url` was ever used by a running hub, even one that received no record. Does not create a
@@ -144,23 +148,23 @@ pub async fn has_run(url: &str) -> Result<bool, store::Error> {
     Ok(!rows.is_empty())
 }
 
-/// Opens the database and runs `question` with a timeout. Returns the default value if the SQLite file does not exist,
-/// without creating it.
+/// Opens the database and runs `query` with a timeout. Returns the default value if the SQLite file does not exist, without
+/// creating it.
 pub(super) async fn query_database<T: Default, F: Future<Output = Result<T, store::Error>>>(
     url: &str,
-    question: impl FnOnce(Store) -> F,
+    query: impl FnOnce(Store) -> F,
 ) -> Result<T, store::Error> {
     if base::config::sqlite::file(url).is_some_and(|file| !file.is_file()) {
         return Ok(T::default());
     }
-    let asked = async {
+    let run = async {
         let store = Store::open(url).await?;
-        let answer = question(store.clone()).await;
+        let result = query(store.clone()).await;
         store.close().await;
-        answer
+        result
     };
-    let late = |_| store::Error::Unreachable("it has not answered in time".to_owned());
-    tokio::time::timeout(LIMIT, asked).await.map_err(late)?
+    let timed_out = |_| store::Error::Unreachable("the query timed out".to_owned());
+    tokio::time::timeout(LIMIT, run).await.map_err(timed_out)?
 }
 
 fn size(bytes: i64) -> String {
@@ -171,15 +175,17 @@ fn size(bytes: i64) -> String {
 /// receivers.
 fn advice_on_receipts(records: i64) -> Option<Finding> {
     let size = size(records * RECORD);
-    let message = format!("{records} records were delivered over 400 days ago: with one receipt each, some {size} of the store");
+    let message = format!(
+        "{records} records were delivered over 400 days ago: at one receipt each, they take about {size} in the database"
+    );
     let hint =
-        "`retention.receipts = \"400d\"` forgets their receipts once `retention.ledger` has moved their proof to the archive";
+        "set `retention.receipts = \"400d\"` to delete their receipts once `retention.ledger` has archived their ledger entries";
     (records >= MANY).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
 }
 
 fn advice(rows: i64) -> Option<Finding> {
     let size = size(rows * ROW);
-    let message = format!("{rows} rows of the ledger are older than 400 days: some {size} of the store");
+    let message = format!("{rows} ledger rows are older than 400 days and take about {size} in the database");
     let hint = "set `retention.ledger = \"400d\"`, and on RabbitMQ `retention.archive`, to move them to the archive";
     (rows >= MANY).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
 }
@@ -189,28 +195,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_what_would_be_saved() {
+    fn advice_states_the_space_that_archiving_saves() {
         assert!(advice(MANY - 1).is_none());
-        assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "it said 0 GB");
+        assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "small sizes are shown in MB, not as 0 GB");
         assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
     }
 
-    /// The store grew without bound although retention was set, and nobody was told.
+    /// Otherwise the database would grow without a warning, although retention is set.
     #[tokio::test]
-    async fn a_record_that_holds_the_archive_back_is_told_by_its_day() {
+    async fn reports_the_day_of_a_record_that_blocks_archiving() {
         let folder = tempfile::tempdir().unwrap();
         let (store, age) = (Store::scratch(folder.path()).await.unwrap(), Some(Duration::from_hours(400 * 24)));
-        for (day, is_told) in [(clock::iso_date(clock::today()), false), ("2017-07-03".to_owned(), true)] {
+        for (day, is_reported) in [(clock::iso_date(clock::today()), false), ("2017-07-03".to_owned(), true)] {
             let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ($1, 'a', 'open', 1)";
             store.write(sql, &[day.as_str().into()]).await.unwrap();
-            let told: Vec<bool> =
+            let reported: Vec<bool> =
                 retention_findings(&store, age, false).await.unwrap().iter().map(|it| it.message.contains(&day)).collect();
-            assert_eq!(told, if is_told { vec![true] } else { Vec::new() }, "{day}");
+            assert_eq!(reported, if is_reported { vec![true] } else { Vec::new() }, "{day}");
         }
     }
 
     #[tokio::test]
-    async fn receipts_are_told_by_the_counters_of_old_days() {
+    async fn old_receipts_are_estimated_from_the_daily_counters() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ('2017-07-03', 'a', 'delivered', 1000000), \

@@ -34,77 +34,82 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
 /// Returns the check of the TLS listener's certificate files and address, if one is configured.
 pub(super) fn tls_check(config: &Config, pre: bool) -> Option<Check> {
     let (listen, tls) = (config.http.listen.clone(), config.tls.clone());
-    let wanted = !tls.listen.is_empty();
-    wanted.then(|| Check::new(Http, "the interface with TLS", 15, async move { inspect_tls(&listen, &tls, pre).await }))
+    let is_enabled = !tls.listen.is_empty();
+    is_enabled.then(|| Check::new(Http, "the TLS listener", 15, async move { inspect_tls(&listen, &tls, pre).await }))
 }
 
 async fn inspect_tls(listen: &str, tls: &Tls, pre: bool) -> Finding {
     // Load the files as startup does, but on a free port, since the real one may be in use.
-    let (aside, cancel) = (Tls { listen: "127.0.0.1:0".to_owned(), ..tls.clone() }, CancellationToken::new());
-    let opened = TlsListener::open(&aside, &cancel).await.map(drop);
+    let (trial, cancel) = (Tls { listen: "127.0.0.1:0".to_owned(), ..tls.clone() }, CancellationToken::new());
+    let opened = TlsListener::open(&trial, &cancel).await.map(drop);
     cancel.cancel();
     if let Err(fault) = opened {
         return Finding::fault(Http, &fault);
     }
     let address = &tls.listen;
     let Err(error) = TcpListener::bind(address).await else {
-        return Finding::ok(Http, format!("`{address}` is free, and the files of `[tls]` can be used"));
+        return Finding::ok(Http, format!("`{address}` is free, and the `[tls]` files are valid"));
     };
     if error.kind() == ErrorKind::AddrInUse && !pre && answers(listen).await {
-        return Finding::ok(Http, format!("the files of `[tls]` can be used; a hub runs and `{address}` is taken"));
+        return Finding::ok(Http, format!("the `[tls]` files are valid, and a running hub is using `{address}`"));
     }
     let message = format!("cannot listen on `{address}`: {}", error.kind());
-    Finding::fail(Http, LISTEN, message, "choose another `tls.listen`, or stop what listens there")
+    Finding::fail(Http, LISTEN, message, "choose another `tls.listen`, or stop the process that listens there")
 }
 
 /// Returns the check of the console's OIDC provider, if one is configured.
 pub(super) fn login(config: &Config) -> Option<Check> {
     let config = Some(config.clone()).filter(|config| !config.oidc.issuer.is_empty())?;
-    Some(Check::new(Http, "the provider of logins", 15, async move {
+    Some(Check::new(Http, "the OIDC provider", 15, async move {
         match crate::oidc::answers(&config).await {
-            Ok(()) => vec![Finding::ok(Http, "the provider of logins answers")],
+            Ok(()) => vec![Finding::ok(Http, "the OIDC provider is reachable")],
             Err(faults) => faults.iter().map(|fault| Finding::fault(Http, fault)).collect(),
         }
     }))
 }
 
 async fn inspect(listen: &str, pre: bool) -> Finding {
-    let hint = "choose another `http.listen`, or stop what listens there";
+    let hint = "choose another `http.listen`, or stop the process that listens there";
     match TcpListener::bind(listen).await {
         Ok(_) => Finding::ok(Http, format!("`{listen}` is free")),
         Err(error) if error.kind() == ErrorKind::AddrInUse && !pre => match ready(listen).await {
-            Some(answer) => judge(listen, &answer),
+            Some(response) => judge(listen, &response),
             None => Finding::fail(Http, LISTEN, format!("another program listens on `{listen}`"), hint),
         },
         Err(error) => Finding::fail(Http, LISTEN, format!("cannot listen on `{listen}`: {}", error.kind()), hint),
     }
 }
 
-fn judge(listen: &str, answer: &str) -> Finding {
-    if !answer.starts_with("HTTP/1.1 200") {
-        let hint = format!("`curl http://{listen}/readyz` says what it waits for: store or bus");
-        return Finding::fail(Http, NOT_READY, format!("a process of the hub on `{listen}` is not ready"), hint);
+fn judge(listen: &str, response: &str) -> Finding {
+    if !response.starts_with("HTTP/1.1 200") {
+        let hint = format!("`curl http://{listen}/readyz` shows whether it is waiting for the database or the bus");
+        return Finding::fail(Http, NOT_READY, format!("the hub process on `{listen}` is not ready"), hint);
     }
-    if answer.contains(PANICKING) {
-        let message = format!("a loop of the process on `{listen}` panics again and again, and its work is not done");
-        return Finding::fail(Http, PANICS, message, "its log names the place; `civilhub bundle`, and report it");
+    if response.contains(PANICKING) {
+        let message = format!("a background loop of the process on `{listen}` panics repeatedly and makes no progress");
+        return Finding::fail(
+            Http,
+            PANICS,
+            message,
+            "its log shows the source location. Run `civilhub bundle` and report the bug",
+        );
     }
-    Finding::ok(Http, format!("a process of the hub on `{listen}` is ready"))
+    Finding::ok(Http, format!("the hub process on `{listen}` is ready"))
 }
 
 /// Returns the raw HTTP response to `/readyz`, including headers. Returns `None` if no hub answers on `listen`.
 async fn ready(listen: &str) -> Option<String> {
     let request = "GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    let asked = async {
+    let fetch = async {
         let mut stream = TcpStream::connect(listen).await.ok()?;
         stream.write_all(request.as_bytes()).await.ok()?;
-        let mut answer = Vec::new();
-        stream.take(16 << 10).read_to_end(&mut answer).await.ok()?;
-        String::from_utf8(answer).ok()
+        let mut response = Vec::new();
+        stream.take(16 << 10).read_to_end(&mut response).await.ok()?;
+        String::from_utf8(response).ok()
     };
-    let answer = timeout(LIMIT, asked).await.ok()??;
-    let ours = answer.contains("store:") && answer.contains("bus:");
-    ours.then_some(answer)
+    let response = timeout(LIMIT, fetch).await.ok()??;
+    let ours = response.contains("store:") && response.contains("bus:");
+    ours.then_some(response)
 }
 
 /// Returns whether a hub responds on `listen`.
@@ -117,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_is_ready_may_have_a_loop_that_panics() {
+    fn a_ready_process_with_a_panicking_loop_fails() {
         let code = |status: u16, more: &str| judge("here", &format!("HTTP/1.1 {status}\r\n\r\nstore: ready\n{more}")).code;
         assert_eq!([code(200, ""), code(200, PANICKING), code(503, "")], [super::super::IN_ORDER, PANICS, NOT_READY]);
     }

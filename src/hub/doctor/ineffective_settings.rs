@@ -34,13 +34,17 @@ pub fn moot(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]
     found
 }
 
-fn no_effect_warning(what: &str, why: &str, hint: &str) -> Fault {
-    Fault::new(NO_EFFECT, format!("{what} has no effect: {why}")).hint(format!("{hint}, or take out what has no effect"))
+fn no_effect_warning(setting: &str, reason: &str, hint: &str) -> Fault {
+    Fault::new(NO_EFFECT, format!("{setting} has no effect: {reason}")).hint(format!("{hint}, or remove the setting"))
 }
 
 /// Builds a warning for each rule that applies. A rule is (applies, setting, actual behaviour, remedy).
 fn warnings_for_rules(rules: &[(bool, &str, &str, &str)]) -> Vec<Fault> {
-    rules.iter().filter(|(applies, ..)| *applies).map(|(_, what, why, hint)| no_effect_warning(what, why, hint)).collect()
+    rules
+        .iter()
+        .filter(|(applies, ..)| *applies)
+        .map(|(_, setting, reason, hint)| no_effect_warning(setting, reason, hint))
+        .collect()
 }
 
 fn of_hub(config: &Config) -> Vec<Fault> {
@@ -50,11 +54,11 @@ fn of_hub(config: &Config) -> Vec<Fault> {
     let has_files = [&tls.certificate, &tls.key, &tls.client_ca].iter().any(|file| !file.as_os_str().is_empty());
     let mut found = warnings_for_rules(&[
         (is_embedded && !bus.url.is_empty(), "`bus.url`", "the hub runs on the embedded bus", "set `bus.kind` to `rabbitmq`"),
-        (has_files && tls.listen.is_empty(), "`[tls]`", "the hub speaks plain HTTP only", "set `tls.listen`"),
+        (has_files && tls.listen.is_empty(), "`[tls]`", "the hub serves plain HTTP only", "set `tls.listen`"),
         (
             retention.receipts.is_some() && retention.ledger.is_none(),
             "`retention.receipts`",
-            "no further rows of the ledger go to the archive, so their receipts stay",
+            "no more ledger rows are archived, so their receipts are kept",
             "set `retention.ledger`",
         ),
     ]);
@@ -77,9 +81,12 @@ fn schema_parameters(setting: &str, url: &str) -> Vec<Fault> {
             && matches!(name.to_lowercase().as_str(), "currentschema" | "search_path" | "schema")
             && *value != "public"
     };
-    let why = "tables are looked for in the user's own search path";
-    let cure = "write `options=-csearch_path%3DNAME` once the tables are there";
-    parameters(url).filter(is_schema).map(|(name, _)| no_effect_warning(&format!("`{name}` in {setting}"), why, cure)).collect()
+    let reason = "tables are resolved through the user's own search path";
+    let hint = "use `options=-csearch_path%3DNAME` once the tables are in that schema";
+    parameters(url)
+        .filter(is_schema)
+        .map(|(name, _)| no_effect_warning(&format!("`{name}` in {setting}"), reason, hint))
+        .collect()
 }
 
 fn of_partner(partner: &Partner) -> Vec<Fault> {
@@ -91,33 +98,33 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
         (
             !partner.codes.is_empty() && !has_own && partner.may.is_empty(),
             "`codes`",
-            "no agreement holds a record back by them",
-            "name the field with the code as `own` in its agreements",
+            "no agreement filters records by them",
+            "set `own` in its agreements to the field that contains the code",
         ),
         (
             partner.persons_per_day.is_some() && !partner.may("settlement"),
             "`persons_per_day`",
-            "it limits the calls of settlement only",
-            "limit questions by `questions_per_day` of the agreement",
+            "it limits settlement calls only",
+            "limit lookups with the agreement's `questions_per_day`",
         ),
-        (query.is_some() && partner.answers.is_none(), "`[query]`", "no verification asks this partner", "add `[provider]`"),
+        (query.is_some() && partner.answers.is_none(), "`[query]`", "no verification queries this partner", "add `[provider]`"),
         (
             query.is_some_and(|query| query.public_key.is_some() && !is_folder(query)),
             "`public_key` of `[query]`",
-            "it is for files, and the answer to a call is taken without a signature",
-            "name a folder as `url`",
+            "it applies only to files, and API responses are accepted without a signature",
+            "set `url` to a folder",
         ),
-        (query.is_some_and(is_off_sftp), "`host_key` of `[query]`", "`url` is no SFTP folder", "write `sftp://`"),
-        (files_are_off_sftp, "`host_key` of `[transport]`", "files go into a folder of this machine", "write `sftp://`"),
+        (query.is_some_and(is_off_sftp), "`host_key` of `[query]`", "`url` is not an SFTP folder", "use an `sftp://` URL"),
+        (files_are_off_sftp, "`host_key` of `[transport]`", "files are written to a local folder", "use an `sftp://` URL"),
     ]);
     found.extend(unknown_rights(&partner.may));
     for agreement in
         partner.agreements.iter().filter(|agreement| agreement.authorisation && agreement.when == DisclosureMode::Recorded)
     {
-        let what = format!("`authorisation` of agreement `{}`", agreement.id);
+        let setting = format!("`authorisation` of agreement `{}`", agreement.id);
         found.push(no_effect_warning(
-            &what,
-            "its records go out whether or not the person has signed",
+            &setting,
+            "its records are delivered whether or not the person has signed an authorisation",
             "set `when` to `requested`, which ends its deliveries",
         ));
     }
@@ -125,11 +132,14 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
 }
 
 fn unknown_rights(may: &[String]) -> Vec<Fault> {
-    let (unknown, all) =
-        (may.iter().filter(|right| !RIGHTS.contains(&right.as_str())), format!("rights are {}", RIGHTS.join(", ")));
+    let (unknown, all) = (
+        may.iter().filter(|permission| !RIGHTS.contains(&permission.as_str())),
+        format!("the permissions are {}", RIGHTS.join(", ")),
+    );
     unknown
-        .map(|right| {
-            Fault::new(NO_EFFECT, "an item of `may` has no effect: there is no such right").suggest_closest(right, RIGHTS, &all)
+        .map(|permission| {
+            Fault::new(NO_EFFECT, "an item of `may` has no effect: there is no such permission")
+                .suggest_closest(permission, RIGHTS, &all)
         })
         .collect()
 }
@@ -145,9 +155,9 @@ mod tests {
         found.iter().map(|fault| fault.message.split_once(" has no effect").unwrap().0).collect()
     }
 
-    /// Who had named a broker and a certificate ran on the embedded bus and without TLS, and `check` said "good".
+    /// A broker URL or a certificate alone does not enable RabbitMQ or TLS.
     #[test]
-    fn settings_of_the_hub_are_told_until_their_switch_is_on() {
+    fn hub_settings_are_reported_until_their_feature_is_enabled() {
         let mut config = Config::load(None, None).unwrap();
         assert!(of_hub(&config).is_empty());
         config.bus.url = "amqp://u:geheim@a/v".to_owned();
@@ -162,15 +172,14 @@ mod tests {
         assert!(of_hub(&config).is_empty());
     }
 
-    /// The department was given no matters, and `check` said "good".
     #[test]
-    fn a_misspelt_right_is_told_with_the_nearest() {
+    fn a_misspelt_permission_is_reported_with_a_suggestion() {
         let found = unknown_rights(&["settlement".to_owned(), "service-wrk".to_owned()]);
         assert_eq!(found.iter().map(|fault| fault.hint.as_deref()).collect::<Vec<_>>(), [Some("did you mean `service-work`?")]);
     }
 
     #[test]
-    fn the_address_of_a_source_is_judged_with_its_variable() {
+    fn a_source_url_is_checked_after_resolving_variables() {
         let mut config = Config::load(None, None).unwrap();
         let mut spec = AdapterSpec::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral")).unwrap();
         spec.source.insert("url".to_owned(), "${MOOT_URL}".into());
@@ -179,9 +188,9 @@ mod tests {
         assert_eq!(settings(&moot(&config, &[Arc::new(spec)], &[])), ["`currentSchema` in `url`"]);
     }
 
-    /// With `authorisation = true` every record went out, signed for or not.
+    /// For example, `authorisation = true` does not restrict the deliveries of recorded events.
     #[test]
-    fn settings_of_a_partner_that_guard_nothing_are_told() {
+    fn reports_partner_settings_that_protect_nothing() {
         let (dir, mailbox) = (tempfile::tempdir().unwrap(), "kind = 'mailbox'");
         let folder = |url: &str| format!("kind = 'file'\nurl = '{url}'\nkey_file = 'k'\nhost_key = 'h'");
         let (disk, server) = (folder("file:///out"), folder("sftp://u@a/out"));

@@ -16,15 +16,15 @@ pub const NO_KEYS: Code = Code::new(8241);
 pub const OPEN_KEYS: Code = Code::new(8242);
 
 pub(super) fn check(config: &Config, pre: bool) -> Check {
-    let (path, given) = (config.key_file(), !config.keys.file.as_os_str().is_empty());
+    let (path, is_configured) = (config.key_file(), !config.keys.file.as_os_str().is_empty());
     let shared = config.bus.kind == BusKind::Rabbitmq;
-    Check::local(Keys, "the key file", move || inspect(&path, given, shared, pre))
+    Check::local(Keys, "the key file", move || inspect(&path, is_configured, shared, pre))
 }
 
 /// Returns the check that the keys match the database. An unreadable key file is reported by another check.
 pub(super) fn matches_database(config: &Config) -> Check {
     let (path, url) = (config.key_file(), config.store_url());
-    Check::with_database(Keys, "the keys of the store", async move {
+    Check::with_database(Keys, "the database's keys", async move {
         let Ok(keys) = keys::Keys::load(&path) else { return Ok(Vec::new()) };
         let keys = IdentityKeys::of(&keys);
         match query_database(&url, |store| async move { keys.verify_against(&store).await }).await {
@@ -34,42 +34,45 @@ pub(super) fn matches_database(config: &Config) -> Check {
     })
 }
 
-fn inspect(path: &Path, given: bool, shared: bool, pre: bool) -> Finding {
+fn inspect(path: &Path, is_configured: bool, shared: bool, pre: bool) -> Finding {
     let shown = path.display();
-    let Ok(meta) = path.metadata() else { return missing(path, given, shared, pre) };
+    let Ok(meta) = path.metadata() else { return missing(path, is_configured, shared, pre) };
     if meta.permissions().mode() & 0o007 != 0 {
-        let message =
-            format!("everyone on the machine can use the key file `{shown}` (mode {:o})", meta.permissions().mode() & 0o777);
+        let message = format!(
+            "every user on this machine can access the key file `{shown}` (mode {:o})",
+            meta.permissions().mode() & 0o777
+        );
         return Finding::fail(
             Keys,
             OPEN_KEYS,
             message,
-            format!("chmod 600 {shown}; who read it could open sealed data: consider new keys"),
+            format!("chmod 600 {shown}. Anyone who has read it can decrypt stored data, so consider rotating the keys"),
         );
     }
     match keys::Keys::load(path) {
         Ok(keys) if keys.before.is_some() => Finding::warn(
             Keys,
             NOT_ROTATED,
-            format!("the change of the keys in `{shown}` is not finished: those before still open the store and sign its ledger"),
-            "start all processes again, then `civilhub keys rotate --finish`",
+            format!("the key rotation in `{shown}` is not finished: the old keys still decrypt the database and sign its ledger"),
+            "restart all processes, then run `civilhub keys rotate --finish`",
         ),
-        Ok(_) => Finding::ok(Keys, format!("`{shown}` holds keys of a hub")),
+        Ok(_) => Finding::ok(Keys, format!("`{shown}` contains valid keys")),
         Err(fault) => Finding::fault(Keys, &fault),
     }
 }
 
-fn missing(path: &Path, given: bool, shared: bool, pre: bool) -> Finding {
+fn missing(path: &Path, is_configured: bool, shared: bool, pre: bool) -> Finding {
     let message = format!("there is no key file `{}`", path.display());
-    if !pre || given {
-        let hint = "restore it from its copy, or mount it: a fresh one cannot open what is already sealed. A hub that has never run makes its own";
+    if !pre || is_configured {
+        let hint = "restore it from a backup, or mount it: new keys cannot decrypt existing data. A hub that has never run \
+             creates its own";
         return Finding::fail(Keys, NO_KEYS, message, hint);
     }
     if shared {
-        let hint = "several processes must share one: make it once (the first start does) and mount it with `keys.file`";
+        let hint = "all processes must share one key file: create it once (the first start does) and mount it with `keys.file`";
         return Finding::warn(Keys, NO_KEYS, message, hint);
     }
-    Finding::ok(Keys, format!("{message}; the first start makes it"))
+    Finding::ok(Keys, format!("{message} yet, and the first start creates it"))
 }
 
 #[cfg(test)]
@@ -77,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_that_is_not_finished_is_told() {
+    fn reports_an_unfinished_key_rotation() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
         let old = keys::Keys::load_or_create(&path).unwrap();
@@ -86,9 +89,9 @@ mod tests {
         assert_eq!(inspect(&path, false, false, false).code, NOT_ROTATED);
     }
 
-    /// A store that had moved, was damaged or could not be written to was told a second time, as a fault of the keys.
+    /// A moved, damaged or read-only database is reported by the database check.
     #[tokio::test]
-    async fn a_store_that_does_not_open_is_no_fault_of_the_keys() {
+    async fn a_database_that_does_not_open_is_not_a_key_error() {
         let dir = tempfile::tempdir().unwrap();
         let config = Config::load(None, Some(dir.path())).unwrap();
         keys::Keys::load_or_create(&config.key_file()).unwrap();

@@ -25,27 +25,27 @@ pub(super) fn check(config: &Config) -> Check {
     }
     let (root, access) = (config.lake_url(), lake::access(|name| config.variable(name)));
     Check::new(Disk, "the lake", 20, async move {
-        let proven = match lake::probe_storage(&root, &access, LIMIT).await {
-            Ok(()) => Finding::ok(Disk, "the server of the lake takes what is written and writes over nothing"),
+        let finding = match lake::probe_storage(&root, &access, LIMIT).await {
+            Ok(()) => Finding::ok(Disk, "the lake's object store accepts writes and does not overwrite existing objects"),
             Err(error) => Finding::fault(Disk, &error.fault()),
         };
-        let proxied = lake::endpoint(&access).and_then(|address| proxy::proxy_warning(Disk, "the server of the lake", address));
-        proxied.into_iter().chain([proven]).collect::<Vec<_>>()
+        let proxied = lake::endpoint(&access).and_then(|address| proxy::proxy_warning(Disk, "the lake's object store", address));
+        proxied.into_iter().chain([finding]).collect::<Vec<_>>()
     })
 }
 
 /// Tests that the folder supports hard links. A commit enters the table log through a hard link, which fails if another
 /// writer was first. Write permission is covered by another check.
 fn links(folder: &str, link: impl Fn(&Path, &Path) -> io::Result<()>) -> Vec<Finding> {
-    let Some(there) = folders::existing(Path::new(folder)) else { return Vec::new() };
-    let name = |part: &str| -> PathBuf { there.join(format!(".civilhub-doctor-{part}-{}", std::process::id())) };
+    let Some(nearest) = folders::existing(Path::new(folder)) else { return Vec::new() };
+    let name = |part: &str| -> PathBuf { nearest.join(format!(".civilhub-doctor-{part}-{}", std::process::id())) };
     let (file, linked) = (name("file"), name("link"));
     // Use mode 0600, or the concurrent permissions check would warn about this file.
     let tried = File::options().write(true).create_new(true).mode(0o600).open(&file).map(|_| link(&file, &linked));
     let _ = (fs::remove_file(&file), fs::remove_file(&linked));
     let Ok(Err(error)) = tried else { return Vec::new() };
     let message =
-        format!("the lake `{folder}` lies on a file system without hard links ({}): no commit can be made", error.kind());
+        format!("the lake `{folder}` is on a file system without hard links ({}), so commits are impossible", error.kind());
     vec![Finding::fail(Disk, NO_LINKS, message, "choose a folder on a local disk or NFS, or an object store (`lake.url`)")]
 }
 
@@ -54,20 +54,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_without_hard_links_is_named() {
+    fn reports_a_folder_without_hard_links() {
         let dir = tempfile::tempdir().unwrap();
         let lake = dir.path().join("lake");
-        let look = |link: fn(&Path, &Path) -> io::Result<()>| links(lake.to_str().unwrap(), link);
-        assert!(look(|from, to| fs::hard_link(from, to)).is_empty());
-        // As FAT and some shares of Windows answer.
-        let found = look(|_, _| Err(io::ErrorKind::PermissionDenied.into()));
+        let check_with = |link: fn(&Path, &Path) -> io::Result<()>| links(lake.to_str().unwrap(), link);
+        assert!(check_with(|from, to| fs::hard_link(from, to)).is_empty());
+        // FAT and some Windows shares return this error.
+        let found = check_with(|_, _| Err(io::ErrorKind::PermissionDenied.into()));
         assert_eq!((found.len(), found[0].code), (1, NO_LINKS));
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "nothing stays");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "the probe files are removed");
     }
 
-    /// The doctor warned of its own file when two of its checks met.
+    /// Otherwise the concurrent permissions check would warn about the probe file.
     #[test]
-    fn what_is_tried_is_not_open_to_others() {
+    fn probe_files_are_owner_only() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();

@@ -15,10 +15,10 @@ const RECENT_MS: i64 = 15 * 60_000;
 pub(super) async fn inspect(store: &Store) -> Result<Vec<Finding>, Error> {
     let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
     let rows = store.read_if_there("astray", sql, &[(clock::millis() - RECENT_MS).into()]).await?;
-    let hint = "unless the queue was purged or lost, see who else reads it: `rabbitmqctl list_consumers`, and the shovels";
+    let hint = "unless the queue was purged or lost, check for other consumers (`rabbitmqctl list_consumers`) and for shovels";
     let finding = |row: &store::Row| {
         let message =
-            format!("the queue of partner `{}` lacked deliveries lately; {} were sent again so far", row.str(0), row.int(1));
+            format!("the queue of partner `{}` recently lost deliveries: {} were resent so far", row.str(0), row.int(1));
         Finding::warn(Partners, DELIVERIES_LOST, message, hint)
     };
     Ok(rows.iter().map(finding).collect())
@@ -28,9 +28,9 @@ pub(super) async fn inspect(store: &Store) -> Result<Vec<Finding>, Error> {
 mod tests {
     use super::*;
 
-    /// A shovel took every delivery and every repeat of it, and the doctor found nothing.
+    /// For example, a shovel may take every delivery and every redelivery.
     #[tokio::test]
-    async fn a_queue_that_loses_deliveries_is_named_for_a_while() {
+    async fn reports_a_queue_that_recently_lost_deliveries() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO astray (subscription, at, sent, past, lost) \

@@ -27,15 +27,15 @@ pub fn unfit(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
         for (name, form) in agreement.fields.iter().filter(|(_, form)| !matches!(form, Form::Plain | Form::Screened)) {
             let kind = schema.fields.iter().find(|field| dotted(&field.pointer) == *name).map(|field| &field.kind);
             let outcome = if *form == Form::Coarse && matches!(kind, Some(Kind::Integer | Kind::Number | Kind::Boolean)) {
-                "but a number, true or false has no such form: the field is withheld"
+                "but numbers and booleans do not support that form: the field is withheld"
             } else if columns.as_ref().is_some_and(|columns| columns.refuses_text(name)) {
-                "but its column in the lake holds no text: every record with a value in it is parked"
+                "but its lake column cannot store text: every record with a value in it is parked"
             } else {
                 continue;
             };
             let fault = Fault::new(UNFIT_FORM, format!("agreement `{}` has `{name}` {form}, {outcome}", agreement.id));
             found.push(
-                fault.in_file(format!("{}.toml", partner.slug)).at_column(name).hint("take the field out, or make it `plain`"),
+                fault.in_file(format!("{}.toml", partner.slug)).at_column(name).hint("remove the field, or make it `plain`"),
             );
         }
     }
@@ -49,9 +49,9 @@ mod tests {
     use super::*;
     use base::agreements::{Agreements, keys::AgreementKeys};
 
-    /// A masked birth date passed every check, and the lake took no person.
+    /// For example, a masked birth date would keep every person out of the lake.
     #[test]
-    fn a_form_that_its_field_or_column_cannot_have_is_warned_of() {
+    fn warns_about_a_form_that_the_field_or_column_cannot_take() {
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         let registry = SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         let dir = tempfile::tempdir().unwrap();

@@ -30,18 +30,17 @@ fn folder_entries(folder: &Path) -> Vec<PathBuf> {
 
 fn warning(file: &Path) -> Option<Fault> {
     let name = file.file_name()?.to_str().filter(|name| !name.starts_with('.'))?;
-    let meant = name.strip_suffix(".txt").filter(|meant| ENDINGS.iter().any(|ending| meant.ends_with(ending)))?;
-    let fault = Fault::new(BAD_CONFIG, "the file is not read, since its name ends in `.txt`").in_file(file.display().to_string());
-    Some(fault.hint(format!("name it `{meant}`, or take it out of the folder")))
+    let intended = name.strip_suffix(".txt").filter(|intended| ENDINGS.iter().any(|extension| intended.ends_with(extension)))?;
+    let fault = Fault::new(BAD_CONFIG, "the file is ignored because its name ends in `.txt`").in_file(file.display().to_string());
+    Some(fault.hint(format!("rename it to `{intended}`, or remove it from the folder")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// `check` said good, and the partner got nothing.
     #[test]
-    fn a_file_that_notepad_has_named_is_told() {
+    fn reports_config_files_with_an_extra_txt_extension() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         let paths = &mut config.paths;
         (paths.partners, paths.schemas) = (dir.path().join("partners"), dir.path().join("schemas"));
@@ -51,6 +50,6 @@ mod tests {
             fs::write(file, "").unwrap();
         }
         let hints: Vec<String> = misnamed(&config).into_iter().filter_map(|fault| fault.hint).collect();
-        assert_eq!(hints, ["bank.toml", "v2.json"].map(|name| format!("name it `{name}`, or take it out of the folder")));
+        assert_eq!(hints, ["bank.toml", "v2.json"].map(|name| format!("rename it to `{name}`, or remove it from the folder")));
     }
 }

@@ -30,10 +30,10 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
 
 async fn inspect(store: Store, slug: String) -> Result<Vec<Finding>, Error> {
     let missing = lake::missing(&store).await?;
-    let orders = backfill::list(&store, Some(slug.as_str())).await?;
+    let jobs = backfill::list(&store, Some(slug.as_str())).await?;
     let finding = |rows: &MissingRows| {
-        let since = since(rows, &orders);
-        (!orders.iter().any(|order| repairs_loss(order, rows, &since))).then(|| missing_rows_finding(rows, &slug, &since))
+        let since = since(rows, &jobs);
+        (!jobs.iter().any(|job| repairs_loss(job, rows, &since))).then(|| missing_rows_finding(rows, &slug, &since))
     };
     Ok(missing.iter().filter_map(finding).collect())
 }
@@ -41,16 +41,16 @@ async fn inspect(store: Store, slug: String) -> Result<Vec<Finding>, Error> {
 /// Returns the date from which a backfill would restore the missing rows, or an empty string for all data. Backfills select
 /// by the day a record was read, which may be the day before it was written. Rows that came from an earlier backfill go back
 /// as far as that backfill did.
-fn since(rows: &MissingRows, orders: &[BackfillJob]) -> String {
+fn since(rows: &MissingRows, jobs: &[BackfillJob]) -> String {
     let begin = rows.first - clock::DAY_MS;
-    let meanwhile = orders.iter().filter(|order| order.asked_at <= rows.last && order.at >= begin);
-    meanwhile.map(|order| order.since.clone()).fold(clock::day_of(begin), Ord::min)
+    let overlapping = jobs.iter().filter(|job| job.asked_at <= rows.last && job.at >= begin);
+    overlapping.map(|job| job.since.clone()).fold(clock::day_of(begin), Ord::min)
 }
 
 /// Returns whether a completed backfill covers the missing rows. `perhaps_older` is ignored, because the lake's log
 /// eventually forgets the batches before every loss, even a repaired one.
-fn repairs_loss(order: &BackfillJob, rows: &MissingRows, since: &str) -> bool {
-    order.state == "done" && order.agreement.is_empty() && order.asked_at > rows.last && order.since.as_str() <= since
+fn repairs_loss(job: &BackfillJob, rows: &MissingRows, since: &str) -> bool {
+    job.state == "done" && job.agreement.is_empty() && job.asked_at > rows.last && job.since.as_str() <= since
 }
 
 fn missing_rows_finding(rows: &MissingRows, slug: &str, since: &str) -> Finding {
@@ -64,7 +64,7 @@ fn missing_rows_finding(rows: &MissingRows, slug: &str, since: &str) -> Finding 
     );
     let since = if rows.perhaps_older || since.is_empty() { String::new() } else { format!(" --since {since}") };
     let hint = format!(
-        "stop the hub and put back a copy of the lake that has them; without one, `civilhub partner backfill {slug}{since}`"
+        "stop the hub and restore a lake backup that has them. Without a backup, run `civilhub partner backfill {slug}{since}`"
     );
     Finding::warn(Disk, lake::MISSING, message, hint)
 }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn missing_rows_are_told_until_a_back_fill_has_covered_them() {
+    async fn missing_rows_are_reported_until_a_backfill_covers_them() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let at = clock::beginning_of("2017-07-03").unwrap();
@@ -84,14 +84,14 @@ mod tests {
         assert!(found[0].message.contains("lacks 7 rows") && found[0].hint.ends_with("lake --since 2017-07-02`"), "{found:?}");
         let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
                    VALUES ($1, 'lake', '', $2, $3, 0, 0, 0, 0, 0, $4, 0)";
-        for (id, day, state, asked, left) in [
+        for (id, day, state, requested_at, expected) in [
             ("before", "", "done", at - 1, 1),
             ("stopped", "", "stopped", at + 1, 1),
             ("too-few", "2017-07-04", "done", at + 1, 1),
             ("as-told", "2017-07-02", "done", at + 1, 0),
         ] {
-            store.write(sql, &[id.into(), day.into(), state.into(), asked.into()]).await.unwrap();
-            assert_eq!(inspect(store.clone(), "lake".to_owned()).await.unwrap().len(), left, "{id}");
+            store.write(sql, &[id.into(), day.into(), state.into(), requested_at.into()]).await.unwrap();
+            assert_eq!(inspect(store.clone(), "lake".to_owned()).await.unwrap().len(), expected, "{id}");
         }
     }
 
@@ -99,9 +99,9 @@ mod tests {
         inspect(store.clone(), "lake".to_owned()).await.unwrap().into_iter().map(|finding| finding.hint).collect()
     }
 
-    /// The back-fill that was named sent nothing, and ended the warning.
+    /// A backfill with a later start date would send nothing and still clear the warning.
     #[tokio::test]
-    async fn lost_rows_of_a_back_fill_need_one_that_goes_as_far_back() {
+    async fn rows_lost_from_a_backfill_need_one_that_goes_as_far_back() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let at = clock::beginning_of("2017-07-03").unwrap();
@@ -109,20 +109,20 @@ mod tests {
         store.write(sql, &[(at << 20).into()]).await.unwrap();
         let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
                    VALUES ($1, 'lake', '', $2, 'done', 0, 0, 0, 7, 7, $3, $3)";
-        for (id, day, asked, end) in [
+        for (id, day, requested_at, end) in [
             ("long-ago", "", at - 2 * clock::DAY_MS, "lake --since 2017-07-02`"),
             ("of-a-year", "2016-07-01", at - 2, "lake --since 2016-07-01`"),
             ("of-all", "", at - 1, "backfill lake`"),
             ("too-few", "2017-07-02", at + 1, "backfill lake`"),
         ] {
-            store.write(sql, &[id.into(), day.into(), asked.into()]).await.unwrap();
+            store.write(sql, &[id.into(), day.into(), requested_at.into()]).await.unwrap();
             assert!(hints(&store).await[0].ends_with(end), "{id}");
         }
         store.write(sql, &["as-told".into(), "".into(), (at + 2).into()]).await.unwrap();
         assert!(hints(&store).await.is_empty());
     }
 
-    /// The book knows 90 days, and only their records were to be sent to a table that had lost years.
+    /// The intent log covers only 90 days, but the table may have lost years of data.
     #[tokio::test]
     async fn a_table_that_lacks_the_oldest_known_batch_needs_all_records() {
         let folder = tempfile::tempdir().unwrap();

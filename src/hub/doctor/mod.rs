@@ -105,52 +105,49 @@ struct Check {
 impl Check {
     fn new<S: Into<CheckOutput>>(
         category: Category,
-        what: impl Into<String>,
+        description: impl Into<String>,
         seconds: u64,
         work: impl Future<Output = S> + Send + 'static,
     ) -> Self {
         let work = Box::pin(async move { work.await.into() });
-        Self { category, what: what.into(), limit: Duration::from_secs(seconds), work }
+        Self { category, what: description.into(), limit: Duration::from_secs(seconds), work }
     }
 
     /// Creates a check that queries the database. A failed query is reported, so that it is not mistaken for a clean result.
     fn with_database<E: Display>(
         category: Category,
-        what: &'static str,
+        description: &'static str,
         work: impl Future<Output = Result<Vec<Finding>, E>> + Send + 'static,
     ) -> Self {
-        Self::new(
-            category,
-            what,
-            20,
-            async move { work.await.unwrap_or_else(|why| vec![check_incomplete(category, what, &why)]) },
-        )
+        Self::new(category, description, 20, async move {
+            work.await.unwrap_or_else(|error| vec![check_incomplete(category, description, &error)])
+        })
     }
 
     /// Creates a check that does only blocking local I/O.
     fn local<S: Into<CheckOutput> + Send + 'static>(
         category: Category,
-        what: impl Into<String>,
+        description: impl Into<String>,
         work: impl FnOnce() -> S + Send + 'static,
     ) -> Self {
-        Self::new(category, what, 20, async move {
-            let (tell, told) = tokio::sync::oneshot::channel::<CheckOutput>();
+        Self::new(category, description, 20, async move {
+            let (sender, receiver) = tokio::sync::oneshot::channel::<CheckOutput>();
             // Use a plain thread. With a runtime thread, a hung disk would keep the process from exiting.
-            std::thread::spawn(move || drop(tell.send(work().into())));
-            told.await.unwrap_or_else(|_| broken())
+            std::thread::spawn(move || drop(sender.send(work().into())));
+            receiver.await.unwrap_or_else(|_| broken())
         })
     }
 
     async fn run(self) -> CheckOutput {
         match tokio::time::timeout(self.limit, self.work).await {
-            Ok(seen) => seen,
+            Ok(output) => output,
             Err(_) => {
-                let message = format!("{}: no answer within {} s", self.what, self.limit.as_secs());
+                let message = format!("{}: timed out after {} s", self.what, self.limit.as_secs());
                 Finding::fail(
                     self.category,
                     CHECK_INCOMPLETE,
                     message,
-                    "see whether it hangs: disk, network, or the service behind it",
+                    "check whether the disk, the network or the service behind it hangs",
                 )
                 .into()
             }
@@ -160,14 +157,15 @@ impl Check {
 
 /// Returns the finding for a check that panicked, so that it is not mistaken for a clean result.
 fn broken() -> CheckOutput {
-    let hint = "report it, with the place that is named on standard error";
-    Finding::fail(Category::Configuration, CHECK_INCOMPLETE, "a check broke off by a fault of the program", hint).into()
+    let hint = "report this bug, with the source location printed on standard error";
+    Finding::fail(Category::Configuration, CHECK_INCOMPLETE, "a check was aborted by an internal error", hint).into()
 }
 
 /// Returns the warning for a check whose database query failed.
-fn check_incomplete(category: Category, what: &str, why: &impl Display) -> Finding {
-    let hint = "run `civilhub doctor` again when the store has less to do; if this stays, look at its locks, connections and log";
-    Finding::warn(category, CHECK_INCOMPLETE, format!("{what} could not be checked: {why}"), hint)
+fn check_incomplete(category: Category, description: &str, error: &impl Display) -> Finding {
+    let hint =
+        "run `civilhub doctor` again when the database is less busy. If this persists, check its locks, connections and log";
+    Finding::warn(category, CHECK_INCOMPLETE, format!("{description} could not be checked: {error}"), hint)
 }
 
 /// Loads the configuration and runs all checks. With `pre` (before installation), tables, keys and queues may still be
@@ -178,7 +176,7 @@ pub async fn examine(file: Option<&Path>, data: Option<&Path>, pre: bool) -> Vec
     let mut findings: Vec<Finding> = faults.iter().map(|fault| Finding::fault(Category::Configuration, fault)).collect();
     if let Some(config) = config {
         if faults.is_empty() {
-            findings.push(Finding::ok(Category::Configuration, "every key is known and has a value of its kind"));
+            findings.push(Finding::ok(Category::Configuration, "all settings are known and have values of the right type"));
         }
         findings.extend(run_all_checks(&config, definitions::read(&config, file), pre).await);
     }
@@ -189,16 +187,16 @@ pub async fn examine(file: Option<&Path>, data: Option<&Path>, pre: bool) -> Vec
 pub async fn examine_running(config: &Config, file: Option<&Path>) -> Vec<Finding> {
     // Compiling all adapters takes seconds, so keep it off the threads that serve requests.
     let (settings, file) = (config.clone(), file.map(Path::to_owned));
-    let plans = tokio::task::spawn_blocking(move || definitions::read(&settings, file.as_deref())).await;
-    match plans {
-        Ok(plans) => sort_findings(run_all_checks(config, plans, false).await),
+    let loaded = tokio::task::spawn_blocking(move || definitions::read(&settings, file.as_deref())).await;
+    match loaded {
+        Ok(loaded) => sort_findings(run_all_checks(config, loaded, false).await),
         Err(error) => std::panic::resume_unwind(error.try_into_panic().unwrap_or_else(|_| Box::new("the hub is stopping"))),
     }
 }
 
-async fn run_all_checks(config: &Config, plans: definitions::LoadedDefinitions, pre: bool) -> Vec<Finding> {
-    let seen = run(checks(config, plans, pre)).await;
-    seen.findings.into_iter().chain(clocks::judge(&seen.clocks)).chain(workdays(clock::today())).collect()
+async fn run_all_checks(config: &Config, loaded: definitions::LoadedDefinitions, pre: bool) -> Vec<Finding> {
+    let output = run(checks(config, loaded, pre)).await;
+    output.findings.into_iter().chain(clocks::judge(&output.clocks)).chain(workdays(clock::today())).collect()
 }
 
 fn sort_findings(mut findings: Vec<Finding>) -> Vec<Finding> {
@@ -217,14 +215,13 @@ fn sort_findings(mut findings: Vec<Finding>) -> Vec<Finding> {
 /// Warns if a year's workday calendar is missing. Deadlines computed without the official holiday notice may change later.
 fn workdays(today: time::Date) -> Option<Finding> {
     let year = workday::missing_notice_year(today)?;
-    let message = format!("the workdays of {year} are not known: deadlines over its holidays are counted by the days of the law");
-    let hint = format!(
-        "write `{year}.toml` into `paths.workdays` as the State Council's notice of November has it, and restart the hub"
-    );
+    let message = format!("the workday calendar of {year} is missing, so deadlines use the statutory holidays only");
+    let hint =
+        format!("create `{year}.toml` in `paths.workdays` from the State Council's November holiday notice, and restart the hub");
     Some(Finding::warn(Category::Configuration, NO_WORKDAYS, message, hint))
 }
 
-fn checks(config: &Config, plans: definitions::LoadedDefinitions, pre: bool) -> Vec<Check> {
+fn checks(config: &Config, loaded: definitions::LoadedDefinitions, pre: bool) -> Vec<Check> {
     let mut checks = vec![keys::check(config, pre), process::check(), http::check(config, pre), database::check(config, pre)];
     if !pre {
         checks.push(processes::check(config));
@@ -234,29 +231,29 @@ fn checks(config: &Config, plans: definitions::LoadedDefinitions, pre: bool) -> 
     checks.extend(http::login(config));
     checks.extend(folders::checks(config, pre));
     checks.push(lake_storage::check(config));
-    checks.extend(broker::check(config, &plans.queues(config), pre));
-    checks.extend(reachability::checks(&plans.partners));
-    checks.extend(sftp::checks(&plans.partners));
-    checks.extend(aid::check(config, &plans.partners));
-    checks.extend(contracts::check(config, &plans.partners).filter(|_| !pre));
-    checks.extend(sources::checks(config, &plans.adapters));
-    checks.extend((!pre).then(|| operations::check(config, &plans.adapters, &plans.partners)));
-    checks.extend((!pre).then(|| orphaned_state::check(config, &plans.adapters, &plans.partners)));
-    checks.extend((!pre).then(|| retired::check(config, &plans.adapters)));
+    checks.extend(broker::check(config, &loaded.queues(config), pre));
+    checks.extend(reachability::checks(&loaded.partners));
+    checks.extend(sftp::checks(&loaded.partners));
+    checks.extend(aid::check(config, &loaded.partners));
+    checks.extend(contracts::check(config, &loaded.partners).filter(|_| !pre));
+    checks.extend(sources::checks(config, &loaded.adapters));
+    checks.extend((!pre).then(|| operations::check(config, &loaded.adapters, &loaded.partners)));
+    checks.extend((!pre).then(|| orphaned_state::check(config, &loaded.adapters, &loaded.partners)));
+    checks.extend((!pre).then(|| retired::check(config, &loaded.adapters)));
     checks.extend((!pre).then(|| uncovered::check(config)));
-    checks.extend((!pre).then(|| agreement_gaps::check(config, &plans.partners)));
-    checks.extend((!pre).then(|| subjects::check(config, &plans.partners)));
+    checks.extend((!pre).then(|| agreement_gaps::check(config, &loaded.partners)));
+    checks.extend((!pre).then(|| subjects::check(config, &loaded.partners)));
     checks.extend((!pre).then(|| rules::check(config)));
     checks.extend((!pre).then(|| unacknowledged_files::check(config)));
-    checks.extend((!pre).then(|| stalled::check(config, &plans.partners)));
+    checks.extend((!pre).then(|| stalled::check(config, &loaded.partners)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));
-    checks.extend((!pre).then(|| missing_lake_rows::check(config, &plans.partners)));
+    checks.extend((!pre).then(|| missing_lake_rows::check(config, &loaded.partners)));
     checks.extend((!pre).then(|| history::gaps(config)));
     checks.extend((!pre).then(|| roots::check(config)));
-    checks.push(pem::check(config, &plans.partners));
-    checks.push(Check::new(Category::Schemas, "schemas, adapters and agreements", 20, std::future::ready(plans.findings)));
+    checks.push(pem::check(config, &loaded.partners));
+    checks.push(Check::new(Category::Schemas, "schemas, adapters and agreements", 20, std::future::ready(loaded.findings)));
     checks
 }
 
@@ -267,9 +264,9 @@ async fn run(checks: Vec<Check>) -> CheckOutput {
     }
     let mut all = CheckOutput::default();
     while let Some(done) = tasks.join_next().await {
-        let seen = done.unwrap_or_else(|_| broken());
-        all.findings.extend(seen.findings);
-        all.clocks.extend(seen.clocks);
+        let output = done.unwrap_or_else(|_| broken());
+        all.findings.extend(output.findings);
+        all.clocks.extend(output.clocks);
     }
     // If the database is unavailable or outdated, report that once and drop the dozen dependent warnings.
     if all.findings.iter().any(|finding| finding.category == Category::Database && finding.status == Status::Fail) {
@@ -282,13 +279,13 @@ async fn run(checks: Vec<Check>) -> CheckOutput {
 mod tests {
     use super::*;
 
-    /// A question that had failed or run out of time looked like one that had found nothing.
+    /// A failed or timed-out query must not look like a clean result.
     #[tokio::test]
-    async fn a_question_without_an_answer_is_told_unless_the_store_itself_is_at_fault() {
+    async fn a_failed_query_is_reported_unless_the_database_check_fails() {
         let folder = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(folder.path()).await.unwrap();
         store.write("DROP TABLE tally", &[]).await.unwrap();
-        let asking = |file: &str| {
+        let check_for = |file: &str| {
             let url = base::config::sqlite::url(&folder.path().join(file));
             Check::with_database(Category::Disk, "the rows", async move {
                 history::query_database(
@@ -298,16 +295,16 @@ mod tests {
                 .await
             })
         };
-        let found = run(vec![asking("hub.db"), asking("none.db")]).await.findings;
+        let found = run(vec![check_for("hub.db"), check_for("none.db")]).await.findings;
         assert!(found.len() == 1 && found[0].message.starts_with("the rows could not be checked: CH-8002"), "{found:?}");
-        let away = Finding::fail(Category::Database, database::UNREACHABLE, "away", "");
-        let database = Check::new(Category::Database, "the database", 1, std::future::ready(away.clone()));
-        assert_eq!(run(vec![asking("hub.db"), database]).await.findings, [away]);
+        let unavailable = Finding::fail(Category::Database, database::UNREACHABLE, "away", "");
+        let database = Check::new(Category::Database, "the database", 1, std::future::ready(unavailable.clone()));
+        assert_eq!(run(vec![check_for("hub.db"), database]).await.findings, [unavailable]);
     }
 
-    /// The check of the lake was missing from the list, and the exit code was 0.
+    /// Otherwise the check would be missing from the output, and the exit code would be 0.
     #[tokio::test]
-    async fn a_check_that_panics_is_a_fault() {
+    async fn a_check_that_panics_is_reported_as_failed() {
         fn breaks() -> CheckOutput {
             panic!("as a library may")
         }

@@ -61,23 +61,23 @@ async fn inspect(
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
     // A source skipped at startup is never polled. The sources check reports why.
     for row in failed?.iter().filter(|row| is_read(row.str(0)) && row.str(1) != LEFT_OUT) {
-        let message = format!("the last turn of source `{}` failed: {}", row.str(0), row.str(1));
+        let message = format!("the last poll of source `{}` failed: {}", row.str(0), row.str(1));
         findings.push(Finding::warn(
             Sources,
             FAILS,
             message,
-            "see the page of the code that it names; the hub tries again by itself",
+            "look up the error code in the manual. The hub retries automatically",
         ));
     }
     for ((subject, name), pause) in paused?.paused {
-        let (category, what) = if subject == PauseTarget::Adapter { (Sources, "source") } else { (Partners, "partner") };
-        let why = if pause.why.is_empty() { "without a reason" } else { &pause.why };
-        let message = format!("{what} `{name}` is paused by {}: {why}", pause.who);
+        let (category, kind) = if subject == PauseTarget::Adapter { (Sources, "source") } else { (Partners, "partner") };
+        let reason = if pause.why.is_empty() { "no reason given" } else { &pause.why };
+        let message = format!("{kind} `{name}` is paused by {}: {reason}", pause.who);
         findings.push(Finding::warn(
             category,
             PAUSED,
             message,
-            format!("`civilhub {} resume {name}` lets it go on", subject.as_str()),
+            format!("run `civilhub {} resume {name}` to resume it", subject.as_str()),
         ));
     }
     findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audited));
@@ -85,10 +85,10 @@ async fn inspect(
         findings.extend(held_loads_warning(system, held::count(&store, system).await?));
     }
     // Ignore objects that are no longer configured. They cannot be read again, so the warning would never clear.
-    let is_there =
+    let is_configured =
         |system: &str, object: &str| adapters.iter().any(|spec| spec.slug.as_str() == system && spec.object(object).is_some());
     for (system, object) in incomplete? {
-        if is_there(&system, &object) {
+        if is_configured(&system, &object) {
             findings.push(skipped_files_warning(&system, &object));
         }
     }
@@ -99,34 +99,35 @@ async fn inspect(
 /// records that the source has deleted.
 fn held_loads_warning(system: &str, loads: u64) -> Option<Finding> {
     let message = format!("source `{system}` has full loads whose deletions wait for a decision: {loads}");
-    let hint = "`civilhub adapter load list --state held` names them; ask the owner of the system, then `release` or `drop`";
+    let hint = "`civilhub adapter load list --state held` lists them. Ask the system's owner, then `release` or `drop` each load";
     (loads > 0).then(|| Finding::warn(Sources, LOAD_HELD, message, hint))
 }
 
 /// Warns that a reread skipped unreadable files. The file names are omitted, because they may be citizens' names.
 fn skipped_files_warning(name: &str, object: &str) -> Finding {
-    let message = format!("a reading of source `{name}`, object `{object}`, has passed over files that it could not read");
+    let message = format!("a reread of source `{name}`, object `{object}`, skipped files that it could not read");
     let hint = format!(
-        "`civilhub adapter reread {name} --status` names them; make them readable, then `civilhub adapter reread {name}`"
+        "`civilhub adapter reread {name} --status` lists them. Make them readable, then run `civilhub adapter reread {name}`"
     );
     Finding::warn(Sources, order::NOT_READ_AGAIN, message, hint)
 }
 
-fn audited(one: &audit::Found) -> Vec<Finding> {
-    let (name, object, mut findings) = (&one.system, &one.object, Vec::new());
-    if one.is_below_total() {
-        let message = format!("the pages of source `{name}`, object `{object}`, have fewer rows than their server counts");
-        let hint = format!("check `first_page`, `page_size` and the parameters; `civilhub adapter audit {name}` looks again");
+fn audited(audit: &audit::Found) -> Vec<Finding> {
+    let (name, object, mut findings) = (&audit.system, &audit.object, Vec::new());
+    if audit.is_below_total() {
+        let message =
+            format!("the pages of source `{name}`, object `{object}`, have fewer rows than the total that the server reports");
+        let hint = format!("check `first_page`, `page_size` and the parameters, then run `civilhub adapter audit {name}` again");
         findings.push(Finding::warn(Sources, BELOW_TOTAL, message, hint));
-    } else if !one.reason.is_empty() {
-        let message = format!("source `{name}` could not be held against what arrived: {}", one.reason);
-        findings.push(Finding::warn(Sources, MISSING, message, format!("`civilhub adapter audit {name}` tries it now")));
+    } else if !audit.reason.is_empty() {
+        let message = format!("source `{name}` could not be compared with the received records: {}", audit.reason);
+        findings.push(Finding::warn(Sources, MISSING, message, format!("run `civilhub adapter audit {name}` to retry now")));
     }
-    if one.missing > 0 {
-        let message = format!("{} of {} rows of source `{name}`, object `{object}`, never arrived", one.missing, one.seen);
+    if audit.missing > 0 {
+        let message = format!("{} of {} rows of source `{name}`, object `{object}`, never arrived", audit.missing, audit.seen);
         let hint = format!(
-            "`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new time; \
-             this stands until the next audit, which `civilhub adapter audit {name}` makes now"
+            "run `civilhub adapter reread {name}` to fetch them. A row whose timestamp moved backwards needs a new \
+             timestamp. This finding remains until the next audit, which `civilhub adapter audit {name}` runs now"
         );
         findings.push(Finding::fail(Sources, MISSING, message, hint));
     }
@@ -137,9 +138,8 @@ fn audited(one: &audit::Found) -> Vec<Finding> {
 mod tests {
     use super::*;
 
-    /// It stayed after its cure, and nothing said why.
     #[test]
-    fn what_never_arrived_says_how_the_finding_ends() {
+    fn the_missing_rows_hint_explains_how_to_clear_the_finding() {
         let one = audit::Found { system: "toy".into(), object: "T".into(), at: 0, seen: 2, missing: 1, reason: String::new() };
         assert!(format!("{:?}", audited(&one)).contains("`civilhub adapter audit toy`"));
     }

@@ -36,7 +36,7 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[
     let is_former = move |partner: &str| {
         fetching.iter().all(|slug| slug != partner) && (only.is_empty() || only.iter().any(|slug| slug == partner))
     };
-    Check::with_database(Sources, "what changed files have left", async move {
+    Check::with_database(Sources, "orphaned state", async move {
         query_database(&url, move |store| inspect(store, adapters, is_former)).await
     })
 }
@@ -65,12 +65,14 @@ fn fetches(partner: &Partner) -> bool {
 /// only removed has no such successor.
 async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Finding>, Error> {
     let rows = store.read(LOADS, &[system.into()]).await?;
-    let has_heir = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.str(0) == name && row.int(1) <= last));
+    let has_successor = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.str(0) == name && row.int(1) <= last));
     let former = rows.iter().filter(|row| !names.iter().any(|name| name == row.str(0)));
-    let findings = former.filter(|row| row.int(2) > clock::millis() - REPORT_FOR_MS && has_heir(row.int(2))).map(|row| {
+    let findings = former.filter(|row| row.int(2) > clock::millis() - REPORT_FOR_MS && has_successor(row.int(2))).map(|row| {
         let name = row.str(0);
-        let message =
-            format!("no object of source `{system}` has the keys `{name}` any more: what vanishes of them is not deleted");
+        let message = format!(
+            "no object of source `{system}` uses the key set `{name}` any more, so its records are not deleted when \
+                 they disappear"
+        );
         Finding::warn(Sources, FORMER_KEYS, message, format!("if the object was renamed, give it `keys = \"{name}\"`"))
     });
     Ok(findings.collect())
@@ -80,9 +82,14 @@ async fn mailboxes(store: &Store, is_former: impl Fn(&str) -> bool) -> Result<Ve
     let rows = store.read(UNFETCHED_SQL, &[(clock::millis() - REPORT_FOR_MS).into()]).await?;
     let findings = rows.iter().filter(|row| is_former(row.str(0))).map(|row| {
         let (partner, count) = (row.str(0), row.int(1));
-        let message =
-            format!("{count} deliveries lie in the mailbox of partner `{partner}`, which has another transport now, or no file");
-        let hint = format!("let it fetch them (`/v1/events`); `civilhub partner backfill {partner}` sends all but deletions");
+        let message = format!(
+            "{count} deliveries remain in the mailbox of partner `{partner}`, which now has another transport or no \
+                 partner file"
+        );
+        let hint = format!(
+            "ask the partner to fetch them (`/v1/events`), or run `civilhub partner backfill {partner}`, which sends \
+             everything except deletes"
+        );
         Finding::warn(Partners, FORMER_MAILBOX, message, hint)
     });
     Ok(findings.collect())
@@ -98,9 +105,9 @@ mod tests {
         (clock::millis() - days * clock::DAY_MS).into()
     }
 
-    /// After an object was renamed, whoever was missing from its next file stayed at the receivers.
+    /// After an object is renamed, records missing from its next file would stay at the receivers.
     #[tokio::test]
-    async fn keys_are_told_when_another_name_has_taken_their_place() {
+    async fn reports_a_key_set_that_was_replaced_by_another_name() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
@@ -108,18 +115,18 @@ mod tests {
         for (name, days) in [("ANCIENT", 100_i64), ("A", 40), ("B", 41), ("B", 9), ("NEW", 2)] {
             store.write(sql, &[name.into(), days.to_string().into(), ago(days)]).await.unwrap();
         }
-        for (names, told) in [(["B", "NEW"], 1), (["B", "UNREAD"], 1), (["B", "B"], 0), (["A", "B"], 0)] {
+        for (names, expected) in [(["B", "NEW"], 1), (["B", "UNREAD"], 1), (["B", "B"], 0), (["A", "B"], 0)] {
             let findings = keys(&store, "toy", &names.map(str::to_owned)).await.unwrap();
-            assert_eq!(findings.iter().filter(|finding| finding.message.contains("`A`")).count(), told, "{names:?}");
+            assert_eq!(findings.iter().filter(|finding| finding.message.contains("`A`")).count(), expected, "{names:?}");
             assert!(!findings.iter().any(|finding| finding.message.contains("`ANCIENT`")));
         }
         let back = keys(&store, "toy", &["A".to_owned(), "B".to_owned()]).await.unwrap();
-        assert!(back.is_empty(), "the cure ends the warning");
+        assert!(back.is_empty(), "restoring the name clears the warning");
     }
 
-    /// They count as delivered, and a partner that is called never looks there.
+    /// These deliveries count as delivered, but a webhook partner never fetches them.
     #[tokio::test]
-    async fn a_mailbox_is_told_when_its_partner_is_served_in_another_way() {
+    async fn reports_a_mailbox_whose_partner_has_another_transport() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for (partner, acknowledged, days) in [("called", 1_i64, 1), ("fetches", 1, 1), ("emptied", 3, 1), ("ancient", 1, 100)] {
@@ -131,7 +138,7 @@ mod tests {
         let findings = mailboxes(&store, |partner| partner != "fetches").await.unwrap();
         assert_eq!(findings.len(), 1);
         assert!(
-            findings[0].message.starts_with("2 deliveries lie in the mailbox of partner `called`"),
+            findings[0].message.starts_with("2 deliveries remain in the mailbox of partner `called`"),
             "{}",
             findings[0].message
         );

@@ -25,34 +25,34 @@ pub const NO_CERTIFICATE: Code = Code::new(8233);
 pub const NOT_YET_VALID: Code = Code::new(8234);
 
 impl Validity {
-    /// Returns a finding on whether the certificate is valid now or expires soon. `whose` names its owner in the message.
-    pub fn judge(self, whose: &str) -> Finding {
+    /// Returns a finding on whether the certificate is valid now or expires soon. `owner` names its owner in the message.
+    pub fn judge(self, owner: &str) -> Finding {
         let now = clock::millis() / 1000;
         let day = |seconds: i64| clock::day_of(seconds.saturating_mul(1000));
         if now > self.to {
-            let message = format!("the certificate of {whose} expired on {}", day(self.to));
-            return Finding::fail(
-                Certificate,
-                EXPIRED,
-                message,
-                "have it renewed by its owner, or put the new file in its place",
-            );
+            let message = format!("the certificate of {owner} expired on {}", day(self.to));
+            return Finding::fail(Certificate, EXPIRED, message, "ask its owner to renew it, or install the new file");
         }
         if now < self.from {
-            let message = format!("the certificate of {whose} is valid from {} on", day(self.from));
+            let message = format!("the certificate of {owner} is not valid until {}", day(self.from));
             return Finding::fail(
                 Certificate,
                 NOT_YET_VALID,
                 message,
-                "check the clock of this machine; else the certificate was made for later",
+                "check this machine's clock. If it is correct, the certificate was issued for a later date",
             );
         }
         let days = (self.to - now) / 86_400;
         if days < SOON_DAYS {
-            let message = format!("the certificate of {whose} expires in {days} days, on {}", day(self.to));
-            return Finding::warn(Certificate, EXPIRES_SOON, message, "have it renewed now: after that day nothing gets through");
+            let message = format!("the certificate of {owner} expires in {days} days, on {}", day(self.to));
+            return Finding::warn(
+                Certificate,
+                EXPIRES_SOON,
+                message,
+                "have it renewed now, because connections fail after that day",
+            );
         }
-        Finding::ok(Certificate, format!("the certificate of {whose} is valid until {}", day(self.to)))
+        Finding::ok(Certificate, format!("the certificate of {owner} is valid until {}", day(self.to)))
     }
 }
 
@@ -65,8 +65,8 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
         guessed.extend(url.split(['?', '&', '=']).filter(|part| looks_like_certificate_path(part)).map(PathBuf::from));
     }
     guessed.extend(named_in(&config.paths.partners));
-    let own = [&config.tls.certificate, &config.tls.client_ca];
-    let mut files: Vec<PathBuf> = own.into_iter().filter(|file| !file.as_os_str().is_empty()).cloned().collect();
+    let configured = [&config.tls.certificate, &config.tls.client_ca];
+    let mut files: Vec<PathBuf> = configured.into_iter().filter(|file| !file.as_os_str().is_empty()).cloned().collect();
     if !config.oidc.issuer.is_empty() && !config.oidc.ca_file.as_os_str().is_empty() {
         files.push(config.oidc.ca_file.clone());
     }
@@ -119,24 +119,24 @@ fn collect(value: &toml::Value, found: &mut Vec<PathBuf>) {
 /// Checks the validity period of every certificate in a PEM file.
 pub fn look(file: &Path) -> Vec<Finding> {
     let shown = format!("`{}`", file.display());
-    let bad = |why: String| {
+    let bad = |problem: String| {
         vec![Finding::fail(
             Certificate,
             NO_CERTIFICATE,
-            format!("the certificate file {shown} {why}"),
-            "put a PEM file there that the user of the hub may read",
+            format!("the certificate file {shown} {problem}"),
+            "provide a PEM file that the hub's user can read",
         )]
     };
     let text = match base::text_file::bytes(file) {
         Ok(text) => text,
         Err(error) => return bad(format!("cannot be read: {}", error.kind())),
     };
-    let (found, is_whole) = validity::certificates(&text);
+    let (found, is_intact) = validity::certificates(&text);
     let found: Vec<Validity> = found.iter().filter_map(Validity::of).collect();
     if found.is_empty() {
-        bad("holds no certificate".to_owned())
-    } else if !is_whole {
-        bad("holds a certificate that is damaged".to_owned())
+        bad("contains no certificate".to_owned())
+    } else if !is_intact {
+        bad("contains a damaged certificate".to_owned())
     } else {
         found.into_iter().map(|validity| validity.judge(&shown)).collect()
     }
@@ -147,33 +147,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_days_of_a_certificate_are_those_of_china() {
+    fn certificate_dates_are_shown_in_china_time() {
         // 2016-12-31 23:59:59 UTC.
         let finding = Validity { from: 0, to: 1_483_228_799 }.judge("the bank");
         assert!(finding.message.ends_with("expired on 2017-01-01"), "{}", finding.message);
     }
 
-    /// The doctor failed a hub that was in order, and told its operator to replace the key.
+    /// A `.pem` file that contains only a key, such as an SFTP key, is valid.
     #[tokio::test]
-    async fn a_key_is_a_fault_only_where_a_certificate_must_be() {
-        // Too short a name to have `key` in it.
+    async fn a_key_file_is_an_error_only_where_a_certificate_is_required() {
+        // The random part is too short to contain `key`.
         let dir = tempfile::Builder::new().prefix("pem-").rand_bytes(2).tempdir().unwrap();
         let file = dir.path().join("funeral.pem");
         let mut config = Config::load(None, None).unwrap();
         config.paths.partners = dir.path().to_owned();
         config.env.insert("FUNERAL_SFTP_KEY".to_owned(), file.display().to_string());
         let key = "-----BEGIN PUBLIC KEY-----\n-----END PUBLIC KEY-----\n";
-        for (text, is_own, faults) in [("nothing", false, 1), (key, false, 0), (key, true, 1)] {
+        for (text, is_configured, faults) in [("nothing", false, 1), (key, false, 0), (key, true, 1)] {
             std::fs::write(&file, text).unwrap();
-            config.tls.certificate = if is_own { file.clone() } else { PathBuf::new() };
+            config.tls.certificate = if is_configured { file.clone() } else { PathBuf::new() };
             let findings = check(&config, &[]).run().await.findings;
-            assert_eq!(findings.iter().filter(|finding| finding.code == NO_CERTIFICATE).count(), faults, "{text} {is_own}");
+            assert_eq!(
+                findings.iter().filter(|finding| finding.code == NO_CERTIFICATE).count(),
+                faults,
+                "{text} {is_configured}"
+            );
         }
     }
 
-    /// Nobody was warned before logins ended.
     #[tokio::test]
-    async fn the_authorities_of_the_login_provider_are_looked_at_if_there_is_one() {
+    async fn the_oidc_ca_file_is_checked_only_if_oidc_is_configured() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::load(None, None).unwrap();
         config.paths.partners = dir.path().to_owned();

@@ -60,15 +60,15 @@ pub(super) enum ProbeError {
 impl ProbeError {
     pub fn why(self) -> &'static str {
         match self {
-            Self::Name => "its name has no address",
-            Self::Connection => "no connection: refused, or no answer",
+            Self::Name => "its host name cannot be resolved",
+            Self::Connection => "the connection was refused or timed out",
             Self::Tls => "the TLS handshake failed",
         }
     }
 }
 
 /// Probes the first of `addresses` that accepts a connection.
-pub(super) async fn probe_server(door: &ProbeTarget, addresses: &[SocketAddr]) -> Result<ProbeResult, ProbeError> {
+pub(super) async fn probe_server(target: &ProbeTarget, addresses: &[SocketAddr]) -> Result<ProbeResult, ProbeError> {
     let mut stream = None;
     for address in addresses {
         if let Ok(Ok(open)) = timeout(LIMIT, TcpStream::connect(address)).await {
@@ -77,22 +77,22 @@ pub(super) async fn probe_server(door: &ProbeTarget, addresses: &[SocketAddr]) -
         }
     }
     let Some(mut stream) = stream else { return Err(ProbeError::Connection) };
-    let mut sight = ProbeResult::default();
-    if door.tls {
-        let name = ServerName::try_from(bare(&door.host)).map_err(|_| ProbeError::Name)?;
+    let mut result = ProbeResult::default();
+    if target.tls {
+        let name = ServerName::try_from(bare(&target.host)).map_err(|_| ProbeError::Name)?;
         let mut secured = match timeout(LIMIT, connector()?.connect(name, stream)).await {
             Ok(Ok(secured)) => secured,
             _ => return Err(ProbeError::Tls),
         };
         let certificates = secured.get_ref().1.peer_certificates().unwrap_or_default();
-        sight.certificate = certificates.first().and_then(|certificate| Validity::of(certificate));
-        if door.http {
-            sight.clock = read_clock_offset(&mut secured, &door.host).await;
+        result.certificate = certificates.first().and_then(|certificate| Validity::of(certificate));
+        if target.http {
+            result.clock = read_clock_offset(&mut secured, &target.host).await;
         }
-    } else if door.http {
-        sight.clock = read_clock_offset(&mut stream, &door.host).await;
+    } else if target.http {
+        result.clock = read_clock_offset(&mut stream, &target.host).await;
     }
-    Ok(sight)
+    Ok(result)
 }
 
 /// Strips the brackets that an IPv6 address has in a URL.
@@ -101,8 +101,8 @@ fn bare(host: &str) -> String {
 }
 
 /// Resolves the target's host name to socket addresses.
-pub(super) async fn resolve(door: &ProbeTarget) -> Result<Vec<SocketAddr>, ProbeError> {
-    match timeout(LIMIT, tokio::net::lookup_host((bare(&door.host), door.port))).await {
+pub(super) async fn resolve(target: &ProbeTarget) -> Result<Vec<SocketAddr>, ProbeError> {
+    match timeout(LIMIT, tokio::net::lookup_host((bare(&target.host), target.port))).await {
         Ok(Ok(found)) => Ok(found.collect()),
         _ => Err(ProbeError::Name),
     }
@@ -112,20 +112,20 @@ pub(super) async fn resolve(door: &ProbeTarget) -> Result<Vec<SocketAddr>, Probe
 async fn read_clock_offset(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), host: &str) -> Option<ClockOffset> {
     let request = format!("HEAD / HTTP/1.1\r\nHost: {host}\r\nUser-Agent: civilhub-doctor\r\nConnection: close\r\n\r\n");
     timeout(LIMIT, stream.write_all(request.as_bytes())).await.ok()?.ok()?;
-    let (mut answer, mut buffer) = (Vec::new(), [0; 2048]);
-    while answer.len() < 16 << 10 && !answer.windows(4).any(|end| end == b"\r\n\r\n") {
+    let (mut response, mut buffer) = (Vec::new(), [0; 2048]);
+    while response.len() < 16 << 10 && !response.windows(4).any(|end| end == b"\r\n\r\n") {
         match timeout(LIMIT, stream.read(&mut buffer)).await {
-            Ok(Ok(read @ 1..)) => answer.extend_from_slice(&buffer[..read]),
+            Ok(Ok(read @ 1..)) => response.extend_from_slice(&buffer[..read]),
             _ => break,
         }
     }
-    let here = clock::millis();
-    let text = String::from_utf8_lossy(&answer).into_owned();
+    let local_ms = clock::millis();
+    let text = String::from_utf8_lossy(&response).into_owned();
     let date = text.lines().find_map(|line| {
         line.split_once(':').filter(|(name, _)| name.eq_ignore_ascii_case("date")).map(|(_, date)| date.trim().to_owned())
     })?;
-    let there = OffsetDateTime::parse(&date.replace("GMT", "+0000"), &Rfc2822).ok()?;
-    Some(ClockOffset { of: host.to_owned(), ahead: here - there.unix_timestamp() * 1000, own: false })
+    let server_time = OffsetDateTime::parse(&date.replace("GMT", "+0000"), &Rfc2822).ok()?;
+    Some(ClockOffset { of: host.to_owned(), ahead: local_ms - server_time.unix_timestamp() * 1000, own: false })
 }
 
 fn connector() -> Result<TlsConnector, ProbeError> {

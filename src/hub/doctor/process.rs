@@ -22,7 +22,7 @@ fn judge(limits: &str) -> Finding {
     let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
     let soft = line.and_then(|line| line.split_whitespace().next());
     let message = |files: u64| format!("a process may open {files} files");
-    let hint = "raise it: `ulimit -n 65536`, `LimitNOFILE=` of the service, or the runtime of the containers";
+    let hint = "raise the limit with `ulimit -n 65536`, the service's `LimitNOFILE=`, or the container runtime's settings";
     match soft.map(str::parse::<u64>) {
         Some(Ok(files)) if files < MIN_OPEN_FILES => {
             Finding::fail(Process, FEW_FILES, format!("{}, less than {MIN_OPEN_FILES}", message(files)), hint)
@@ -38,7 +38,7 @@ mod tests {
     use super::{super::Status, judge};
 
     #[test]
-    fn few_files_are_found() {
+    fn reports_a_low_open_file_limit() {
         let status =
             |soft: &str| judge(&format!("Max open files            {soft}                 4096                 files\n")).status;
         assert_eq!(

@@ -21,49 +21,53 @@ pub const TWO_EXCHANGES: Code = Code::new(8295);
 const LIMIT: Duration = Duration::from_secs(8);
 
 pub(super) fn check(config: &Config) -> Check {
-    let (url, plans) = (config.store_url(), Keys::load(&config.key_file()).ok().map(|keys| digest::plans(config, &keys)));
+    let (url, digests) = (config.store_url(), Keys::load(&config.key_file()).ok().map(|keys| digest::plans(config, &keys)));
     Check::with_database(Processes, "the processes of the hub", async move {
-        process::list_from_url(&url, LIMIT).await.map(|processes| judge(&processes, plans.as_ref()))
+        process::list_from_url(&url, LIMIT).await.map(|processes| judge(&processes, digests.as_ref()))
     })
 }
 
-fn judge(processes: &[Process], plans: Option<&BTreeMap<String, String>>) -> Vec<Finding> {
-    let living: Vec<&Process> = processes.iter().filter(|process| process.is_alive()).collect();
-    if living.is_empty() {
-        return vec![Finding::ok(Processes, "no process of the hub runs")];
+fn judge(processes: &[Process], digests: Option<&BTreeMap<String, String>>) -> Vec<Finding> {
+    let alive: Vec<&Process> = processes.iter().filter(|process| process.is_alive()).collect();
+    if alive.is_empty() {
+        return vec![Finding::ok(Processes, "no hub process is running")];
     }
-    let missing = liveness::roles(processes).into_iter().filter(liveness::RoleLiveness::is_missing).map(|line| {
-        let since = line.silent_seconds.map(|seconds| format!("; the last was heard {seconds} s ago")).unwrap_or_default();
-        let hint = format!("`civilhub serve {}`; or take the role out of `hub.roles`, if this hub does without", line.role);
-        Finding::fail(Processes, SILENT_ROLE, format!("no process has the role `{}`{since}", line.role), hint)
+    let missing = liveness::roles(processes).into_iter().filter(liveness::RoleLiveness::is_missing).map(|liveness_row| {
+        let since = liveness_row.silent_seconds.map(|seconds| format!(" (last heartbeat {seconds} s ago)")).unwrap_or_default();
+        let hint = format!(
+            "run `civilhub serve {}`, or remove the role from `hub.roles` if this hub does not need it",
+            liveness_row.role
+        );
+        Finding::fail(Processes, SILENT_ROLE, format!("no process has the role `{}`{since}", liveness_row.role), hint)
     });
     let mut findings: Vec<Finding> = missing.collect();
-    findings.extend(living.iter().filter_map(|process| outdated(process, plans?)));
-    findings.extend(exchanges(&living));
+    findings.extend(alive.iter().filter_map(|process| outdated(process, digests?)));
+    findings.extend(exchanges(&alive));
     if findings.is_empty() {
-        findings.push(Finding::ok(Processes, format!("{} processes have all roles and run with these files", living.len())));
+        findings.push(Finding::ok(Processes, format!("{} processes cover all roles and run with these files", alive.len())));
     }
     findings
 }
 
 /// Warns if several processes run the `exchange` role, since they would write the same files to the banks' folders. A process
 /// that has just started is not counted, because it may be replacing a killed one.
-fn exchanges(living: &[&Process]) -> Option<Finding> {
+fn exchanges(alive: &[&Process]) -> Option<Finding> {
     let settled = clock::millis() - process::SILENT_MS;
-    let count = living.iter().filter(|process| process.covers("exchange") && process.started_at < settled).count();
+    let count = alive.iter().filter(|process| process.covers("exchange") && process.started_at < settled).count();
     (count > 1).then(|| {
-        let message = format!("{count} processes have the role `exchange`: a bank may get a file twice, or half of it");
-        Finding::warn(Processes, TWO_EXCHANGES, message, "leave it to one; start the others as `router` or `api`")
+        let message = format!("{count} processes have the role `exchange`: a bank may get a duplicate or partial file");
+        Finding::warn(Processes, TWO_EXCHANGES, message, "run only one, and start the others as `router` or `api`")
     })
 }
 
-fn outdated(process: &Process, plans: &BTreeMap<String, String>) -> Option<Finding> {
-    let other = process.plans.iter().filter(|(part, digest)| plans.get(*part).is_some_and(|here| here != *digest));
+fn outdated(process: &Process, digests: &BTreeMap<String, String>) -> Option<Finding> {
+    let other = process.plans.iter().filter(|(part, digest)| digests.get(*part).is_some_and(|local| local != *digest));
     let other: Vec<&str> = other.map(|(part, _)| part.as_str()).collect();
     let Process { role, host, pid, .. } = process;
     (!other.is_empty()).then(|| {
-        let message = format!("`{role}` (process {pid} on `{host}`) runs with other {} than are here", other.join(", "));
-        Finding::warn(Processes, OTHER_FILES, message, "it reads them when it starts: restart it if these are the right ones")
+        let message =
+            format!("`{role}` (process {pid} on `{host}`) runs with {} that differ from the local ones", other.join(", "));
+        Finding::warn(Processes, OTHER_FILES, message, "it loads them at startup: restart it if the local ones are correct")
     })
 }
 
@@ -77,10 +81,10 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_that_rests_misses_nobody_and_one_that_runs_does() {
+    fn missing_roles_are_reported_only_while_the_hub_is_running() {
         let codes = |processes: &[Process]| {
-            let here = process("", "new").plans;
-            judge(processes, Some(&here)).iter().map(|finding| finding.code).collect::<Vec<_>>()
+            let local = process("", "new").plans;
+            judge(processes, Some(&local)).iter().map(|finding| finding.code).collect::<Vec<_>>()
         };
         assert_eq!(codes(&[Process { ended: true, ..process("router", "new") }]), [super::super::IN_ORDER]);
         assert_eq!(codes(&[process("all", "new")]), [super::super::IN_ORDER]);

@@ -12,15 +12,16 @@ pub const PROXIED: Code = Code::new(8266);
 
 /// Warns if requests to `address` go through a proxy. Proxy variables are often set machine-wide for internet access, by
 /// someone other than the operator.
-pub(super) fn proxy_warning(category: Category, what: &str, address: &str) -> Option<Finding> {
-    judge(&Matcher::from_env(), category, what, address)
+pub(super) fn proxy_warning(category: Category, target: &str, address: &str) -> Option<Finding> {
+    judge(&Matcher::from_env(), category, target, address)
 }
 
-fn judge(proxies: &Matcher, category: Category, what: &str, address: &str) -> Option<Finding> {
+fn judge(proxies: &Matcher, category: Category, target: &str, address: &str) -> Option<Finding> {
     let server: Uri = Url::parse(address).ok()?.origin().ascii_serialization().parse().ok()?;
     let proxy = proxies.intercept(&server)?;
-    let message = format!("{what} is called through the proxy `{}`, with its secrets and records", proxy.uri().host()?);
-    let hint = format!("unless that is meant, add `{}` to `NO_PROXY` in the environment of the hub", server.host()?);
+    let message =
+        format!("{target} is called through the proxy `{}`, which carries its secrets and records", proxy.uri().host()?);
+    let hint = format!("unless this is intended, add `{}` to `NO_PROXY` in the hub's environment", server.host()?);
     Some(Finding::warn(category, PROXIED, message, hint))
 }
 
@@ -28,13 +29,13 @@ fn judge(proxies: &Matcher, category: Category, what: &str, address: &str) -> Op
 mod tests {
     use super::*;
 
-    /// The doctor, which knocks by itself, found the source open, and the hub took the proxy's 403 for a wrong token.
+    /// The doctor's probe connects directly, so it succeeds even if the proxy rejects the hub's requests.
     #[test]
-    fn a_proxy_on_the_way_is_named_without_its_password() {
+    fn reports_a_proxy_without_its_password() {
         let proxies = Matcher::builder().all("http://u:geheim@proxy.example:3128").no("10.0.0.0/8").build_strict().unwrap();
         let found = |address: &str| judge(&proxies, Category::Sources, "source `a`", address);
-        let said = format!("{:?}", found("http://u:geheim@hall.example:8080/列表?token=geheim").unwrap());
-        assert!(said.contains("`proxy.example`") && said.contains("`hall.example`") && !said.contains("geheim"), "{said}");
+        let text = format!("{:?}", found("http://u:geheim@hall.example:8080/列表?token=geheim").unwrap());
+        assert!(text.contains("`proxy.example`") && text.contains("`hall.example`") && !text.contains("geheim"), "{text}");
         for address in ["https://10.1.2.3/api", "sftp://hall.example/out", ""] {
             assert_eq!(found(address), None, "{address}");
         }

@@ -25,10 +25,10 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
     let mut found = Vec::new();
     for agreement in partner.agreements.iter().filter(|one| one.dataset == "asset-query" && one.when == DisclosureMode::Requested)
     {
-        for (field, wrong) in
+        for (field, problem) in
             unreadable_fields(agreement, is_bare).into_iter().chain(unmet(agreement, &answers.code, &partner.codes))
         {
-            let fault = Fault::new(UNANSWERABLE, format!("agreement `{}` {wrong}", agreement.id));
+            let fault = Fault::new(UNANSWERABLE, format!("agreement `{}` {problem}", agreement.id));
             found.push(fault.in_file(format!("{}.toml", partner.slug)).at_column(field));
         }
     }
@@ -38,18 +38,21 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
 /// For a partner that is not a provider, warns about agreements that filter on a provider code. Its own slug is allowed,
 /// because the released files of government offices use it, and they are not queried until they get a `[provider]` table.
 fn non_provider_warnings(partner: &Partner) -> Vec<Fault> {
-    let names_one = |one: &&Agreement| {
-        one.dataset == "asset-query"
-            && one.when == DisclosureMode::Requested
-            && one.filter.iter().any(|(field, wanted)| field == "provider" && wanted.as_str() != Some(partner.slug.as_str()))
+    let names_provider = |agreement: &&Agreement| {
+        agreement.dataset == "asset-query"
+            && agreement.when == DisclosureMode::Requested
+            && agreement
+                .filter
+                .iter()
+                .any(|(field, wanted)| field == "provider" && wanted.as_str() != Some(partner.slug.as_str()))
     };
-    let fault = |one: &Agreement| {
-        let wrong = "names a provider that is no known bank, so that no query leaves: correct the code, or add `[provider]`";
-        Fault::new(UNANSWERABLE, format!("agreement `{}` {wrong}", one.id))
+    let fault = |agreement: &Agreement| {
+        let problem = "names a provider that is not a known bank, so no query is sent: correct the code, or add `[provider]`";
+        Fault::new(UNANSWERABLE, format!("agreement `{}` {problem}", agreement.id))
             .in_file(format!("{}.toml", partner.slug))
             .at_column("provider")
     };
-    partner.agreements.iter().filter(names_one).map(fault).collect()
+    partner.agreements.iter().filter(names_provider).map(fault).collect()
 }
 
 /// Returns the required fields that the provider cannot read, each with a description of the problem. An answer must repeat
@@ -69,10 +72,10 @@ fn unreadable_fields(agreement: &Agreement, is_bare: bool) -> Vec<(&str, String)
         if is_bare && form == Some(&Form::Encrypted) {
             found.push((
                 field,
-                format!("has `{field}` encrypted, which cannot be opened in calls or files of queries: make it `plain`"),
+                format!("has `{field}` encrypted, which cannot be decrypted in query calls or files: make it `plain`"),
             ));
         } else if is_needed && !matches!(form, Some(Form::Plain | Form::Encrypted)) {
-            found.push((field, format!("does not show `{field}`, without which no query can be answered: make it `plain`")));
+            found.push((field, format!("does not disclose `{field}`, which is needed to answer a query: make it `plain`")));
         }
     }
     found
@@ -85,9 +88,9 @@ fn unmet<'a>(agreement: &'a Agreement, code: &str, own_codes: &[String]) -> Vec<
     let mut found = Vec::new();
     for (key, field, has_code) in filter.chain(own) {
         if !FIELDS.contains(&field) {
-            found.push((field, format!("has `{field}` in `{key}`, which a query lacks, so that none leaves: take it out")));
+            found.push((field, format!("has `{field}` in `{key}`, but queries lack that field, so none is sent: remove it")));
         } else if field == "provider" && !has_code {
-            found.push((field, format!("has another provider in `{key}`, so that no query leaves: name `{code}`")));
+            found.push((field, format!("has another provider in `{key}`, so no query is sent: use `{code}`")));
         }
     }
     found
@@ -100,9 +103,9 @@ mod tests {
     use super::*;
     use base::agreements::{Agreements, keys::AgreementKeys};
 
-    /// Each of these passed every check, and the bank was silent in every report.
+    /// With any of these mistakes, the bank's answers would be missing from every report.
     #[test]
-    fn an_agreement_under_which_no_query_is_answered_is_warned_of() {
+    fn warns_about_agreements_that_make_queries_unanswerable() {
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners/bank-icbc.toml");
         let shipped = fs::read_to_string(shipped).unwrap();
         let dir = tempfile::tempdir().unwrap();
@@ -131,9 +134,10 @@ mod tests {
         }
     }
 
-    /// Without `[provider]` a misspelt code made the bank no provider, and nothing said so. An office names itself there.
+    /// Without `[provider]`, a misspelt code means that the bank is not a provider. A government office may use its own slug as
+    /// the code.
     #[test]
-    fn a_code_that_makes_no_provider_is_warned_of() {
+    fn warns_about_an_unknown_provider_code() {
         let dir = tempfile::tempdir().unwrap();
         for (code, expected) in [("ICBC", 0), ("ICBX", 1), ("bank", 0)] {
             let text = format!(

@@ -50,38 +50,38 @@ pub(super) fn checks(partners: &[Partner]) -> Vec<Check> {
 
 fn webhook(partner: &Partner) -> Option<Check> {
     let Transport::Webhook(webhook) = &partner.transport else { return None };
-    let called = PartnerUrl {
+    let target = PartnerUrl {
         slug: partner.slug.clone(),
         what: format!("partner `{}`", partner.slug),
         url: webhook.url.clone(),
         allow: webhook.allow.clone(),
-        meanwhile: "Its queue waits meanwhile, nothing is lost",
+        meanwhile: "Its deliveries stay queued in the meantime, and none are lost",
     };
     let webhook = webhook.clone();
-    Some(Check::new(Partners, called.what.clone(), 20, async move {
+    Some(Check::new(Partners, target.what.clone(), 20, async move {
         let lane = deliver::webhook::Webhook::new(&webhook);
-        let distrusts =
+        let cert_rejected =
             lane.map(|lane| -> CertificateRejected { Box::pin(async move { lane.has_untrusted_certificate().await }) });
-        inspect(&called, distrusts).await
+        inspect(&target, cert_rejected).await
     }))
 }
 
 /// Returns the check of the URL at which a provider receives queries, unless it uses a folder.
 fn gateway(partner: &Partner) -> Option<Check> {
     let endpoint = partner.query.clone().filter(|endpoint| partner.answers.is_some() && !exchange::is_folder(endpoint))?;
-    let called = PartnerUrl {
+    let target = PartnerUrl {
         slug: partner.slug.clone(),
-        what: format!("the address for queries of `{}`", partner.slug),
+        what: format!("the query URL of `{}`", partner.slug),
         url: endpoint.url.clone(),
         allow: endpoint.allow.clone(),
-        meanwhile: "Its queries are tried again until they are due",
+        meanwhile: "Its queries are retried until their deadline",
     };
-    Some(Check::new(Partners, called.what.clone(), 20, async move {
+    Some(Check::new(Partners, target.what.clone(), 20, async move {
         let client = exchange::client(&endpoint).map_err(|fault| vec![fault]);
-        let distrusts = client.map(|client| -> CertificateRejected {
+        let cert_rejected = client.map(|client| -> CertificateRejected {
             Box::pin(async move { matches!(client.check_connectivity().await, Err(egress::Error::Untrusted)) })
         });
-        inspect(&called, distrusts).await
+        inspect(&target, cert_rejected).await
     }))
 }
 
@@ -92,47 +92,53 @@ pub(super) fn probe_target(url: &Url, default_port: u16) -> Option<ProbeTarget> 
     Some(ProbeTarget { host: url.host_str()?.to_owned(), port: url.port_or_known_default().unwrap_or(default_port), tls, http })
 }
 
-async fn inspect(called: &PartnerUrl, distrusts: Result<CertificateRejected, Vec<Fault>>) -> CheckOutput {
-    let PartnerUrl { slug, what, url, allow, meanwhile } = called;
+async fn inspect(partner: &PartnerUrl, cert_rejected: Result<CertificateRejected, Vec<Fault>>) -> CheckOutput {
+    let PartnerUrl { slug, what, url, allow, meanwhile } = partner;
     let in_file = |fault: Fault| Finding::fault(Partners, &fault.in_file(format!("{slug}.toml")));
     let url = match check_url(url, allow) {
         Ok(url) => url,
         Err(fault) => return in_file(fault).into(),
     };
-    let distrusts = match distrusts {
-        Ok(distrusts) => distrusts,
+    let cert_rejected = match cert_rejected {
+        Ok(cert_rejected) => cert_rejected,
         Err(faults) => return Vec::from_iter(faults.into_iter().map(in_file)).into(),
     };
-    let Some(door) = probe_target(&url, 443) else { return CheckOutput::default() };
-    let place = format!("{what} at {}:{}", door.host, door.port);
-    let hint = format!("ask the partner whether its service runs; check the route and the network policy. {meanwhile}");
-    let addresses = match probe::resolve(&door).await {
+    let Some(target) = probe_target(&url, 443) else { return CheckOutput::default() };
+    let location = format!("{what} at {}:{}", target.host, target.port);
+    let hint = format!("ask the partner whether its service is running, and check the route and the network policy. {meanwhile}");
+    let addresses = match probe::resolve(&target).await {
         Ok(addresses) => addresses,
-        Err(closed) => return Finding::fail(Partners, UNREACHABLE, format!("{place}: {}", closed.why()), hint).into(),
+        Err(error) => return Finding::fail(Partners, UNREACHABLE, format!("{location}: {}", error.why()), hint).into(),
     };
     let allowed: Vec<_> =
         addresses.into_iter().filter_map(|address| Some((permit(address.ip(), allow)?, address.port()).into())).collect();
     if allowed.is_empty() {
-        let message = format!("{place}: its name has no address inside its networks");
-        return Finding::fail(Partners, OUTSIDE, message, "compare `allow` in the partner's file with the addresses of its name")
-            .into();
+        let message = format!("{location}: its host name resolves to no address in its allowed networks");
+        return Finding::fail(
+            Partners,
+            OUTSIDE,
+            message,
+            "compare `allow` in the partner file with the addresses that its host name resolves to",
+        )
+        .into();
     }
-    match probe::probe_server(&door, &allowed).await {
-        Ok(sight) => {
-            let mut seen = connected_output(sight, Finding::ok(Partners, format!("{place} opens")), &place);
-            let is_valid = door.tls && seen.findings.iter().all(|finding| finding.status != Status::Fail);
-            if is_valid && tokio::time::timeout(probe::LIMIT, distrusts).await == Ok(true) {
-                seen.findings = vec![in_file(egress::Error::Untrusted.fault())];
+    match probe::probe_server(&target, &allowed).await {
+        Ok(probed) => {
+            let mut output =
+                connected_output(probed, Finding::ok(Partners, format!("{location} accepts connections")), &location);
+            let is_valid = target.tls && output.findings.iter().all(|finding| finding.status != Status::Fail);
+            if is_valid && tokio::time::timeout(probe::LIMIT, cert_rejected).await == Ok(true) {
+                output.findings = vec![in_file(egress::Error::Untrusted.fault())];
             }
-            seen
+            output
         }
-        Err(closed) => Finding::fail(Partners, UNREACHABLE, format!("{place}: {}", closed.why()), hint).into(),
+        Err(error) => Finding::fail(Partners, UNREACHABLE, format!("{location}: {}", error.why()), hint).into(),
     }
 }
 
 /// Builds the output for a successful connection: the `fine` finding, the certificate's validity and the clock offset.
-pub(super) fn connected_output(sight: probe::ProbeResult, fine: Finding, place: &str) -> CheckOutput {
+pub(super) fn connected_output(probed: probe::ProbeResult, fine: Finding, location: &str) -> CheckOutput {
     let mut findings = vec![fine];
-    findings.extend(sight.certificate.map(|validity| validity.judge(place)));
-    CheckOutput { findings, clocks: sight.clock.into_iter().collect() }
+    findings.extend(probed.certificate.map(|validity| validity.judge(location)));
+    CheckOutput { findings, clocks: probed.clock.into_iter().collect() }
 }

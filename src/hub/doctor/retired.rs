@@ -33,28 +33,31 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
 
 /// Builds the findings. `read` maps each connected system to its objects.
 async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<Finding>, Error> {
-    let turns = store.read(TURNS, &[(clock::millis() - clock::DAY_MS).into()]).await?;
-    let is_left = |system: &str| !read.contains_key(system) && !turns.iter().any(|row| row.str(0) == system);
+    let polled = store.read(TURNS, &[(clock::millis() - clock::DAY_MS).into()]).await?;
+    let is_retired = |system: &str| !read.contains_key(system) && !polled.iter().any(|row| row.str(0) == system);
     let mut findings = Vec::new();
-    let mut left = store.read(KNOWN, &[]).await?;
-    left.retain(|row| is_left(row.str(0)));
-    let aid = if left.is_empty() { Vec::new() } else { store.read(AID, &[]).await? };
+    let mut retired = store.read(KNOWN, &[]).await?;
+    retired.retain(|row| is_retired(row.str(0)));
+    let aid = if retired.is_empty() { Vec::new() } else { store.read(AID, &[]).await? };
     for row in aid {
         let (system, records) = (row.str(0), row.int(1));
-        if left.iter().any(|known| known.str(0) == system) {
+        if retired.iter().any(|known| known.str(0) == system) {
             let message = format!(
-                "source `{system}` is not connected, and settlement and supervision still go by {records} of its records of aid"
+                "source `{system}` is not connected, but settlement and supervision still use {records} of its assistance \
+                 records"
             );
-            let hint = "connect it again; to end it, have its records deleted first (manual: install, \"Retire a system\")";
+            let hint = "connect it again. To retire it, delete its records first (manual: install, \"Retire a system\")";
             findings.push(Finding::warn(Sources, RETIRED, message, hint));
         }
     }
     for row in store.read(DELETING, &[]).await? {
         let (system, object) = (row.str(0), row.text(1));
-        if is_left(system) || read.get(system).is_some_and(|objects| !objects.contains(&object)) {
-            let message =
-                format!("a full load of source `{system}`, object `{object}`, is still to delete, and nobody reads that object");
-            let hint = "connect the system with that object until `civilhub adapter load list` has the load as `done`";
+        if is_retired(system) || read.get(system).is_some_and(|objects| !objects.contains(&object)) {
+            let message = format!(
+                "a full load of source `{system}`, object `{object}`, has pending deletions, but that object is no \
+                     longer read"
+            );
+            let hint = "connect the system with that object until `civilhub adapter load list` shows the load as `done`";
             findings.push(Finding::warn(Sources, RETIRED, message, hint));
         }
     }
@@ -65,9 +68,9 @@ async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Ve
 mod tests {
     use super::*;
 
-    /// Hospitals settled by the entitlements of a retired system, and its released load stayed `deleting`, both without a word.
+    /// Hospitals still settle by a retired system's entitlements, and its released load stays in `deleting`.
     #[tokio::test]
-    async fn what_nobody_reads_is_told_while_it_gives_aid_or_is_to_delete() {
+    async fn reports_unread_systems_with_assistance_or_pending_deletions() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let load = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
@@ -84,13 +87,13 @@ mod tests {
             store.write(load, &[system.into(), state.into()]).await.unwrap();
             store.write(fact, &[system.into(), deleted.into()]).await.unwrap();
         }
-        let turns = "INSERT INTO source_turn (system, at, since, reason) VALUES ('elsewhere', $1, 0, ''), ('retired', 1, 0, '')";
-        store.write(turns, &[clock::millis().into()]).await.unwrap();
+        let polls = "INSERT INTO source_turn (system, at, since, reason) VALUES ('elsewhere', $1, 0, ''), ('retired', 1, 0, '')";
+        store.write(polls, &[clock::millis().into()]).await.unwrap();
         let read = [("read", "A"), ("renamed", "B")].map(|(system, object)| (system.to_owned(), vec![object.to_owned()]));
         let findings = inspect(store, BTreeMap::from(read)).await.unwrap();
-        let told: Vec<&str> = findings.iter().filter_map(|finding| finding.message.split(',').next()).collect();
+        let reported: Vec<&str> = findings.iter().filter_map(|finding| finding.message.split(',').next()).collect();
         assert_eq!(
-            told,
+            reported,
             ["source `retired` is not connected", "a full load of source `renamed`", "a full load of source `retired`"]
         );
     }

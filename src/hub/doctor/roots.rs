@@ -25,7 +25,7 @@ const TRIED_MS: i64 = 10 * 60_000;
 
 pub(super) fn check(config: &Config) -> Check {
     let (path, url) = (config.key_file(), config.store_url());
-    Check::with_database(Database, "the roots of the ledger", async move {
+    Check::with_database(Database, "the ledger roots", async move {
         // Missing or mismatched keys are reported by other checks.
         let Ok(keys) = Keys::load(&path) else { return Ok(Vec::new()) };
         let found = query_database(&url, |store| async move {
@@ -40,20 +40,22 @@ pub(super) fn check(config: &Config) -> Check {
 }
 
 async fn inspect(store: &Store, keys: &Keys, processes: &[Process], now: i64) -> Result<Vec<Finding>, store::Error> {
-    let (root, left_out) = Root::take(store, keys).await?;
+    let (root, omitted) = Root::take(store, keys).await?;
     let mut findings = Vec::new();
-    for fault in &left_out {
-        let told = Finding::fault(Database, fault);
-        let message = format!("a chain is left out of the root of the ledger: {}", told.message);
-        findings.push(Finding { status: Status::Warn, message, ..told });
+    for fault in &omitted {
+        let finding = Finding::fault(Database, fault);
+        let message = format!("a chain is omitted from the ledger root: {}", finding.message);
+        findings.push(Finding { status: Status::Warn, message, ..finding });
     }
     let has_tried = |process: &Process| process.covers("router") && process.is_alive() && now - process.started_at > TRIED_MS;
     if processes.iter().any(has_tried)
         && let Some(since) = root::uncovered_since(store, &root).await?
         && now - since > OVERDUE_MS
     {
-        let message = format!("rows of the ledger from {} on are in no root, though a router runs", clock::day_of(since));
-        let hint = "the log of the routers says why; until then keep the line of `civilhub ledger root` elsewhere every day";
+        let message =
+            format!("ledger rows since {} are not covered by any root, although a router is running", clock::day_of(since));
+        let hint = "the routers' log shows the reason. Until it is fixed, save the output of `civilhub ledger root` outside the \
+             hub every day";
         findings.push(Finding::warn(Database, NO_ROOT, message, hint));
     }
     Ok(findings)
@@ -68,7 +70,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn a_root_is_missed_only_where_a_router_should_have_kept_it() {
+    async fn a_missing_root_is_reported_only_if_a_router_should_have_made_it() {
         let folder = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
         let write = async || {
@@ -87,11 +89,14 @@ mod tests {
         write().await;
         assert_eq!(codes(&router, later).await, [NO_ROOT]);
         assert!(codes(&Process { started_at: later, ..router.clone() }, later).await.is_empty(), "just upgraded");
-        assert!(codes(&Process { silent_ms: 60_000, ..router.clone() }, later).await.is_empty(), "the router of a copy");
+        assert!(
+            codes(&Process { silent_ms: 60_000, ..router.clone() }, later).await.is_empty(),
+            "the router's row comes from a restored backup"
+        );
         root::store_if_due(&store, &keys).await.unwrap();
         assert!(codes(&router, later).await.is_empty(), "an idle hub");
         write().await;
-        assert!(codes(&router, clock::millis() + clock::DAY_MS).await.is_empty(), "the root of the next day takes it");
+        assert!(codes(&router, clock::millis() + clock::DAY_MS).await.is_empty(), "the next day's root will cover it");
         assert_eq!(codes(&router, later).await, [NO_ROOT]);
         store.write("UPDATE ledger_head SET signature = '00'", &[]).await.unwrap();
         assert_eq!(codes(&router, later).await, [FORGED]);

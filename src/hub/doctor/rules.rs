@@ -12,13 +12,14 @@ pub(super) fn check(config: &Config) -> Check {
     Check::with_database(Configuration, "the rules of open alerts", async move {
         // Invalid rule files are reported by another check.
         let Ok(rules) = rule::load(&folder) else { return Ok(Vec::new()) };
-        let left = query_database(&url, move |store| async move { removed::orphaned_alert_counts(&store, &rules).await }).await;
-        left.map(|left| left.into_iter().map(finding).collect())
+        let orphaned =
+            query_database(&url, move |store| async move { removed::orphaned_alert_counts(&store, &rules).await }).await;
+        orphaned.map(|orphaned| orphaned.into_iter().map(finding).collect())
     })
 }
 
 fn finding((rule, open): (String, i64)) -> Finding {
-    let message = format!("rule `{rule}` has {open} open alerts and no file: nothing ends them when their cause is gone");
-    let hint = format!("put its file back, or end them: `civilhub supervise retire {rule} --reason TEXT`");
+    let message = format!("rule `{rule}` has {open} open alerts but no file, so they are not closed when their cause goes away");
+    let hint = format!("restore its file, or close the alerts with `civilhub supervise retire {rule} --reason TEXT`");
     Finding::warn(Configuration, REMOVED, message, hint)
 }

@@ -24,54 +24,54 @@ pub(super) fn checks(partners: &[Partner]) -> Vec<Check> {
             checks.extend(check(format!("the folder of partner `{}`", partner.slug), &files.folder));
         }
         if let Some(query) = partner.query.as_ref().filter(|_| partner.answers.is_some()) {
-            checks.extend(check(format!("the folder for queries of `{}`", partner.slug), query));
+            checks.extend(check(format!("the query folder of `{}`", partner.slug), query));
         }
     }
     checks
 }
 
-fn check(what: String, endpoint: &QueryEndpoint) -> Option<Check> {
+fn check(description: String, endpoint: &QueryEndpoint) -> Option<Check> {
     let endpoint = endpoint.url.starts_with("sftp:").then(|| endpoint.clone())?;
-    Some(Check::new(Category::Partners, what.clone(), LIMIT.as_secs() + 5, async move {
+    Some(Check::new(Category::Partners, description.clone(), LIMIT.as_secs() + 5, async move {
         match file_transport::server(&endpoint) {
-            Ok(place) => vec![probe_server(Category::Partners, &what, &place, &["out", "in"]).await],
-            Err(faults) => faults.iter().map(|fault| failed(Category::Partners, &what, fault)).collect(),
+            Ok(target) => vec![probe_server(Category::Partners, &description, &target, &["out", "in"]).await],
+            Err(faults) => faults.iter().map(|fault| failed(Category::Partners, &description, fault)).collect(),
         }
     }))
 }
 
 /// Logs in as the hub would and lists `folders` under the server's base path. No file is downloaded or uploaded.
-pub(super) async fn probe_server(category: Category, what: &str, place: &SftpTarget, folders: &[&str]) -> Finding {
-    let what = format!("{what} at {}:{}", place.host, place.port);
-    match tokio::time::timeout(LIMIT, Box::pin(list(place, folders))).await {
-        Ok(Ok(())) => Finding::ok(category, format!("{what} lets the hub in")),
-        Ok(Err(fault)) => failed(category, &what, &fault),
+pub(super) async fn probe_server(category: Category, description: &str, target: &SftpTarget, folders: &[&str]) -> Finding {
+    let description = format!("{description} at {}:{}", target.host, target.port);
+    match tokio::time::timeout(LIMIT, Box::pin(list(target, folders))).await {
+        Ok(Ok(())) => Finding::ok(category, format!("{description} accepts the hub's login")),
+        Ok(Err(fault)) => failed(category, &description, &fault),
         Err(_) => {
-            let message = format!("{what}: the SFTP server has not answered within {} s", LIMIT.as_secs());
-            Finding::fail(category, SFTP_UNREACHABLE, message, "check the address, the network and that it is a server of SSH")
+            let message = format!("{description}: the SFTP server did not respond within {} s", LIMIT.as_secs());
+            Finding::fail(category, SFTP_UNREACHABLE, message, "check the address and the network, and that it is an SSH server")
         }
     }
 }
 
-async fn list(place: &SftpTarget, folders: &[&str]) -> Result<(), Fault> {
-    let link = SftpConnection::open(place).await.map_err(source::Error::fault)?;
+async fn list(target: &SftpTarget, folders: &[&str]) -> Result<(), Fault> {
+    let connection = SftpConnection::open(target).await.map_err(source::Error::fault)?;
     let listed = async {
         for folder in folders {
-            let path = format!("{}/{folder}", place.path.trim_end_matches('/'));
+            let path = format!("{}/{folder}", target.path.trim_end_matches('/'));
             let named = |error: source::Error| {
                 let fault = error.fault();
                 Fault { message: format!("{} (`{path}`)", fault.message), ..fault }
             };
-            link.list(&path, |_| false).await.map_err(named)?;
+            connection.list(&path, |_| false).await.map_err(named)?;
         }
         Ok(())
     };
     let listed = listed.await;
-    link.close().await;
+    connection.close().await;
     listed
 }
 
-fn failed(category: Category, what: &str, fault: &Fault) -> Finding {
+fn failed(category: Category, description: &str, fault: &Fault) -> Finding {
     let finding = Finding::fault(category, fault);
-    Finding { message: format!("{what}: {}", finding.message), ..finding }
+    Finding { message: format!("{description}: {}", finding.message), ..finding }
 }

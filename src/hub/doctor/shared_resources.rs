@@ -31,10 +31,10 @@ pub fn shared(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partne
 /// Warns if a partner submits a dataset that an adapter with the same slug also provides, since the slug is used as the
 /// source system. This is intended when a system migrates from files to batches.
 fn same_source_warning(partner: &Partner, adapters: &[Arc<AdapterSpec>]) -> Option<Fault> {
-    let (slug, namesake) = (&partner.slug, adapters.iter().find(|spec| spec.slug.as_str() == partner.slug)?);
-    let mut datasets = namesake.objects.iter().flat_map(|object| &object.datasets);
+    let (slug, adapter) = (&partner.slug, adapters.iter().find(|spec| spec.slug.as_str() == partner.slug)?);
+    let mut datasets = adapter.objects.iter().flat_map(|object| &object.datasets);
     let dataset = datasets.find(|dataset| partner.sends.contains_key(dataset.as_str()))?;
-    let message = format!("partner and adapter `{slug}` both give `{dataset}`: each writes over the records of the other");
+    let message = format!("partner and adapter `{slug}` both provide `{dataset}`, so they overwrite each other's records");
     Some(
         Fault::new(SHARED, message)
             .in_file(format!("{slug}.toml"))
@@ -42,17 +42,16 @@ fn same_source_warning(partner: &Partner, adapters: &[Arc<AdapterSpec>]) -> Opti
     )
 }
 
-fn of_partners(partners: &[Partner], what: &str, values: fn(&Partner) -> Vec<String>) -> Vec<Fault> {
+fn of_partners(partners: &[Partner], resource: &str, values: fn(&Partner) -> Vec<String>) -> Vec<Fault> {
     let mut owners: BTreeMap<String, &str> = BTreeMap::new();
     let mut found = Vec::new();
     for partner in partners {
-        let (slug, own) = (partner.slug.as_str(), values(partner));
-        if let Some(other) = own.iter().find_map(|value| owners.get(value)) {
-            let message = format!("`{other}` and `{slug}` have the same {what}: each can read what is meant for the other");
-            found
-                .push(Fault::new(SHARED, message).in_file(format!("{slug}.toml")).hint(format!("give each a {what} of its own")));
+        let (slug, used) = (partner.slug.as_str(), values(partner));
+        if let Some(other) = used.iter().find_map(|value| owners.get(value)) {
+            let message = format!("`{other}` and `{slug}` have the same {resource}: each can read what is meant for the other");
+            found.push(Fault::new(SHARED, message).in_file(format!("{slug}.toml")).hint(format!("give each its own {resource}")));
         }
-        owners.extend(own.into_iter().map(|value| (value, slug)));
+        owners.extend(used.into_iter().map(|value| (value, slug)));
     }
     found
 }
@@ -93,12 +92,12 @@ impl<'a> SftpFetch<'a> {
         source.retain(|name, _| name == "sftp");
         let source = secrets::resolve(&source, &config.env).ok()?;
         let folder = source.get("sftp")?.as_str()?.trim_end_matches('/').to_owned();
-        let written = spec.objects.iter().filter_map(|one| one.options.get("archive").or_else(|| one.options.get("files")));
-        let each = written.flat_map(|value| match value {
+        let configured = spec.objects.iter().filter_map(|one| one.options.get("archive").or_else(|| one.options.get("files")));
+        let patterns = configured.flat_map(|value| match value {
             toml::Value::Array(list) => list.as_slice(),
             one => std::slice::from_ref(one),
         });
-        let names = each.filter_map(toml::Value::as_str).map(str::to_lowercase).collect();
+        let names = patterns.filter_map(toml::Value::as_str).map(str::to_lowercase).collect();
         Some(Self { spec, folder, names, removes: spec.source.get("sftp_remove").and_then(toml::Value::as_bool) == Some(true) })
     }
 
@@ -118,11 +117,11 @@ fn of_adapters(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Vec<Fault> {
     for (at, one) in all.iter().enumerate() {
         let Some(other) = all[..at].iter().find(|other| one.competes_with(other)) else { continue };
         let message = format!(
-            "`{}` and `{}` fetch the same files from one SFTP folder: what one removes, the other misses",
+            "`{}` and `{}` fetch the same files from one SFTP folder, so each misses the files that the other removes",
             other.spec.slug, one.spec.slug
         );
         let fault = Fault::new(SHARED, message).in_file(one.spec.dir.join("adapter.toml").display().to_string());
-        found.push(fault.hint("give each a folder or `files` of its own, or take `sftp_remove` out of both"));
+        found.push(fault.hint("give each its own folder or `files` pattern, or remove `sftp_remove` from both"));
     }
     found
 }
@@ -136,19 +135,20 @@ mod tests {
 
     const TOKEN: &str = "a-token-that-is-long-enough";
 
-    /// A copied partner file kept its folder or the variable of its token, and `check` said "good".
+    /// A copied partner file may keep the original's folder or token variable.
     #[test]
-    fn partners_with_one_folder_or_token_are_told() {
+    fn reports_partners_that_share_a_folder_or_token() {
         let (dir, config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         fs::write(dir.path().join("token"), TOKEN).unwrap();
         let folder = |url: &str| format!("kind = 'file'\nurl = '{url}'");
         let hashed = |token: &str| format!("kind = 'mailbox'\ntoken = 'sha256:{}'", hex::encode(sha256(token.as_bytes())));
-        let asked = |url: &str| format!("{}\n[query]\nurl = '{url}'\n[provider]\nanswers = ['DEPOSIT']", folder("file:///own"));
+        let with_query =
+            |url: &str| format!("{}\n[query]\nurl = '{url}'\n[provider]\nanswers = ['DEPOSIT']", folder("file:///own"));
         let (plain, none) = ("kind = 'mailbox'\ntoken_file = 'token'".to_owned(), "kind = 'mailbox'".to_owned());
-        for (first, second, is_told) in [
+        for (first, second, is_reported) in [
             (folder("file:///out"), folder("file:///out/"), true),
-            (folder("file:///out"), asked("file:///out"), true),
-            (folder("file:///out"), asked("file:///own"), false),
+            (folder("file:///out"), with_query("file:///out"), true),
+            (folder("file:///out"), with_query("file:///own"), false),
             (plain.clone(), hashed(TOKEN), true),
             (plain, hashed("another"), false),
             (none.clone(), none, false),
@@ -163,31 +163,31 @@ mod tests {
             }
             let read = Agreements::load(dir.path(), &AgreementKeys::new([1; 32])).unwrap();
             let found = shared(&config, &[], read.partners());
-            assert_eq!(found.len(), usize::from(is_told), "{first} {second}");
+            assert_eq!(found.len(), usize::from(is_reported), "{first} {second}");
             assert!(found.iter().all(|fault| fault.message.starts_with("`a` and `b`")));
-            let said = format!("{found:?}");
-            assert!(!said.contains(TOKEN) && !said.contains(&hex::encode(sha256(TOKEN.as_bytes()))) && !said.contains("file:/"));
+            let text = format!("{found:?}");
+            assert!(!text.contains(TOKEN) && !text.contains(&hex::encode(sha256(TOKEN.as_bytes()))) && !text.contains("file:/"));
         }
     }
 
-    /// A donation that a partner handed in took the place of the one with that number in the system of the same name.
+    /// A partner's record would replace the one with the same key in the system of the same name.
     #[test]
-    fn a_partner_that_hands_in_what_its_namesake_reads_is_told() {
+    fn reports_a_partner_and_adapter_with_the_same_slug_and_dataset() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let funeral = [Arc::new(AdapterSpec::load(&root.join("adapters/funeral")).unwrap())];
         let read = Agreements::load(&root.join("config/partners"), &AgreementKeys::new([1; 32]).with_lookup(|_| None)).unwrap();
-        for (slug, dataset, is_told) in
+        for (slug, dataset, is_reported) in
             [("funeral", "funeral-record", true), ("funeral", "donation", false), ("a-home", "funeral-record", false)]
         {
             let mut partner = read.partners()[0].clone();
             (partner.slug, partner.sends) = (slug.to_owned(), BTreeMap::from([(dataset.to_owned(), "no".to_owned())]));
-            assert_eq!(same_source_warning(&partner, &funeral).is_some(), is_told, "{slug} {dataset}");
+            assert_eq!(same_source_warning(&partner, &funeral).is_some(), is_reported, "{slug} {dataset}");
         }
     }
 
-    /// Of a copied adapter and its original each got the files that it came to first.
+    /// Each adapter would get only the files that it reaches first.
     #[test]
-    fn adapters_that_remove_the_files_of_each_other_are_told() {
+    fn reports_adapters_that_remove_each_others_files() {
         let mut config = Config::load(None, None).unwrap();
         config.env.insert("SHARED_SFTP".to_owned(), "sftp://u@a/out/".to_owned());
         let funeral = AdapterSpec::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral")).unwrap();
@@ -199,14 +199,14 @@ mod tests {
             Arc::new(spec)
         };
         let first = adapter("${SHARED_SFTP}", "HH*.DBF".into(), false);
-        for (folder, files, removes, is_told) in [
+        for (folder, files, removes, is_reported) in [
             ("sftp://u@a/out", "hh*.dbf", true, true),
             ("sftp://u@a/out", "hh*.dbf", false, false),
             ("sftp://u@a/out", "GH*.DBF", true, false),
             ("sftp://v@a/out", "hh*.dbf", true, false),
         ] {
             let both = [Arc::clone(&first), adapter(folder, vec![files].into(), removes)];
-            assert_eq!(shared(&config, &both, &[]).len(), usize::from(is_told), "{folder} {files} {removes}");
+            assert_eq!(shared(&config, &both, &[]).len(), usize::from(is_reported), "{folder} {files} {removes}");
         }
         let both = [first, adapter("sftp://u@a/out", "hh*.dbf".into(), true)];
         config.hub.systems = vec!["marriage".to_owned()];

@@ -36,14 +36,15 @@ pub const NO_INBOX: Code = Code::new(8273);
 const LIMIT: Duration = Duration::from_secs(8);
 /// Timeout for logging in and reading one row through a database driver.
 const DRIVER_LIMIT: Duration = Duration::from_secs(20);
-const HINT: &str = "check the address in the adapter's variables, that the system runs, and that no network policy is between; the hub goes on with the others";
+const HINT: &str = "check the URL in the adapter's variables, that the system is running, and that no network policy blocks the \
+     connection. The hub keeps reading the other sources";
 
 pub(super) fn checks(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Vec<Check> {
-    let one = |spec: &Arc<AdapterSpec>| {
+    let check_for = |spec: &Arc<AdapterSpec>| {
         let (spec, env, inbox) = (Arc::clone(spec), config.env.clone(), config.inbox());
         Check::new(Sources, format!("source `{}`", spec.slug), 25, async move { inspect(&spec, &env, &inbox).await })
     };
-    adapters.iter().map(one).collect()
+    adapters.iter().map(check_for).collect()
 }
 
 async fn inspect(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) -> CheckOutput {
@@ -64,14 +65,16 @@ async fn inspect(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Pat
         SourceKind::Sql if is_mysql_at_ipv6(&text("url")) => driver(slug, "MySQL", &mut sources).await.into(),
         SourceKind::Sql => database(slug, &with_charset(&text("url"), &text("dialect"))).await.into(),
         SourceKind::HttpPull => {
-            let mut seen = service(slug, &text("base")).await;
-            seen.findings.extend(unset_in_paths(spec, env));
-            seen
+            let mut output = service(slug, &text("base")).await;
+            output.findings.extend(unset_in_paths(spec, env));
+            output
         }
         SourceKind::Soap => service(slug, &text("url")).await,
         SourceKind::File if source.contains_key("sftp") => server(slug, &source, &text("sftp")).await,
         SourceKind::File => folder(slug, &inbox.join(slug)).into(),
-        SourceKind::HttpPush => Finding::ok(Sources, format!("source `{slug}` calls the hub; there is nothing to reach")).into(),
+        SourceKind::HttpPush => {
+            Finding::ok(Sources, format!("source `{slug}` pushes to the hub, so there is no connection to check")).into()
+        }
     }
 }
 
@@ -84,8 +87,7 @@ fn unset_in_paths(spec: &AdapterSpec, env: &BTreeMap<String, String>) -> Vec<Fin
         path.retain(|name, _| name == "path");
         for fault in secrets::resolve(&path, env).err().unwrap_or_default() {
             let message = format!("source `{}`, object `{}`: {}", spec.slug, object.name, fault.message);
-            let hint =
-                "set it in `[env]` of the configuration or in the environment; until then the path is sent as it is written";
+            let hint = "set it in the configuration's `[env]` or in the environment. Until then, the path is sent literally";
             findings.push(Finding::warn(Sources, fault.code, message, hint));
         }
     }
@@ -117,28 +119,28 @@ async fn database(slug: &str, url: &str) -> Finding {
     match health::connect(url, LIMIT).await {
         Ok(connection) => {
             let _ = tokio::time::timeout(LIMIT, connection.close()).await;
-            Finding::ok(Sources, format!("the database of source `{slug}` lets the hub in"))
+            Finding::ok(Sources, format!("the database of source `{slug}` accepts the hub's login"))
         }
-        Err(trouble @ (ConnectError::Unreachable | ConnectError::Full | ConnectError::NoFile | ConnectError::Url)) => {
-            Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {trouble}"), HINT)
+        Err(error @ (ConnectError::Unreachable | ConnectError::Full | ConnectError::NoFile | ConnectError::Url)) => {
+            Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {error}"), HINT)
         }
-        Err(trouble @ ConnectError::Unusable(_)) => Finding::fail(
+        Err(error @ ConnectError::Unusable(_)) => Finding::fail(
             Sources,
             UNREACHABLE,
-            format!("the database of source `{slug}`: {trouble}"),
+            format!("the database of source `{slug}`: {error}"),
             multi_host_url::CORRECT_ADDRESS,
         ),
         Err(ConnectError::Incompatible(cause)) => {
             Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {cause}"), cause.cure())
         }
-        Err(trouble @ ConnectError::Certificate(_)) => {
-            let hint =
-                "name its authorities in `url` (`sslrootcert=`; MySQL: `ssl-ca=`); it must have the host in `subjectAltName`";
-            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {trouble}"), hint)
+        Err(error @ ConnectError::Certificate(_)) => {
+            let hint = "set its CA file in `url` (`sslrootcert=`, or `ssl-ca=` for MySQL). The certificate must list the host in \
+                 `subjectAltName`";
+            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {error}"), hint)
         }
-        Err(trouble) => {
-            let hint = "check user, password and database in the adapter's variables; the account needs no more than to read";
-            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {trouble}"), hint)
+        Err(error) => {
+            let hint = "check the user, password and database in the adapter's variables. The account needs only read permission";
+            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {error}"), hint)
         }
     }
 }
@@ -154,58 +156,60 @@ async fn driver(slug: &str, name: &str, sources: &mut source::Sources) -> Findin
 }
 
 fn unread(slug: &str, name: &str) -> Finding {
-    Finding::fail(Sources, UNREACHABLE, format!("source `{slug}`: the {name} driver gives no row"), HINT)
+    Finding::fail(Sources, UNREACHABLE, format!("source `{slug}`: the {name} driver returned no row"), HINT)
 }
 
 async fn service(slug: &str, address: &str) -> CheckOutput {
-    let fail = |why: &str| CheckOutput::from(Finding::fail(Sources, UNREACHABLE, format!("source `{slug}`: {why}"), HINT));
-    let Some(door) = Url::parse(address).ok().and_then(|url| reachability::probe_target(&url, 22)) else {
-        return fail("its address cannot be read");
+    let fail = |reason: &str| CheckOutput::from(Finding::fail(Sources, UNREACHABLE, format!("source `{slug}`: {reason}"), HINT));
+    let Some(target) = Url::parse(address).ok().and_then(|url| reachability::probe_target(&url, 22)) else {
+        return fail("its URL is invalid");
     };
-    let place = format!("source `{slug}` at {}:{}", door.host, door.port);
-    let mut seen = match probe_port(&door).await {
-        Ok(sight) => reachability::connected_output(sight, Finding::ok(Sources, format!("{place} opens")), &place),
-        Err(closed) => Finding::fail(Sources, UNREACHABLE, format!("{place}: {}", closed.why()), HINT).into(),
+    let location = format!("source `{slug}` at {}:{}", target.host, target.port);
+    let mut output = match probe_port(&target).await {
+        Ok(probed) => {
+            reachability::connected_output(probed, Finding::ok(Sources, format!("{location} accepts connections")), &location)
+        }
+        Err(error) => Finding::fail(Sources, UNREACHABLE, format!("{location}: {}", error.why()), HINT).into(),
     };
-    let proxied = proxy::proxy_warning(Sources, &place, address);
+    let proxied = proxy::proxy_warning(Sources, &location, address);
     // Skip this behind a proxy, which may present a different certificate than the server.
     if proxied.is_none()
-        && seen.findings.iter().all(|finding| finding.status != Status::Fail)
+        && output.findings.iter().all(|finding| finding.status != Status::Fail)
         && let Some(fault) = Box::pin(source::check_certificate(address)).await
     {
-        let message = format!("{place}: {}", fault.message);
-        seen.findings = vec![Finding::fail(Sources, UNREACHABLE, message, fault.hint.unwrap_or_default())];
+        let message = format!("{location}: {}", fault.message);
+        output.findings = vec![Finding::fail(Sources, UNREACHABLE, message, fault.hint.unwrap_or_default())];
     }
-    seen.findings.extend(proxied);
-    seen
+    output.findings.extend(proxied);
+    output
 }
 
 /// Checks an SFTP source: connects to the port and, if that works, logs in.
 async fn server(slug: &str, source: &toml::Table, address: &str) -> CheckOutput {
-    let mut seen = service(slug, address).await;
-    if let Ok(Some(place)) = source::file::sftp_target(source)
-        && let Some(opened) = seen.findings.first_mut().filter(|first| first.status == Status::Ok)
+    let mut output = service(slug, address).await;
+    if let Ok(Some(target)) = source::file::sftp_target(source)
+        && let Some(opened) = output.findings.first_mut().filter(|first| first.status == Status::Ok)
     {
-        *opened = sftp::probe_server(Sources, &format!("source `{slug}`"), &place, &[""]).await;
+        *opened = sftp::probe_server(Sources, &format!("source `{slug}`"), &target, &[""]).await;
     }
-    seen
+    output
 }
 
-async fn probe_port(door: &ProbeTarget) -> Result<probe::ProbeResult, probe::ProbeError> {
-    let addresses = probe::resolve(door).await?;
-    probe::probe_server(door, &addresses).await
+async fn probe_port(target: &ProbeTarget) -> Result<probe::ProbeResult, probe::ProbeError> {
+    let addresses = probe::resolve(target).await?;
+    probe::probe_server(target, &addresses).await
 }
 
 /// Checks that a drop folder is readable. A missing folder is fine, because the hub creates it.
 fn folder(slug: &str, folder: &Path) -> Finding {
     match std::fs::read_dir(folder) {
-        Ok(_) => Finding::ok(Sources, format!("the drop folder of source `{slug}` is there")),
+        Ok(_) => Finding::ok(Sources, format!("the drop folder of source `{slug}` exists")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            Finding::ok(Sources, format!("the drop folder of source `{slug}` is not there yet"))
+            Finding::ok(Sources, format!("the drop folder of source `{slug}` does not exist yet"))
         }
         Err(error) => {
             let message = format!("the drop folder `{}` of source `{slug}` cannot be read: {}", folder.display(), error.kind());
-            Finding::fail(Sources, NO_INBOX, message, "give the user of the hub the right to read and write there")
+            Finding::fail(Sources, NO_INBOX, message, "give the hub's user read and write permission there")
         }
     }
 }
@@ -214,9 +218,8 @@ fn folder(slug: &str, folder: &Path) -> Finding {
 mod tests {
     use super::*;
 
-    /// The server opened, and all was well.
     #[test]
-    fn a_variable_that_a_path_lacks_is_told() {
+    fn reports_an_unset_variable_in_a_request_path() {
         let mut spec = AdapterSpec::load(Path::new("../../adapters/eldercare")).unwrap();
         spec.objects[0].options.insert("path".to_owned(), "/list?area=${HUB_NO_SUCH_AREA}".into());
         let found = unset_in_paths(&spec, &BTreeMap::new());
@@ -224,9 +227,8 @@ mod tests {
         assert_eq!(unset_in_paths(&spec, &BTreeMap::from([("HUB_NO_SUCH_AREA".to_owned(), "22".to_owned())])), []);
     }
 
-    /// The hub read the source, and the doctor failed without having connected.
     #[tokio::test]
-    async fn a_mysql_at_an_address_of_ipv6_is_called() {
+    async fn connects_to_mysql_at_an_ipv6_address() {
         // Not every machine has IPv6.
         let Ok(listener) = tokio::net::TcpListener::bind("[::1]:0").await else { return };
         let mut spec = AdapterSpec::load(Path::new("../../adapters/urban-dibao")).unwrap();
@@ -239,9 +241,9 @@ mod tests {
         }
     }
 
-    /// It was asked for `utf8mb4`, and its refusal was told as one of user or password.
+    /// An old server rejects `utf8mb4`, which would be reported as a wrong user or password.
     #[test]
-    fn an_old_mysql_is_asked_for_a_charset_that_it_has() {
+    fn old_mysql_dialects_use_the_utf8_charset() {
         for (url, dialect, added) in [
             ("mysql://u@db/a", "mysql-5.1", "?charset=utf8&collation=utf8_general_ci"),
             ("mysql://u@db/a?ssl-mode=disabled", "mysql-5.5", "&charset=utf8&collation=utf8_general_ci"),

@@ -21,9 +21,11 @@ const WAITING: &str = "SELECT messages, at - oldest_at FROM queue_depth q WHERE 
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
     let slugs: Vec<String> = partners.iter().map(|partner| partner.slug.clone()).collect();
     let url = config.store_url();
-    Check::with_database(Partners, "deliveries that wait", async move {
-        query_database(&url, move |store| inspect(store, slugs)).await
-    })
+    Check::with_database(
+        Partners,
+        "stalled deliveries",
+        async move { query_database(&url, move |store| inspect(store, slugs)).await },
+    )
 }
 
 async fn inspect(store: Store, slugs: Vec<String>) -> Result<Vec<Finding>, Error> {
@@ -34,10 +36,11 @@ async fn inspect(store: Store, slugs: Vec<String>) -> Result<Vec<Finding>, Error
         // A paused partner is reported by another check.
         if !control::is_paused(&store, PauseTarget::Partner, &slug).await? {
             let message = format!(
-                "partner `{slug}` has taken nothing for an hour or more: {waiting} deliveries wait, the oldest for {hours} h"
+                "partner `{slug}` has accepted nothing for an hour or more: {waiting} deliveries are queued, the oldest \
+                 for {hours} h"
             );
-            let hint =
-                "see the code in the hub's log line \"partner unavailable\"; the deliveries go by themselves once it takes them";
+            let hint = "see the code in the hub's log line \"partner unavailable\". Delivery resumes automatically once the \
+                 partner accepts requests";
             findings.push(Finding::warn(Partners, STALLED, message, hint));
         }
     }
@@ -48,25 +51,28 @@ async fn inspect(store: Store, slugs: Vec<String>) -> Result<Vec<Finding>, Error
 mod tests {
     use super::*;
 
-    /// A webhook answered 401 for hours, and the doctor said that it opens.
+    /// For example, a webhook that returns 401 still passes the connectivity check.
     #[tokio::test]
-    async fn who_takes_nothing_of_what_has_waited_long_is_told() {
+    async fn reports_a_partner_with_old_deliveries_and_no_recent_receipts() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        // Messages, and the hours of the oldest and of the last receipt; it is hour 9.
+        // Each entry has the queue depth, the hour of the oldest message and the hour of the last receipt. It is now hour 9.
         let all =
             [("refuses", 3_i64, 4_i64, 3_i64), ("slow", 3, 4, 9), ("fresh", 3, 9, 3), ("idle", 0, 4, 3), ("paused", 3, 4, 3)];
-        for (slug, messages, oldest, taken) in all {
+        for (slug, messages, oldest, receipt_hour) in all {
             let sql = "INSERT INTO queue_depth (queue, messages, at, oldest_at) VALUES ('deliver.' || $1, $2, $3, $4)";
             store.write(sql, &[slug.into(), messages.into(), (9 * HOUR).into(), (oldest * HOUR).into()]).await.unwrap();
             let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, $1, $2, '')";
-            store.write(sql, &[slug.into(), (taken * HOUR).into()]).await.unwrap();
+            store.write(sql, &[slug.into(), (receipt_hour * HOUR).into()]).await.unwrap();
         }
         let pause =
             "INSERT INTO control (kind, name, paused, who, why, at, turn_at) VALUES ('partner', 'paused', 1, '', '', 0, 0)";
         store.write(pause, &[]).await.unwrap();
         let findings = inspect(store, all.iter().map(|one| one.0.to_owned()).collect()).await.unwrap();
-        let told: Vec<String> = findings.into_iter().map(|finding| finding.message).collect();
-        assert_eq!(told, ["partner `refuses` has taken nothing for an hour or more: 3 deliveries wait, the oldest for 5 h"]);
+        let reported: Vec<String> = findings.into_iter().map(|finding| finding.message).collect();
+        assert_eq!(
+            reported,
+            ["partner `refuses` has accepted nothing for an hour or more: 3 deliveries are queued, the oldest for 5 h"]
+        );
     }
 }

@@ -37,7 +37,7 @@ pub fn malformed_addresses(config: &Config) -> Vec<Fault> {
         (tls.is_empty() || has_port(tls), "tls.listen", "0.0.0.0:8443"),
     ];
     let fault = |(_, key, form): (bool, &str, &str)| {
-        let fault = Fault::new(BAD_CONFIG, format!("`{key}` is no address that the hub can start with")).expected(form);
+        let fault = Fault::new(BAD_CONFIG, format!("`{key}` is not a valid address")).expected(form);
         if key.ends_with(".url") { fault.hint(multi_host_url::ENCODE_PASSWORD) } else { fault }
     };
     rules.into_iter().filter(|(is_good, ..)| !*is_good).map(fault).collect()
@@ -59,12 +59,13 @@ pub fn misleading(config: &Config) -> Vec<Fault> {
         ("retention.archive", &config.retention.archive, &["s3://"][..]),
     ];
     let mut faults = Vec::from_iter(export::check_url_scheme(&config.traces));
-    for (key, address, known) in rules {
-        if has_scheme(address) && !known.iter().any(|scheme| address.starts_with(*scheme)) {
-            let fault = Fault::new(BAD_CONFIG, format!("`{key}` looks like an address, and names no object store"));
+    for (key, address, schemes) in rules {
+        if has_scheme(address) && !schemes.iter().any(|scheme| address.starts_with(*scheme)) {
+            let fault = Fault::new(BAD_CONFIG, format!("`{key}` looks like a URL, but is not an object store URL"));
             let fault = fault.expected("a folder, or `s3://<bucket>/<folder>`");
-            faults
-                .push(fault.hint("if a folder of that name was written to, move what it holds; if it is meant, begin with `./`"));
+            faults.push(fault.hint(
+                "if data was written to a folder of that name, move it. If you mean that folder, start the path with `./`",
+            ));
         }
     }
     faults.extend(suspicious_paths(config));
@@ -82,15 +83,15 @@ fn suspicious_paths(config: &Config) -> Vec<Fault> {
         ("retention.archive", Path::new(&config.retention.archive)),
     ];
     let at_home = written.into_iter().filter(|(_, path)| path.starts_with("~")).map(|(key, _)| {
-        let fault = Fault::new(BAD_CONFIG, format!("`{key}` leads into a folder that is called `~`"));
-        fault.hint("write the whole path, and move there what that folder holds")
+        let fault = Fault::new(BAD_CONFIG, format!("`{key}` points into a folder that is literally named `~`"));
+        fault.hint("use the full path, and move that folder's contents there")
     });
-    let own = [("rules", &paths.rules), ("policies", &paths.policies), ("workdays", &paths.workdays)];
+    let custom = [("rules", &paths.rules), ("policies", &paths.policies), ("workdays", &paths.workdays)];
     let missing =
-        own.into_iter().filter(|(name, path)| **path != Path::new("config").join(name) && base::text_file::is_missing(path));
+        custom.into_iter().filter(|(name, path)| **path != Path::new("config").join(name) && base::text_file::is_missing(path));
     let missing = missing.map(|(name, _)| {
-        Fault::new(BAD_CONFIG, format!("`paths.{name}` names no folder: the built-in {name} hold"))
-            .hint("correct it, or leave the setting out")
+        Fault::new(BAD_CONFIG, format!("`paths.{name}` is not an existing folder, so the built-in {name} are used"))
+            .hint("correct it, or remove the setting")
     });
     at_home.chain(missing).collect()
 }
@@ -105,12 +106,12 @@ pub fn degrading_errors(config: &Config) -> Vec<Fault> {
 
 pub(super) fn check(config: &Config) -> Check {
     let config = config.clone();
-    Check::local(Configuration, "what a start reads", move || {
+    Check::local(Configuration, "the startup configuration", move || {
         // Open only S3 archives, because opening a local one would create its folder.
         let archive = config.archive_url().starts_with("s3:").then(|| crate::retention::archive(&config).err()).flatten();
         let fail = |fault: Fault| Finding::fault(Configuration, &fault);
-        let doubts = [degrading_errors(&config), misleading(&config), misnamed(&config)].concat();
-        let warnings = doubts.iter().map(|fault| Finding::warn_from(Configuration, fault));
+        let non_fatal = [degrading_errors(&config), misleading(&config), misnamed(&config)].concat();
+        let warnings = non_fatal.iter().map(|fault| Finding::warn_from(Configuration, fault));
         startup_errors(&config).into_iter().chain(archive).map(fail).chain(warnings).collect::<Vec<_>>()
     })
 }
@@ -119,9 +120,9 @@ pub(super) fn check(config: &Config) -> Check {
 mod tests {
     use super::*;
 
-    /// Spans were dropped, and the lake lay in a folder `minio:9000`.
+    /// With such URLs, spans are dropped and the lake is written to a folder named `minio:9000`.
     #[test]
-    fn addresses_that_lead_elsewhere_are_warned_of_and_stop_nothing() {
+    fn misleading_urls_cause_warnings_and_not_errors() {
         let mut config = Config::load(None, None).unwrap();
         for (traces, lake, archive, warnings) in [
             ("http://collector:4318", "s3://lake/a", "s3://archive", 0),
@@ -136,20 +137,22 @@ mod tests {
         }
     }
 
-    /// Rules that the operator had removed were at work again, and a drop folder `~` was made and stayed empty.
+    /// A misspelt rules path enables the built-in rules, and `~/inbox` creates a folder named `~`.
     #[test]
-    fn paths_that_lead_nowhere_are_warned_of() {
+    fn warns_about_missing_folders_and_tilde_paths() {
         let mut config = Config::load(None, None).unwrap();
         config.paths.policies = "../../config/policies".into();
         assert!(misleading(&config).is_empty());
         (config.paths.rules, config.paths.inbox) = ("config/rulse".into(), "~/inbox".into());
-        let told: Vec<String> = misleading(&config).into_iter().map(|fault| fault.message).collect();
-        assert!(told.len() == 2 && told[0].contains("paths.inbox") && told[1].contains("paths.rules"), "{told:?}");
+        let messages: Vec<String> = misleading(&config).into_iter().map(|fault| fault.message).collect();
+        assert!(
+            messages.len() == 2 && messages[0].contains("paths.inbox") && messages[1].contains("paths.rules"),
+            "{messages:?}"
+        );
     }
 
-    /// `check` had no word for any of them.
     #[test]
-    fn addresses_that_a_start_refuses_are_named_and_not_quoted() {
+    fn malformed_addresses_are_reported_without_their_values() {
         let mut config = Config::load(None, None).unwrap();
         config.bus.kind = BusKind::Rabbitmq;
         for (store, bus, listen, faults) in [

@@ -40,7 +40,8 @@ async fn findings(store: Store, partners: Vec<Partner>) -> Result<Vec<Finding>, 
             let hint = format!("inform the partner, then run `civilhub partner rekey {slug}`");
             findings.push(Finding::fail(Agreements, KEYS_LEAK, message, hint));
         } else if rekey::has_stopped(&store, &schemes, slug).await? {
-            let message = format!("the move of `{slug}` to opaque keys stopped: it still holds records under their old keys");
+            let message =
+                format!("the migration of `{slug}` to opaque keys stopped: it still holds records under their old keys");
             findings.push(Finding::warn(Agreements, MOVE_STOPPED, message, format!("run `civilhub partner rekey {slug}` again")));
         }
     }

@@ -25,21 +25,21 @@ const OPEN: &str = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state =
 
 pub(super) fn check(config: &Config) -> Check {
     let url = config.store_url();
-    Check::with_database(Partners, "files of deliveries", async move { query_database(&url, open).await })
+    Check::with_database(Partners, "delivery files", async move { query_database(&url, open).await })
 }
 
 async fn open(store: Store) -> Result<Vec<Finding>, Error> {
     let now = clock::millis();
     let rows = store.read(OPEN, &[(now - REPORT_FOR_MS).into(), now.into(), (now - ACK_TIMEOUT_MS).into()]).await?;
     let findings = rows.iter().map(|row| {
-        let (partner, files, first, refused) = (row.str(0), row.int(1), row.str(2), row.int(3));
+        let (partner, files, first, rejected) = (row.str(0), row.int(1), row.str(2), row.int(3));
         let message =
-            format!("partner `{partner}` has not acknowledged {files} files, {refused} of them refused; the first is {first}");
+            format!("partner `{partner}` has not acknowledged {files} files, {rejected} of them rejected, starting with {first}");
         Finding::warn(
             Partners,
             UNANSWERED,
             message,
-            "ask the partner: it answers by .ACK, or gets the file again by .ERR with CH-6801",
+            "ask the partner to reply with an .ACK file, or to request a resend with an .ERR file that contains CH-6801",
         )
     });
     Ok(findings.collect())
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_refused_or_passed_over_is_told() {
+    async fn reports_rejected_and_unacknowledged_files() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) \
@@ -69,7 +69,7 @@ mod tests {
             let args: [Arg; 4] = [name.into(), partner.into(), state.into(), (clock::millis() - days * clock::DAY_MS).into()];
             store.write(sql, &args).await.unwrap();
         }
-        let told: Vec<String> = open(store).await.unwrap().into_iter().map(|finding| finding.message).collect();
-        assert_eq!(told, ["partner `a` has not acknowledged 3 files, 1 of them refused; the first is a3"]);
+        let messages: Vec<String> = open(store).await.unwrap().into_iter().map(|finding| finding.message).collect();
+        assert_eq!(messages, ["partner `a` has not acknowledged 3 files, 1 of them rejected, starting with a3"]);
     }
 }

@@ -25,7 +25,8 @@ async fn parked(store: Store) -> Result<Vec<Finding>, Error> {
     let rows = store.read(PARKED, &[NO_AGREEMENT.to_string().into()]).await?;
     let findings = rows.iter().map(|row| {
         let (dataset, records) = (row.str(0), row.int(1));
-        let message = format!("{records} records of `{dataset}` found no agreement: settlement and supervision do not know them");
+        let message =
+            format!("{records} records of `{dataset}` matched no agreement, so settlement and supervision do not have them");
         let hint = format!("add or renew an agreement, then `civilhub dead replay --code {NO_AGREEMENT}`");
         Finding::warn(Agreements, UNCOVERED, message, hint)
     });
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_what_waits_for_an_agreement_and_bears_on_entitlements_is_told() {
+    async fn reports_only_entitlement_records_parked_without_an_agreement() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
@@ -47,7 +48,7 @@ mod tests {
             ("b", "parked", "funeral-record", "CH-5303"),
             ("c", "replayed", "household", "CH-5303"),
             ("d", "parked", "assistance-payment", "CH-5303"),
-            // It may wait behind any record, such as one that is too large.
+            // This record may be held behind any other, such as an oversized one.
             ("e", "parked", "assistance-case", "CH-5304"),
         ] {
             store.write(sql, &[id.into(), state.into(), dataset.into(), code.into()]).await.unwrap();

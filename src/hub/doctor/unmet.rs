@@ -22,13 +22,14 @@ pub fn unmet(partner: &Partner, registry: &SchemaRegistry) -> Vec<String> {
         let versions = registry.versions(&agreement.dataset.as_str().into());
         let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
         for digits in agreement.divisions.iter().filter(|digits| !is_division(digits)) {
-            found.push(format!("{name} has `{digits}` in `divisions`, which is no known division of the province"));
+            found.push(format!("{name} has `{digits}` in `divisions`, which is not a known division of the province"));
         }
         for (field, wanted) in &agreement.filter {
             if !versions.iter().any(|schema| may_hold(schema, field, wanted)) {
-                found.push(format!("{name} has a value of another type than `{field}` in `where`: no record meets it"));
+                found.push(format!("{name} has a value of the wrong type for `{field}` in `where`: no record matches it"));
             } else if let Some(advice) = invalid_code_suffix(&versions, field, wanted) {
-                found.push(format!("{name} has a value in `where` that is no code of `{field}`: no record meets it{advice}"));
+                found
+                    .push(format!("{name} has a value in `where` that is not a code of `{field}`: no record matches it{advice}"));
             }
         }
     }
@@ -76,8 +77,8 @@ fn may_hold(schema: &DatasetSchema, name: &str, wanted: &Value) -> bool {
     let pointer = if field.kind == Kind::Array { format!("{}/*", field.pointer) } else { field.pointer.clone() };
     let wrap = |inner: Value, name: &str| if name == "*" { json!([inner]) } else { json!({ name: inner }) };
     let record = pointer.trim_start_matches('/').rsplit('/').fold(wanted.clone(), wrap);
-    let place = Some(pointer.replace('*', "0"));
-    is_of_kind || schema.validate(&record).iter().all(|fault| fault.place.pointer != place)
+    let error_pointer = Some(pointer.replace('*', "0"));
+    is_of_kind || schema.validate(&record).iter().all(|fault| fault.place.pointer != error_pointer)
 }
 
 #[cfg(test)]
@@ -86,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    /// `sex = 1` passed every check, and the partner got nothing.
+    /// With `sex = 1`, the partner would get nothing.
     #[test]
     fn a_number_is_never_a_code() {
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
@@ -96,21 +97,19 @@ mod tests {
         assert!(may("household", "members.name", json!("a")) && !may("household", "members.name", json!(true)));
     }
 
-    /// So did `kind = "DIS_CAER"`.
     #[test]
-    fn a_misspelt_code_is_told_with_the_nearest() {
+    fn a_misspelt_code_is_reported_with_a_suggestion() {
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         let registry = SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         let versions = registry.versions(&"welfare-entitlement".into());
-        let told = |field: &str, wanted: &str| invalid_code_suffix(&versions, field, &json!(wanted));
-        assert_eq!(told("kind", "DIS_CAER").as_deref(), Some("; did you mean `DIS_CARE`?"));
-        assert_eq!(told("status", "activ").as_deref(), Some("; did you mean `active`?"));
-        assert_eq!([told("kind", "DIS_CARE"), told("person_name", "a")], [None, None]);
+        let suffix = |field: &str, wanted: &str| invalid_code_suffix(&versions, field, &json!(wanted));
+        assert_eq!(suffix("kind", "DIS_CAER").as_deref(), Some("; did you mean `DIS_CARE`?"));
+        assert_eq!(suffix("status", "activ").as_deref(), Some("; did you mean `active`?"));
+        assert_eq!([suffix("kind", "DIS_CARE"), suffix("person_name", "a")], [None, None]);
     }
 
-    /// So did a county that never existed.
     #[test]
-    fn an_unknown_division_is_told() {
+    fn reports_an_unknown_division() {
         use base::agreements::{Agreements, keys::AgreementKeys};
 
         let (root, dir) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), tempfile::tempdir().unwrap());

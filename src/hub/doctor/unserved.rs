@@ -23,8 +23,8 @@ pub(super) async fn inspect(store: &Store, partners: &[String]) -> Result<Vec<Fi
     let sql = "SELECT subscription, CAST(SUM(messages) AS BIGINT) FROM owed GROUP BY subscription HAVING SUM(messages) > 0";
     waiting.extend(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1).to_string())));
     let findings = waiting.into_iter().filter(|(partner, _)| !partners.contains(partner)).map(|(partner, number)| {
-        let message = format!("{number} deliveries wait for partner `{partner}`, which has no file that can be read");
-        Finding::warn(Partners, UNSERVED, message, "put its file back; to end a partner, put `valid_to` in the past first")
+        let message = format!("{number} deliveries wait for partner `{partner}`, which has no valid partner file");
+        Finding::warn(Partners, UNSERVED, message, "restore its file. To retire a partner, first set `valid_to` to a past date")
     });
     Ok(findings.collect())
 }
@@ -36,7 +36,12 @@ pub(super) async fn queries(store: &Store, providers: &[String]) -> Result<Vec<F
     let rows = store.read(sql, &[]).await?;
     let findings = rows.iter().filter(|row| !providers.contains(&row.text(0))).map(|row| {
         let message = format!("{} queries wait for provider `{}`, which no partner file names", row.int(1), row.str(0));
-        Finding::warn(Partners, UNSERVED, message, "put its file or its `code` back, or their reports wait for the deadline")
+        Finding::warn(
+            Partners,
+            UNSERVED,
+            message,
+            "restore its file or its `code`. Otherwise their reports wait until the deadline",
+        )
     });
     Ok(findings.collect())
 }
@@ -46,7 +51,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_who_is_owed_something_and_has_no_file_is_named() {
+    async fn reports_only_partners_with_pending_deliveries_and_no_file() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for changes in [[("bank", 2), ("gone", 3), ("ended", 4)], [("bank", 1), ("gone", -1), ("ended", -4)]] {
@@ -54,11 +59,11 @@ mod tests {
             outstanding::add(&mut tx, &changes).await.unwrap();
             tx.commit().await.unwrap();
         }
-        // Of `old` only the released version knew, and nobody was told.
+        // The deliveries to `old` were queued by the released version, so only the queue depth shows them.
         let sql = "INSERT INTO queue_depth (queue, messages, at) \
                    VALUES ('deliver.old', 5, 0), ('deliver.gone', 3, 0), ('deliver.ended', 0, 0), ('deliver.bank', 3, 0), ('records.0', 1, 0)";
         store.write(sql, &[]).await.unwrap();
-        // While every open record is accounted for, the note is only out of date.
+        // While every open record is counted, that queue depth is merely outdated.
         let open = "INSERT INTO tally (bookdate, system, what, records) VALUES ('2017-07-03', $1, 'open', 5)";
         store.write(open, &["a".into()]).await.unwrap();
         assert_eq!(inspect(&store, &["bank".to_owned()]).await.unwrap().len(), 1);
@@ -69,9 +74,8 @@ mod tests {
         assert!(findings[0].message.starts_with("2 deliveries wait for partner `gone`"), "{}", findings[0].message);
     }
 
-    /// The file of a bank was taken away, and reports waited for days without a word.
     #[tokio::test]
-    async fn open_queries_to_a_provider_without_a_file_are_named() {
+    async fn reports_open_queries_to_a_provider_without_a_file() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
@@ -80,7 +84,7 @@ mod tests {
             store.write(sql, &[number.into(), provider.into(), state.into()]).await.unwrap();
         }
         let findings = queries(&store, &["ICBC".to_owned()]).await.unwrap();
-        let told: Vec<String> = findings.into_iter().map(|finding| finding.message).collect();
-        assert_eq!(told, ["1 queries wait for provider `GONE`, which no partner file names"]);
+        let messages: Vec<String> = findings.into_iter().map(|finding| finding.message).collect();
+        assert_eq!(messages, ["1 queries wait for provider `GONE`, which no partner file names"]);
     }
 }

@@ -10,7 +10,8 @@ use base::{
 
 /// Returns a warning for each agreement field that may hold an object in some version of its dataset.
 pub fn withheld(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
-    let hint = "list its inner fields; a map has none, so make it a list of objects in the schema, with the free name as a field";
+    let hint =
+        "list its inner fields. A map has none, so change it in the schema to a list of objects, with the map key as a field";
     let mut found = Vec::new();
     for agreement in &partner.agreements {
         let versions = registry.versions(&agreement.dataset.as_str().into());
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
     use base::agreements::{Agreements, keys::AgreementKeys};
 
-    /// Whether an agreement that lists `field` is warned of, where the one field `a` of its dataset has this schema.
+    /// Returns whether listing `field` in an agreement causes a warning, if the dataset's only field `a` has this schema.
     fn is_warned_of(field: &str, mut schema: Value) -> bool {
         let dir = tempfile::tempdir().unwrap();
         let (schemas, partners) = (dir.path().join("schemas"), dir.path().join("partners"));
@@ -56,9 +57,8 @@ mod tests {
         !withheld(&agreements.partners()[0], &registry).is_empty()
     }
 
-    /// Such a field passed every check, and never arrived.
     #[test]
-    fn a_map_or_a_union_of_objects_that_is_listed_whole_is_warned_of() {
+    fn warns_about_a_listed_map_or_union_of_objects() {
         let text = json!({"type": "string", "x-sensitivity": 1});
         let map = json!({"type": "object", "additionalProperties": text});
         let one = |name: &str| json!({"type": "object", "properties": {name: text}});

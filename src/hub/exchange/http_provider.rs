@@ -47,7 +47,7 @@ impl Provider for HttpProvider {
         let number = record["query_no"].as_str().unwrap_or_default();
         let body = if self.speech == WireFormat::Json { record.to_string() } else { query_xml::query(record) };
         let reply = match self.call(number, body).await {
-            Ok(answer) => self.speech.reply(&answer, number),
+            Ok(response) => self.speech.reply(&response, number),
             Err(error) => unavailable(&error.to_string()),
         };
         self.warn(&reply);
@@ -55,17 +55,17 @@ impl Provider for HttpProvider {
     }
 
     async fn refuse(&self, refusal: &Refusal) -> Reply {
-        let why = json!({ "code": refusal.code, "pointer": refusal.pointer, "expected": refusal.expected });
+        let reason = json!({ "code": refusal.code, "pointer": refusal.pointer, "expected": refusal.expected });
         let body = match self.speech {
-            WireFormat::Json => json!({ "query_no": refusal.query_no, "refused": why }).to_string(),
+            WireFormat::Json => json!({ "query_no": refusal.query_no, "refused": reason }).to_string(),
             _ => query_xml::refusal(refusal),
         };
-        let Ok(answer) = self.call(&format!("{}-refused", refusal.query_no), body).await else {
+        let Ok(response) = self.call(&format!("{}-refused", refusal.query_no), body).await else {
             return unavailable("the provider cannot be reached");
         };
-        match answer.status.as_u16() {
-            200 => self.speech.read(&answer, &refusal.query_no).map_or(Reply::Acknowledged, Reply::Answer),
-            408 | 429 | 500..=599 => unavailable("the provider cannot answer now"),
+        match response.status.as_u16() {
+            200 => self.speech.read(&response, &refusal.query_no).map_or(Reply::Acknowledged, Reply::Answer),
+            408 | 429 | 500..=599 => unavailable("the provider is temporarily unavailable"),
             // A bank that does not understand rejection notices still counts as notified.
             _ => Reply::Acknowledged,
         }
@@ -77,9 +77,9 @@ fn unavailable(text: &str) -> Reply {
 }
 
 impl HttpProvider {
-    pub(super) fn new(client: Client, signer: Signer, speech: WireFormat, partner: &str) -> Self {
-        let content_type = speech.content_type();
-        Self { client, signer, speech, content_type, partner: partner.to_owned(), quiet_until: AtomicI64::new(0) }
+    pub(super) fn new(client: Client, signer: Signer, format: WireFormat, partner: &str) -> Self {
+        let content_type = format.content_type();
+        Self { client, signer, speech: format, content_type, partner: partner.to_owned(), quiet_until: AtomicI64::new(0) }
     }
 
     /// Signs and posts a message, wrapping it as an XML or SOAP document if needed.
@@ -109,7 +109,7 @@ impl HttpProvider {
         if self.quiet_until.load(Ordering::Relaxed) <= now
             && self.quiet_until.swap(now + WARN_INTERVAL_MS, Ordering::Relaxed) <= now
         {
-            tracing::warn!(code = %UNAVAILABLE, partner = self.partner.as_str(), reason, "a provider does not take a query");
+            tracing::warn!(code = %UNAVAILABLE, partner = self.partner.as_str(), reason, "a provider did not accept a query");
         }
     }
 }
@@ -124,41 +124,43 @@ impl WireFormat {
     }
 
     /// Interprets the HTTP response to the query `number`.
-    fn reply(self, answer: &PartnerResponse, number: &str) -> Reply {
-        match answer.status.as_u16() {
+    fn reply(self, response: &PartnerResponse, number: &str) -> Reply {
+        match response.status.as_u16() {
             202 => Reply::Acknowledged,
-            200 => self.read(answer, number).map_or_else(|| unavailable(unreadable(answer)), Reply::Answer),
+            200 => self.read(response, number).map_or_else(|| unavailable(unreadable(response)), Reply::Answer),
             409 => Reply::Conflict,
             // 403 and 404 concern the URL and not the query, so they count as unavailable.
             status @ (400 | 413 | 422) => Reply::Refused(format!("status {status}")),
-            status @ 200..=299 => unavailable(&format!("status {status}: an answer comes with 200, the promise of one with 202")),
+            status @ 200..=299 => {
+                unavailable(&format!("status {status}: an answer comes with 200, and an acknowledgement with 202"))
+            }
             status @ 300..=399 => unavailable(&format!("status {status}: redirects are not followed")),
             status => unavailable(&format!("status {status}")),
         }
     }
 
-    fn read(self, answer: &PartnerResponse, number: &str) -> Option<Value> {
+    fn read(self, response: &PartnerResponse, number: &str) -> Option<Value> {
         match self {
             Self::Json => {
-                let text = text_file::text(&answer.body).ok()?;
+                let text = text_file::text(&response.body).ok()?;
                 let value = json::strict(text.as_bytes(), &json::Limits::default()).ok()?;
                 // Gateways report their own failures as JSON with status 200, and the bank may never have seen the query. A
                 // response that names the query is the bank's, and its errors must be reported back.
                 let has_field = ["query_no", "subject", "outcome"].into_iter().any(|name| value.get(name).is_some());
                 (has_field || text.contains(number)).then_some(value)
             }
-            _ => query_xml::answer(&answer.body).ok(),
+            _ => query_xml::answer(&response.body).ok(),
         }
     }
 }
 
-fn unreadable(answer: &PartnerResponse) -> &'static str {
-    if answer.headers.contains_key(header::CONTENT_ENCODING) {
+fn unreadable(response: &PartnerResponse) -> &'static str {
+    if response.headers.contains_key(header::CONTENT_ENCODING) {
         "the answer is compressed"
-    } else if answer.body.len() >= Limits::within(Duration::ZERO).answer {
+    } else if response.body.len() >= Limits::within(Duration::ZERO).answer {
         "the answer is longer than 64 KiB"
     } else {
-        "status 200 without an answer in the agreed format; the promise of one comes with 202"
+        "status 200 without an answer in the agreed format (an acknowledgement must use 202)"
     }
 }
 
@@ -168,7 +170,7 @@ mod tests {
 
     use super::*;
 
-    /// A servlet looked for the accounts of a garbled name.
+    /// Without a charset, a Java servlet garbles Chinese names.
     #[test]
     fn every_format_names_its_charset() {
         assert_eq!(WireFormat::Json.content_type(), "application/json; charset=utf-8");
@@ -176,10 +178,9 @@ mod tests {
         assert_eq!(WireFormat::Soap.content_type(), "text/xml; charset=utf-8");
     }
 
-    /// Such a bank was called until its queries were due, and nobody could learn why.
     #[test]
-    fn what_is_no_answer_has_its_cause() {
-        for (status, packed, length, cause) in [
+    fn an_unusable_response_is_reported_with_its_cause() {
+        for (status, compressed, length, cause) in [
             (204, false, 0, "status 204: an answer comes with 200"),
             (301, false, 0, "redirects are not followed"),
             (401, false, 0, "status 401"),
@@ -187,17 +188,18 @@ mod tests {
             (200, true, 9, "compressed"),
             (200, false, 64 * 1024, "longer than 64 KiB"),
         ] {
-            let headers = packed.then_some((header::CONTENT_ENCODING, HeaderValue::from_static("gzip"))).into_iter().collect();
-            let answer =
+            let headers =
+                compressed.then_some((header::CONTENT_ENCODING, HeaderValue::from_static("gzip"))).into_iter().collect();
+            let response =
                 PartnerResponse { status: StatusCode::from_u16(status).unwrap(), headers, body: vec![b'<'; length].into() };
-            let reply = WireFormat::Json.reply(&answer, "Q-1");
+            let reply = WireFormat::Json.reply(&response, "Q-1");
             std::assert_matches!(&reply, Reply::Unavailable(fault) if fault.message.contains(cause));
         }
     }
 
-    /// It was refused as a wrong answer, and so the query counted as taken and was never sent again.
+    /// If it were rejected as an invalid answer, the query would count as delivered and never be resent.
     #[test]
-    fn json_of_a_gateway_is_no_answer() {
+    fn a_gateway_error_in_json_is_not_an_answer() {
         for (body, is_answer) in [
             (r#"{"code":503,"msg":"busy"}"#, false),
             ("null", false),
@@ -205,8 +207,8 @@ mod tests {
             (r#"{"queryNo":"Q-1","result":"NONE"}"#, true),
             (r#"{"code":0,"data":{"query_no":"Q-1","outcome":"NONE"}}"#, true),
         ] {
-            let answer = PartnerResponse { status: StatusCode::OK, headers: HeaderMap::new(), body: body.into() };
-            let reply = WireFormat::Json.reply(&answer, "Q-1");
+            let response = PartnerResponse { status: StatusCode::OK, headers: HeaderMap::new(), body: body.into() };
+            let reply = WireFormat::Json.reply(&response, "Q-1");
             assert_eq!(matches!(reply, Reply::Answer(_)), is_answer, "{body}");
         }
     }

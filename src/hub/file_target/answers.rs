@@ -40,37 +40,37 @@ struct LeftoverResponses {
 impl FileTarget {
     /// Polls the partner's `in` directory for responses until cancelled.
     pub async fn listen(self: Arc<Self>, cancel: CancellationToken) {
-        let (mut left, mut judged) = (LeftoverResponses::default(), None);
+        let (mut leftovers, mut checked_day) = (LeftoverResponses::default(), None);
         while !cancel.is_cancelled() {
-            // Agreements expire at midnight. Deliveries that are dead-lettered then never reach `hand_over`, so their file
+            // Agreements expire at midnight. Deliveries that are dead-lettered then never reach `deliver_batch`, so their file
             // would be kept forever.
             let day = Some(clock::today());
-            if judged != day && self.drop_outdated().await.is_ok() {
-                judged = day;
+            if checked_day != day && self.drop_outdated().await.is_ok() {
+                checked_day = day;
             }
-            if let Err(fault) = self.poll_responses(&mut left, &cancel).await {
-                tracing::warn!(subscription = %self.partner, code = %fault.code, "the folder of a partner is looked at again later");
+            if let Err(fault) = self.poll_responses(&mut leftovers, &cancel).await {
+                tracing::warn!(subscription = %self.partner, code = %fault.code, "cannot poll a partner's folder, will retry");
             }
             clock::pause(EVERY, &cancel).await;
         }
     }
 
     /// Processes all responses and uploads again the files that they request. One failure does not stop the others.
-    async fn poll_responses(&self, left: &mut LeftoverResponses, cancel: &CancellationToken) -> Result<(), Fault> {
+    async fn poll_responses(&self, leftovers: &mut LeftoverResponses, cancel: &CancellationToken) -> Result<(), Fault> {
         let mut failed = None;
         for file in self.files.list().await? {
             if cancel.is_cancelled() {
                 return Ok(());
             }
             // Skip an `.ACK` that was already processed. If removal keeps failing, each would cost two logins per poll.
-            if failed.is_some() && left.taken.contains_key(&file) && file.to_ascii_uppercase().ends_with("ACK") {
+            if failed.is_some() && leftovers.taken.contains_key(&file) && file.to_ascii_uppercase().ends_with("ACK") {
                 continue;
             }
-            failed = self.take(&file, left).await.err().or(failed);
+            failed = self.take(&file, leftovers).await.err().or(failed);
         }
-        while let Some(stem) = left.owed.first() {
+        while let Some(stem) = leftovers.owed.first() {
             self.schedule_reupload(stem).await.map_err(|error| error.fault())?;
-            left.owed.pop_first();
+            leftovers.owed.pop_first();
         }
         // Upload requested resends now, without waiting for the next delivery. A first upload is left to the lane, which
         // checks the agreement.
@@ -81,8 +81,9 @@ impl FileTarget {
     }
 
     /// Processes one file in `in`, if it is a response to one of the hub's delivery files.
-    async fn take(&self, file: &str, left: &mut LeftoverResponses) -> Result<(), Fault> {
-        let Some((name, ending)) = BatchFileName::of(DELIVERIES, &self.partner, file).filter(|(_, ending)| ending != "RSP")
+    async fn take(&self, file: &str, leftovers: &mut LeftoverResponses) -> Result<(), Fault> {
+        let Some((name, extension)) =
+            BatchFileName::of(DELIVERIES, &self.partner, file).filter(|(_, extension)| extension != "RSP")
         else {
             return Ok(());
         };
@@ -93,61 +94,61 @@ impl FileTarget {
         }
         // Remove an empty `.ACK`: it acknowledges nothing, and many of them would hide the real responses. Keep an empty
         // `.ERR`, or the partner would wait for a resend.
-        if ending == "ACK" && self.files.remove_if_left_empty(file).await? {
-            left.unusable.remove(file);
+        if extension == "ACK" && self.files.remove_if_left_empty(file).await? {
+            leftovers.unusable.remove(file);
             return Ok(());
         }
         let Some(bytes) = self.files.read(file).await? else { return Ok(()) };
         let digest = base::signature::digest::sha256_hex(&bytes);
-        if left.unusable.get(file) == Some(&digest) {
+        if leftovers.unusable.get(file) == Some(&digest) {
             self.files.pass_over(file);
             return Ok(());
         }
-        let said = match self.parse_response(&name, &ending, &bytes) {
-            Ok(said) => said,
+        let response = match self.parse_response(&name, &extension, &bytes) {
+            Ok(response) => response,
             Err(_) if !self.files.is_at_rest(file) => return Ok(()),
             Err(fault) => {
-                tracing::error!(subscription = %self.partner, code = %fault.code, file = stem.as_str(), reason = %fault, "a file of a partner cannot be used");
-                left.unusable.insert(file.to_owned(), digest);
+                tracing::error!(subscription = %self.partner, code = %fault.code, file = stem.as_str(), reason = %fault, "a partner's response file is invalid");
+                leftovers.unusable.insert(file.to_owned(), digest);
                 return Ok(());
             }
         };
-        let is_known = left.taken.get(file) == Some(&digest);
-        if !is_known {
-            self.settle(&stem, said).await.map_err(failed)?;
+        let is_processed = leftovers.taken.get(file) == Some(&digest);
+        if !is_processed {
+            self.settle(&stem, response).await.map_err(failed)?;
             self.prove_if_void(&stem).await.map_err(failed)?;
-            left.taken.insert(file.to_owned(), digest);
+            leftovers.taken.insert(file.to_owned(), digest);
         }
         self.files.remove(file, &bytes).await?;
-        left.taken.remove(file);
+        leftovers.taken.remove(file);
         // A complaint about the next copy has identical bytes, and this may have been one. Prefer sending one copy too many.
-        if is_known && said == FileResponse::Damaged {
-            left.owed.insert(stem);
+        if is_processed && response == FileResponse::Damaged {
+            leftovers.owed.insert(stem);
         }
         Ok(())
     }
 
     /// Verifies and parses an `.ACK` or `.ERR` file.
-    fn parse_response(&self, name: &BatchFileName, ending: &str, bytes: &[u8]) -> Result<FileResponse, Fault> {
+    fn parse_response(&self, name: &BatchFileName, extension: &str, bytes: &[u8]) -> Result<FileResponse, Fault> {
         // Only the error code is read, never a name, so the charset does not matter.
         let bytes = pack::decode_bom(bytes);
         let details = pack::unpack(LineFormat::Csv, name, &bytes, |content, text| self.files.is_signed(content, text))?;
-        if ending == "ACK" {
+        if extension == "ACK" {
             return Ok(FileResponse::Safe);
         }
         Ok(if pack::was_damaged(LineFormat::Csv, &details)? { FileResponse::Damaged } else { FileResponse::Refused })
     }
 
-    async fn settle(&self, stem: &str, said: FileResponse) -> Result<(), Error> {
+    async fn settle(&self, stem: &str, response: FileResponse) -> Result<(), Error> {
         let store = &self.hub.store;
-        if said == FileResponse::Safe {
+        if response == FileResponse::Safe {
             let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
             return store.write(sql, &[stem.into()]).await.map(|_| ());
         }
-        if said == FileResponse::Damaged && self.schedule_reupload(stem).await? {
+        if response == FileResponse::Damaged && self.schedule_reupload(stem).await? {
             return Ok(());
         }
-        tracing::error!(subscription = %self.partner, code = %REFUSED, file = stem, "a partner refuses a file of deliveries");
+        tracing::error!(subscription = %self.partner, code = %REFUSED, file = stem, "a partner rejected a delivery file");
         let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
         store.write(sql, &[stem.into()]).await.map(|_| ())
     }

@@ -66,7 +66,7 @@ impl FileTarget {
         let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
         tx.execute(sql, &args[..1]).await?;
         tx.commit().await?;
-        tracing::warn!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a file is given up that may have arrived");
+        tracing::warn!(subscription = %self.partner, code = %GIVEN_UP, file = name, "voided a file that may have reached the partner");
         Ok(())
     }
 
@@ -91,7 +91,7 @@ impl FileTarget {
         }
         chain::append_shared(&self.hub.keys.ledger, &mut tx, "files", &entries).await?;
         tx.commit().await?;
-        tracing::error!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a file that was given up has arrived");
+        tracing::error!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a voided file has reached the partner");
         Ok(())
     }
 }

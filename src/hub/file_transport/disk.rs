@@ -28,8 +28,8 @@ pub(super) async fn on_disk<T: Send + 'static>(
         Ok(Err(_)) => ErrorKind::Other,
         Err(_) => ErrorKind::TimedOut,
     };
-    Err(Fault::new(FOLDER_UNAVAILABLE, format!("the folder of the partner failed: {kind}"))
-        .hint("check that the folder is mounted, has space and may be read and written"))
+    Err(Fault::new(FOLDER_UNAVAILABLE, format!("cannot access the partner's folder: {kind}"))
+        .hint("check that the folder is mounted, has free space, and is readable and writable"))
 }
 
 /// Lists the regular files of a folder with their sizes and modification times. A missing folder is empty.
@@ -55,11 +55,11 @@ fn stamp(entry: &DirEntry, name: &str) -> Option<Stamp> {
     Some((metadata.len(), i64::try_from(written.as_secs()).ok()?))
 }
 
-/// Removes a file if its content equals `taken` and it has not changed since it was opened. The path is checked last, because
+/// Removes a file if its content equals `expected` and it has not changed since it was opened. The path is checked last, because
 /// reading from a share takes a while.
-pub(super) fn remove_if_unchanged(path: &Path, file: File, taken: &[u8]) -> std::io::Result<()> {
-    let look = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
-    let (opened, mut bytes) = (look(file.metadata()?), Vec::new());
-    file.take(taken.len() as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes == taken && look(std::fs::metadata(path)?) == opened { std::fs::remove_file(path) } else { Ok(()) }
+pub(super) fn remove_if_unchanged(path: &Path, file: File, expected: &[u8]) -> std::io::Result<()> {
+    let fingerprint = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    let (opened, mut bytes) = (fingerprint(file.metadata()?), Vec::new());
+    file.take(expected.len() as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes == expected && fingerprint(std::fs::metadata(path)?) == opened { std::fs::remove_file(path) } else { Ok(()) }
 }

@@ -32,34 +32,35 @@ pub(super) struct InboxListing {
 
 /// Returns whether a file name marks a finished file: it is not hidden and ends in `.ACK`, `.RSP` or `.ERR`.
 pub(super) fn finished(name: &str) -> bool {
-    let is_ours = |ending: &str| ["ACK", "RSP", "ERR"].iter().any(|ours| ours.eq_ignore_ascii_case(ending));
-    !name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, ending)| is_ours(ending))
+    let is_ours = |extension: &str| ["ACK", "RSP", "ERR"].iter().any(|ours| ours.eq_ignore_ascii_case(extension));
+    !name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, extension)| is_ours(extension))
 }
 
 impl InboxListing {
     /// Records a new listing. Returns whether a file has just become stuck.
     pub(super) fn update_listing(&mut self, listing: impl Iterator<Item = (String, Stamp)>, now: i64) -> bool {
-        let before = std::mem::take(&mut self.files);
+        let previous = std::mem::take(&mut self.files);
         let is_first = !std::mem::replace(&mut self.has_listed, true);
-        let (mut counts, mut left) = ([0, 0], false);
+        let (mut counts, mut newly_stuck) = ([0, 0], false);
         for (name, stamp) in listing.filter(|(name, _)| !name.starts_with('.')) {
             let count = &mut counts[usize::from(finished(&name))];
             *count += 1;
             if *count > LISTED {
                 continue;
             }
-            let same = before.get(&name).filter(|file| file.stamp == stamp);
+            let same = previous.get(&name).filter(|file| file.stamp == stamp);
             let since = same.map_or(now, |file| file.since);
             // The server's clock may be behind, so the modification time is trusted only on the first listing, which is the
             // only one that `verify run` makes.
             let at_rest = now - since >= SETTLE_SECS || is_first && now - stamp.1 >= SETTLE_SECS;
-            let told = now - since >= STUCK_AFTER_SECS;
-            left |= told && !same.is_some_and(|file| file.told);
+            let is_stuck = now - since >= STUCK_AFTER_SECS;
+            newly_stuck |= is_stuck && !same.is_some_and(|file| file.told);
             // The skip expires, because different content may have the same size and modification second.
-            let passed = same.and_then(|file| file.passed).filter(|passed| (0..STUCK_AFTER_SECS).contains(&(now - passed)));
-            self.files.insert(name, File { stamp, since, at_rest, told, passed });
+            let skipped_at =
+                same.and_then(|file| file.passed).filter(|skipped_at| (0..STUCK_AFTER_SECS).contains(&(now - skipped_at)));
+            self.files.insert(name, File { stamp, since, at_rest, told: is_stuck, passed: skipped_at });
         }
-        left
+        newly_stuck
     }
 
     /// Returns the finished files that are not being skipped, ordered by modification time. The name is not enough, because
@@ -95,65 +96,65 @@ mod tests {
         std::iter::once((name.to_owned(), stamp))
     }
 
-    /// After an outage the answer to a reminder took the place of the correction that had followed it.
+    /// After an outage, an earlier answer must not replace the correction that followed it.
     #[test]
     fn files_are_read_in_the_order_in_which_they_were_written() {
-        let mut lying = InboxListing::default();
+        let mut inbox = InboxListing::default();
         let files = [("1.RSP", 13), ("2.RSP", 10), ("2.ack", 10)];
-        lying.update_listing(files.into_iter().map(|(name, at)| (name.to_owned(), (1, at))), 100);
-        assert_eq!(lying.finished(), ["2.ack", "2.RSP", "1.RSP"]);
+        inbox.update_listing(files.into_iter().map(|(name, at)| (name.to_owned(), (1, at))), 100);
+        assert_eq!(inbox.finished(), ["2.ack", "2.RSP", "1.RSP"]);
     }
 
-    /// A slow upload was refused as half a file at every look.
+    /// A slow upload must not be rejected as truncated.
     #[test]
     fn a_file_that_grows_is_not_at_rest() {
-        let mut lying = InboxListing::default();
+        let mut inbox = InboxListing::default();
         for (now, stamp, at_rest) in [(100, (1, 100), false), (130, (2, 10), false), (131, (2, 10), false), (135, (2, 10), true)]
         {
-            lying.update_listing(one("a.RSP", stamp), now);
-            assert_eq!(lying.is_at_rest("a.RSP"), at_rest, "{now}");
+            inbox.update_listing(one("a.RSP", stamp), now);
+            assert_eq!(inbox.is_at_rest("a.RSP"), at_rest, "{now}");
         }
     }
 
-    /// On a share whose clock was behind, every slow upload was refused at first sight.
+    /// On a share with a slow clock, files that are still being written look old.
     #[test]
-    fn the_time_of_a_file_counts_at_the_first_listing_alone() {
-        let mut lying = InboxListing::default();
+    fn modification_time_is_trusted_only_on_the_first_listing() {
+        let mut inbox = InboxListing::default();
         for (now, name, at_rest) in [(100, "old.RSP", true), (101, "new.RSP", false), (106, "new.RSP", true)] {
-            lying.update_listing(one(name, (1, 10)), now);
-            assert_eq!(lying.is_at_rest(name), at_rest, "{now}");
+            inbox.update_listing(one(name, (1, 10)), now);
+            assert_eq!(inbox.is_at_rest(name), at_rest, "{now}");
         }
     }
 
     #[test]
-    fn a_file_that_nobody_takes_is_told_once() {
-        for (name, is_told) in [("a.RSP.txt", true), ("a (1).RSP", true), (".keep", false)] {
-            let mut lying = InboxListing::default();
-            let told = [1000, 1599, 1600, 1601].map(|now| lying.update_listing(one(name, (1, 0)), now));
-            assert_eq!(told, [false, false, is_told, false], "{name}");
+    fn a_stuck_file_is_reported_once() {
+        for (name, is_reported) in [("a.RSP.txt", true), ("a (1).RSP", true), (".keep", false)] {
+            let mut inbox = InboxListing::default();
+            let reported = [1000, 1599, 1600, 1601].map(|now| inbox.update_listing(one(name, (1, 0)), now));
+            assert_eq!(reported, [false, false, is_reported, false], "{name}");
         }
     }
 
-    /// A hundred refused files were read and hashed at every look, for a quarter of a core.
+    /// Reading and hashing rejected files on every poll would waste CPU.
     #[test]
-    fn a_refused_file_is_read_again_when_it_changes_or_after_ten_minutes() {
-        let mut lying = InboxListing::default();
+    fn a_rejected_file_is_reread_when_changed_or_after_ten_minutes() {
+        let mut inbox = InboxListing::default();
         for (now, size, is_read) in
             [(10, 1, true), (11, 1, false), (609, 1, false), (610, 1, true), (611, 2, true), (612, 2, true)]
         {
-            lying.update_listing(one("a.RSP", (size, 0)), now);
-            assert_eq!(lying.finished().len(), usize::from(is_read), "{now}");
+            inbox.update_listing(one("a.RSP", (size, 0)), now);
+            assert_eq!(inbox.finished().len(), usize::from(is_read), "{now}");
             if is_read {
-                lying.skip_for_now("a.RSP", now);
+                inbox.skip_for_now("a.RSP", now);
             }
         }
     }
 
-    /// Over SFTP the first 10,000 names were all that was seen.
+    /// Other files must not use up the limit of 10,000 names per listing.
     #[test]
     fn other_files_do_not_hide_an_answer() {
-        let mut lying = InboxListing::default();
-        lying.update_listing((0..=LISTED).map(|n| (format!("{n}.OK"), (0, 0))).chain(one("a.rsp", (1, 0))), 0);
-        assert_eq!(lying.finished(), ["a.rsp"]);
+        let mut inbox = InboxListing::default();
+        inbox.update_listing((0..=LISTED).map(|n| (format!("{n}.OK"), (0, 0))).chain(one("a.rsp", (1, 0))), 0);
+        assert_eq!(inbox.finished(), ["a.rsp"]);
     }
 }

@@ -64,8 +64,8 @@ pub struct LookupResponse {
 }
 
 impl LookupResponse {
-    pub(super) fn of(agreement: &Agreement, shown: Vec<Outgoing>, next: Option<String>) -> Self {
-        let records = shown.into_iter().map(|one| one.event).collect();
+    pub(super) fn of(agreement: &Agreement, disclosed: Vec<Outgoing>, next: Option<String>) -> Self {
+        let records = disclosed.into_iter().map(|one| one.event).collect();
         Self { agreement: agreement.id.clone(), purpose: agreement.purpose.clone(), records, next }
     }
 }
@@ -83,7 +83,7 @@ impl From<Error> for LookupError {
 }
 
 pub(super) fn unusable(pointer: &str, expected: &str) -> LookupError {
-    LookupError::Asked(Fault::new(UNUSABLE, "the question cannot be used").at_pointer(pointer).expected(expected))
+    LookupError::Asked(Fault::new(UNUSABLE, "the lookup request is invalid").at_pointer(pointer).expected(expected))
 }
 
 impl LookupRequest {

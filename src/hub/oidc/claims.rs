@@ -39,14 +39,14 @@ impl ClaimMapping {
     /// # Errors
     /// A claim is missing, or maps to no role or division. A missing claim never grants a permission.
     pub fn guest(&self, claims: &Value) -> Result<OidcUser, Fault> {
-        let refuse = |claim: &str, message: &str, expected: &str| {
+        let reject = |claim: &str, message: &str, expected: &str| {
             let fault = Fault::new(NO_ACCOUNT, message).at_pointer(format!("/{claim}")).expected(expected);
-            Err(fault.hint("the claims of the provider and `[oidc]` of the hub must fit"))
+            Err(fault.hint("the provider's claims must match the hub's `[oidc]` settings"))
         };
         let Some(name) = self.name(claims) else {
-            return refuse(
+            return reject(
                 &self.name,
-                "the provider gives no name that an account can have",
+                "the provider supplied no valid account name",
                 "2 to 32 letters, digits, `-`, `.` or `_`, here or in `email`",
             );
         };
@@ -54,14 +54,18 @@ impl ClaimMapping {
         let role = self.roles.iter().find(|(group, _)| group == "*" || groups.contains(&group.as_str()));
         let Some((_, role)) = role else {
             if groups.is_empty() {
-                return refuse(&self.role, "the provider names no group", "a text or a list of texts in `oidc.role_claim`");
+                return reject(
+                    &self.role,
+                    "the provider supplied no group",
+                    "a string or a list of strings in `oidc.role_claim`",
+                );
             }
-            let expected = "one of `oidc.roles`, written there as the provider writes it, with its path if it has one";
-            return refuse(&self.role, "no group of this person has a role here", expected);
+            let expected = "a group in `oidc.roles`, spelt exactly as the provider sends it, including any path";
+            return reject(&self.role, "none of this user's groups is mapped to a role", expected);
         };
         let division = if self.division.is_empty() { self.default_scope.clone() } else { self.division(claims) };
         if division.is_none() && !self.division.is_empty() {
-            return refuse(&self.division, "the provider names no division", "the code of one division of the province");
+            return reject(&self.division, "the provider supplied no division", "the code of one division of the province");
         }
         let subject = claims["sub"].as_str().unwrap_or_default();
         Ok(OidcUser { name, role: *role, division, origin: origin(claims["iss"].as_str().unwrap_or_default(), subject) })
@@ -98,8 +102,8 @@ impl ClaimMapping {
     /// Returns the division code prefix from the claim, which is empty for the province. Returns `None` unless the claim
     /// names exactly one valid division.
     fn division(&self, claims: &Value) -> Option<String> {
-        let [said] = values(find(claims, &self.division)?) else { return None };
-        let text = said.as_str().map(str::to_owned).or_else(|| said.as_u64().map(|number| number.to_string()))?;
+        let [claim] = values(find(claims, &self.division)?) else { return None };
+        let text = claim.as_str().map(str::to_owned).or_else(|| claim.as_u64().map(|number| number.to_string()))?;
         scope_of(text.trim())
     }
 }
@@ -109,9 +113,9 @@ pub(super) fn scope_of(digits: &str) -> Option<String> {
     let code = pad_division_code(digits);
     // Check the length: a code that lost a digit would be padded to a higher division, such as 22010 to a prefecture or 220
     // to the province.
-    let known = matches!(digits.len(), 2 | 4 | 6 | 8..=10 | 12) && division::find(&code).is_some();
-    let known = known || (matches!(digits.len(), 9 | 12) && division::normalise(&code).is_ok());
-    known.then(|| if level(&code) == 1 { String::new() } else { stem(&code).to_owned() })
+    let is_valid = matches!(digits.len(), 2 | 4 | 6 | 8..=10 | 12) && division::find(&code).is_some();
+    let is_valid = is_valid || (matches!(digits.len(), 9 | 12) && division::normalise(&code).is_ok());
+    is_valid.then(|| if level(&code) == 1 { String::new() } else { stem(&code).to_owned() })
 }
 
 /// Normalizes a provider's user name, such as `Li.Wei@example.cn`, `CIVIL\liwei`, `Li Wei` or a staff number, into an account
@@ -126,11 +130,11 @@ fn normalize_account_name(given: &str) -> String {
     }
     let local = given.split('@').next().unwrap_or_default();
     let given = if given.len() > MOST { local } else { given.as_str() };
-    let plain = |letter: char| if letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_') { letter } else { '.' };
-    let known = given.chars().map(plain).collect::<String>();
-    let name = known.trim_matches('.');
-    let number = if name.starts_with(|first: char| first.is_ascii_digit()) { "u" } else { "" };
-    format!("{number}{name}").chars().take(MOST).collect()
+    let plain = |ch: char| if ch.is_ascii_alphanumeric() || matches!(ch, '-' | '_') { ch } else { '.' };
+    let sanitized = given.chars().map(plain).collect::<String>();
+    let name = sanitized.trim_matches('.');
+    let prefix = if name.starts_with(|first: char| first.is_ascii_digit()) { "u" } else { "" };
+    format!("{prefix}{name}").chars().take(MOST).collect()
 }
 
 /// Returns the hash of issuer and subject that binds an account to a person.
@@ -184,23 +188,23 @@ mod tests {
 
     #[test]
     fn claims_make_an_account() {
-        let guest = mapping().guest(&claims()).unwrap();
+        let user = mapping().guest(&claims()).unwrap();
         assert_eq!(
-            (guest.name.as_str(), guest.role, guest.division.as_deref()),
+            (user.name.as_str(), user.role, user.division.as_deref()),
             ("li.wei.example.cn", Role::Administrator, Some("220104"))
         );
         let mut everybody = mapping();
         everybody.roles = vec![("*".to_owned(), Role::Viewer)];
         everybody.division.clear();
-        let guest = everybody.guest(&claims()).unwrap();
-        assert_eq!((guest.role, guest.division), (Role::Viewer, None), "the province is never implied");
+        let user = everybody.guest(&claims()).unwrap();
+        assert_eq!((user.role, user.division), (Role::Viewer, None), "the province is never implied");
         everybody.default_scope = scope_of("220000");
         assert_eq!(everybody.guest(&claims()).unwrap().division.as_deref(), Some(""));
         assert_ne!(origin("ab", "c"), origin("a", "bc"));
     }
 
     #[test]
-    fn names_become_those_of_accounts() {
+    fn provider_user_names_are_normalized_to_account_names() {
         for (given, name) in [
             ("Li.Wei@example.cn", "li.wei.example.cn"),
             ("CIVIL\\liwei", "civil.liwei"),
@@ -227,29 +231,29 @@ mod tests {
             let mut claims = claims();
             claims["email"] = json!("zw@example.cn");
             claims[name] = value;
-            let guest = mapping().guest(&claims).unwrap();
-            assert_eq!((guest.name.as_str(), guest.division.as_deref()), (account, Some("220104")), "{claims}");
+            let user = mapping().guest(&claims).unwrap();
+            assert_eq!((user.name.as_str(), user.division.as_deref()), (account, Some("220104")), "{claims}");
         }
         let mut claims = claims();
         claims["division"] = Value::Null;
         assert!(!mapping().has_required_claims(&claims), "`userinfo` may have it");
     }
 
-    /// Keycloak puts realm roles into the access token alone, Dex groups into the ID token when the scope is asked for.
+    /// Keycloak puts realm roles only in the access token. Dex puts groups in the ID token if that scope is requested.
     #[test]
-    fn claims_are_completed_from_other_words_about_the_same_person() {
+    fn missing_claims_are_filled_only_from_the_same_subject() {
         let mapping = ClaimMapping { division: String::new(), ..mapping() };
         let mut claims = json!({ "iss": "i", "sub": "s", "preferred_username": "li.wei" });
         assert!(!mapping.has_required_claims(&claims));
         mapping.complete(&mut claims, &json!({ "sub": "another", "realm_access": { "roles": ["admins"] } }));
-        assert!(!mapping.has_required_claims(&claims), "a word about somebody else");
+        assert!(!mapping.has_required_claims(&claims), "claims of another subject are ignored");
         mapping.complete(&mut claims, &json!({ "sub": "s", "preferred_username": "x", "realm_access": { "roles": ["admins"] } }));
-        let guest = mapping.guest(&claims).unwrap();
-        assert_eq!((guest.name.as_str(), guest.role), ("li.wei", Role::Administrator), "what the ID token says stays");
+        let user = mapping.guest(&claims).unwrap();
+        assert_eq!((user.name.as_str(), user.role), ("li.wei", Role::Administrator), "the ID token's claims take precedence");
     }
 
     #[test]
-    fn what_is_not_said_is_no_permission() {
+    fn missing_or_invalid_claims_grant_no_permission() {
         for (name, value) in [
             ("preferred_username", Value::Null),
             ("preferred_username", json!("张伟")),

@@ -116,77 +116,81 @@ impl Provider {
     /// Starts a login. Returns the provider's authorization URL and the encrypted state for the cookie.
     pub async fn begin(&self, keys: &Keys, page: &str) -> Result<(String, String), Fault> {
         let metadata = self.wire.metadata().await?;
-        let begun = LoginState {
+        let login = LoginState {
             state: random_token(),
             nonce: random_token(),
             verifier: random_token(),
             page: page.to_owned(),
             at: clock::millis() / 1000,
         };
-        let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(begun.verifier.as_bytes()));
+        let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(login.verifier.as_bytes()));
         let scopes = match self.scopes.is_empty() {
             true => metadata.scopes(&[&self.mapping.role, &self.mapping.division]),
             false => {
                 self.scopes.iter().filter(|scope| *scope != "openid").fold("openid".to_owned(), |all, scope| all + " " + scope)
             }
         };
-        let back = self.back();
+        let redirect_uri = self.back();
         let pairs: [(&str, &str); 8] = [
             ("response_type", "code"),
             ("scope", &scopes),
             ("client_id", &self.wire.client),
-            ("redirect_uri", &back),
-            ("state", &begun.state),
-            ("nonce", &begun.nonce),
+            ("redirect_uri", &redirect_uri),
+            ("state", &login.state),
+            ("nonce", &login.nonce),
             ("code_challenge", &challenge),
             ("code_challenge_method", "S256"),
         ];
-        let kept = keys.seal(&serde_json::to_vec(&begun).unwrap_or_default());
-        Ok((with_pairs(&metadata.authorization_endpoint, &pairs), kept))
+        let cookie = keys.seal(&serde_json::to_vec(&login).unwrap_or_default());
+        Ok((with_pairs(&metadata.authorization_endpoint, &pairs), cookie))
     }
 
-    /// Completes a login by validating the state, exchanging the code and verifying the ID token. `kept` is the state cookie.
+    /// Completes a login by validating the state, exchanging the code and verifying the ID token. `cookie` is the state cookie.
     /// `state`, `code` and `error` are the callback's parameters.
-    pub async fn finish(&self, keys: &Keys, kept: &str, [state, code, error]: [&str; 3]) -> Result<CompletedLogin, Fault> {
+    pub async fn finish(&self, keys: &Keys, cookie: &str, [state, code, error]: [&str; 3]) -> Result<CompletedLogin, Fault> {
         let now = clock::millis() / 1000;
-        let begun = keys.open(kept).and_then(|bytes| serde_json::from_slice::<LoginState>(&bytes).ok());
-        let own = |begun: &LoginState| bool::from(begun.state.as_bytes().ct_eq(state.as_bytes()));
-        if let Some(error) = CLIENT_CONFIG_ERRORS.into_iter().find(|known| *known == error && begun.as_ref().is_some_and(own)) {
-            let fault = Fault::new(NO_PROVIDER, format!("the provider refuses the login as the hub asks for it: `{error}`"));
-            return Err(fault.hint("compare `[oidc]`, and `oidc.scopes` above all, with what the provider allows this client"));
+        let login = keys.open(cookie).and_then(|bytes| serde_json::from_slice::<LoginState>(&bytes).ok());
+        let state_matches = |login: &LoginState| bool::from(login.state.as_bytes().ct_eq(state.as_bytes()));
+        if let Some(error) =
+            CLIENT_CONFIG_ERRORS.into_iter().find(|known| *known == error && login.as_ref().is_some_and(state_matches))
+        {
+            let fault = Fault::new(NO_PROVIDER, format!("the provider rejected the hub's login request: `{error}`"));
+            return Err(fault.hint("compare `[oidc]`, especially `oidc.scopes`, with what the provider allows for this client"));
         }
-        let begun = begun.filter(|begun| own(begun) && now - begun.at <= LOGIN_TIMEOUT_SECONDS && !code.is_empty());
-        let begun = begun.ok_or_else(|| {
-            Fault::new(NOT_BEGUN, "this login was not begun in this browser, took too long, or was given up").hint("begin again")
+        let login = login.filter(|login| state_matches(login) && now - login.at <= LOGIN_TIMEOUT_SECONDS && !code.is_empty());
+        let login = login.ok_or_else(|| {
+            Fault::new(NOT_BEGUN, "this login was not started in this browser, timed out, or was cancelled")
+                .hint("start the login again")
         })?;
-        let TokenResponse { id_token: token, access_token } = self.wire.exchange(code, &begun.verifier, &self.back()).await?;
+        let TokenResponse { id_token: token, access_token } = self.wire.exchange(code, &login.verifier, &self.back()).await?;
         let mut claims = self.open(&token).await?;
-        self.expected(now).login(&claims, &begun.nonce).map_err(refused)?;
+        self.expected(now).login(&claims, &login.nonce).map_err(refused)?;
         self.complete(&mut claims, &access_token).await?;
         let sid = claims["sid"].as_str().unwrap_or_default().to_owned();
         let origin = claims::origin(&self.wire.issuer, claims["sub"].as_str().unwrap_or_default());
-        Ok(CompletedLogin { guest: self.mapping.guest(&claims), origin, page: begun.page, token, sid })
+        Ok(CompletedLogin { guest: self.mapping.guest(&claims), origin, page: login.page, token, sid })
     }
 
     /// Fills in claims that the ID token lacks, from the userinfo endpoint and then from the access token if the provider
     /// signed it. A claim that is not found grants nothing. If the account depends on userinfo and that request fails, the
     /// result is a provider error. Treating it as a denial would end the user's sessions.
-    async fn complete(&self, claims: &mut Value, access: &str) -> Result<(), Fault> {
-        if access.is_empty() || self.mapping.has_required_claims(claims) {
+    async fn complete(&self, claims: &mut Value, access_token: &str) -> Result<(), Fault> {
+        if access_token.is_empty() || self.mapping.has_required_claims(claims) {
             return Ok(());
         }
-        let heard = self.wire.userinfo(access).await.map(|told| self.mapping.complete(claims, &told.unwrap_or_default()));
+        let userinfo_result =
+            self.wire.userinfo(access_token).await.map(|extra| self.mapping.complete(claims, &extra.unwrap_or_default()));
         if !self.mapping.has_required_claims(claims)
-            && let Ok(told) = self.open(access).await
-            && told["iss"] == claims["iss"]
+            && let Ok(extra) = self.open(access_token).await
+            && extra["iss"] == claims["iss"]
         {
-            self.mapping.complete(claims, &told);
+            self.mapping.complete(claims, &extra);
         }
         if !self.mapping.has_required_claims(claims) && self.mapping.guest(claims).is_err() {
-            return heard;
+            return userinfo_result;
         }
-        if let Err(fault) = heard {
-            tracing::warn!(reason = %fault, "the provider of logins says nothing about a person");
+        if let Err(fault) = userinfo_result {
+            tracing::warn!(reason = %fault, "cannot fetch userinfo from the OIDC provider");
         }
         Ok(())
     }
@@ -230,9 +234,9 @@ impl Provider {
     }
 }
 
-fn refused(why: TokenError) -> Fault {
-    Fault::new(TOKEN, format!("the login is not taken: {why}"))
-        .hint("begin again; if it stays so, compare `[oidc]` with the provider, and the clocks")
+fn refused(error: TokenError) -> Fault {
+    Fault::new(TOKEN, format!("the login was rejected: {error}"))
+        .hint("start the login again. If it keeps failing, compare `[oidc]` with the provider's settings and check the clocks")
 }
 
 fn with_pairs(url: &str, pairs: &[(&str, &str)]) -> String {
@@ -247,11 +251,11 @@ mod tests {
     use super::*;
     use crate::role::Role;
 
-    /// One bad minute of `userinfo` put an officer out of every session.
+    /// A brief `userinfo` outage must not end an officer's sessions.
     #[tokio::test]
-    async fn a_page_that_fails_is_no_word_against_a_person() {
-        // Without an address every question to it fails.
-        let wire = ProviderClient {
+    async fn a_userinfo_failure_is_a_provider_error_and_not_a_denial() {
+        // Without an issuer URL, every request to the provider fails.
+        let http = ProviderClient {
             issuer: String::new(),
             client: String::new(),
             secret: secrecy::SecretString::from(String::new()),
@@ -262,7 +266,7 @@ mod tests {
             failed: tokio::sync::Mutex::default(),
         };
         let mapping = ClaimMapping { name: "name".to_owned(), role: "groups".to_owned(), ..ClaimMapping::default() };
-        let mut provider = Provider { wire, mapping, scopes: Vec::new(), console: String::new() };
+        let mut provider = Provider { wire: http, mapping, scopes: Vec::new(), console: String::new() };
         for (with_role, groups, fails) in [("desk", Value::Null, true), ("desk", json!([]), false), ("*", Value::Null, false)] {
             provider.mapping.roles = vec![(with_role.to_owned(), Role::Viewer)];
             let mut claims = json!({ "sub": "s", "name": "li.wei", "groups": groups });

@@ -62,8 +62,8 @@ impl Metadata {
     /// not every client has that one.
     pub fn scopes(&self, claims: &[&str]) -> String {
         let needed = CLAIM_SCOPES.into_iter().filter(|scope| *scope != "groups" || claims.contains(scope));
-        let known = needed.filter(|scope| self.scopes_supported.iter().any(|known| known == scope));
-        ["openid", "profile"].into_iter().chain(known).collect::<Vec<_>>().join(" ")
+        let supported = needed.filter(|scope| self.scopes_supported.iter().any(|supported| supported == scope));
+        ["openid", "profile"].into_iter().chain(supported).collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -86,37 +86,38 @@ pub(super) struct ProviderClient {
 impl ProviderClient {
     /// Returns the provider's metadata, cached for up to an hour.
     pub async fn metadata(&self) -> Result<Arc<Metadata>, Fault> {
-        let mut kept = self.metadata.lock().await;
-        if let Some((_, metadata)) = kept.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
+        let mut cached = self.metadata.lock().await;
+        if let Some((_, metadata)) = cached.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
             return Ok(Arc::clone(metadata));
         }
         let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
-        let found: Metadata = self.public("its description", &url).await?;
+        let found: Metadata = self.public("its discovery document", &url).await?;
         if found.issuer != self.issuer {
-            return Err(unusable("it calls itself by another name").expected("`issuer` as in `oidc.issuer`, to the last slash"));
+            return Err(unusable("its metadata names a different issuer")
+                .expected("an `issuer` identical to `oidc.issuer`, including any trailing slash"));
         }
         // The browser is sent there with the login parameters, so the URL must be as secure as the issuer's.
         let scheme = if self.issuer.starts_with("http:") { "http" } else { "https://" };
         if !found.authorization_endpoint.starts_with(scheme) {
-            return Err(unusable("its page for logins has no safe address").expected("https"));
+            return Err(unusable("its authorization endpoint is not a secure URL").expected("https"));
         }
         let found = Arc::new(found);
-        *kept = Some((Instant::now(), Arc::clone(&found)));
+        *cached = Some((Instant::now(), Arc::clone(&found)));
         Ok(found)
     }
 
-    /// Returns the provider's cached keys. With `fresh`, used when no known key verifies a token, they are fetched again
-    /// unless that just happened.
-    pub async fn keys(&self, fresh: bool) -> Result<Arc<Vec<Key>>, Fault> {
+    /// Returns the provider's cached keys. With `refresh`, used when no known key verifies a token, they are fetched again unless
+    /// that just happened.
+    pub async fn keys(&self, refresh: bool) -> Result<Arc<Vec<Key>>, Fault> {
         let metadata = self.metadata().await?;
-        let mut kept = self.keys.lock().await;
-        let good = if fresh { KEYS_EVERY } else { CACHE_TTL };
-        if let Some((_, keys)) = kept.as_ref().filter(|(at, _)| at.elapsed() < good) {
+        let mut cached = self.keys.lock().await;
+        let max_age = if refresh { KEYS_EVERY } else { CACHE_TTL };
+        if let Some((_, keys)) = cached.as_ref().filter(|(at, _)| at.elapsed() < max_age) {
             return Ok(Arc::clone(keys));
         }
         let published = self.public::<KeySet>("`jwks_uri`", &metadata.jwks_uri).await?.keys;
         let found: Arc<Vec<Key>> = Arc::new(published.into_iter().filter_map(Key::read).collect());
-        *kept = Some((Instant::now(), Arc::clone(&found)));
+        *cached = Some((Instant::now(), Arc::clone(&found)));
         Ok(found)
     }
 
@@ -132,25 +133,26 @@ impl ProviderClient {
     }
 
     /// Exchanges an authorization code for tokens.
-    pub async fn exchange(&self, code: &str, verifier: &str, back: &str) -> Result<TokenResponse, Fault> {
+    pub async fn exchange(&self, code: &str, verifier: &str, redirect_uri: &str) -> Result<TokenResponse, Fault> {
         let metadata = self.metadata().await?;
-        let pairs = [("grant_type", "authorization_code"), ("code", code), ("redirect_uri", back), ("code_verifier", verifier)];
+        let pairs =
+            [("grant_type", "authorization_code"), ("code", code), ("redirect_uri", redirect_uri), ("code_verifier", verifier)];
         let (client, methods) = (self.client(&metadata.token_endpoint)?, &metadata.token_endpoint_auth_methods_supported);
-        let takes = |way: &str| methods.iter().any(|method| method == way);
+        let supports = |name: &str| methods.iter().any(|method| method == name);
         // If the metadata lists no methods, the standard's default is `client_secret_basic`.
-        let is_basic = !self.secret.expose_secret().is_empty() && (methods.is_empty() || takes("client_secret_basic"));
+        let is_basic = !self.secret.expose_secret().is_empty() && (methods.is_empty() || supports("client_secret_basic"));
         let (headers, form) = self.form(is_basic, &pairs)?;
-        let mut answer = client.post(headers, Bytes::from(form)).await;
+        let mut response = client.post(headers, Bytes::from(form)).await;
         // The metadata lists the methods of all clients, and this client may be registered for the other one.
-        if is_basic && takes("client_secret_post") && answer.as_ref().is_ok_and(is_invalid_client) {
+        if is_basic && supports("client_secret_post") && response.as_ref().is_ok_and(is_invalid_client) {
             let (headers, form) = self.form(false, &pairs)?;
-            answer = client.post(headers, Bytes::from(form)).await;
+            response = client.post(headers, Bytes::from(form)).await;
         }
-        if answer.as_ref().is_ok_and(is_invalid_client) {
+        if response.as_ref().is_ok_and(is_invalid_client) {
             let expected = "`oidc.client_id` and `oidc.client_secret` as the provider has them";
-            return Err(unusable("it refuses the name or the secret of the hub").expected(expected));
+            return Err(unusable("it rejected the hub's client ID or secret").expected(expected));
         }
-        read("`token_endpoint`", answer)
+        read("`token_endpoint`", response)
     }
 
     /// Builds the headers and form of a token request, with the client credentials in a Basic header or in the form.
@@ -175,18 +177,18 @@ impl ProviderClient {
 
     /// Fetches a document that unauthenticated users can make the hub request. Failures are cached briefly. Otherwise each
     /// request would queue for another attempt, and logins would wait behind them all.
-    async fn public<T: DeserializeOwned>(&self, what: &str, url: &str) -> Result<T, Fault> {
+    async fn public<T: DeserializeOwned>(&self, endpoint: &str, url: &str) -> Result<T, Fault> {
         let mut failed = self.failed.lock().await;
         if let Some((_, fault)) = failed.as_ref().filter(|(at, _)| at.elapsed() < KEYS_EVERY) {
             return Err(Fault::clone(fault));
         }
-        let found = self.get(what, url, HeaderMap::new()).await;
+        let found = self.get(endpoint, url, HeaderMap::new()).await;
         *failed = found.as_ref().err().map(|fault: &Fault| (Instant::now(), Arc::new(fault.clone())));
         found
     }
 
-    async fn get<T: DeserializeOwned>(&self, what: &str, url: &str, headers: HeaderMap) -> Result<T, Fault> {
-        read(what, self.client(url)?.get(headers).await)
+    async fn get<T: DeserializeOwned>(&self, endpoint: &str, url: &str, headers: HeaderMap) -> Result<T, Fault> {
+        read(endpoint, self.client(url)?.get(headers).await)
     }
 
     fn client(&self, url: &str) -> Result<Client, Fault> {
@@ -202,27 +204,28 @@ fn basic(client: &str, secret: &str) -> Result<HeaderValue, Fault> {
 }
 
 /// Returns whether the provider rejected the client credentials (RFC 6749, section 5.2).
-fn is_invalid_client(answer: &PartnerResponse) -> bool {
-    answer.status == StatusCode::UNAUTHORIZED
-        || serde_json::from_slice::<Value>(&answer.body).is_ok_and(|body| body["error"] == "invalid_client")
+fn is_invalid_client(response: &PartnerResponse) -> bool {
+    response.status == StatusCode::UNAUTHORIZED
+        || serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["error"] == "invalid_client")
 }
 
-/// Parses a provider response as JSON. `what` names the endpoint in error messages.
-fn read<T: DeserializeOwned>(what: &str, answer: Result<PartnerResponse, egress::Error>) -> Result<T, Fault> {
-    let answer = answer.map_err(|error| match error {
-        egress::Error::Untrusted => unusable(&format!("{what}: its certificate is not trusted"))
-            .hint("name its authorities in `oidc.ca_file`; it must be in date and have the host in `subjectAltName`"),
-        _ => unusable(&format!("{what}: {} in docs/errors.md says why", error.fault().code)),
+/// Parses a provider response as JSON. `endpoint` is its name in error messages.
+fn read<T: DeserializeOwned>(endpoint: &str, response: Result<PartnerResponse, egress::Error>) -> Result<T, Fault> {
+    let response = response.map_err(|error| match error {
+        egress::Error::Untrusted => unusable(&format!("{endpoint}: its certificate is not trusted"))
+            .hint("set its CA file in `oidc.ca_file`. The certificate must be valid today and list the host in `subjectAltName`"),
+        _ => unusable(&format!("{endpoint}: the request failed, see {} in docs/errors.md", error.fault().code)),
     })?;
-    if !answer.status.is_success() {
-        return Err(unusable(&format!("{what} answered with status {}", answer.status.as_u16())));
+    if !response.status.is_success() {
+        return Err(unusable(&format!("{endpoint} answered with status {}", response.status.as_u16())));
     }
-    serde_json::from_slice(&answer.body).map_err(|_| unusable(&format!("{what} is not answered as OpenID Connect has it")))
+    serde_json::from_slice(&response.body)
+        .map_err(|_| unusable(&format!("{endpoint} did not return a valid OpenID Connect response")))
 }
 
-fn unusable(why: &str) -> Fault {
-    let fault = Fault::new(NO_PROVIDER, format!("the provider of logins cannot be used: {why}"));
-    fault.hint("log in with an account of the hub, and compare `[oidc]` with the provider")
+fn unusable(reason: &str) -> Fault {
+    let fault = Fault::new(NO_PROVIDER, format!("the OIDC provider cannot be used: {reason}"));
+    fault.hint("log in with a local account, and compare `[oidc]` with the provider's settings")
 }
 
 #[cfg(test)]
@@ -235,11 +238,12 @@ mod tests {
 
     use super::*;
 
-    /// A provider that names both ways and takes the secret in the form alone, and that tells of a person by GET alone.
+    /// Returns a client for a mock provider that advertises both authentication methods but accepts the secret only in the form,
+    /// and serves userinfo only by GET.
     async fn wire(secret: &str, keys: &str) -> ProviderClient {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let issuer = format!("http://{}", listener.local_addr().unwrap());
-        let said = json!({ "issuer": issuer, "authorization_endpoint": issuer, "jwks_uri": format!("{issuer}{keys}"),
+        let metadata_json = json!({ "issuer": issuer, "authorization_endpoint": issuer, "jwks_uri": format!("{issuer}{keys}"),
             "token_endpoint": format!("{issuer}/token"), "userinfo_endpoint": format!("{issuer}/me"),
             "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"] });
         let token = |form: String| async move {
@@ -254,7 +258,7 @@ mod tests {
             )
             .route("/me", get(|headers: HeaderMap| async move { Json(headers.contains_key(header::AUTHORIZATION)) }));
         tokio::spawn(async move { axum::serve(listener, app).await });
-        let described: Metadata = serde_json::from_value(said).unwrap();
+        let described: Metadata = serde_json::from_value(metadata_json).unwrap();
         ProviderClient {
             issuer,
             client: "hub".to_owned(),
@@ -267,20 +271,20 @@ mod tests {
         }
     }
 
-    /// While the keys failed, every token of a stranger made the hub ask for them.
+    /// Otherwise any unauthenticated token would trigger a request to the failing provider.
     #[tokio::test]
-    async fn a_provider_that_fails_is_not_asked_again_at_once() {
-        let wire = wire("", "").await;
+    async fn a_failed_provider_request_is_not_retried_at_once() {
+        let client = wire("", "").await;
         let failed_at = async || {
-            assert!(wire.keys(true).await.is_err(), "it has no such page");
-            wire.failed.lock().await.as_ref().unwrap().0
+            assert!(client.keys(true).await.is_err(), "it has no such page");
+            client.failed.lock().await.as_ref().unwrap().0
         };
         let (first, second) = (failed_at().await, failed_at().await);
         assert!(second == first || second >= first + KEYS_EVERY);
     }
 
     #[tokio::test]
-    async fn the_provider_is_asked_in_the_way_that_it_takes() {
+    async fn uses_the_request_methods_that_the_provider_accepts() {
         let (right, wrong) = (wire("a+b", "").await, wire("another", "").await);
         assert_eq!(right.exchange("c", "v", "b").await.unwrap().id_token, "t");
         assert_eq!(right.userinfo("a").await.unwrap(), Some(json!(true)));
@@ -289,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_asks_for_what_the_provider_knows() {
+    fn requests_only_scopes_that_the_provider_supports() {
         let of = |known: &str, claim: &str| {
             let text =
                 format!(r#"{{ "issuer": "i", "authorization_endpoint": "a", "token_endpoint": "t", "jwks_uri": "j" {known} }}"#);
@@ -308,16 +312,14 @@ mod tests {
         );
     }
 
-    /// Nobody could log in.
     #[tokio::test]
-    async fn a_key_that_cannot_be_read_is_passed_over() {
+    async fn an_unparsable_key_is_skipped() {
         assert_eq!(wire("", "/keys").await.keys(true).await.unwrap().len(), 1);
     }
 
-    /// It had the code of any connection that fails, and no word of its own.
     #[test]
-    fn a_certificate_that_is_not_trusted_is_named() {
-        let said = read::<Value>("its description", Err(egress::Error::Untrusted)).unwrap_err().to_string();
-        assert!(said.contains("not trusted") && said.contains("`oidc.ca_file`"), "{said}");
+    fn an_untrusted_certificate_has_its_own_message() {
+        let message = read::<Value>("its discovery document", Err(egress::Error::Untrusted)).unwrap_err().to_string();
+        assert!(message.contains("not trusted") && message.contains("`oidc.ca_file`"), "{message}");
     }
 }

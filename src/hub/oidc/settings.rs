@@ -21,11 +21,11 @@ pub fn provider(settings: &Oidc) -> Result<Option<Provider>, Vec<Fault>> {
     let mut faults = Vec::new();
     for (key, url) in [("issuer", &settings.issuer), ("console", &settings.console)] {
         if !is_safe(url) {
-            faults.push(bad(key, "an address with https"));
+            faults.push(bad(key, "an https URL"));
         }
     }
     if settings.client_id.is_empty() {
-        faults.push(bad("client_id", "the name of the hub at the provider"));
+        faults.push(bad("client_id", "the hub's client ID at the provider"));
     }
     let default_scope = scope_of(&settings.division);
     if default_scope.is_none() && !settings.division.is_empty() {
@@ -49,7 +49,7 @@ pub fn provider(settings: &Oidc) -> Result<Option<Provider>, Vec<Fault>> {
         default_scope,
         roles,
     };
-    let wire = ProviderClient {
+    let http = ProviderClient {
         issuer: settings.issuer.clone(),
         client: settings.client_id.clone(),
         secret: settings.client_secret.clone(),
@@ -60,7 +60,7 @@ pub fn provider(settings: &Oidc) -> Result<Option<Provider>, Vec<Fault>> {
         failed: tokio::sync::Mutex::default(),
     };
     Ok(Some(Provider {
-        wire,
+        wire: http,
         mapping,
         scopes: settings.scopes.clone(),
         console: settings.console.trim_end_matches('/').to_owned(),
@@ -81,14 +81,14 @@ pub fn login_blocking_errors(settings: &Oidc) -> Vec<Fault> {
 }
 
 fn bad(key: &str, expected: &str) -> Fault {
-    Fault::new(BAD_SETTINGS, format!("`oidc.{key}` cannot be used")).expected(expected).hint("docs/console.md has an example")
+    Fault::new(BAD_SETTINGS, format!("`oidc.{key}` is invalid")).expected(expected).hint("docs/console.md has an example")
 }
 
 /// Returns whether a URL uses HTTPS, or plain HTTP on loopback.
 fn is_safe(url: &str) -> bool {
     let parsed = url::Url::parse(url).ok();
-    let here = |url: &url::Url| matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]"));
-    parsed.is_some_and(|url| url.has_host() && (url.scheme() == "https" || url.scheme() == "http" && here(&url)))
+    let is_loopback = |url: &url::Url| matches!(url.host_str(), Some("127.0.0.1" | "localhost" | "[::1]"));
+    parsed.is_some_and(|url| url.has_host() && (url.scheme() == "https" || url.scheme() == "http" && is_loopback(&url)))
 }
 
 /// Parses each string of a list with `read`. Adds one error per invalid item, or one if the list is empty.
@@ -132,13 +132,13 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_read_or_refused_all_at_once() {
+    fn settings_are_parsed_and_all_errors_reported_together() {
         assert!(provider(&Config::load(None, None).unwrap().oidc).unwrap().is_none());
         let good = provider(&settings()).unwrap().unwrap();
         assert_eq!(good.mapping.roles, [("cn=admins,ou=x".to_owned(), Role::Administrator), ("*".to_owned(), Role::Viewer)]);
         assert_eq!(good.back(), "https://hub.example/console/login/oidc/back");
-        let here = provider(&Oidc { console: "http://127.0.0.1:8080".into(), ..settings() }).unwrap().unwrap();
-        assert_eq!((good.redirect_uses_tls(), here.redirect_uses_tls()), (true, false));
+        let loopback = provider(&Oidc { console: "http://127.0.0.1:8080".into(), ..settings() }).unwrap().unwrap();
+        assert_eq!((good.redirect_uses_tls(), loopback.redirect_uses_tls()), (true, false));
         let bad = Oidc {
             issuer: "http://id.example".into(),
             console: "hub.example".into(),
@@ -154,9 +154,8 @@ mod tests {
         assert_eq!(provider(&none).map(|_| ()).unwrap_err().len(), 2);
     }
 
-    /// `check` found them good.
     #[test]
-    fn settings_with_which_no_login_ends_well_are_named() {
+    fn reports_settings_that_block_every_login() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "-----BEGIN CERTIFICATE-----").unwrap();
         let good = Oidc { ca_file: file.path().to_owned(), role_claim: String::new(), ..settings() };

@@ -21,13 +21,13 @@ const LOGOUT: &str = "http://schemas.openid.net/event/backchannel-logout";
 /// The reason why a token was rejected. The messages never contain token data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum TokenError {
-    #[error("the token cannot be read")]
+    #[error("the token is malformed")]
     Malformed,
-    #[error("the token is signed in another way than RS256 or ES256: choose one of them at the provider")]
+    #[error("the token is not signed with RS256 or ES256: choose one of them at the provider")]
     Algorithm,
-    #[error("the provider has no key of the token's name")]
+    #[error("the provider has no key that matches the token's key ID")]
     UnknownKey,
-    #[error("the token's signature is not right")]
+    #[error("the token's signature is invalid")]
     Signature,
     #[error("the token is from another provider")]
     Issuer,
@@ -35,9 +35,9 @@ pub(super) enum TokenError {
     Audience,
     #[error("the token belongs to another login")]
     Nonce,
-    #[error("the token has run out, or is not valid yet")]
+    #[error("the token has expired or is not valid yet")]
     Time,
-    #[error("the token is none that ends sessions")]
+    #[error("the token is not a logout token")]
     NoLogout,
 }
 
@@ -158,8 +158,8 @@ impl ClaimExpectations<'_> {
         if !claims["events"][LOGOUT].is_object() || !claims["nonce"].is_null() {
             return Err(TokenError::NoLogout);
         }
-        let made = seconds(&claims["iat"]).unwrap_or_default();
-        if (self.now - 2 * SKEW..=self.now + 2 * SKEW).contains(&made) { Ok(()) } else { Err(TokenError::Time) }
+        let issued_at = seconds(&claims["iat"]).unwrap_or_default();
+        if (self.now - 2 * SKEW..=self.now + 2 * SKEW).contains(&issued_at) { Ok(()) } else { Err(TokenError::Time) }
     }
 
     fn common(&self, claims: &Value) -> Result<(), TokenError> {

@@ -20,7 +20,7 @@ use crate::validity::{self, Validity};
 use base::{clock, config::Tls, error::Fault};
 
 fn bad(file: &Path, text: impl Into<String>) -> Fault {
-    Fault::new(BAD_FILES, text).in_file(file.display().to_string()).hint("PEM files that the user of the hub may read")
+    Fault::new(BAD_FILES, text).in_file(file.display().to_string()).hint("use PEM files that the hub's user can read")
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, Fault> {
@@ -31,9 +31,9 @@ fn secret_key(file: &Path) -> Result<PrivateKeyDer<'static>, Fault> {
     let text = read(file)?;
     PrivateKeyDer::from_pem_slice(&text).map_err(|_| {
         if String::from_utf8_lossy(&text).contains("ENCRYPTED") {
-            bad(file, "the secret key has a password").hint("write it without one: `openssl pkey -in OLD -out NEW`")
+            bad(file, "the secret key is password-protected").hint("remove the password: `openssl pkey -in OLD -out NEW`")
         } else {
-            bad(file, "the file holds no secret key")
+            bad(file, "the file contains no secret key")
         }
     })
 }
@@ -41,20 +41,20 @@ fn secret_key(file: &Path) -> Result<PrivateKeyDer<'static>, Fault> {
 /// Builds the error for a certificate and key that were both read but cannot be used together.
 fn key_pair_error(files: &Tls, error: &Error) -> Fault {
     match error {
-        Error::InconsistentKeys(_) => bad(&files.certificate, "certificate and secret key do not belong together")
-            .hint("put the hub's own certificate first in the file, before those of its authorities, and name its key"),
-        Error::InvalidCertificate(_) => bad(&files.certificate, "the first certificate is damaged, or not of X.509 version 3")
-            .hint("have it issued again, with the host in `subjectAltName`"),
-        _ => bad(&files.key, "the secret key is of a kind that cannot be used")
-            .hint("have a certificate issued for RSA of 2048 bits or more, P-256 or P-384; SM2 needs a proxy before the hub"),
+        Error::InconsistentKeys(_) => bad(&files.certificate, "the certificate and the secret key do not match")
+            .hint("put the hub's own certificate first in the file, before the CA certificates, and configure its key"),
+        Error::InvalidCertificate(_) => bad(&files.certificate, "the first certificate is damaged or is not X.509 version 3")
+            .hint("have it reissued, with the host in `subjectAltName`"),
+        _ => bad(&files.key, "the secret key is of an unsupported kind")
+            .hint("use a certificate for RSA with at least 2048 bits, P-256 or P-384. SM2 needs a proxy in front of the hub"),
     }
 }
 
 /// Reads the certificates of a PEM file. Also returns an error if some of them are damaged.
 fn certificates(file: &Path) -> Result<(Vec<CertificateDer<'static>>, Option<Fault>), Fault> {
-    let (found, is_whole) = validity::certificates(&read(file)?);
-    let damaged = (!is_whole).then(|| bad(file, "one of its certificates is damaged"));
-    if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok((found, damaged)) }
+    let (found, is_intact) = validity::certificates(&read(file)?);
+    let damaged = (!is_intact).then(|| bad(file, "one of its certificates is damaged"));
+    if found.is_empty() { Err(bad(file, "the file contains no certificate")) } else { Ok((found, damaged)) }
 }
 
 /// The hub's certificate chain with its private key.
@@ -69,8 +69,8 @@ impl ServerIdentity {
     fn read(files: &Tls) -> Result<Self, Fault> {
         let (chain, damaged) = certificates(&files.certificate)?;
         let pair = CertifiedKey::from_der(chain.clone(), secret_key(&files.key)?, &aws_lc_rs::default_provider());
-        let shown = Arc::new(SingleCertAndKey::from(pair.map_err(|error| key_pair_error(files, &error))?));
-        Ok(Self { chain, shown, damaged })
+        let resolver = Arc::new(SingleCertAndKey::from(pair.map_err(|error| key_pair_error(files, &error))?));
+        Ok(Self { chain, shown: resolver, damaged })
     }
 
     fn validity(&self) -> Option<Validity> {
@@ -79,10 +79,12 @@ impl ServerIdentity {
 
     fn flaw(&self, files: &Tls) -> Option<Fault> {
         let now = clock::system_now().unix_timestamp();
-        let is_out = self.validity().is_some_and(|validity| !(validity.from..=validity.to).contains(&now));
-        let out =
-            || bad(&files.certificate, "the certificate is not valid yet, or no longer").hint("`civilhub doctor` has its days");
-        is_out.then(out).or_else(|| self.damaged.clone())
+        let is_out_of_date = self.validity().is_some_and(|validity| !(validity.from..=validity.to).contains(&now));
+        let date_error = || {
+            bad(&files.certificate, "the certificate has expired or is not valid yet")
+                .hint("`civilhub doctor` shows its validity dates")
+        };
+        is_out_of_date.then(date_error).or_else(|| self.damaged.clone())
     }
 }
 
@@ -105,11 +107,11 @@ impl ClientCas {
         }
         let ((listed, damaged), mut roots) = (certificates(file)?, RootCertStore::empty());
         for certificate in &listed {
-            roots.add(certificate.clone()).map_err(|_| bad(file, "a certificate is none of an authority"))?;
+            roots.add(certificate.clone()).map_err(|_| bad(file, "one of the certificates is not a valid CA certificate"))?;
         }
         // Client certificates are optional here. The API middleware requires one if the partner file says so.
         let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(aws_lc_rs::default_provider()));
-        let verifier = builder.allow_unauthenticated().build().map_err(|_| bad(file, "the authorities cannot be used"))?;
+        let verifier = builder.allow_unauthenticated().build().map_err(|_| bad(file, "the CA certificates cannot be used"))?;
         Ok(Self { listed, verifier, damaged })
     }
 }
@@ -123,13 +125,14 @@ pub(super) struct LoadedTls {
 }
 
 impl LoadedTls {
-    fn of(own: ServerIdentity, authorities: ClientCas) -> Result<Self, Fault> {
+    fn of(identity: ServerIdentity, client_cas: ClientCas) -> Result<Self, Fault> {
         let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions().map_err(|_| Fault::new(BAD_FILES, "TLS cannot start"))?;
-        let builder = builder.with_client_cert_verifier(Arc::clone(&authorities.verifier));
-        let mut config = builder.with_cert_resolver(Arc::clone(&own.shown));
+        let builder =
+            builder.with_safe_default_protocol_versions().map_err(|_| Fault::new(BAD_FILES, "cannot initialise TLS"))?;
+        let builder = builder.with_client_cert_verifier(Arc::clone(&client_cas.verifier));
+        let mut config = builder.with_cert_resolver(Arc::clone(&identity.shown));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Self { config: Arc::new(config), own, authorities })
+        Ok(Self { config: Arc::new(config), own: identity, authorities: client_cas })
     }
 
     pub fn validity(&self) -> Option<Validity> {
@@ -146,22 +149,22 @@ impl LoadedTls {
     /// CAs are evaluated separately, because a certificate issued in advance may wait for weeks while a CA needs removing.
     pub fn renewed(&self, files: &Tls) -> (Self, Vec<Fault>) {
         let mut faults = Vec::new();
-        let own = prefer_usable(&self.own, ServerIdentity::read(files), |own| own.flaw(files), &mut faults);
-        let authorities =
+        let identity = prefer_usable(&self.own, ServerIdentity::read(files), |identity| identity.flaw(files), &mut faults);
+        let client_cas =
             prefer_usable(&self.authorities, ClientCas::read(&files.client_ca), |one| one.damaged.clone(), &mut faults);
-        if own.chain == self.own.chain && authorities.listed == self.authorities.listed {
+        if identity.chain == self.own.chain && client_cas.listed == self.authorities.listed {
             // Nothing changed, so keep the same configuration and its resumable sessions.
-            return (Self { config: Arc::clone(&self.config), own, authorities }, faults);
+            return (Self { config: Arc::clone(&self.config), own: identity, authorities: client_cas }, faults);
         }
-        Self::of(own, authorities).map_or_else(|fault| (self.clone(), vec![fault]), |new| (new, faults))
+        Self::of(identity, client_cas).map_or_else(|fault| (self.clone(), vec![fault]), |new| (new, faults))
     }
 }
 
 /// Returns `new`, unless it failed to load or has a flaw while `old` has none. In that case, records the error and returns
 /// `old`.
 fn prefer_usable<T: Clone>(old: &T, new: Result<T, Fault>, flaw: impl Fn(&T) -> Option<Fault>, faults: &mut Vec<Fault>) -> T {
-    let taken = new.and_then(|new| flaw(&new).filter(|_| flaw(old).is_none()).map_or(Ok(new), Err));
-    taken.unwrap_or_else(|fault| {
+    let accepted = new.and_then(|new| flaw(&new).filter(|_| flaw(old).is_none()).map_or(Ok(new), Err));
+    accepted.unwrap_or_else(|fault| {
         faults.push(fault);
         old.clone()
     })
@@ -192,16 +195,16 @@ mod tests {
     use super::*;
 
     impl LoadedTls {
-        /// Without a certificate.
+        /// Returns a configuration without a certificate.
         pub fn bare() -> Self {
-            let shown = Arc::new(ResolvesServerCertUsingSni::new());
-            Self::of(ServerIdentity { chain: Vec::new(), shown, damaged: None }, ClientCas::none()).unwrap()
+            let resolver = Arc::new(ResolvesServerCertUsingSni::new());
+            Self::of(ServerIdentity { chain: Vec::new(), shown: resolver, damaged: None }, ClientCas::none()).unwrap()
         }
     }
 
-    /// A key with a password or without rights was said not to be in its file, and one of SM2 to be that of another certificate.
+    /// An unreadable, encrypted, unsupported or missing key each has its own message.
     #[test]
-    fn what_is_wrong_with_a_key_is_told() {
+    fn key_errors_name_their_cause() {
         let dir = tempfile::tempdir().unwrap();
         let files = Tls {
             listen: String::new(),
@@ -212,17 +215,17 @@ mod tests {
         };
         let pem = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
         fs::write(&files.certificate, pem("CERTIFICATE")).unwrap();
-        let told = || load(&files).map(drop).unwrap_err().message;
-        assert!(told().contains("cannot be read"), "{}", told());
+        let message = || load(&files).map(drop).unwrap_err().message;
+        assert!(message().contains("cannot be read"), "{}", message());
         for (label, cause) in [("ENCRYPTED PRIVATE KEY", "password"), ("PRIVATE KEY", "kind"), ("PUBLIC KEY", "no secret key")] {
             fs::write(&files.key, pem(label)).unwrap();
-            assert!(told().contains(cause), "{}", told());
+            assert!(message().contains(cause), "{}", message());
         }
     }
 
-    /// A new key that the hub was allowed to read only later was never read: the old certificate stayed until it ran out.
+    /// A new key must be loaded as soon as it becomes readable.
     #[test]
-    fn other_rights_of_a_file_are_a_change() {
+    fn changed_file_permissions_count_as_a_change() {
         let key = tempfile::NamedTempFile::new().unwrap();
         let files = Tls {
             listen: String::new(),

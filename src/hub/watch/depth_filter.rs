@@ -14,16 +14,16 @@ const DROP_GRACE: Duration = Duration::from_secs(3);
 pub(super) struct DepthFilter(BTreeMap<String, Instant>);
 
 impl DepthFilter {
-    /// Returns the depth to report for a queue. `seen` is the observed depth, `known` the previous one, and `left` the number
-    /// that this process has settled since. A drop below `known - left` is ignored for [`DROP_GRACE`].
-    pub(super) fn plausible_depth(&mut self, queue: &str, seen: u64, known: u64, left: u64, now: Instant) -> u64 {
-        let least = known.saturating_sub(left);
-        if seen >= least {
+    /// Returns the depth to report for a queue, given the `observed` depth, the `previous` one, and the number of messages that
+    /// this process has `settled` since. A drop below `previous - settled` is ignored for [`DROP_GRACE`].
+    pub(super) fn plausible_depth(&mut self, queue: &str, observed: u64, previous: u64, settled: u64, now: Instant) -> u64 {
+        let expected = previous.saturating_sub(settled);
+        if observed >= expected {
             self.0.remove(queue);
-            return seen;
+            return observed;
         }
         let since = *self.0.entry(queue.to_owned()).or_insert(now);
-        if now.saturating_duration_since(since) < DROP_GRACE { least } else { seen }
+        if now.saturating_duration_since(since) < DROP_GRACE { expected } else { observed }
     }
 }
 
@@ -32,16 +32,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_that_were_just_handed_out_are_not_gone() {
-        let (mut doubts, start) = (DepthFilter::default(), Instant::now());
+    fn a_brief_unexplained_drop_in_depth_is_ignored() {
+        let (mut filter, start) = (DepthFilter::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert_eq!(doubts.plausible_depth("q", 540, 0, 0, at(0)), 540);
-        assert_eq!(doubts.plausible_depth("q", 0, 540, 0, at(1)), 540, "a router has taken them and not said so yet");
-        assert_eq!(doubts.plausible_depth("q", 540, 540, 0, at(2)), 540);
-        assert_eq!(doubts.plausible_depth("q", 40, 540, 500, at(3)), 40, "this process has settled the others");
-        // Purged by hand: believed after a while.
-        assert_eq!(doubts.plausible_depth("q", 0, 40, 0, at(4)), 40);
-        assert_eq!(doubts.plausible_depth("q", 0, 40, 0, at(6)), 40);
-        assert_eq!(doubts.plausible_depth("q", 0, 40, 0, at(7)), 0);
+        assert_eq!(filter.plausible_depth("q", 540, 0, 0, at(0)), 540);
+        assert_eq!(filter.plausible_depth("q", 0, 540, 0, at(1)), 540, "a router has taken them and not reported that yet");
+        assert_eq!(filter.plausible_depth("q", 540, 540, 0, at(2)), 540);
+        assert_eq!(filter.plausible_depth("q", 40, 540, 500, at(3)), 40, "this process has settled the others");
+        // After a manual purge, the drop is accepted once the grace period has passed.
+        assert_eq!(filter.plausible_depth("q", 0, 40, 0, at(4)), 40);
+        assert_eq!(filter.plausible_depth("q", 0, 40, 0, at(6)), 40);
+        assert_eq!(filter.plausible_depth("q", 0, 40, 0, at(7)), 0);
     }
 }

@@ -17,11 +17,11 @@ pub(super) struct Unrouted {
 impl Unrouted {
     pub(super) async fn count(store: &Store, recent: &books::RecentBooks, late: &mut LateArrivals) -> Result<Self, Error> {
         let waiting = books::waiting(store).await?;
-        let lines = recent.all(store).await?;
-        let records = lines.iter().filter_map(|line| u64::try_from(line.gap).ok()).sum();
-        let written_off = lines.iter().filter_map(|line| u64::try_from(line.written_off).ok()).sum();
-        if let Err(error) = late.reverse_write_offs(store, lines).await {
-            tracing::debug!(%error, "what was written off and has arrived could not be taken back");
+        let rows = recent.all(store).await?;
+        let records = rows.iter().filter_map(|row| u64::try_from(row.gap).ok()).sum();
+        let written_off = rows.iter().filter_map(|row| u64::try_from(row.written_off).ok()).sum();
+        if let Err(error) = late.reverse_write_offs(store, rows).await {
+            tracing::debug!(%error, "cannot reverse the write-offs of records that arrived late");
         }
         Ok(Self { records, waiting, written_off })
     }
@@ -38,8 +38,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backlog_is_no_gap() {
-        // It stands, grows, shrinks; all was purged; some were, and others wait.
+    fn a_backlog_is_not_a_gap() {
+        // The backlog is steady, grows, shrinks, is fully purged, and is partly purged.
         for (before, records, after, gap) in [(9, 9, 9, 0), (5, 7, 9, 0), (9, 7, 5, 0), (0, 9, 0, 9), (4, 9, 4, 5)] {
             assert_eq!(Unrouted { records, waiting: before, written_off: 0 }.gap(after), gap, "{before} {records} {after}");
         }

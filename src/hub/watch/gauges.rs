@@ -62,14 +62,14 @@ pub(super) async fn count_held(hub: &Hub) {
 /// Sets the metric of days until each partner's agreements expire, and warns once a day about those within thirty days.
 pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
     let today = clock::today();
-    let fresh = warned.replace(today) != Some(today);
+    let is_new_day = warned.replace(today) != Some(today);
     for partner in hub.agreements.partners() {
         let subscription = SubscriptionId::from(partner.slug.as_str());
         let days = partner.agreements.iter().map(|agreement| agreement.days_left(today)).filter(|days| *days >= 0).min();
         record::agreement_days(&subscription, days.unwrap_or(-1));
         // One log line per partner is enough. `partner list` has the details.
-        if fresh && partner.agreements.iter().any(|agreement| agreement.warning(today).is_some()) {
-            tracing::warn!(%subscription, "an agreement runs out soon: `civilhub partner list` tells which and when");
+        if is_new_day && partner.agreements.iter().any(|agreement| agreement.warning(today).is_some()) {
+            tracing::warn!(%subscription, "an agreement expires soon: `civilhub partner list` shows which one and when");
         }
     }
 }

@@ -107,7 +107,7 @@ impl Watch {
     }
 
     async fn sample_loop(mut self, cancel: CancellationToken) {
-        let (mut looks, mut warned, mut unrouted) = (0u32, None, None::<Unrouted>);
+        let (mut samples, mut warned, mut unrouted) = (0u32, None, None::<Unrouted>);
         let mut late = LateArrivals::default();
         while !cancel.is_cancelled() {
             self.take_sample().await;
@@ -117,7 +117,7 @@ impl Watch {
             {
                 record::books_gap(before.gap(waiting), before.written_off);
             }
-            if looks.is_multiple_of(DEAD_EVERY) {
+            if samples.is_multiple_of(DEAD_EVERY) {
                 count_dead_letters(hub).await;
                 count_alerts(hub).await;
                 count_missing(hub).await;
@@ -133,30 +133,30 @@ impl Watch {
                     sources(hub).await;
                 }
             }
-            if looks.is_multiple_of(SUM_EVERY)
+            if samples.is_multiple_of(SUM_EVERY)
                 && let Err(error) = books::merge_tallies(&hub.store).await
             {
-                tracing::debug!(%error, "the counts of records could not be summed up");
+                tracing::debug!(%error, "cannot roll up the reconciliation counters");
             }
-            if looks.is_multiple_of(SUM_EVERY)
+            if samples.is_multiple_of(SUM_EVERY)
                 && let Err(error) = hours::record_snapshot(&hub.store).await
             {
-                tracing::debug!(%error, "the hour could not be noted");
+                tracing::debug!(%error, "cannot record the hourly traffic snapshot");
             }
-            if looks.is_multiple_of(SUM_EVERY) {
+            if samples.is_multiple_of(SUM_EVERY) {
                 unrouted = Unrouted::count(&hub.store, &hub.recent, &mut late).await.ok();
                 self.keep_root().await;
                 let data = hub.config.hub.data.clone();
                 // Run in the background, so that a large copy does not delay the heartbeat.
                 drop(tokio::task::spawn_blocking(move || copy::sweep(&data)));
             }
-            if looks.is_multiple_of(FORGET_EVERY)
+            if samples.is_multiple_of(FORGET_EVERY)
                 && let Err(error) = process::forget(&hub.store).await
             {
-                tracing::debug!(%error, "old processes could not be forgotten");
+                tracing::debug!(%error, "cannot purge old process records");
             }
-            looks = looks.wrapping_add(1);
-            if looks.is_multiple_of(DECLARE_EVERY)
+            samples = samples.wrapping_add(1);
+            if samples.is_multiple_of(DECLARE_EVERY)
                 && let Err(error) = hub.bus.declare(&hub.topology()).await
             {
                 tracing::debug!(%error, "the queues could not be declared again");
@@ -182,10 +182,10 @@ impl Watch {
         match root::store_if_due(&self.hub.store, &self.hub.keys).await {
             Ok(faults) => {
                 for fault in faults {
-                    tracing::error!(code = %fault.code, error = %fault, "a chain is left out of the root of the ledger");
+                    tracing::error!(code = %fault.code, error = %fault, "a chain is omitted from the ledger root");
                 }
             }
-            Err(error) => tracing::warn!(%error, "no root of the ledger could be kept; it is tried again in a minute"),
+            Err(error) => tracing::warn!(%error, "cannot save the ledger root, will retry in a minute"),
         }
     }
 
@@ -194,15 +194,15 @@ impl Watch {
         // Read the departures before the depths. A message that leaves in between is then missed once, and not counted twice.
         let departures = hub.departures.take();
         let depths = timeout(LIMIT, own_depths(&hub)).await.unwrap_or_default();
-        let takes = timeout(LIMIT, hub.bus.takes_messages()).await;
-        record::dependency("bus", matches!(takes, Ok(Ok(()))) && depths.len() == hub.queues().len());
-        let refusing = if let Ok(Err(bus::Error::Queue(queues))) = takes { queues } else { String::new() };
-        let noted = self.write_sample(&depths, &departures, &refusing).await;
-        record::dependency("store", noted.is_ok());
-        match noted {
+        let accepts = timeout(LIMIT, hub.bus.takes_messages()).await;
+        record::dependency("bus", matches!(accepts, Ok(Ok(()))) && depths.len() == hub.queues().len());
+        let rejecting = if let Ok(Err(bus::Error::Queue(queues))) = accepts { queues } else { String::new() };
+        let written = self.write_sample(&depths, &departures, &rejecting).await;
+        record::dependency("store", written.is_ok());
+        match written {
             Ok(rows) => rows.iter().for_each(|row| self.show(row)),
             Err(error) => {
-                tracing::debug!(%error, "queue depths could not be noted");
+                tracing::debug!(%error, "cannot record the queue depths");
                 departures.iter().for_each(|(queue, messages)| hub.departures.add(queue, *messages));
             }
         }
@@ -212,52 +212,54 @@ impl Watch {
     async fn write_sample(
         &mut self,
         depths: &BTreeMap<String, Depth>,
-        left: &BTreeMap<String, u64>,
-        refusing: &str,
+        settled: &BTreeMap<String, u64>,
+        rejecting: &str,
     ) -> Result<Vec<Row>, Error> {
         let held = depths.iter().filter(|(_, depth)| depth.unsettled > 0);
         self.me.held = held.map(|(queue, depth)| (queue.clone(), depth.unsettled)).collect();
         let mut tx = self.hub.store.begin().await?;
         process::write_heartbeat(&mut tx, &self.me).await?;
-        process::report_rejecting_queues(&mut tx, &self.me.id, refusing).await?;
+        process::report_rejecting_queues(&mut tx, &self.me.id, rejecting).await?;
         let processes = process::list_in(&mut tx).await?;
-        let known = tx.read("SELECT queue, messages FROM queue_depth", &[]).await?;
-        let known = known.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect();
-        let rows = self.rows(depths, left, &processes, &known);
+        let previous_depths = tx.read("SELECT queue, messages FROM queue_depth", &[]).await?;
+        let previous_depths =
+            previous_depths.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect();
+        let rows = self.rows(depths, settled, &processes, &previous_depths);
         let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
                    SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (queue) DO UPDATE SET messages = excluded.messages, at = excluded.at, settled = queue_depth.settled + excluded.settled, \
                    oldest_at = COALESCE(excluded.oldest_at, queue_depth.oldest_at) RETURNING queue, settled, oldest_at, messages";
-        let noted = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+        let totals = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
         tx.commit().await?;
         let lines = liveness::roles(&processes);
-        let shown = std::mem::replace(&mut self.roles, lines.iter().map(|line| line.role.clone()).collect());
+        let exported = std::mem::replace(&mut self.roles, lines.iter().map(|line| line.role.clone()).collect());
         // Reset roles that are no longer expected, or their gauge would keep its last value.
-        shown.difference(&self.roles).for_each(|role| record::role_silent(role, 0));
+        exported.difference(&self.roles).for_each(|role| record::role_silent(role, 0));
         for line in lines {
             let silent = line.silent_seconds.unwrap_or_else(|| (clock::millis() - self.me.started_at) / 1000);
             record::role_silent(&line.role, silent);
         }
-        Ok(noted)
+        Ok(totals)
     }
 
     /// Builds one row per queue: name, message count, messages settled by this process, and the time of the oldest message.
     fn rows(
         &mut self,
         depths: &BTreeMap<String, Depth>,
-        left: &BTreeMap<String, u64>,
+        settled: &BTreeMap<String, u64>,
         processes: &[Process],
-        known: &BTreeMap<String, u64>,
+        previous_depths: &BTreeMap<String, u64>,
     ) -> Vec<Value> {
         let (now, mut rows) = (clock::millis(), Vec::with_capacity(depths.len()));
         for (queue, depth) in depths {
             let others = processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
             let others: u64 = others.filter_map(|process| process.held.get(queue)).sum();
-            let (seen, left) = (depth.ready + depth.unsettled + others, left.get(queue).copied().unwrap_or_default());
-            let before = known.get(queue).copied().unwrap_or_default();
-            let messages = if self.exact { seen } else { self.doubts.plausible_depth(queue, seen, before, left, Instant::now()) };
+            let (seen, settled) = (depth.ready + depth.unsettled + others, settled.get(queue).copied().unwrap_or_default());
+            let before = previous_depths.get(queue).copied().unwrap_or_default();
+            let messages =
+                if self.exact { seen } else { self.doubts.plausible_depth(queue, seen, before, settled, Instant::now()) };
             let oldest = if messages == 0 { Some(now) } else { self.ages.oldest_at(queue) };
-            rows.push(json!([queue, messages, left, oldest]));
+            rows.push(json!([queue, messages, settled, oldest]));
         }
         rows
     }
@@ -265,7 +267,7 @@ impl Watch {
     fn show(&mut self, row: &Row) {
         let (queue, settled, oldest_at) = (row.text(0), row.int(1), row.int(2));
         let depth = u64::try_from(row.int(3)).unwrap_or_default();
-        let look = DepthSample { now: clock::millis(), depth, settled, oldest_at: (oldest_at > 0).then_some(oldest_at) };
-        record::queue(&queue, depth, self.ages.record_sample(&queue, look));
+        let sample = DepthSample { now: clock::millis(), depth, settled, oldest_at: (oldest_at > 0).then_some(oldest_at) };
+        record::queue(&queue, depth, self.ages.record_sample(&queue, sample));
     }
 }

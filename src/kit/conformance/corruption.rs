@@ -22,9 +22,9 @@ impl Corruption {
             Self::CheckDigit => "an identity number with a wrong check digit",
             Self::Date => "a date that does not exist",
             Self::Division => "a division that does not exist",
-            Self::Code => "a code that is in no list",
+            Self::Code => "a code that is not in any list",
             Self::Key => "a missing key",
-            Self::Number => "a text where a number should be",
+            Self::Number => "text instead of a number",
         }
     }
 
@@ -38,7 +38,7 @@ impl Corruption {
         if text.is_empty() {
             return None;
         }
-        let spoiled = match self {
+        let corrupted = match self {
             Self::CheckDigit => check_digit(&text)?,
             Self::Date => impossible_date(&text)?,
             Self::Division => nonexistent_division(&text)?,
@@ -46,7 +46,7 @@ impl Corruption {
             Self::Key => return Some(Value::Null),
             Self::Number => number(&text).then(|| "abc".to_owned())?,
         };
-        Some(Value::String(spoiled))
+        Some(Value::String(corrupted))
     }
 }
 
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_spoiled_in_their_own_form() {
+    fn values_are_corrupted_in_their_own_format() {
         let cases = [
             (Corruption::CheckDigit, json!("220171197001010053"), json!("220171197001010054")),
             (Corruption::CheckDigit, json!("２２０１７１７００１０１００５"), json!("220171701301005")),
@@ -110,13 +110,13 @@ mod tests {
             (Corruption::Number, json!(3), json!("abc")),
             (Corruption::Key, json!("K1"), Value::Null),
         ];
-        for (spoil, good, expected) in cases {
-            assert_eq!(spoil.apply(&good), Some(expected), "{spoil:?}");
+        for (corruption, good, expected) in cases {
+            assert_eq!(corruption.apply(&good), Some(expected), "{corruption:?}");
         }
-        for (spoil, other) in
+        for (corruption, other) in
             [(Corruption::CheckDigit, "张三"), (Corruption::Date, "220105"), (Corruption::Division, "x"), (Corruption::Key, " ")]
         {
-            assert_eq!(spoil.apply(&json!(other)), None, "{spoil:?}");
+            assert_eq!(corruption.apply(&json!(other)), None, "{corruption:?}");
         }
     }
 }

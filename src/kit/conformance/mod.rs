@@ -59,23 +59,23 @@ pub struct CheckResult {
 impl CheckResult {
     fn new(object: &ObjectSpec, sample: &Sample, check: &'static str, faults: Vec<Fault>) -> Self {
         let file = sample.file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        let placed = faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect::<Vec<_>>();
-        Self { object: object.name.clone(), case: sample.case.clone(), check, passed: placed.is_empty(), faults: placed }
+        let located = faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect::<Vec<_>>();
+        Self { object: object.name.clone(), case: sample.case.clone(), check, passed: located.is_empty(), faults: located }
     }
 }
 
 /// Runs every check on every golden sample of an adapter.
 pub fn run_checks(spec: &AdapterSpec, registry: &SchemaRegistry) -> Vec<CheckResult> {
     let mut checks = Vec::new();
-    for one in &analyze_scripts(spec) {
-        let samples = fields::samples(spec, one.object);
-        let bench = MappingHarness::new(spec, one.object, registry);
+    for analyzed in &analyze_scripts(spec) {
+        let samples = fields::samples(spec, analyzed.object);
+        let harness = MappingHarness::new(spec, analyzed.object, registry);
         for sample in &samples {
-            checks.push(CheckResult::new(one.object, sample, "schema", bench.schema_faults(&sample.rows)));
-            checks.push(CheckResult::new(one.object, sample, "idempotence", again(spec, &bench, sample)));
-            checks.push(CheckResult::new(one.object, sample, "order", shuffled(&bench, sample)));
+            checks.push(CheckResult::new(analyzed.object, sample, "schema", harness.schema_faults(&sample.rows)));
+            checks.push(CheckResult::new(analyzed.object, sample, "idempotence", again(spec, &harness, sample)));
+            checks.push(CheckResult::new(analyzed.object, sample, "order", shuffled(&harness, sample)));
         }
-        checks.extend(bad_rows(&bench, one, &samples));
+        checks.extend(bad_rows(&harness, analyzed, &samples));
     }
     checks
 }
@@ -147,42 +147,42 @@ impl<'a> MappingHarness<'a> {
     }
 }
 
-fn again(spec: &AdapterSpec, bench: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
-    let rows = sample::rows_of(spec, bench.object, &sample.file).map(|(rows, _)| rows).unwrap_or_default();
-    let same = rows == sample.rows && bench.ids(&rows) == bench.ids(&sample.rows);
-    let fault = || Fault::new(UNSTABLE, "the same file gives other event ids when it is read again");
-    if same { vec![] } else { vec![fault().hint("use nothing in the program that changes from one reading to the next")] }
+fn again(spec: &AdapterSpec, harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
+    let rows = sample::rows_of(spec, harness.object, &sample.file).map(|(rows, _)| rows).unwrap_or_default();
+    let same = rows == sample.rows && harness.ids(&rows) == harness.ids(&sample.rows);
+    let fault = || Fault::new(UNSTABLE, "the same file gives different event IDs when it is read again");
+    if same { vec![] } else { vec![fault().hint("do not use values in the mapping script that change between reads")] }
 }
 
 /// Maps the rows reversed and renumbered, to check that a row's output does not depend on earlier rows.
-fn shuffled(bench: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
+fn shuffled(harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
     let mut rows: Vec<Row> = sample.rows.iter().rev().cloned().collect();
-    for (place, row) in rows.iter_mut().enumerate() {
-        row.number = place as u64 + 1;
+    for (index, row) in rows.iter_mut().enumerate() {
+        row.number = index as u64 + 1;
     }
-    let set = |rows: &[Row]| bench.ids(rows).into_iter().collect::<BTreeSet<_>>();
-    let fault = || Fault::new(UNSTABLE, "the rows in another order give other event ids");
+    let set = |rows: &[Row]| harness.ids(rows).into_iter().collect::<BTreeSet<_>>();
+    let fault = || Fault::new(UNSTABLE, "reordering the rows gives different event IDs");
     if set(&rows) == set(&sample.rows) { vec![] } else { vec![fault().hint("leave `%row` out of records and keys")] }
 }
 
 /// Runs the `bad-rows` check on each sample. Each weakness is reported once, for the first sample that shows it.
-fn bad_rows(bench: &MappingHarness<'_>, one: &AnalyzedObject<'_>, samples: &[Sample]) -> Vec<CheckResult> {
-    let wanted = trial::planned_corruptions(one, bench.registry);
-    let mut told = BTreeSet::new();
+fn bad_rows(harness: &MappingHarness<'_>, analyzed: &AnalyzedObject<'_>, samples: &[Sample]) -> Vec<CheckResult> {
+    let planned = trial::planned_corruptions(analyzed, harness.registry);
+    let mut reported = BTreeSet::new();
     let mut checks = Vec::new();
     for sample in samples {
         let mut faults = Vec::new();
         for row in &sample.rows {
-            for (path, spoil) in &wanted {
-                if !told.contains(&(path, *spoil)) && trial::is_silent(bench, row, path, *spoil) {
-                    told.insert((path, *spoil));
-                    let message = format!("{} in `{path}` is mapped without a word", spoil.text());
-                    let hint = "refuse the row, or leave the detail out and remark it in `quality`";
+            for (path, corruption) in &planned {
+                if !reported.contains(&(path, *corruption)) && trial::is_silent(harness, row, path, *corruption) {
+                    reported.insert((path, *corruption));
+                    let message = format!("{} in `{path}` is mapped without an error or warning", corruption.text());
+                    let hint = "reject the row, or omit the value and add a remark in `quality`";
                     faults.push(Fault::new(SILENT, message).at_row(row.number).at_column(path.to_string()).hint(hint));
                 }
             }
         }
-        checks.push(CheckResult::new(bench.object, sample, "bad-rows", faults));
+        checks.push(CheckResult::new(harness.object, sample, "bad-rows", faults));
     }
     checks
 }

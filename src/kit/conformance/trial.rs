@@ -13,31 +13,31 @@ use base::schema::{DatasetSchema, Field, Kind, SchemaRegistry};
 use map::{Mapped, Row};
 
 /// Returns each field with the corruptions that apply to it, based on how the script uses it.
-pub(super) fn planned_corruptions(one: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> BTreeSet<(FieldPath, Corruption)> {
-    let mut wanted = BTreeSet::new();
-    for ((dataset, pointer), sources) in one.flow.lineage() {
+pub(super) fn planned_corruptions(analyzed: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> BTreeSet<(FieldPath, Corruption)> {
+    let mut planned = BTreeSet::new();
+    for ((dataset, pointer), sources) in analyzed.flow.lineage() {
         let dataset = base::envelope::Dataset::from(dataset.as_str());
-        let schema = registry.version(&dataset, one.object.version(&dataset));
-        let spoil = schema.and_then(|schema| Some((schema, field_at(schema, &pointer)?))).and_then(|(s, f)| of_field(s, f));
-        wanted.extend(spoil.into_iter().flat_map(|spoil| sources.iter().map(move |path| (path.clone(), spoil))));
+        let schema = registry.version(&dataset, analyzed.object.version(&dataset));
+        let corruption = schema.and_then(|schema| Some((schema, field_at(schema, &pointer)?))).and_then(|(s, f)| of_field(s, f));
+        planned.extend(corruption.into_iter().flat_map(|corruption| sources.iter().map(move |path| (path.clone(), corruption))));
     }
-    for output in &one.flow.outputs {
-        for (field, spoil) in [("division", Corruption::Division), ("occurred_at", Corruption::Date)] {
-            wanted.extend(output.shape.field(field).from.into_iter().map(|path| (path, spoil)));
+    for output in &analyzed.flow.outputs {
+        for (field, corruption) in [("division", Corruption::Division), ("occurred_at", Corruption::Date)] {
+            planned.extend(output.shape.field(field).from.into_iter().map(|path| (path, corruption)));
         }
     }
-    for (path, functions) in &one.flow.calls {
-        wanted.extend(functions.iter().filter_map(|name| of_function(name)).map(|spoil| (path.clone(), spoil)));
+    for (path, functions) in &analyzed.flow.calls {
+        planned.extend(functions.iter().filter_map(|name| of_function(name)).map(|corruption| (path.clone(), corruption)));
     }
-    for name in &one.object.key {
+    for name in &analyzed.object.key {
         // `meta.no` may be a field with that exact name, or `no` nested in `meta`. Try both, since a missing field is
         // skipped.
         let within: Vec<String> = name.split('.').map(str::to_owned).collect();
-        wanted.extend([vec![name.clone()], within].map(|parts| (FieldPath::row(parts), Corruption::Key)));
+        planned.extend([vec![name.clone()], within].map(|parts| (FieldPath::row(parts), Corruption::Key)));
     }
     // Metadata that the hub adds, such as the file name, is not a source field.
-    wanted.retain(|(path, _)| !path.parts.is_empty() && (!path.meta || path.parts.first().is_some_and(|part| part == "header")));
-    wanted
+    planned.retain(|(path, _)| !path.parts.is_empty() && (!path.meta || path.parts.first().is_some_and(|part| part == "header")));
+    planned
 }
 
 fn field_at<'a>(schema: &'a DatasetSchema, pointer: &str) -> Option<&'a Field> {
@@ -71,18 +71,18 @@ fn of_function(name: &str) -> Option<Corruption> {
 }
 
 /// Returns whether corrupting this field changes the output without causing a rejection or a new quality remark.
-pub(super) fn is_silent(bench: &MappingHarness<'_>, row: &Row, path: &FieldPath, spoil: Corruption) -> bool {
-    let Ok(good) = bench.map(row) else { return false };
-    if good.is_empty() || good.iter().any(|output| !bench.faults_of(output).is_empty()) {
+pub(super) fn is_silent(harness: &MappingHarness<'_>, row: &Row, path: &FieldPath, corruption: Corruption) -> bool {
+    let Ok(good) = harness.map(row) else { return false };
+    if good.is_empty() || good.iter().any(|output| !harness.faults_of(output).is_empty()) {
         return false;
     }
-    let Some(bad) = corrupted_row(row, path, spoil) else { return false };
-    let Ok(outputs) = bench.map(&bad) else { return false };
-    let refused = outputs.iter().any(|output| !bench.faults_of(output).is_empty());
+    let Some(bad) = corrupted_row(row, path, corruption) else { return false };
+    let Ok(outputs) = harness.map(&bad) else { return false };
+    let rejected = outputs.iter().any(|output| !harness.faults_of(output).is_empty());
     // Compare the outputs without their remarks, because losing a remark does not make the data wrong.
     let plain = |output: &Mapped| Mapped { quality: vec![], ..output.clone() }.to_json();
-    let said = |outputs: &[Mapped]| outputs.iter().map(plain).collect::<Vec<_>>();
-    !refused && said(&outputs) != said(&good) && !remarked_more(&good, &outputs)
+    let payloads = |outputs: &[Mapped]| outputs.iter().map(plain).collect::<Vec<_>>();
+    !rejected && payloads(&outputs) != payloads(&good) && !remarked_more(&good, &outputs)
 }
 
 /// Returns whether any remark occurs more often than before.
@@ -95,15 +95,15 @@ fn remarked_more(before: &[Mapped], after: &[Mapped]) -> bool {
 }
 
 /// Returns the row with one value corrupted, or `None` if it has no valid value at that path.
-fn corrupted_row(row: &Row, path: &FieldPath, spoil: Corruption) -> Option<Row> {
+fn corrupted_row(row: &Row, path: &FieldPath, corruption: Corruption) -> Option<Row> {
     let mut bad = row.clone();
-    let in_header = !path.meta && path.parts.len() == 1 && spoil == Corruption::Key && bad.data.get(path.last()).is_none();
-    let place = if in_header {
+    let in_header = !path.meta && path.parts.len() == 1 && corruption == Corruption::Key && bad.data.get(path.last()).is_none();
+    let value = if in_header {
         Arc::make_mut(&mut bad.meta).get_mut("header")?.get_mut(path.last())?
     } else {
         at(if path.meta { Arc::make_mut(&mut bad.meta) } else { &mut bad.data }, &path.parts)?
     };
-    *place = spoil.apply(place)?;
+    *value = corruption.apply(value)?;
     Some(bad)
 }
 

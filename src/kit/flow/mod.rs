@@ -64,8 +64,8 @@ impl DataFlow {
 
     /// Returns the code lists used to translate a field.
     pub fn lists_of(&self, field: &FieldPath) -> BTreeSet<&str> {
-        let met = self.lists.iter().filter(|(path, _)| path.meets(field));
-        met.flat_map(|(_, lists)| lists.iter().map(String::as_str)).collect()
+        let overlapping = self.lists.iter().filter(|(path, _)| path.meets(field));
+        overlapping.flat_map(|(_, lists)| lists.iter().map(String::as_str)).collect()
     }
 
     /// Returns the source fields behind each canonical output field, keyed by `(dataset, pointer)`.
@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(from(&flow, "household", "/members/*/name"), ["M[].NAME"]);
         assert_eq!(from(&flow, "household", "/members/*/id_number"), ["M[].ID"]);
         assert_eq!(from(&flow, "household", "/ref"), ["FID"]);
-        // Without a source of its own a value comes from what decided on it.
+        // A value that no field flows into is attributed to the condition that chose it.
         assert_eq!(from(&flow, "household", "/reason"), ["ZT"]);
         assert_eq!(from(&flow, "household", "/kind"), Vec::<String>::new());
         assert_eq!(from(&flow, "person", "/sum"), ["%header.JE"]);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn passing_on_is_no_reading() {
+    fn passing_a_field_along_does_not_count_as_reading_it() {
         let flow = DataFlow::of("a = .A\nb = .B.C\nx = to_string!(b)\nlist = array!(.L)\n. = []").unwrap();
         let reads: Vec<_> = flow.reads.keys().map(ToString::to_string).collect();
         assert_eq!(reads, ["B.C"]);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_is_copied_is_read_whole() {
+    fn copying_the_row_counts_as_reading_every_field() {
         let flow = DataFlow::of(". = [{ \"dataset\": \"d\", \"record\": . }]").unwrap();
         assert!(flow.reads(&FieldPath::parse("ANY.THING")));
     }

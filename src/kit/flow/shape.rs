@@ -68,10 +68,10 @@ impl fmt::Display for FieldPath {
         if self.meta {
             f.write_str("%")?;
         }
-        for (place, part) in self.parts.iter().enumerate() {
+        for (index, part) in self.parts.iter().enumerate() {
             match part.as_str() {
-                ANY if place > 0 => f.write_str("[]")?,
-                part if place > 0 => write!(f, ".{part}")?,
+                ANY if index > 0 => f.write_str("[]")?,
+                part if index > 0 => write!(f, ".{part}")?,
                 part => f.write_str(part)?,
             }
         }
@@ -117,12 +117,12 @@ impl Shape {
 
     /// Creates the shape of a value derived from the given values.
     pub fn made_of<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
-        let mut made = Self::default();
+        let mut shape = Self::default();
         for part in parts {
-            made.from.extend(part.all());
-            made.by.extend(part.by.iter().cloned());
+            shape.from.extend(part.all());
+            shape.by.extend(part.by.iter().cloned());
         }
-        made
+        shape
     }
 
     pub fn text(text: &str) -> Self {
@@ -166,10 +166,10 @@ impl Shape {
 
     /// Returns the shape of a part of a source value, or of a result whose structure is unknown.
     fn below(&self, part: &str) -> Self {
-        let is: BTreeSet<FieldPath> = self.is.iter().map(|path| path.join(part)).collect();
-        let made = self.from.difference(&self.is).cloned();
+        let copies: BTreeSet<FieldPath> = self.is.iter().map(|path| path.join(part)).collect();
+        let derived = self.from.difference(&self.is).cloned();
         let by = self.by.clone();
-        Self { from: is.iter().cloned().chain(made).collect(), by, is, open: self.open, ..Self::default() }
+        Self { from: copies.iter().cloned().chain(derived).collect(), by, is: copies, open: self.open, ..Self::default() }
     }
 
     /// Widens this shape so that it describes either value.
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_written_as_they_are_read() {
+    fn paths_round_trip_through_parse_and_display() {
         for text in ["SFZH", "MEMBERS[].NAME", "%header.PCH", "applicant.idCard", "a[][].b"] {
             assert_eq!(FieldPath::parse(text).to_string(), text);
         }
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_sources_are_sources() {
+    fn parts_of_a_source_value_are_source_values() {
         let row = Shape::source(FieldPath::default());
         assert_eq!(row.field("M").item().field("A").is, [FieldPath::parse("M[].A")].into());
         let mut shape = Shape::made([FieldPath::parse("x")].into());

@@ -34,8 +34,8 @@ pub fn known(spec: &AdapterSpec) -> BTreeMap<String, KnownColumns> {
         spec.kind == SourceKind::Sql || spec.kind == SourceKind::File && matches!(format, "csv" | "dbf" | "fixed" | "xlsx")
     };
     let all = analyze_scripts(spec);
-    let of = |one: &AnalyzedObject<'_>| {
-        let known = fields::of_object(one, &fields::samples(spec, one.object));
+    let of = |analyzed: &AnalyzedObject<'_>| {
+        let known = fields::of_object(analyzed, &fields::samples(spec, analyzed.object));
         let mut columns: BTreeMap<String, bool> = BTreeMap::new();
         for (path, origin) in known {
             if let (false, Some(name)) = (path.meta, path.parts.into_iter().next()) {
@@ -44,11 +44,11 @@ pub fn known(spec: &AdapterSpec) -> BTreeMap<String, KnownColumns> {
         }
         // An installed hub has no samples, and only samples show which columns of this table another object maps.
         for name in all.iter().flat_map(|other| other.flow.reads.keys()).filter_map(|path| path.parts.get(2)) {
-            if parent_maps_it(&all, one, &FieldPath::row(vec![name.clone()])) {
+            if parent_maps_it(&all, analyzed, &FieldPath::row(vec![name.clone()])) {
                 columns.entry(name.clone()).or_default();
             }
         }
-        (one.object.name.clone(), KnownColumns { columns, whole: table(one.object) })
+        (analyzed.object.name.clone(), KnownColumns { columns, whole: table(analyzed.object) })
     };
     all.iter().map(of).collect()
 }
@@ -70,10 +70,10 @@ pub async fn source_drift(
         let seen: Vec<String> = serde_json::from_str(&row.text(2)).unwrap_or_default();
         if let Some((object, _)) = object.rsplit_once(SHEETS) {
             // Report each sheet once, however many workbooks contain it.
-            let told = drifts.entry(system).or_default();
+            let reported = drifts.entry(system).or_default();
             let unread = seen.iter().map(|sheet| (object.to_owned(), Drift::sheet(sheet)));
-            let new: Vec<_> = unread.filter(|one| !told.contains(one)).collect();
-            told.extend(new);
+            let new: Vec<_> = unread.filter(|one| !reported.contains(one)).collect();
+            reported.extend(new);
             continue;
         }
         let spec = adapters.iter().find(|spec| spec.slug.as_str() == system);
@@ -93,14 +93,14 @@ impl KnownColumns {
         let ignored = |name: &str| ignore_key(&spec.ignore, object, &FieldPath::row(vec![name.to_owned()])).is_some();
         let is_named = |name: &&String| !name.is_empty() && !name.starts_with('_');
         let new = seen.iter().filter(is_named).filter(|name| !self.columns.contains_key(*name) && !ignored(name));
-        let shown = self.columns.iter().filter(|(_, shown)| self.whole && **shown).map(|(name, _)| name);
-        let gone = shown.filter(is_named).filter(|name| !seen.contains(name));
+        let expected = self.columns.iter().filter(|(_, expected)| self.whole && **expected).map(|(name, _)| name);
+        let missing = expected.filter(is_named).filter(|name| !seen.contains(name));
         // Mask names that may be personal data. If a file has no header, a citizen's row is read as the header, and JSON keys
         // may be data too.
         let has_header = seen.iter().any(|name| self.columns.contains_key(name));
         let new = new.map(|name| if has_header && !data_keys::is_personal(name) { name.as_str() } else { HIDDEN });
         let new = new.map(|name| Drift::new(format!("column {name}"), None, Some("is there")));
-        new.chain(gone.map(|name| Drift::new(format!("column {name}"), Some("is there"), None))).collect()
+        new.chain(missing.map(|name| Drift::new(format!("column {name}"), Some("is there"), None))).collect()
     }
 }
 
@@ -117,11 +117,11 @@ mod tests {
         let (object, known) = objects.first_key_value().unwrap();
         let mut seen: Vec<String> = known.columns.keys().cloned().collect();
         assert_eq!(known.drift(&spec, object, &seen), []);
-        let gone = std::mem::replace(&mut seen[0], "BRAND_NEW".to_owned());
+        let removed = std::mem::replace(&mut seen[0], "BRAND_NEW".to_owned());
         seen.push("_of_the_hub".to_owned());
         let found: Vec<String> = known.drift(&spec, object, &seen).into_iter().map(|drift| drift.what).collect();
-        assert_eq!(found, ["column BRAND_NEW".to_owned(), format!("column {gone}")]);
-        // A name among the columns, and a citizen's line in the place of all.
+        assert_eq!(found, ["column BRAND_NEW".to_owned(), format!("column {removed}")]);
+        // A person's name among the columns, and then a citizen's row read as the header.
         seen.push("王建国".to_owned());
         for seen in [seen, vec!["尿毒症".to_owned()]] {
             let found = format!("{:?}", known.drift(&spec, object, &seen));
@@ -129,7 +129,7 @@ mod tests {
         }
     }
 
-    /// The program and the image bring no samples: `doctor` called columns new that the adapters map.
+    /// The binary and the image include no samples, and the doctor must not report mapped columns as new.
     #[test]
     fn a_column_that_a_parent_maps_is_known_without_samples() {
         for (system, object, column) in [("econ-verify", "hd_item", "declared"), ("urban-dibao", "DB_MEMBER", "RELATION")] {

@@ -26,8 +26,8 @@ pub(super) fn key_span(text: &str, steps: &[TomlStep<'_>]) -> Option<Range<usize
                 found = Some(key.span());
                 inner.into_inner()
             }
-            (TomlStep::Item(place), DeValue::Array(items)) => {
-                let Some(item) = items.into_iter().nth(*place) else { break };
+            (TomlStep::Item(index), DeValue::Array(items)) => {
+                let Some(item) = items.into_iter().nth(*index) else { break };
                 // For a table, which may span many lines, point at the preceding key instead.
                 if !matches!(item.get_ref(), DeValue::Table(_)) {
                     found = Some(item.span());
@@ -46,11 +46,11 @@ pub(super) fn locate_load_error(fault: Fault) -> Finding {
     let file = LintFile::read(Path::new(&name));
     let Some(line) = fault.place.row else { return Finding { span: None, file, fault } };
     let start = line_start(&file.text, line);
-    let shown = file.text.get(start..).unwrap_or_default().lines().next().unwrap_or_default();
+    let line_text = file.text.get(start..).unwrap_or_default().lines().next().unwrap_or_default();
     let column = fault.place.column.as_deref().and_then(|column| column.parse::<usize>().ok());
-    let named = fault.message.split('`').nth(1).and_then(|name| Some((shown.find(name)?, name.len())));
-    let at = |column: usize| (shown.char_indices().nth(column.saturating_sub(1)).map_or(0, |(byte, _)| byte), 1);
-    let (offset, length) = column.map(at).or(named).unwrap_or_else(|| (0, shown.len().max(1)));
+    let named = fault.message.split('`').nth(1).and_then(|name| Some((line_text.find(name)?, name.len())));
+    let at = |column: usize| (line_text.char_indices().nth(column.saturating_sub(1)).map_or(0, |(byte, _)| byte), 1);
+    let (offset, length) = column.map(at).or(named).unwrap_or_else(|| (0, line_text.len().max(1)));
     let length = named.filter(|(byte, _)| *byte == offset).map_or(length, |(_, length)| length);
     let end = (start + offset + length).min(file.text.len());
     let span = (start + offset).min(end)..end;

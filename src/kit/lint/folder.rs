@@ -10,12 +10,13 @@ use base::error::Fault;
 /// Checks that the README exists and has content.
 pub(super) fn readme(dir: &Path) -> Vec<Finding> {
     let file = dir.join("README.md");
-    let told = base::text_file::read(&file).is_ok_and(|text| text.lines().filter(|line| !line.trim().is_empty()).count() > 1);
-    if told {
+    let has_content =
+        base::text_file::read(&file).is_ok_and(|text| text.lines().filter(|line| !line.trim().is_empty()).count() > 1);
+    if has_content {
         return vec![];
     }
-    let fault = Fault::new(MISSING_FILE, "the adapter has no README.md, or an empty one");
-    let hint = "ten to twenty lines: what the system is, its quirks, how the samples were made";
+    let fault = Fault::new(MISSING_FILE, "the adapter's README.md is missing or empty");
+    let hint = "write ten to twenty lines on what the system is, its quirks, and how the samples were made";
     vec![Finding::of_file(file.display().to_string(), fault.hint(hint))]
 }
 
@@ -42,6 +43,6 @@ pub(super) fn cases(spec: &AdapterSpec, samples: &[Vec<Sample>]) -> Vec<Finding>
 /// Returns the error for an adapter that has only `count` golden cases.
 pub fn too_few_cases(count: usize) -> Fault {
     Fault::new(FEW_CASES, format!("the adapter has {count} golden cases"))
-        .expected(format!("{MIN_CASES} at least"))
-        .hint("have one for the typical row, one for the quirks of the system, one for faulty rows")
+        .expected(format!("at least {MIN_CASES}"))
+        .hint("add one for a typical row, one for the system's quirks, and one for invalid rows")
 }

@@ -23,15 +23,15 @@ use base::{
 
 /// Words that mark identifying fields, each with the minimum length at which a value would not appear in a key by chance.
 const IDENTIFYING_FIELDS: [(&str, usize); 5] = [("name", 2), ("mobile", 6), ("phone", 6), ("address", 6), ("account_no", 6)];
-const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`; records that were delivered get new keys by it";
+const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`. This changes the keys of records that were already delivered";
 
 /// Returns a finding for each dataset and field whose value appears in a sample's key, and for each reference that contains
 /// an ID number.
-pub(super) fn personal(one: &AnalyzedObject<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
+pub(super) fn personal(analyzed: &AnalyzedObject<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
     let mut runtime = adapter::golden::runtime();
     let rows = samples.iter().flat_map(|sample| &sample.rows);
-    let outputs = rows.flat_map(|row| one.object.mapper.run(&mut runtime, row).unwrap_or_default());
-    let mut told = BTreeSet::new();
+    let outputs = rows.flat_map(|row| analyzed.object.mapper.run(&mut runtime, row).unwrap_or_default());
+    let mut problems = BTreeSet::new();
     for output in outputs {
         let Some(schema) = registry.version(&output.dataset, output.version) else { continue };
         let dataset = output.dataset.as_str();
@@ -39,27 +39,31 @@ pub(super) fn personal(one: &AnalyzedObject<'_>, samples: &[Sample], registry: &
         // A key that contains an ID number is fully masked in events.
         for field in schema.leaves().filter(|field| !has_identity_number(&output.key) && gives_away(&key, field, &output.record))
         {
-            let message = format!("the key of `{dataset}` holds `{}`, and reaches every receiver and the ledger", field.pointer);
-            told.insert((dataset.to_owned(), "key", message));
+            let message =
+                format!("the key of `{dataset}` contains `{}`, and reaches every receiver and the ledger", field.pointer);
+            problems.insert((dataset.to_owned(), "key", message));
         }
         for field in schema.leaves().filter(|field| shows_number(field, &output.record)) {
-            let message = format!("`{}` of `{dataset}` holds an identity number, which no agreement masks there", field.pointer);
-            told.insert((dataset.to_owned(), "record", message));
+            let message =
+                format!("`{}` of `{dataset}` contains an identity number, which no agreement masks in that field", field.pointer);
+            problems.insert((dataset.to_owned(), "record", message));
         }
     }
-    let finding = |(dataset, place, message): (String, &str, String)| {
-        let mut outputs = one.flow.outputs.iter().filter(|output| output.datasets.contains(&dataset));
-        let span = outputs.find_map(|output| span_of(&output.shape, place)).unwrap_or_default();
-        Finding::at(&file(one), span, Fault::new(PERSONAL_KEY, message).hint(HINT))
+    let finding = |(dataset, field_name, message): (String, &str, String)| {
+        let mut outputs = analyzed.flow.outputs.iter().filter(|output| output.datasets.contains(&dataset));
+        let span = outputs.find_map(|output| span_of(&output.shape, field_name)).unwrap_or_default();
+        Finding::at(&file(analyzed), span, Fault::new(PERSONAL_KEY, message).hint(HINT))
     };
-    told.into_iter().map(finding).collect()
+    problems.into_iter().map(finding).collect()
 }
 
 fn gives_away(key: &str, field: &Field, record: &Value) -> bool {
-    let Some((_, least)) = IDENTIFYING_FIELDS.into_iter().find(|(word, _)| field.name().contains(*word)) else { return false };
+    let Some((_, min_chars)) = IDENTIFYING_FIELDS.into_iter().find(|(word, _)| field.name().contains(*word)) else {
+        return false;
+    };
     let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
     let mut values = texts(record, &path).into_iter().map(nfkc);
-    field.sensitivity >= 2 && values.any(|value| value.chars().count() >= least && key.contains(&*value))
+    field.sensitivity >= 2 && values.any(|value| value.chars().count() >= min_chars && key.contains(&*value))
 }
 
 /// Returns whether a field is a reference that contains a valid 18-character ID number. A hash may contain 15 consecutive

@@ -97,12 +97,12 @@ pub fn source_option_errors(adapter: &AdapterSpec, store: &Store) -> Vec<Fault> 
 pub fn key_warnings(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
     let file = LintFile::read(&adapter.dir.join("adapter.toml"));
     let mut found = Vec::new();
-    for (place, one) in analyze_scripts(adapter).iter().enumerate() {
-        let samples = fields::samples(adapter, one.object);
-        found.extend(key::personal(one, &samples, registry));
+    for (index, analyzed) in analyze_scripts(adapter).iter().enumerate() {
+        let samples = fields::samples(adapter, analyzed.object);
+        found.extend(key::personal(analyzed, &samples, registry));
         // A declared column list may omit the key, so only actual rows can show that it is missing.
         if samples.iter().any(|sample| !sample.rows.is_empty()) {
-            found.extend(spec::key(&one.object.key, place, &file, &fields::of_object(one, &samples)));
+            found.extend(spec::key(&analyzed.object.key, index, &file, &fields::of_object(analyzed, &samples)));
         }
     }
     found.into_iter().map(|finding| finding.fault).collect()
@@ -119,28 +119,29 @@ pub fn load_error_findings(dir: &FilePath, faults: Vec<Fault>) -> Vec<Finding> {
 pub fn lint(loaded: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<Finding> {
     let dir = loaded.dir.as_path();
     let file = LintFile::read(&dir.join("adapter.toml"));
-    let studied = analyze_scripts(loaded);
-    let samples: Vec<_> = studied.iter().map(|one| fields::samples(loaded, one.object)).collect();
-    let sources: Vec<_> = studied.iter().zip(&samples).map(|(one, samples)| fields::of_object(one, samples)).collect();
+    let analyzed_objects = analyze_scripts(loaded);
+    let samples: Vec<_> = analyzed_objects.iter().map(|analyzed| fields::samples(loaded, analyzed.object)).collect();
+    let sources: Vec<_> =
+        analyzed_objects.iter().zip(&samples).map(|(analyzed, samples)| fields::of_object(analyzed, samples)).collect();
     let mut found = spec::options(loaded, &file, store);
     found.extend(spec::datasets(loaded, &file, registry));
     found.extend(loaded.version_faults(registry).into_iter().map(document::locate_load_error));
-    found.extend(spec::codes(loaded, &file, &studied));
-    found.extend(spec::ignore(loaded, &file, &studied, &sources));
-    for (place, one) in studied.iter().enumerate() {
-        found.extend(program::warnings(one));
-        found.extend(program::records(one, registry));
+    found.extend(spec::codes(loaded, &file, &analyzed_objects));
+    found.extend(spec::ignore(loaded, &file, &analyzed_objects, &sources));
+    for (index, analyzed) in analyzed_objects.iter().enumerate() {
+        found.extend(program::warnings(analyzed));
+        found.extend(program::records(analyzed, registry));
         // Objects may share a script, so a field that any of them has is not a typo.
-        let sharing = studied.iter().zip(&sources).filter(|(other, _)| other.object.program == one.object.program);
+        let sharing = analyzed_objects.iter().zip(&sources).filter(|(other, _)| other.object.program == analyzed.object.program);
         let sharing: Vec<_> = sharing.map(|(_, sources)| sources).collect();
-        found.extend(program::reads(one, &sources[place], &sharing));
+        found.extend(program::reads(analyzed, &sources[index], &sharing));
     }
     found.extend(folder::readme(dir));
     found.extend(folder::cases(loaded, &samples));
-    let mut told: Vec<Fault> = Vec::new();
+    let mut reported: Vec<Fault> = Vec::new();
     found.retain(|finding| {
-        let new = !told.contains(&finding.fault);
-        told.extend(new.then(|| finding.fault.clone()));
+        let new = !reported.contains(&finding.fault);
+        reported.extend(new.then(|| finding.fault.clone()));
         new
     });
     found

@@ -20,32 +20,32 @@ use base::{
     schema::{DatasetSchema, Kind, SchemaRegistry},
 };
 
-pub(super) fn file(one: &AnalyzedObject<'_>) -> LintFile {
-    LintFile { name: one.object.program.display().to_string(), text: one.text.as_str().into() }
+pub(super) fn file(analyzed: &AnalyzedObject<'_>) -> LintFile {
+    LintFile { name: analyzed.object.program.display().to_string(), text: analyzed.text.as_str().into() }
 }
 
 /// Returns the compiler's warnings as findings.
-pub(super) fn warnings(one: &AnalyzedObject<'_>) -> Vec<Finding> {
+pub(super) fn warnings(analyzed: &AnalyzedObject<'_>) -> Vec<Finding> {
     let own_code = |fault: &Fault| Fault { code: WARNING, ..fault.clone() };
-    one.object.mapper.warnings().iter().map(|fault| locate_load_error(own_code(fault))).collect()
+    analyzed.object.mapper.warnings().iter().map(|fault| locate_load_error(own_code(fault))).collect()
 }
 
 /// Checks the fields of output records against their dataset schemas.
-pub(super) fn records(one: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> Vec<Finding> {
-    let file = file(one);
+pub(super) fn records(analyzed: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> Vec<Finding> {
+    let file = file(analyzed);
     let mut found = Vec::new();
-    let datasets: BTreeSet<&String> = one.flow.outputs.iter().flat_map(|output| &output.datasets).collect();
+    let datasets: BTreeSet<&String> = analyzed.flow.outputs.iter().flat_map(|output| &output.datasets).collect();
     for dataset in datasets {
         let name = Dataset::from(dataset.as_str());
         // A nonexistent version is reported against `adapter.toml` instead.
-        let Some(schema) = registry.version(&name, one.object.version(&name)).or_else(|| registry.latest(&name)) else {
-            let span = one
+        let Some(schema) = registry.version(&name, analyzed.object.version(&name)).or_else(|| registry.latest(&name)) else {
+            let span = analyzed
                 .flow
                 .outputs
                 .iter()
                 .filter(|output| output.datasets.contains(dataset))
                 .find_map(|output| span_of(&output.shape, "dataset"));
-            let declared: Vec<&str> = one.object.datasets.iter().map(Dataset::as_str).collect();
+            let declared: Vec<&str> = analyzed.object.datasets.iter().map(Dataset::as_str).collect();
             let fault = Fault::new(UNKNOWN_DATASET, format!("there is no dataset `{dataset}`"));
             found.push(Finding::at(
                 &file,
@@ -54,15 +54,17 @@ pub(super) fn records(one: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> Ve
             ));
             continue;
         };
-        let mut whole = Shape::default();
-        let mut place = 0..0;
+        let mut record = Shape::default();
+        let mut dataset_span = 0..0;
         // Skip outputs that could belong to several datasets, since they say nothing certain about this one.
-        for output in one.flow.outputs.iter().filter(|output| output.datasets.len() == 1 && output.datasets.contains(dataset)) {
-            whole.join(&output.shape.field("record"));
-            place = span_of(&output.shape, "dataset").unwrap_or(place);
+        for output in
+            analyzed.flow.outputs.iter().filter(|output| output.datasets.len() == 1 && output.datasets.contains(dataset))
+        {
+            record.join(&output.shape.field("record"));
+            dataset_span = span_of(&output.shape, "dataset").unwrap_or(dataset_span);
         }
-        unknown(&file, schema, &whole, "", &mut found);
-        never_written(&file, schema, &whole, &place, &mut found);
+        unknown(&file, schema, &record, "", &mut found);
+        never_written(&file, schema, &record, &dataset_span, &mut found);
     }
     found
 }
@@ -77,21 +79,21 @@ fn unknown(file: &LintFile, schema: &DatasetSchema, shape: &Shape, pointer: &str
         unknown(file, schema, item, &format!("{pointer}/*"), found);
     }
     for (name, member) in &shape.fields {
-        let here = format!("{pointer}/{name}");
+        let field_pointer = format!("{pointer}/{name}");
         let spans = || member.spans.iter().map(|(start, end)| *start..*end);
-        match schema.fields.iter().find(|field| field.pointer == here) {
+        match schema.fields.iter().find(|field| field.pointer == field_pointer) {
             Some(field) if field.filled_by.is_some() => found.extend(spans().map(|span| {
                 let by = field.filled_by.as_deref().unwrap_or_default();
                 let fault = Fault::new(UNKNOWN_FIELD, format!("`{name}` of `{}` is filled by the {by}", schema.id()));
-                Finding::at(file, span, fault.hint("take the line away: an adapter never writes it"))
+                Finding::at(file, span, fault.hint("remove the line: an adapter must not write this field"))
             })),
-            Some(_) => unknown(file, schema, &member.shape, &here, found),
+            Some(_) => unknown(file, schema, &member.shape, &field_pointer, found),
             None if free(schema, pointer) => {}
             None => {
                 let siblings = siblings(schema, pointer);
                 let known: Vec<&str> = siblings.iter().map(String::as_str).collect();
                 found.extend(spans().map(|span| {
-                    let fault = Fault::new(UNKNOWN_FIELD, format!("`{}` has no field `{here}`", schema.id()));
+                    let fault = Fault::new(UNKNOWN_FIELD, format!("`{}` has no field `{field_pointer}`", schema.id()));
                     let fault = fault.expected(format!("one of {}", known.join(", ")));
                     Finding::at(file, span, fault.hint(did_you_mean(name, &known, "see the schema of the dataset")))
                 }));
@@ -103,9 +105,9 @@ fn unknown(file: &LintFile, schema: &DatasetSchema, shape: &Shape, pointer: &str
 /// Returns whether any field is allowed under this pointer. That is the case if the schema lists no fields there, or may list
 /// only some, as a conditional branch does.
 fn free(schema: &DatasetSchema, pointer: &str) -> bool {
-    let place = pointer.trim_end_matches("/*");
-    schema.structures.iter().all(|structure| structure != place)
-        && schema.fields.iter().any(|field| field.pointer == place && matches!(field.kind, Kind::Object | Kind::Array))
+    let parent = pointer.trim_end_matches("/*");
+    schema.structures.iter().all(|structure| structure != parent)
+        && schema.fields.iter().any(|field| field.pointer == parent && matches!(field.kind, Kind::Object | Kind::Array))
 }
 
 fn siblings(schema: &DatasetSchema, pointer: &str) -> Vec<String> {
@@ -116,7 +118,7 @@ fn siblings(schema: &DatasetSchema, pointer: &str) -> Vec<String> {
 }
 
 /// Reports required fields that the script never writes.
-fn never_written(file: &LintFile, schema: &DatasetSchema, record: &Shape, place: &Range<usize>, found: &mut Vec<Finding>) {
+fn never_written(file: &LintFile, schema: &DatasetSchema, record: &Shape, span: &Range<usize>, found: &mut Vec<Finding>) {
     if record.open || !record.is.is_empty() || record.fields.is_empty() {
         return;
     }
@@ -124,16 +126,16 @@ fn never_written(file: &LintFile, schema: &DatasetSchema, record: &Shape, place:
     for field in required.filter(|field| field.pointer.matches('/').count() == 1) {
         if !record.fields.contains_key(field.name()) {
             let title = if field.name_zh.is_empty() { String::new() } else { format!(" ({})", field.name_zh) };
-            let message = format!("the program never writes `{}`{title}, which `{}` demands", field.name(), schema.id());
-            found.push(Finding::at(file, place.clone(), Fault::new(NEVER_WRITTEN, message).hint("add it to the record")));
+            let message = format!("the mapping script never writes `{}`{title}, which `{}` requires", field.name(), schema.id());
+            found.push(Finding::at(file, span.clone(), Fault::new(NEVER_WRITTEN, message).hint("add it to the record")));
         }
     }
 }
 
 /// Reports fields that the script reads but that no object using the script is known to have.
 pub(super) fn reads(
-    one: &AnalyzedObject<'_>,
-    own: &BTreeMap<FieldPath, FieldOrigin>,
+    analyzed: &AnalyzedObject<'_>,
+    object_fields: &BTreeMap<FieldPath, FieldOrigin>,
     sharing: &[&BTreeMap<FieldPath, FieldOrigin>],
 ) -> Vec<Finding> {
     let known = sharing.iter().flat_map(|fields| fields.iter()).filter(|(_, origin)| **origin != FieldOrigin::Program);
@@ -143,13 +145,15 @@ pub(super) fn reads(
     }
     let names: Vec<String> = known.iter().map(ToString::to_string).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let file = file(one);
-    let lost =
-        own.iter().filter(|(path, origin)| **origin == FieldOrigin::Program && !known.iter().any(|known| known.meets(path)));
-    lost.filter_map(|(path, _)| Some((path, one.flow.reads.get(path)?.clone())))
+    let file = file(analyzed);
+    let unknown_fields = object_fields
+        .iter()
+        .filter(|(path, origin)| **origin == FieldOrigin::Program && !known.iter().any(|known| known.meets(path)));
+    unknown_fields
+        .filter_map(|(path, _)| Some((path, analyzed.flow.reads.get(path)?.clone())))
         .map(|(path, span)| {
             let sign = if path.meta { "" } else { "." };
-            let message = format!("the program reads `{sign}{path}`, which no sample and no list of columns has");
+            let message = format!("the mapping script reads `{sign}{path}`, which is not in any sample or column list");
             let hint = did_you_mean(&path.to_string(), &names, "add a sample that shows the field");
             Finding::at(&file, span, Fault::new(UNKNOWN_SOURCE, message).hint(hint))
         })
@@ -165,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_branch_that_names_one_field_closes_no_object() {
+    fn a_conditional_branch_does_not_close_an_object() {
         let named = json!({"b": {"type": "string", "x-sensitivity": 1}});
         let open = json!({"type": "object", "x-sensitivity": 1, "if": {"required": ["c"]}, "then": {"properties": named}});
         let fields = json!({"open": open, "closed": {"type": "object", "properties": named}});

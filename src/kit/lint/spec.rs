@@ -99,11 +99,11 @@ fn inner(value: &Toml, kind: SourceKind) -> Toml {
 fn option_span(spec: &AdapterSpec, file: &LintFile, fault: &Fault) -> Range<usize> {
     let named = fault.message.split('`').nth(1).unwrap_or_default();
     let object = fault.place.pointer.as_deref().and_then(|pointer| pointer.strip_prefix("/object/"));
-    let place = object.and_then(|name| spec.objects.iter().position(|object| object.name == name));
-    let span = match place {
-        Some(place) => key_span(&file.text, &[TomlStep::Key("object"), TomlStep::Item(place), TomlStep::Key(named)])
+    let index = object.and_then(|name| spec.objects.iter().position(|object| object.name == name));
+    let span = match index {
+        Some(index) => key_span(&file.text, &[TomlStep::Key("object"), TomlStep::Item(index), TomlStep::Key(named)])
             .filter(|span| file.text.get(span.clone()).is_some_and(|text| text.trim_matches('"') == named))
-            .or_else(|| key_span(&file.text, &[TomlStep::Key("object"), TomlStep::Item(place), TomlStep::Key("name")])),
+            .or_else(|| key_span(&file.text, &[TomlStep::Key("object"), TomlStep::Item(index), TomlStep::Key("name")])),
         None => key_span(&file.text, &[TomlStep::Key("source"), TomlStep::Key(named)]),
     };
     span.unwrap_or(0..0)
@@ -114,9 +114,9 @@ pub(super) fn datasets(spec: &AdapterSpec, file: &LintFile, registry: &SchemaReg
     let known: BTreeSet<&str> = registry.iter().map(|schema| schema.dataset.as_str()).collect();
     let known: Vec<&str> = known.into_iter().collect();
     let mut found = Vec::new();
-    for (place, object) in spec.objects.iter().enumerate() {
+    for (index, object) in spec.objects.iter().enumerate() {
         for (item, dataset) in object.datasets.iter().enumerate().filter(|(_, dataset)| !known.contains(&dataset.as_str())) {
-            let steps = [TomlStep::Key("object"), TomlStep::Item(place), TomlStep::Key("datasets"), TomlStep::Item(item)];
+            let steps = [TomlStep::Key("object"), TomlStep::Item(index), TomlStep::Key("datasets"), TomlStep::Item(item)];
             let fault = Fault::new(UNKNOWN_DATASET, format!("there is no dataset `{dataset}`"));
             let fault = fault.expected(format!("one of {}", known.join(", "))).hint(did_you_mean(
                 dataset.as_str(),
@@ -129,9 +129,8 @@ pub(super) fn datasets(spec: &AdapterSpec, file: &LintFile, registry: &SchemaReg
     found
 }
 
-/// Reports `key` columns that the object at index `place` does not have. Without them, a full load could not identify a
-/// rejected row.
-pub(super) fn key(columns: &[String], place: usize, file: &LintFile, fields: &BTreeMap<FieldPath, FieldOrigin>) -> Vec<Finding> {
+/// Reports `key` columns that the object at `index` does not have. Without them, a full load could not identify a rejected row.
+pub(super) fn key(columns: &[String], index: usize, file: &LintFile, fields: &BTreeMap<FieldPath, FieldOrigin>) -> Vec<Finding> {
     let known = fields.iter().filter(|(_, origin)| **origin != FieldOrigin::Program);
     // A key refers to a header field by its bare name.
     let names: Vec<String> = known.map(|(path, _)| if path.meta { path.last().to_owned() } else { path.to_string() }).collect();
@@ -141,8 +140,8 @@ pub(super) fn key(columns: &[String], place: usize, file: &LintFile, fields: &BT
         // An XML element with attributes appears only through its nested paths.
         let mut rests = names.iter().filter_map(|name| name.strip_prefix(column.as_str()));
         if !rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '['])) {
-            let steps = [TomlStep::Key("object"), TomlStep::Item(place), TomlStep::Key("key"), TomlStep::Item(item)];
-            let fault = Fault::new(UNKNOWN_SOURCE, format!("`key` names `{column}`, which no sample and no list of columns has"));
+            let steps = [TomlStep::Key("object"), TomlStep::Item(index), TomlStep::Key("key"), TomlStep::Item(item)];
+            let fault = Fault::new(UNKNOWN_SOURCE, format!("`key` names `{column}`, which is not in any sample or column list"));
             let hint = did_you_mean(column, &names, "add a sample that shows the field");
             found.push(Finding::at(file, key_span(&file.text, &steps).unwrap_or(0..0), fault.hint(hint)));
         }
@@ -156,14 +155,14 @@ pub(super) fn did_you_mean(name: &str, known: &[&str], otherwise: &str) -> Strin
 }
 
 /// Checks that every code table is used by a script.
-pub(super) fn codes(spec: &AdapterSpec, file: &LintFile, studied: &[AnalyzedObject<'_>]) -> Vec<Finding> {
-    let used: BTreeSet<&str> = studied.iter().flat_map(|one| &one.flow.lists_named).map(|named| named.name.as_str()).collect();
+pub(super) fn codes(spec: &AdapterSpec, file: &LintFile, analyzed: &[AnalyzedObject<'_>]) -> Vec<Finding> {
+    let used: BTreeSet<&str> = analyzed.iter().flat_map(|one| &one.flow.lists_named).map(|named| named.name.as_str()).collect();
     let unused = spec.codes.keys().filter(|name| !used.contains(name.as_str()));
     unused
         .map(|name| {
-            let fault = Fault::new(UNUSED_CODES, format!("no program uses the code table `{name}`"));
+            let fault = Fault::new(UNUSED_CODES, format!("no mapping script uses the code table `{name}`"));
             let span = key_span(&file.text, &[TomlStep::Key("codes"), TomlStep::Key(name)]).unwrap_or(0..0);
-            Finding::at(file, span, fault.hint(format!("call `code!(\"{name}\", ...)`, or take the table away")))
+            Finding::at(file, span, fault.hint(format!("call `code!(\"{name}\", ...)`, or remove the table")))
         })
         .collect()
 }
@@ -172,7 +171,7 @@ pub(super) fn codes(spec: &AdapterSpec, file: &LintFile, studied: &[AnalyzedObje
 pub(super) fn ignore(
     spec: &AdapterSpec,
     file: &LintFile,
-    studied: &[AnalyzedObject<'_>],
+    analyzed: &[AnalyzedObject<'_>],
     sources: &[BTreeMap<FieldPath, FieldOrigin>],
 ) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -181,33 +180,36 @@ pub(super) fn ignore(
     let known: Vec<&str> = names.iter().map(String::as_str).collect();
     for (key, reason) in &spec.ignore {
         let span = key_span(&file.text, &[TomlStep::Key("ignore"), TomlStep::Key(key)]).unwrap_or(0..0);
-        let mut tell = |message: String, hint: String| {
+        let mut report = |message: String, hint: String| {
             found.push(Finding::at(file, span.clone(), Fault::new(IGNORE, message).hint(hint)));
         };
         if reason.trim().is_empty() {
-            tell(format!("`{key}` is ignored without a reason"), "say why nobody needs the field".to_owned());
+            report(format!("`{key}` is ignored without a reason"), "state why the field is not needed".to_owned());
         }
         let alone = BTreeMap::from([(key.clone(), "a reason".to_owned())]);
-        let covered = |place: usize, path: &FieldPath| {
-            studied.get(place).is_some_and(|one| ignore_key(&alone, &one.object.name, path).is_some())
+        let covered = |index: usize, path: &FieldPath| {
+            analyzed.get(index).is_some_and(|one| ignore_key(&alone, &one.object.name, path).is_some())
         };
-        let mut fields = sources.iter().enumerate().flat_map(|(place, fields)| fields.keys().map(move |path| (place, path)));
-        let used = fields.clone().find(|(place, path)| covered(*place, path) && read_itself(studied.get(*place), path));
-        if let Some((place, path)) = used {
-            let object = studied.get(place).map_or("", |one| one.object.name.as_str());
-            tell(format!("`{key}` is ignored, and the program of `{object}` reads `{path}`"), "take the entry away".to_owned());
-        } else if !fields.any(|(place, path)| covered(place, path))
+        let mut fields = sources.iter().enumerate().flat_map(|(index, fields)| fields.keys().map(move |path| (index, path)));
+        let used = fields.clone().find(|(index, path)| covered(*index, path) && read_itself(analyzed.get(*index), path));
+        if let Some((index, path)) = used {
+            let object = analyzed.get(index).map_or("", |one| one.object.name.as_str());
+            report(
+                format!("`{key}` is ignored, but the mapping script of `{object}` reads `{path}`"),
+                "remove the entry".to_owned(),
+            );
+        } else if !fields.any(|(index, path)| covered(index, path))
             && let Some(near) = nearest(key, &known)
         {
-            tell(format!("no object has a field `{key}`"), format!("did you mean `{near}`?"));
+            report(format!("no object has a field `{key}`"), format!("did you mean `{near}`?"));
         }
     }
     found
 }
 
 /// Returns whether the script reads the field or a part of it, not just the row that contains it.
-fn read_itself(one: Option<&AnalyzedObject<'_>>, path: &FieldPath) -> bool {
-    one.is_some_and(|one| one.flow.reads.keys().any(|read| path.covers(read)))
+fn read_itself(analyzed: Option<&AnalyzedObject<'_>>, path: &FieldPath) -> bool {
+    analyzed.is_some_and(|analyzed| analyzed.flow.reads.keys().any(|read| path.covers(read)))
 }
 
 #[cfg(test)]
@@ -216,7 +218,7 @@ mod tests {
 
     const TABLE: &str = "table = 'HH'\nwatermark = 'XH'\nwatermark_format = 'integer'\nupper = 'settled'";
 
-    /// What `adapter lint` and `check` say of a source; one that reads no files has `TABLE`.
+    /// Returns the messages of `adapter lint` and of `check` for a source. A SQL source gets the options in `TABLE`.
     async fn said(kind: SourceKind, source: &str) -> (Vec<String>, Vec<String>) {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
@@ -232,9 +234,8 @@ mod tests {
         (found.iter().map(|one| one.fault.to_string()).collect(), warned.iter().map(ToString::to_string).collect())
     }
 
-    /// Every database with a secret in its address was taken for SQLite.
     #[tokio::test]
-    async fn a_secret_address_keeps_its_kind_of_database() {
+    async fn a_url_with_a_secret_keeps_its_database_type() {
         for good in [
             "url = '${URL}'",
             "url = '${URL}'\ndialect = 'kingbase'",
@@ -248,9 +249,9 @@ mod tests {
         assert!(found.len() == 1 && found[0].contains("`upper`") && found == warned, "{found:?}");
     }
 
-    /// A mounted key failed `adapter lint`, and `check` said nothing of a misspelt option that holds a secret.
+    /// A mounted key must pass `adapter lint`, and `check` must report a misspelt option that holds a secret.
     #[tokio::test]
-    async fn secrets_of_sftp_are_stood_in_for() {
+    async fn sftp_secrets_are_replaced_by_placeholders() {
         let source = "kind = 'file'\nsftp = '${ADDRESS}'\nsftp_host_key = '${HOST_KEY}'";
         let (found, _) = said(SourceKind::File, &format!("{source}\nsftp_key = {{ file = '/run/secrets/key' }}")).await;
         assert!(found.is_empty(), "{found:?}");
@@ -258,21 +259,19 @@ mod tests {
         assert!(warned.iter().any(|fault| fault.contains("unknown option `sftp_pasword`")), "{warned:?}");
     }
 
-    /// It passed `adapter lint` and `adapter test`.
     #[test]
-    fn a_misspelt_column_of_the_key_is_named() {
+    fn reports_a_misspelt_key_column() {
         let root = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
         let registry = SchemaRegistry::load(&root.join("schemas"), std::sync::Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         let mut spec = AdapterSpec::load(&root.join("adapters/fund-payment")).unwrap();
-        // The first stands in the header.
+        // The first column is a header field.
         spec.objects[0].key = vec!["PCH".to_owned(), "XHH".to_owned()];
         let found = crate::lint::key_warnings(&spec, &registry);
         assert!(found.len() == 1 && found[0].message.starts_with("`key` names `XHH`"), "{found:?}");
     }
 
-    /// The hub took it, and `adapter lint` did not.
     #[tokio::test]
-    async fn a_length_of_time_may_be_a_variable() {
+    async fn a_duration_may_be_a_variable() {
         let (found, _) = said(SourceKind::File, "kind = 'file'\nsettle = '${SETTLE}'").await;
         assert!(found.is_empty(), "{found:?}");
         let (found, _) = said(SourceKind::HttpPull, "kind = 'http_pull'\nbase = '${BASE}'\ntimeout = '${LIMIT}'").await;

@@ -103,7 +103,7 @@ pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &RunRequest) -> Re
         None => sample::rows_of(&spec, object, &file)?,
     };
     let mut runtime = adapter::golden::runtime();
-    let mut told = Vec::new();
+    let mut results = Vec::new();
     for row in rows.iter().take(MAX_ROWS) {
         let mut line = json!({ "row": row.number, "input": *row.data });
         match mapper.run(&mut runtime, row) {
@@ -119,10 +119,10 @@ pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &RunRequest) -> Re
             }
             Err(faults) => line["faults"] = json!(faults),
         }
-        told.push(line);
+        results.push(line);
     }
     let bad: Vec<&Fault> = bad.iter().flat_map(|bad| &bad.faults).collect();
-    Ok(json!({ "rows": told, "more": rows.len().saturating_sub(MAX_ROWS), "faults": bad, "warnings": mapper.warnings() }))
+    Ok(json!({ "rows": results, "more": rows.len().saturating_sub(MAX_ROWS), "faults": bad, "warnings": mapper.warnings() }))
 }
 
 /// Returns the path of a sample file. The name must be a plain file name.
@@ -131,7 +131,7 @@ fn sample_file(dir: &Path, name: &str) -> Result<PathBuf, Vec<Fault>> {
     if plain {
         Ok(dir.join("samples").join(name))
     } else {
-        Err(vec![Fault::new(REFUSED, "a sample is a file of the folder `samples`")])
+        Err(vec![Fault::new(REFUSED, "a sample must be a file in the folder `samples`")])
     }
 }
 
@@ -140,7 +140,7 @@ pub(super) fn save(dir: &Path, object: &str, program: &str) -> Result<String, Ve
     let spec = AdapterSpec::load(dir)?;
     let object = object_of(&spec, object)?;
     if program.len() as u64 > MAX_TEXT {
-        return Err(vec![Fault::new(REFUSED, "the program is too long")]);
+        return Err(vec![Fault::new(REFUSED, "the mapping script is too long")]);
     }
     let file = &object.program;
     // Saving a script that does not compile would stop the adapter from loading, here and in the hub.
@@ -154,7 +154,7 @@ pub(super) fn save(dir: &Path, object: &str, program: &str) -> Result<String, Ve
     // A symlink could point outside the folder.
     let linked = fs::symlink_metadata(file).is_ok_and(|data| data.file_type().is_symlink());
     if linked || file.parent() != Some(dir) {
-        return Err(vec![Fault::new(REFUSED, "the program does not lie in the adapter's folder")]);
+        return Err(vec![Fault::new(REFUSED, "the mapping script is not in the adapter's folder")]);
     }
     fs::write(file, program).map_err(|error| vec![unwritten(file, &error)])?;
     Ok(file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default())

@@ -86,7 +86,7 @@ pub async fn listen(port: u16) -> Result<TcpListener, Fault> {
     let address = SocketAddr::from(([127, 0, 0, 1], port));
     TcpListener::bind(address).await.map_err(|error| {
         let fault = Fault::new(CANNOT_LISTEN, format!("cannot listen on {address}: {}", error.kind()));
-        fault.hint("give another port with --port, or 0 for any")
+        fault.hint("choose another port with --port, or 0 for any free port")
     })
 }
 
@@ -108,14 +108,14 @@ pub fn routes(dir: &FilePath, registry: SchemaRegistry, port: u16, token: &str) 
 async fn guard(State(play): State<Arc<PlaygroundState>>, request: Request<Body>, next: Next) -> Response {
     let allowed = is_own(&play, request.headers()) && (request.uri().path() == "/" || has_token(&play, request.headers()));
     if !allowed {
-        return (StatusCode::FORBIDDEN, "only the page on this machine may call").into_response();
+        return (StatusCode::FORBIDDEN, "only the playground page on this machine may call this API").into_response();
     }
-    let mut answer = next.run(request).await;
-    if answer.status() == StatusCode::PAYLOAD_TOO_LARGE {
+    let mut response = next.run(request).await;
+    if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
         // The rest of the body is not read, so a client that reused this connection would lose its next request.
-        answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
-    answer
+    response
 }
 
 fn is_own(play: &PlaygroundState, headers: &HeaderMap) -> bool {

@@ -27,23 +27,23 @@ pub(super) fn ending(form: &FileFormat) -> &str {
 /// Returns three golden cases: typical rows, a row without optional values, and rows that must be rejected.
 pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, Vec<Value>); 3] {
     let others = others(draft);
-    let invented = |place: usize| {
-        let row = synthetic::row(&rows[place % rows.len()], draft.columns, &SyntheticPerson::new(place));
-        synthetic::row(&row, &others, &SyntheticPerson::new(place + TYPICAL))
+    let synthetic_row = |index: usize| {
+        let row = synthetic::row(&rows[index % rows.len()], draft.columns, &SyntheticPerson::new(index));
+        synthetic::row(&row, &others, &SyntheticPerson::new(index + TYPICAL))
     };
-    let first: Vec<Value> = (0..rows.len().min(TYPICAL)).map(invented).collect();
+    let first: Vec<Value> = (0..rows.len().min(TYPICAL)).map(synthetic_row).collect();
     let needed = |path: &FieldPath| {
         draft.key.iter().any(|key| draft.columns[*key].path == *path)
             || draft.pairs.values().any(|pair| draft.columns[pair.column].path == *path && is_needed(draft, &pair.pointer))
     };
-    let mut bare = invented(0);
+    let mut bare = synthetic_row(0);
     for column in draft.columns.iter().filter(|column| {
         !needed(&column.path)
             && !matches!(column.sort, columns::ColumnType::Division | columns::ColumnType::Time | columns::ColumnType::Date)
     }) {
         synthetic::replace(&mut bare, &column.path.parts, &mut |value| *value = Value::String(String::new()));
     }
-    let (mut keyless, mut wrong) = (invented(0), invented(1));
+    let (mut keyless, mut wrong) = (synthetic_row(0), synthetic_row(1));
     for key in &draft.key {
         synthetic::replace(&mut keyless, &draft.columns[*key].path.parts, &mut |value| *value = Value::String(String::new()));
     }
@@ -61,8 +61,8 @@ pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, 
 /// show which was read.
 fn others(draft: &ScriptDraft<'_>) -> Vec<columns::Column> {
     use columns::ColumnType;
-    let is_taken = |place: usize| draft.key.contains(&place) || draft.pairs.values().any(|pair| pair.column == place);
-    let free = draft.columns.iter().enumerate().filter(|(place, _)| !is_taken(*place)).map(|(_, column)| column);
+    let is_taken = |index: usize| draft.key.contains(&index) || draft.pairs.values().any(|pair| pair.column == index);
+    let free = draft.columns.iter().enumerate().filter(|(index, _)| !is_taken(*index)).map(|(_, column)| column);
     free.filter(|column| matches!(column.sort, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile | ColumnType::Money))
         .cloned()
         .collect()
@@ -84,12 +84,12 @@ pub(super) fn check_no_leaks(rendered: &[u8], columns: &[columns::Column]) -> Re
     });
     // A value in the real file that already looks synthetic may be generated again.
     let real = |value: &&String| value.len() > 5 && !synthetic::is_invented(value);
-    let kept = personal
+    let leaked = personal
         .filter(|column| column.values.iter().filter(real).any(|value| text.contains(value.as_str())))
         .collect::<Vec<_>>();
-    match kept.first() {
+    match leaked.first() {
         None => Ok(()),
-        Some(column) => Err(Fault::new(LEAK, format!("a value of the column `{}` would land in the sample", column.path))
-            .hint("report it; no sample was written")),
+        Some(column) => Err(Fault::new(LEAK, format!("a real value of the column `{}` would end up in the sample", column.path))
+            .hint("please report this bug. No sample was written")),
     }
 }

@@ -26,12 +26,12 @@ pub(super) fn keep_own(schema: &DatasetSchema, columns: &[Column], ranked: &mut 
     let Some(slot) = person(schema) else { return };
     let found = best(ranked);
     let naming = [&slot.fields.name, &slot.fields.number].into_iter().flatten().filter_map(|name| found.get(&format!("/{name}")));
-    let own: Vec<&str> = naming.flat_map(|pair| others(&columns[pair.column])).collect();
+    let subject_words: Vec<&str> = naming.flat_map(|pair| others(&columns[pair.column])).collect();
     ranked.retain(|pair| {
         let column = &columns[pair.column];
         // Amounts are exempt: 监护补贴 (guardianship allowance) belongs to the subject.
         let is_personal = |field: &Field| field.sensitivity >= 2 && !matches!(field.kind, Kind::Money);
-        others(column).iter().all(|word| own.contains(word))
+        others(column).iter().all(|word| subject_words.contains(word))
             || !top(schema).any(|field| field.pointer == pair.pointer && is_personal(field) && is_of_another(field, column))
     });
 }

@@ -9,7 +9,8 @@ use crate::sniff::persons::{has_person, is_person};
 use base::domain::{phone, resident_id::ResidentId};
 
 /// The to-do note shown when such keys were found.
-pub(super) const EMPTIED: &str = "a field whose keys are data, such as names or numbers of persons, is null or left out in the samples: map it by hand if it is needed";
+pub(super) const EMPTIED: &str = "a field whose keys are data, such as persons' names or numbers, is null or omitted in the samples: map it manually if \
+     it is needed";
 /// The length of the shortest ID number. Form builders use 13-digit field names, which stay below it.
 const LONG: usize = 15;
 /// With fewer objects than this, a unique key may just be a rarely filled field.
@@ -44,7 +45,7 @@ pub(super) fn are_keyed(rows: &[Value]) -> bool {
 /// Replaces every object in the rows that has data as keys with null. Returns whether there were any.
 pub(crate) fn empty(rows: Vec<&mut Value>) -> bool {
     let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();
-    let most = rows.len().max(2);
+    let max_objects = rows.len().max(2);
     for (name, value) in rows.into_iter().filter_map(Value::as_object_mut).flatten() {
         objects_of(value, fields.entry(name.clone()).or_default());
     }
@@ -52,7 +53,7 @@ pub(crate) fn empty(rows: Vec<&mut Value>) -> bool {
     for objects in fields.into_values() {
         let mut keys = KeyCounts::of(objects.iter().map(|object| &**object));
         // An array may hold several kinds of item. A key that most rows have in some item is not data.
-        keys.objects = keys.objects.min(most);
+        keys.objects = keys.objects.min(max_objects);
         if keys.have_numbers() || keys.are_names() || keys.differ() {
             for object in objects {
                 *object = Value::Null;
@@ -88,13 +89,14 @@ pub(crate) fn strip(objects: Vec<&mut Value>) -> bool {
 /// among recognized names or most objects have a unique key.
 fn data_among(objects: &[&mut Value]) -> BTreeSet<String> {
     let keys = KeyCounts::of(objects.iter().map(|object| &**object));
-    let is_own = |name: &String| keys.objects > 1 && keys.counts.get(name) == Some(&1);
-    let with_own = objects.iter().filter_map(|object| object.as_object()).filter(|fields| fields.keys().any(is_own)).count();
-    let are_apart = keys.objects >= SEVERAL && with_own * 2 > keys.objects;
+    let is_unique = |name: &String| keys.objects > 1 && keys.counts.get(name) == Some(&1);
+    let with_unique =
+        objects.iter().filter_map(|object| object.as_object()).filter(|fields| fields.keys().any(is_unique)).count();
+    let mostly_unique = keys.objects >= SEVERAL && with_unique * 2 > keys.objects;
     let is_rare = |name: &String| keys.counts.get(name).is_some_and(|count| *count == 1 || count * 2 <= keys.objects);
     let is_named = |name: &String| is_rare(name) && has_person(name);
     let has_names = keys.counts.keys().any(is_named);
-    let is_datum = |name: &&String| is_named(name) || is_own(name) && (are_apart || has_names && !name.is_ascii());
+    let is_datum = |name: &&String| is_named(name) || is_unique(name) && (mostly_unique || has_names && !name.is_ascii());
     keys.counts.keys().filter(is_datum).cloned().collect()
 }
 

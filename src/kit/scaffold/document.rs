@@ -13,22 +13,22 @@ fn quote(text: &str) -> String {
 /// number.
 fn glob(from: &FilePath) -> String {
     let name = from.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let (stem, ending) = name.rsplit_once('.').unwrap_or((&name, "*"));
+    let (stem, extension) = name.rsplit_once('.').unwrap_or((&name, "*"));
     let stem: String = stem.chars().take_while(|c| !c.is_numeric() && !matches!(c, '*' | '?' | '(' | '（')).collect();
-    format!("{}*.{ending}", stem.trim_end())
+    format!("{}*.{extension}", stem.trim_end())
 }
 
 /// Generates `adapter.toml`.
-pub(super) fn toml(wish: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &ScriptDraft<'_>)]) -> String {
-    let mut text = format!("[system]\nslug = {}\n", quote(wish.slug));
-    let (name, owner) = (wish.name.unwrap_or(wish.slug), wish.owner.unwrap_or("to-be-named"));
+pub(super) fn toml(request: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &ScriptDraft<'_>)]) -> String {
+    let mut text = format!("[system]\nslug = {}\n", quote(request.slug));
+    let (name, owner) = (request.name.unwrap_or(request.slug), request.owner.unwrap_or("to-be-named"));
     let _ = writeln!(text, "name = {}\nowner = {}\n", quote(name), quote(owner));
-    match wish.from {
+    match request.from {
         From::File(_) => text.push_str("[source]\nkind = \"file\"\n"),
-        From::Live(sight) => {
+        From::Live(sample) => {
             text.push_str("[source]\n");
             for name in ["kind", "url", "dialect", "base", "token_header", "token"] {
-                if let Some(value) = sight.source.get(name) {
+                if let Some(value) = sample.source.get(name) {
                     let _ = writeln!(text, "{name} = {value}");
                 }
             }
@@ -36,7 +36,7 @@ pub(super) fn toml(wish: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &Scri
     }
     text.push_str("\n[schedule]\nevery = \"15m\"\n");
     for (part, draft) in parts {
-        object(&mut text, wish, part, draft);
+        object(&mut text, request, part, draft);
     }
     let mut entries = String::new();
     for (part, draft) in parts {
@@ -53,12 +53,14 @@ pub(super) fn toml(wish: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &Scri
     text
 }
 
-fn object(text: &mut String, wish: &ScaffoldRequest<'_>, part: &SampleTable<'_>, draft: &ScriptDraft<'_>) {
+fn object(text: &mut String, request: &ScaffoldRequest<'_>, part: &SampleTable<'_>, draft: &ScriptDraft<'_>) {
     let form = &part.form;
     let _ = writeln!(text, "\n[[object]]\nname = {}", quote(&part.object));
-    if let From::File(path) = wish.from {
+    if let From::File(path) = request.from {
         let _ = match &form.member {
-            Some((ending, _)) => writeln!(text, "archive = {}\nfiles = {}", quote(&glob(path)), quote(&format!("*.{ending}"))),
+            Some((extension, _)) => {
+                writeln!(text, "archive = {}\nfiles = {}", quote(&glob(path)), quote(&format!("*.{extension}")))
+            }
             None => writeln!(text, "files = {}", quote(&glob(path))),
         };
         let _ = writeln!(text, "format = {}", quote(&form.format));
@@ -69,7 +71,7 @@ fn object(text: &mut String, wish: &ScaffoldRequest<'_>, part: &SampleTable<'_>,
     for to_do in &part.to_do {
         let _ = writeln!(text, "# TODO: {to_do}");
     }
-    let key: Vec<String> = draft.key.iter().map(|place| quote(&draft.columns[*place].path.to_string())).collect();
+    let key: Vec<String> = draft.key.iter().map(|index| quote(&draft.columns[*index].path.to_string())).collect();
     let dataset = if draft.schema.major > 1 { draft.schema.id() } else { draft.schema.dataset.to_string() };
     let _ = writeln!(text, "key = [{}]\ndatasets = [{}]", key.join(", "), quote(&dataset));
     for record in tables(form.options.get("record")) {
@@ -83,14 +85,14 @@ fn object(text: &mut String, wish: &ScaffoldRequest<'_>, part: &SampleTable<'_>,
 }
 
 /// Generates `README.md`.
-pub(super) fn readme(wish: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &ScriptDraft<'_>)]) -> String {
-    let name = wish.name.unwrap_or(wish.slug);
-    let mut text = format!("# {name} (`{}`)\n\nTODO: what the system is, who runs it, how its data comes.\n\n", wish.slug);
+pub(super) fn readme(request: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &ScriptDraft<'_>)]) -> String {
+    let name = request.name.unwrap_or(request.slug);
+    let mut text = format!("# {name} (`{}`)\n\nTODO: what the system is, who runs it, how its data comes.\n\n", request.slug);
     for (part, draft) in parts {
         let form = &part.form;
-        if matches!(wish.from, From::Live(_)) {
-            let what = if form.options.contains_key("table") { "a table" } else { "an interface" };
-            let _ = writeln!(text, "- `{}`: {what}. Dataset: `{}`.", part.object, draft.schema.dataset);
+        if matches!(request.from, From::Live(_)) {
+            let kind = if form.options.contains_key("table") { "a table" } else { "an interface" };
+            let _ = writeln!(text, "- `{}`: {kind}. Dataset: `{}`.", part.object, draft.schema.dataset);
             continue;
         }
         let encoding = form.option("encoding").map(|encoding| format!(", {encoding}")).unwrap_or_default();

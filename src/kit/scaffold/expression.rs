@@ -18,9 +18,9 @@ pub(super) fn path(column: &Column) -> String {
 /// comment.
 pub(super) fn describe_column(column: &Column) -> String {
     let name = column.path.last().replace(char::is_control, " ");
-    let holds =
+    let content =
         if column.sort == ColumnType::Money && column.hints(FEN) { "amounts in fen".to_owned() } else { column.sort.text() };
-    format!("{name} holds {holds} ({} % of {})", column.share, column.values.len())
+    format!("{name} holds {content} ({} % of {})", column.share, column.values.len())
 }
 
 /// Returns the expression that parses a column as a time. `cn_time` recognizes Unix timestamps by their length, which does

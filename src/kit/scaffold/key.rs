@@ -6,11 +6,11 @@ use super::{SampleTable, column_subject, program::is_outside_arrays, propose, re
 use crate::sniff::columns::{Column, ColumnType, HOUSEHOLD, KEY, PHONE};
 
 pub(super) const SHARED: &str =
-    "rows of the sample share the key and would overwrite each other: name another `key`, here and in the program";
-pub(super) const UNSURE: &str =
-    "the key is a guess: it must differ from row to row in all files, and stay the same when a row is changed";
+    "rows of the sample share the key and would overwrite each other: choose another `key`, here and in the mapping script";
+pub(super) const UNSURE: &str = "the key is a guess: it must be unique across all files, and stay the same when a row is changed";
 const BORROWED: &str = "the key is the number of a spouse, guardian or head of household: is each row about that person?";
-pub(super) const TWICE: &str = "another table has the same dataset, and rows of both with one key are one record and one person: unless that is meant, put a text before `key` in the program";
+pub(super) const TWICE: &str = "another table has the same dataset, so rows of both with the same key become one record and one person: unless that \
+     is intended, add a prefix to `key` in the mapping script";
 
 /// Warns about tables that map to the same dataset. Each table has its own ID sequence, and only a person's ID number means
 /// the same in all of them.
@@ -38,8 +38,8 @@ pub(super) fn choose_key(part: &mut SampleTable<'_>) {
 /// Returns whether two rows have the same key. Rows without a key are ignored, since they are rejected and affect no other
 /// row.
 fn is_shared(part: &SampleTable<'_>) -> bool {
-    let cell = |row, place: &usize| render::cell(row, &part.columns[*place].path).trim().to_owned();
-    let of = |row| part.key.iter().map(|place| cell(row, place)).collect::<Vec<_>>();
+    let cell = |row, index: &usize| render::cell(row, &part.columns[*index].path).trim().to_owned();
+    let of = |row| part.key.iter().map(|index| cell(row, index)).collect::<Vec<_>>();
     let keys: Vec<_> = part.rows.iter().map(of).filter(|key| !key.contains(&String::new())).collect();
     BTreeSet::from_iter(&keys).len() < keys.len()
 }
@@ -47,25 +47,25 @@ fn is_shared(part: &SampleTable<'_>) -> bool {
 fn guess(part: &mut SampleTable<'_>) {
     let of_persons = part.schema.dataset.as_str() == "person";
     let number = propose::pairs(part.schema, &part.columns).remove("/id_number").filter(|_| of_persons);
-    let own = number.map(|pair| &part.columns[pair.column]).filter(|column| column.sort == ColumnType::Identity);
-    part.key = proposed(&part.columns, of_persons, own);
+    let id_column = number.map(|pair| &part.columns[pair.column]).filter(|column| column.sort == ColumnType::Identity);
+    part.key = proposed(&part.columns, of_persons, id_column);
     // A household's next payment has the same 家庭编号 (household number).
     let of_payments = part.schema.dataset.as_str() == "assistance-payment";
-    let is_safe = |column: &Column| is_sure(column, of_persons, own) && !(of_payments && column.hints(HOUSEHOLD));
+    let is_safe = |column: &Column| is_sure(column, of_persons, id_column) && !(of_payments && column.hints(HOUSEHOLD));
     if is_shared(part) {
         part.to_do.push(SHARED);
     } else if !matches!(part.key[..], [place] if is_safe(&part.columns[place])) {
         part.to_do.push(UNSURE);
     }
-    if part.key.iter().any(|place| is_borrowed(&part.columns[*place])) {
+    if part.key.iter().any(|index| is_borrowed(&part.columns[*index])) {
         part.to_do.push(BORROWED);
     }
 }
 
 /// Returns whether a column is certainly a key. Being unique in one sample proves little, since ages or one month's payees
 /// can be unique too.
-fn is_sure(column: &Column, of_persons: bool, own: Option<&Column>) -> bool {
-    if column.sort == ColumnType::Identity { is_own(column, own) } else { is_called_key(column, of_persons) }
+fn is_sure(column: &Column, of_persons: bool, id_column: Option<&Column>) -> bool {
+    if column.sort == ColumnType::Identity { is_own(column, id_column) } else { is_called_key(column, of_persons) }
 }
 
 /// Returns whether a column's name marks it as a key. Excludes a 编号 that the next file may give to another row, and a 家庭编号
@@ -75,9 +75,9 @@ fn is_called_key(column: &Column, of_persons: bool) -> bool {
     column.hints(KEY) && !column.may_count_lines() && !is_shared
 }
 
-/// Returns whether `column` is `own`, the column with each person's own ID number in a list of persons.
-fn is_own(column: &Column, own: Option<&Column>) -> bool {
-    own.is_some_and(|own| own.path == column.path)
+/// Returns whether `column` is `id_column`, the column with each person's own ID number in a list of persons.
+fn is_own(column: &Column, id_column: Option<&Column>) -> bool {
+    id_column.is_some_and(|id_column| id_column.path == column.path)
 }
 
 fn is_borrowed(column: &Column) -> bool {
@@ -90,18 +90,18 @@ fn is_borrowed(column: &Column) -> bool {
 /// - In a list of persons, their ID numbers.
 /// - Another unique column. Key-like columns come before ID numbers, which repeat in a person's next payment.
 /// - The first two columns.
-fn proposed(columns: &[Column], of_persons: bool, own: Option<&Column>) -> Vec<usize> {
-    let lasting = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
+fn proposed(columns: &[Column], of_persons: bool, id_column: Option<&Column>) -> Vec<usize> {
+    let is_stable = |column: &Column| !column.is_line_number() && !column.hints(PHONE);
     let first = |fits: &dyn Fn(&Column) -> bool| {
-        let fitting = columns.iter().enumerate().filter(|&(_, one)| is_outside_arrays(one) && lasting(one) && fits(one));
-        fitting.min_by_key(|&(_, one)| (!is_own(one, own), is_borrowed(one))).map(|(place, _)| place)
+        let fitting = columns.iter().enumerate().filter(|&(_, one)| is_outside_arrays(one) && is_stable(one) && fits(one));
+        fitting.min_by_key(|&(_, one)| (!is_own(one, id_column), is_borrowed(one))).map(|(index, _)| index)
     };
     // A totals row has no ID number.
     let differ = |column: &Column| BTreeSet::from_iter(&column.values).len() == column.values.len();
     first(&|column| column.sort == ColumnType::Key && is_called_key(column, of_persons))
-        .or_else(|| first(&|column| is_own(column, own) && column.unique))
+        .or_else(|| first(&|column| is_own(column, id_column) && column.unique))
         .or_else(|| first(&|column| column.sort == ColumnType::Key && !column.values.iter().any(|value| value.contains('@'))))
         .or_else(|| first(&|column| column.sort == ColumnType::Identity && differ(column)))
         .or_else(|| first(&|column| column.sort == ColumnType::Integer && column.unique))
-        .map_or_else(|| (0..columns.len()).filter(|place| lasting(&columns[*place])).take(2).collect(), |one| vec![one])
+        .map_or_else(|| (0..columns.len()).filter(|index| is_stable(&columns[*index])).take(2).collect(), |one| vec![one])
 }

@@ -14,28 +14,34 @@ use adapter::source::{
 use base::error::Fault;
 
 /// The to-do note for rows with no column that increases when they change.
-const NO_TIME: &str = "no column tells when a row was changed: name one in `watermark` (tables) or `updated` (pages)";
-pub(super) const EMPTY_TIME: &str = "the time of change is empty in rows that were never changed, and by it they are not read: have the source give the time of creation in its place, for a table by a view with `COALESCE`";
+const NO_TIME: &str = "no column shows when a row was changed: name one in `watermark` (tables) or `updated` (pages)";
+pub(super) const EMPTY_TIME: &str = "the update time is empty in rows that were never changed, so polling by it skips them: have the source return the \
+     creation time in its place, for example through a view with `COALESCE`";
 const ONLY_NEW: &str =
-    "no column tells when a row was changed: the hub sees new rows, and changed ones only if another column is named";
+    "no column shows when a row was changed: the hub sees new rows, but sees changed rows only if you name another column";
 /// The to-do note for a guess that, if wrong, silently skips rows.
 const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
-const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted (from 1: `first_offset = 1`), and `first_page = 0` if pages count from 0, or the first is never read";
+const NO_PAGE: &str = "the URL has no page parameter: the hub sends `page=1`, `page=2` and so on. Set `page` if the parameter has another \
+     name, `offset` if the server counts rows (with `first_offset = 1` if it counts from 1), and `first_page = 0` if pages \
+     count from 0. Otherwise the first is never read";
 const FROM_ONE: &str =
-    "the address counts rows from 1: take `first_offset` out if the server counts from 0, or its first row is never read";
-const SINCE: &str = "`since` is a guess: the server must compare it with the field in `updated`, take it in the form of that field, and give all rows at the first poll, which goes without it";
-const NO_SINCE: &str = "the parameter for \"changed after\" is left out, and every poll reads all pages: name it in `since` if the server compares it with the field in `updated`, and takes it in the form of that field";
-const NO_TOTAL: &str =
-    "the answer has no total, so the hub asks for a page behind the last: if that has a code of its own, add it to `good`";
-const FIXED_TIME: &str = "`path` has a fixed time, and rows outside of it are never read: take it out, and name the parameter in `since` if it means \"changed after\"";
+    "the URL counts rows from 1: remove `first_offset` if the server counts from 0, or its first row is never read";
+const SINCE: &str = "`since` is a guess: the server must compare it with the field in `updated`, accept it in that field's format, and \
+     return all rows for the first poll, which omits it";
+const NO_SINCE: &str = "the parameter for \"changed after\" is omitted, so every poll reads all pages: name it in `since` if the server \
+     compares it with the field in `updated` and accepts it in that field's format";
+const NO_TOTAL: &str = "the response has no total, so the hub requests one page past the last: if that returns a different code, add the code \
+     to `good`";
+const FIXED_TIME: &str = "`path` has a fixed time, and rows outside it are never read: remove it, and name the parameter in `since` if it means \
+     \"changed after\"";
 
 /// Common names for the status code and other status fields of an API response, in lowercase and without `_`.
 const CODES: [&str; 7] = ["code", "errcode", "errorcode", "retcode", "resultcode", "statuscode", "status"];
 const REMARKS: [&str; 9] = ["msg", "message", "errmsg", "errormsg", "errormessage", "error", "errors", "success", "total"];
 
 /// Extracts the rows that a source returned.
-pub(super) fn found(shown: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
-    let (form, rows) = match &shown.rows {
+pub(super) fn found(sample: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
+    let (form, rows) = match &sample.rows {
         SampleRows::Table(header, rows) => {
             let form = FileFormat { format: "ndjson".to_owned(), header: header.clone(), ..FileFormat::default() };
             (form, rows.clone())
@@ -46,46 +52,46 @@ pub(super) fn found(shown: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
             }
             let form = sniff::sniff(bytes, None).map_err(|fault| vec![fault])?;
             if !matches!(form.format.as_str(), "json" | "ndjson") {
-                let fault = Fault::new(UNKNOWN_FORM, format!("the interface answers with `{}`", form.format));
-                return Err(vec![fault.expected("JSON").hint("save an answer and give the file with --from")]);
+                let fault = Fault::new(UNKNOWN_FORM, format!("the API responds with `{}`", form.format));
+                return Err(vec![fault.expected("JSON").hint("save a response to a file and pass it with --from")]);
             }
             let rows = form.rows(bytes)?;
             (form, rows)
         }
     };
     if rows.is_empty() {
-        let fault = Fault::new(UNKNOWN_FORM, format!("`{}` has no rows to learn from", shown.name));
-        return Err(vec![fault.hint("name a table with rows, or give a file with --from")]);
+        let fault = Fault::new(UNKNOWN_FORM, format!("`{}` has no rows to learn from", sample.name));
+        return Err(vec![fault.hint("choose a table that has rows, or pass a file with --from")]);
     }
-    Ok(FoundRows { object: shown.name.clone(), form, rows, key: shown.key.clone() })
+    Ok(FoundRows { object: sample.name.clone(), form, rows, key: sample.key.clone() })
 }
 
 /// Returns an error if a response has only an envelope and no rows. Its message is not quoted, because it may contain a
 /// token.
 fn only_envelope(bytes: &[u8]) -> Option<Fault> {
-    let answer: Value = serde_json::from_str(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}')).ok()?;
+    let response: Value = serde_json::from_str(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}')).ok()?;
     let is_of_record =
         |column: &columns::Column| matches!(column.sort, ColumnType::Identity | ColumnType::Uscc | ColumnType::Name);
-    if has_list(&answer, |items| items.first().is_some_and(Value::is_object))
-        || columns::of(std::slice::from_ref(&answer)).iter().any(is_of_record)
+    if has_list(&response, |items| items.first().is_some_and(Value::is_object))
+        || columns::of(std::slice::from_ref(&response)).iter().any(is_of_record)
     {
         return None;
     }
     let named = |names: &[&str]| {
-        let found = answer.as_object()?.iter().find(|(name, _)| names.contains(&name.to_lowercase().replace('_', "").as_str()));
+        let found = response.as_object()?.iter().find(|(name, _)| names.contains(&name.to_lowercase().replace('_', "").as_str()));
         found.map(|(_, value)| value.to_string())
     };
     let code = named(&CODES);
-    let (what, hint) = if has_list(&answer, <[Value]>::is_empty) {
-        ("an empty list", "ask for a page that has rows: check the parameters of the address, and the token")
+    let (content, hint) = if has_list(&response, <[Value]>::is_empty) {
+        ("an empty list", "request a page that has rows: check the URL's parameters and the token")
     } else if code.is_some() || named(&REMARKS).is_some() {
-        ("no list of rows", "it may tell of a failure: check the token (--token) and the parameters of the address")
+        ("no list of rows", "it may be an error response: check the token (--token) and the URL's parameters")
     } else {
         return None;
     };
     let number = code.and_then(|code| code.trim_matches('"').parse::<i32>().ok());
     let code = number.map(|number| format!(" and the code {number}")).unwrap_or_default();
-    let fault = Fault::new(UNKNOWN_FORM, format!("the interface answers with {what}{code}"));
+    let fault = Fault::new(UNKNOWN_FORM, format!("the API responds with {content}{code}"));
     Some(fault.expected("rows to learn from").hint(hint))
 }
 
@@ -99,22 +105,22 @@ fn has_list(value: &Value, fits: fn(&[Value]) -> bool) -> bool {
 }
 
 /// Sets the object's polling options, including the column that tracks changes.
-pub(super) fn configure_polling(part: &mut SampleTable<'_>, shown: &ObjectSample) {
-    let is_table = matches!(shown.rows, SampleRows::Table(..));
-    part.form.options.extend(shown.options.clone());
+pub(super) fn configure_polling(part: &mut SampleTable<'_>, sample: &ObjectSample) {
+    let is_table = matches!(sample.rows, SampleRows::Table(..));
+    part.form.options.extend(sample.options.clone());
     if part.form.option("total").is_some_and(data_keys::is_personal) {
         part.form.options.remove("total");
     }
     let changed = program::change_time_column(&part.columns).filter(|column| !column.hints(CREATED));
     if program::times_of_change(&part.columns) > 0
-        && shown.version.is_none()
+        && sample.version.is_none()
         && !changed.is_some_and(|column| column.hints(UPDATED))
     {
         part.to_do.push(EMPTY_TIME);
     }
     let mut put = |name: &str, value: &str| part.form.options.insert(name.to_owned(), value.into());
     let name = if is_table { "watermark" } else { "updated" };
-    if let Some(version) = &shown.version {
+    if let Some(version) = &sample.version {
         put(name, version);
         put("watermark_format", "rowversion");
     } else if let Some(column) = changed {
@@ -136,13 +142,13 @@ pub(super) fn configure_polling(part: &mut SampleTable<'_>, shown: &ObjectSample
     } else {
         part.to_do.push(NO_TIME);
     }
-    if !is_table && !shown.options.contains_key("page") && !shown.options.contains_key("offset") {
+    if !is_table && !sample.options.contains_key("page") && !sample.options.contains_key("offset") {
         part.to_do.push(NO_PAGE);
     }
-    if shown.options.contains_key("good") && !part.form.options.contains_key("total") {
+    if sample.options.contains_key("good") && !part.form.options.contains_key("total") {
         part.to_do.push(NO_TOTAL);
     }
-    if shown.options.contains_key("first_offset") {
+    if sample.options.contains_key("first_offset") {
         part.to_do.push(FROM_ONE);
     }
     if let Some(toml::Value::String(like)) = part.form.options.remove(SINCE_LIKE) {
@@ -160,9 +166,9 @@ pub(super) fn configure_polling(part: &mut SampleTable<'_>, shown: &ObjectSample
 
 /// Returns whether the column's format matches the `since` parameter. The hub sends `since` in the rows' own format. A server
 /// that expects seconds would read milliseconds as the far future and never return rows.
-fn goes_as_since(column: &columns::Column, like: &str) -> bool {
+fn goes_as_since(column: &columns::Column, example: &str) -> bool {
     let digits = |time: &str| time.bytes().all(|c| c.is_ascii_digit()).then_some(time.len());
-    column.hints(UPDATED) && column.values.iter().all(|value| digits(value) == digits(like))
+    column.hints(UPDATED) && column.values.iter().all(|value| digits(value) == digits(example))
 }
 
 /// Returns the `watermark_format` for times that consist only of digits.

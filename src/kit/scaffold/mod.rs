@@ -112,29 +112,33 @@ struct SampleTable<'a> {
 ///
 /// # Errors
 /// Fails if the folder exists, the sample is not recognized, or the dataset is unknown.
-pub fn make(adapters: &FilePath, registry: &SchemaRegistry, wish: &ScaffoldRequest<'_>) -> Result<ScaffoldResult, Vec<Fault>> {
-    let one = |fault: Fault| vec![fault];
-    let dir = new_folder(adapters, wish.slug).map_err(one)?;
-    let bytes = match wish.from {
-        From::File(path) => read(path).map_err(one)?,
+pub fn make(adapters: &FilePath, registry: &SchemaRegistry, request: &ScaffoldRequest<'_>) -> Result<ScaffoldResult, Vec<Fault>> {
+    let to_vec = |fault: Fault| vec![fault];
+    let dir = new_folder(adapters, request.slug).map_err(to_vec)?;
+    let bytes = match request.from {
+        From::File(path) => read(path).map_err(to_vec)?,
         From::Live(_) => Vec::new(),
     };
-    let found = match wish.from {
-        From::File(path) => in_file(wish, path, &bytes)?,
-        From::Live(sight) => sight.objects.iter().map(live_source::found).collect::<Result<_, _>>()?,
+    let found = match request.from {
+        From::File(path) => in_file(request, path, &bytes)?,
+        From::Live(sample) => sample.objects.iter().map(live_source::found).collect::<Result<_, _>>()?,
     };
-    let mut parts = found.into_iter().map(|found| part(registry, wish, found)).collect::<Result<Vec<_>, _>>().map_err(one)?;
-    if let From::Live(sight) = wish.from {
-        parts.iter_mut().zip(&sight.objects).for_each(|(part, shown)| live_source::configure_polling(part, shown));
+    let mut parts =
+        found.into_iter().map(|found| part(registry, request, found)).collect::<Result<Vec<_>, _>>().map_err(to_vec)?;
+    if let From::Live(sample) = request.from {
+        parts
+            .iter_mut()
+            .zip(&sample.objects)
+            .for_each(|(part, object_sample)| live_source::configure_polling(part, object_sample));
     }
     parts.iter_mut().for_each(key::choose_key);
     key::warn_shared_datasets(&mut parts);
-    let drafts: Vec<ScriptDraft<'_>> = parts.iter().map(|part| ScriptDraft::new(wish.slug, part)).collect();
+    let drafts: Vec<ScriptDraft<'_>> = parts.iter().map(|part| ScriptDraft::new(request.slug, part)).collect();
     let all: Vec<(&SampleTable<'_>, &ScriptDraft<'_>)> = parts.iter().zip(&drafts).collect();
     // Generate and check everything before writing any file.
     let mut files = vec![
-        ("adapter.toml".to_owned(), document::toml(wish, &all).into_bytes()),
-        ("README.md".to_owned(), document::readme(wish, &all).into_bytes()),
+        ("adapter.toml".to_owned(), document::toml(request, &all).into_bytes()),
+        ("README.md".to_owned(), document::readme(request, &all).into_bytes()),
     ];
     let mut no_sample = None;
     for (part, draft) in &all {
@@ -145,15 +149,15 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, wish: &ScaffoldReque
             match render::render(&part.form, rows, &names, &bytes) {
                 Ok(rendered) => {
                     // A compressed sample cannot be searched, so check the rows as JSON too.
-                    check_no_leaks(serde_json::json!(rows).to_string().as_bytes(), &part.columns).map_err(one)?;
-                    check_no_leaks(&rendered, &part.columns).map_err(one)?;
+                    check_no_leaks(serde_json::json!(rows).to_string().as_bytes(), &part.columns).map_err(to_vec)?;
+                    check_no_leaks(&rendered, &part.columns).map_err(to_vec)?;
                     files.push((format!("samples/{object}.{case}.{}", ending(&part.form)), rendered));
                 }
                 Err(fault) => no_sample = Some(fault),
             }
         }
     }
-    write(&dir, &files).map_err(one)?;
+    write(&dir, &files).map_err(to_vec)?;
     golden::run_golden(&dir, &sample::rows_of, true)?;
     let object = |(part, draft): &(&SampleTable<'_>, &ScriptDraft<'_>)| Object {
         name: part.object.clone(),
@@ -184,14 +188,14 @@ fn write(dir: &FilePath, files: &[(String, Vec<u8>)]) -> Result<(), Fault> {
 /// Fails if the file cannot be read or is too large.
 pub fn read(path: &FilePath) -> Result<Vec<u8>, Fault> {
     let shown = path.display().to_string();
-    let unread =
+    let read_error =
         |error: &std::io::Error| Fault::new(FILE, format!("the file cannot be read: {}", error.kind())).in_file(shown.as_str());
-    let length = fs::metadata(path).map_err(|error| unread(&error))?.len();
+    let length = fs::metadata(path).map_err(|error| read_error(&error))?.len();
     if length > sniff::LIMIT as u64 {
-        let fault = Fault::new(FILE, "the file is too long for a sample").in_file(shown.as_str());
-        return Err(fault.expected(format!("at most {} MiB", sniff::LIMIT >> 20)).hint("take its first thousand rows"));
+        let fault = Fault::new(FILE, "the file is too large for a sample").in_file(shown.as_str());
+        return Err(fault.expected(format!("at most {} MiB", sniff::LIMIT >> 20)).hint("use its first thousand rows"));
     }
-    fs::read(path).map_err(|error| unread(&error))
+    fs::read(path).map_err(|error| read_error(&error))
 }
 
 /// Returns the error for a file that could not be written.
@@ -202,13 +206,13 @@ pub fn unwritten(path: &FilePath, error: &std::io::Error) -> Fault {
 fn new_folder(adapters: &FilePath, slug: &str) -> Result<PathBuf, Fault> {
     let good = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     if slug.is_empty() || slug.starts_with('-') || !slug.bytes().all(good) {
-        let fault = Fault::new(NOT_NEW, format!("`{slug}` is no slug"));
+        let fault = Fault::new(NOT_NEW, format!("`{slug}` is not a valid slug"));
         return Err(fault.expected("lower-case letters, digits and hyphens"));
     }
     let dir = adapters.join(slug);
     if dir.exists() {
-        let fault = Fault::new(NOT_NEW, format!("there is a folder `{}` already", dir.display()));
-        return Err(fault.hint("choose another slug, or take the folder away"));
+        let fault = Fault::new(NOT_NEW, format!("the folder `{}` already exists", dir.display()));
+        return Err(fault.hint("choose another slug, or remove the folder"));
     }
     Ok(dir)
 }

@@ -63,7 +63,7 @@ impl<'a> ScriptDraft<'a> {
             self.schema.title
         );
         if self.key.len() > 1 {
-            let blank: Vec<String> = self.key.iter().map(|place| format!("blank({})", path(&self.columns[*place]))).collect();
+            let blank: Vec<String> = self.key.iter().map(|index| format!("blank({})", path(&self.columns[*index]))).collect();
             let _ = writeln!(text, "if {} {{ abort \"a part of the key is missing\" }}", blank.join(" || "));
         }
         let _ = writeln!(text, "key = {}", self.key_expression());
@@ -91,8 +91,8 @@ impl<'a> ScriptDraft<'a> {
     }
 
     fn key_expression(&self) -> String {
-        let part = |place: &usize| {
-            let column = &self.columns[*place];
+        let part = |index: &usize| {
+            let column = &self.columns[*index];
             let text = format!("strip_whitespace(to_string!({}))", path(column));
             // Every receiver and the ledger get the key, so hash personal values. Free text may be an address, and a passbook
             // number is only recognizable by its heading.
@@ -109,7 +109,7 @@ impl<'a> ScriptDraft<'a> {
         };
         // Pick a separator that no value contains. With a hyphen, `A-1` and `2` would collide with `A` and `1-2`.
         let is_free =
-            |mark: &char| self.key.iter().all(|place| self.columns[*place].values.iter().all(|value| !value.contains(*mark)));
+            |mark: &char| self.key.iter().all(|index| self.columns[*index].values.iter().all(|value| !value.contains(*mark)));
         let mark = ['-', '_', '.', ':'].into_iter().find(is_free).unwrap_or('~');
         self.key.iter().map(part).collect::<Vec<_>>().join(&format!(" + \"{mark}\" + "))
     }
@@ -139,12 +139,12 @@ impl<'a> ScriptDraft<'a> {
         let always = change_time_column(self.columns);
         // The update time may be empty for rows that never changed. Using only the other time would give all versions of a
         // row the same age.
-        if let Some(made) = always.filter(|column| !column.hints(UPDATED) && column.zeros == 0)
+        if let Some(created) = always.filter(|column| !column.hints(UPDATED) && column.zeros == 0)
             && let Some(column) = self.columns.iter().find(|column| is_update(column))
         {
-            let (own, other) = (time_expression(column), time_expression(made));
+            let (primary, fallback) = (time_expression(column), time_expression(created));
             return format!(
-                "occurred_at = if {} {{ {own} }} else {{ {other} }}  # {}, or nothing",
+                "occurred_at = if {} {{ {primary} }} else {{ {fallback} }}  # {}, or nothing",
                 has_date(column),
                 describe_column(column)
             );
@@ -152,10 +152,10 @@ impl<'a> ScriptDraft<'a> {
         match always {
             // A zero date marks a row that never changed.
             Some(column) if column.zeros > 0 => {
-                let is_made = |other: &&Column| other.sort == ColumnType::Time && other.hints(CREATED) && other.zeros == 0;
-                let made = self.columns.iter().filter(is_made).find(|other| is_outside_arrays(other) && self.is_full(other));
-                let (own, other) = (time_expression(column), made.map_or_else(|| "cn_time!(%read_at)".to_owned(), time_expression));
-                format!("occurred_at = if {} {{ {own} }} else {{ {other} }}  # {}, or a zero date", has_date(column), describe_column(column))
+                let is_made = |fallback: &&Column| fallback.sort == ColumnType::Time && fallback.hints(CREATED) && fallback.zeros == 0;
+                let created = self.columns.iter().filter(is_made).find(|fallback| is_outside_arrays(fallback) && self.is_full(fallback));
+                let (primary, fallback) = (time_expression(column), created.map_or_else(|| "cn_time!(%read_at)".to_owned(), time_expression));
+                format!("occurred_at = if {} {{ {primary} }} else {{ {fallback} }}  # {}, or a zero date", has_date(column), describe_column(column))
             }
             Some(column) => format!("occurred_at = cn_time!({})  # {}: is it the time of the last change?", path(column), describe_column(column)),
             None => "# No column has a time. The time of reading changes when a file is read again: look for a better one.\noccurred_at = cn_time!(%read_at)".to_owned(),
@@ -171,11 +171,11 @@ impl<'a> ScriptDraft<'a> {
         };
         let column = &self.columns[pair.column];
         let value = expression(field, column)?;
-        let sure = match pair.rival {
+        let confidence = match pair.rival {
             Some(rival) => format!("a guess: `{}` fits as well", self.columns[rival].path).replace(char::is_control, " "),
             None => pair.confidence(column.share).to_owned(),
         };
-        let comment = format!("#{zh}: {}, {sure}", describe_column(column));
+        let comment = format!("#{zh}: {}, {confidence}", describe_column(column));
         if column.sort == ColumnType::Mobile && !field.required {
             return Some(doubtful_mobile(name, &path(column), &comment));
         }
@@ -213,7 +213,7 @@ impl<'a> ScriptDraft<'a> {
             let prefix: String = self.slug.chars().filter(char::is_ascii_lowercase).collect();
             // A reference must never contain a person's number or name in plain text. A certificate number may contain the ID
             // number.
-            let personal = self.key.iter().map(|place| &self.columns[*place]).any(|column| {
+            let personal = self.key.iter().map(|index| &self.columns[*index]).any(|column| {
                 matches!(column.sort, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile | ColumnType::BankCard)
                     || column.values.iter().any(|value| has_identity_number(value))
             });

@@ -85,9 +85,9 @@ fn is_derived(schema: &DatasetSchema, field: &Field) -> bool {
 pub fn pairs(schema: &DatasetSchema, columns: &[Column]) -> BTreeMap<String, ColumnMatch> {
     let mut all: Vec<ColumnMatch> = Vec::new();
     for field in top(schema) {
-        for (place, column) in columns.iter().enumerate().filter(|(_, column)| column.path.to_string().find("[]").is_none()) {
+        for (index, column) in columns.iter().enumerate().filter(|(_, column)| column.path.to_string().find("[]").is_none()) {
             let score = score(schema, field, column);
-            all.push(ColumnMatch { pointer: field.pointer.clone(), column: place, score, rival: None });
+            all.push(ColumnMatch { pointer: field.pointer.clone(), column: index, score, rival: None });
         }
     }
     all.retain(|pair| pair.score >= MIN_SCORE);
@@ -181,18 +181,20 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     if by_person > 0 {
         return by_person - if column_subject::is_of_another(field, column) { 5 } else { 0 };
     }
-    let spoken = name_similarity(field, column);
+    let similarity = name_similarity(field, column);
     // A workbook stores a month as its first day.
     let has_months =
         column.sort == ColumnType::Month || matches!(column.sort, ColumnType::Date | ColumnType::Time) && column.hints(MONTH);
     if is_month(field) && has_months {
-        return spoken.max(by_month(field, column));
+        return similarity.max(by_month(field, column));
     }
     // A unique column identifies the record, not its batch, unless the heading says otherwise.
-    let numbers_rows = name.ends_with("_no") && field.required && (name != "batch_no" || spoken > 0);
+    let numbers_rows = name.ends_with("_no") && field.required && (name != "batch_no" || similarity > 0);
     let form = match (&field.kind, &column.sort) {
         (Kind::Code(list), ColumnType::Code(found)) if list == found => 8,
-        (Kind::Code(list), ColumnType::Integer | ColumnType::Text | ColumnType::Key) if spoken > 0 && knows(list, column) => 0,
+        (Kind::Code(list), ColumnType::Integer | ColumnType::Text | ColumnType::Key) if similarity > 0 && knows(list, column) => {
+            0
+        }
         (Kind::Money, ColumnType::Money) => 4,
         (Kind::Money, ColumnType::Integer) | (Kind::Integer, ColumnType::Integer) => 1,
         (Kind::Date, ColumnType::Date | ColumnType::Time) | (Kind::DateTime, ColumnType::Time | ColumnType::Date) => 2,
@@ -213,7 +215,7 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
         _ => return 0,
     };
     let nation = i32::from(column.hints(NATION) && name == "ethnicity" || column.hints(PHONE) && name == "mobile");
-    form + spoken + nation * 2
+    form + similarity + nation * 2
 }
 
 /// Returns whether a field is a month in `yyyymm` format.

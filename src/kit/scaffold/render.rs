@@ -22,9 +22,9 @@ const DBF_HEAD: usize = 32;
 /// # Errors
 /// Fails if the kit cannot write this format.
 pub(super) fn render(form: &FileFormat, rows: &[Value], names: &[FieldPath], original: &[u8]) -> Result<Vec<u8>, Fault> {
-    if let Some((ending, original)) = &form.member {
+    if let Some((extension, original)) = &form.member {
         let inner = render(&FileFormat { member: None, ..form.clone() }, rows, names, original)?;
-        return packed::archive(&format!("sample.{ending}"), &inner).map_err(unwritten);
+        return packed::archive(&format!("sample.{extension}"), &inner).map_err(unwritten);
     }
     Ok(match form.format.as_str() {
         "xlsx" => packed::workbook(form, rows, names).map_err(unwritten)?,
@@ -35,14 +35,14 @@ pub(super) fn render(form: &FileFormat, rows: &[Value], names: &[FieldPath], ori
         "json" => json_file(form, rows),
         "ndjson" => rows.iter().map(|row| format!("{row}\n")).collect::<String>().into_bytes(),
         other => {
-            let fault = Fault::new(UNKNOWN_FORM, format!("no sample can be written as `{other}`"));
-            return Err(fault.hint("make a file with a few invented rows by hand and put it into `samples`"));
+            let fault = Fault::new(UNKNOWN_FORM, format!("cannot write a sample in the format `{other}`"));
+            return Err(fault.hint("create a file with a few made-up rows and put it in `samples`"));
         }
     })
 }
 
 fn unwritten<E>(_: E) -> Fault {
-    Fault::new(UNKNOWN_FORM, "no sample could be written").hint("put one with invented rows into `samples`")
+    Fault::new(UNKNOWN_FORM, "no sample could be written").hint("put a sample with made-up rows in `samples`")
 }
 
 fn encoded(form: &FileFormat, text: &str) -> Vec<u8> {
@@ -122,7 +122,7 @@ fn padded(bytes: &[u8], length: usize) -> Vec<u8> {
 
 /// Renders a DBF with the original header and new records.
 fn dbf(form: &FileFormat, rows: &[Value], original: &[u8]) -> Vec<u8> {
-    let at = |place: usize| usize::from(original.get(place).copied().unwrap_or_default());
+    let at = |offset: usize| usize::from(original.get(offset).copied().unwrap_or_default());
     let header = (at(8) | at(9) << 8).min(original.len());
     let mut bytes = original[..header].to_vec();
     if let Some(count) = bytes.get_mut(4..8) {
@@ -188,20 +188,19 @@ fn json_file(form: &FileFormat, rows: &[Value]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// The rows as the decoder reads them from their sample.
+    /// Renders the rows and returns what the decoder reads back.
     fn read_back(format: &str, options: &str, rows: &[Value], original: &[u8]) -> Vec<Value> {
         let form = FileFormat { format: format.to_owned(), options: options.parse().unwrap(), ..FileFormat::default() };
         form.rows(&render(&form, rows, &[], original).unwrap()).unwrap()
     }
 
-    /// It came back as the text `null`, which is no date.
+    /// A nil element must not come back as the text `null`.
     #[test]
     fn an_element_that_is_nil_stays_nil() {
         let rows = [json!({ "XM": "李明", "SWRQ": null })];
         assert_eq!(read_back("xml", "rows = 'list/row'", &rows, &[]), rows);
     }
 
-    /// All was written as text in GBK: the samples of such a table had other numbers, no times, or no row that could be read.
     #[test]
     fn a_dbf_keeps_its_charset_and_its_binary_fields() {
         let fields = [
@@ -214,12 +213,12 @@ mod tests {
             ("_NullFlags", b'0', 1),
         ];
         let mut original = vec![0_u8; DBF_HEAD];
-        // Version, bytes of the header (257) and of a record.
+        // The version, the header length (257) and the record length.
         (original[0], original[8], original[9], original[10]) = (0x30, 1, 1, 54);
         for (name, kind, length) in fields {
             let mut field = [0_u8; DBF_HEAD];
             field[..name.len()].copy_from_slice(name.as_bytes());
-            // Each may be null.
+            // Every field is nullable.
             (field[11], field[16], field[18]) = (kind, length, 2);
             original.extend(field);
         }

@@ -41,14 +41,14 @@ pub(super) struct SyntheticPerson {
 }
 
 impl SyntheticPerson {
-    pub(super) fn new(place: usize) -> Self {
-        let days = i64::try_from(place * 3_457 % 20_000).unwrap_or_default();
+    pub(super) fn new(index: usize) -> Self {
+        let days = i64::try_from(index * 3_457 % 20_000).unwrap_or_default();
         let birth = date!(1940 - 01 - 05) + Duration::days(days);
         // An odd sequence number means male, so the sexes alternate.
-        let head = format!("220171{:04}{:02}{:02}{:03}", birth.year(), u8::from(birth.month()), birth.day(), 101 + place % 800);
+        let head = format!("220171{:04}{:02}{:02}{:03}", birth.year(), u8::from(birth.month()), birth.day(), 101 + index % 800);
         let sum: u32 = head.bytes().zip(WEIGHTS).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
         let number = format!("{head}{}", CHECKS[(sum % 11) as usize]);
-        Self { place, birth, number }
+        Self { place: index, birth, number }
     }
 
     /// Returns the Unix timestamp to use for a column.
@@ -147,8 +147,8 @@ fn has_words(figure: &str) -> bool {
     figure.chars().any(|c| c.is_alphanumeric() && !c.is_ascii_digit() && !"年月日时分秒元TZ".contains(c))
 }
 
-fn credit_code(place: usize) -> String {
-    let mut codes = ('0'..='9').chain('A'..='Y').map(|check| format!("51220171MJ{:07}{check}", place + 1));
+fn credit_code(index: usize) -> String {
+    let mut codes = ('0'..='9').chain('A'..='Y').map(|check| format!("51220171MJ{:07}{check}", index + 1));
     codes.find(|code| uscc::uscc(code).is_ok()).unwrap_or_default()
 }
 
@@ -171,43 +171,43 @@ fn like_date(real: &str, day: Date) -> String {
         // This is a spreadsheet serial date.
         return (day - date!(1899 - 12 - 30)).whole_days().to_string();
     }
-    let whole = format!("{:04}{:02}{:02}093000000000", day.year(), u8::from(day.month()), day.day());
-    let mut digits = whole.chars();
-    let mut shown = String::new();
+    let full_digits = format!("{:04}{:02}{:02}093000000000", day.year(), u8::from(day.month()), day.day());
+    let mut digits = full_digits.chars();
+    let mut formatted = String::new();
     let mut group = 0;
     let compact = real.bytes().all(|byte| byte.is_ascii_digit());
     for c in real.chars() {
         if !c.is_ascii_digit() {
             // A one-digit group still needs two digits of the full date.
             if group == 1 {
-                shown.push(digits.next().unwrap_or('0'));
+                formatted.push(digits.next().unwrap_or('0'));
             }
             group = 0;
-            shown.push(c);
+            formatted.push(c);
             continue;
         }
         group += 1;
-        shown.push(digits.next().unwrap_or('0'));
+        formatted.push(digits.next().unwrap_or('0'));
     }
     if group == 1 && !compact {
-        shown.push(digits.next().unwrap_or('0'));
+        formatted.push(digits.next().unwrap_or('0'));
     }
-    shown
+    formatted
 }
 
 /// Returns a number in the same format: one nonzero digit followed by zeros.
-fn digits_like(real: &str, place: usize) -> String {
+fn digits_like(real: &str, index: usize) -> String {
     let mut first = true;
     let digit = |c: char| match c {
-        '0'..='9' if std::mem::take(&mut first) => char::from_digit((place % 8 + 1) as u32, 10).unwrap_or('1'),
+        '0'..='9' if std::mem::take(&mut first) => char::from_digit((index % 8 + 1) as u32, 10).unwrap_or('1'),
         '1'..='9' => '0',
         other => other,
     };
     real.chars().map(digit).collect()
 }
 
-fn card(place: usize) -> String {
-    let body = format!("{CARD}{:06}", place + 1);
+fn card(index: usize) -> String {
+    let body = format!("{CARD}{:06}", index + 1);
     let sum: u32 = body
         .bytes()
         .rev()
@@ -221,20 +221,20 @@ fn card(place: usize) -> String {
 }
 
 /// Replaces a key or other string with its leading ASCII capitals and a number. Flags of one or two characters are kept.
-fn plain(real: &str, place: usize) -> String {
+fn plain(real: &str, index: usize) -> String {
     if real.is_ascii() && real.len() <= SHORT {
         return real.to_owned();
     }
     if !real.is_ascii() {
-        return format!("样本{}", place + 1);
+        return format!("样本{}", index + 1);
     }
     if !real.contains(|c: char| c.is_ascii_digit()) {
         // It may be a name in Latin letters.
-        return format!("TEXT{}", place + 1);
+        return format!("TEXT{}", index + 1);
     }
     let head: String = real.chars().take_while(|c| c.is_ascii_uppercase() || *c == '-').take(6).collect();
     let width = real.len().saturating_sub(head.len()).clamp(1, 12);
-    format!("{head}{:0width$}", place + 1)
+    format!("{head}{:0width$}", index + 1)
 }
 
 #[cfg(test)]
@@ -244,17 +244,17 @@ mod tests {
     use base::domain::{bank, resident_id::ResidentId};
 
     #[test]
-    fn numbers_are_valid_and_of_the_functional_zone() {
-        for place in 0..200 {
-            let person = SyntheticPerson::new(place);
+    fn id_numbers_are_valid_and_use_the_functional_zone() {
+        for index in 0..200 {
+            let person = SyntheticPerson::new(index);
             let number = ResidentId::parse(&person.number).unwrap();
             assert!(person.number.starts_with("220171") && number.sex() == person.sex());
-            assert!(bank::card(&card(place)).is_ok() && uscc::uscc(&credit_code(place)).is_ok());
+            assert!(bank::card(&card(index)).is_ok() && uscc::uscc(&credit_code(index)).is_ok());
         }
     }
 
     #[test]
-    fn nothing_personal_is_kept() {
+    fn no_personal_data_is_kept() {
         let real = serde_json::json!({
             "BH": "RZ20170001", "XM": "欧阳建国", "SFZH": "220171196512230010", "DZ": "吉林省长春市朝阳区某某路8号", "RZSJ": "2016-1-9 8:05",
             "HKDM": "220104003001", "JE": "120.50", "DH": "13843112345", "XB": "男",
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn words_among_figures_and_fields_with_odd_names_are_not_kept() {
+    fn text_in_numeric_columns_and_oddly_named_fields_are_replaced() {
         let usual = serde_json::json!({ "CSRQ": "1980-03-15", "JE": "12.50", "PY": "LI", "_source": { "XM": "王五" } });
         let odd = serde_json::json!({ "CSRQ": "一九八〇年", "JE": "由其子代领", "PY": "MARY", "_source": { "XM": "郭建军" }, "": "已故" });
         let columns = columns::of(&[vec![usual; 4], vec![odd.clone()]].concat());
@@ -282,9 +282,8 @@ mod tests {
         );
     }
 
-    /// A birthday and an amount in full width stood in the sample as they were.
     #[test]
-    fn figures_in_full_width_are_not_kept() {
+    fn full_width_digits_are_replaced() {
         let usual = serde_json::json!({ "CSRQ": "1980-03-15", "JE": "12.50" });
         let wide = serde_json::json!({ "CSRQ": "１９５３年３月５日", "JE": "４８３．５０" });
         let columns = columns::of(&[vec![usual; 4], vec![wide.clone()]].concat());
@@ -292,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_keep_their_form() {
+    fn dates_keep_their_format() {
         let day = date!(2017 - 07 - 03);
         for (form, expected) in [
             ("20010203", "20170703"),

@@ -11,30 +11,35 @@ use base::{
 };
 
 pub(super) const MYRIADS: &str =
-    "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
-pub(super) const ANOTHER: &str =
-    "a name, number or telephone of a spouse, guardian or the like is mapped as the person's own: take it out unless it is";
+    "amounts in 万元 and similar units are not mapped: records use yuan (`social-org/org_base.vrl` shows how to convert them)";
+pub(super) const ANOTHER: &str = "the name, ID number or phone number of a spouse, guardian or similar is mapped as the person's own: remove it unless \
+     that is correct";
 pub(super) const RIVAL: &str =
-    "several columns fit one field, such as the numbers of two persons or two amounts: see `fits as well` in the program";
+    "several columns fit one field, such as two persons' ID numbers or two amounts: see `fits as well` in the mapping script";
 pub(super) const GONE: &str =
     "a column seems to mark deleted rows, which the draft delivers like the others: give them `\"op\": \"delete\"`";
 pub(super) const WHOLE: &str =
-    "all amounts are whole numbers, and are read as yuan: if the system keeps fen, write `fen!` for `yuan!`";
+    "all amounts are whole numbers and are read as yuan: if the system stores fen, replace `yuan!` with `fen!`";
 pub(super) const ZERO_SEX: &str =
-    "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
-pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
-pub(super) const UNNAMED: &str = "columns without a name are not read: the header of a CSV is one line. If it has two or merged cells, give the workbook itself";
-pub(super) const UNDATED: &str = "rows of the sample have no time and are refused: give `occurred_at` another one for them, which is not later than their next change";
-pub(super) const MERGED: &str = "an amount stands in one cell for several rows, and each of them gets all of it: give them one `key`, or set `merged = \"first\"`";
+    "sex is coded as 0 and 1, and the hub reads 0 as unknown and 1 as male: define their meanings in `[codes.sex]`";
+pub(super) const DUMP: &str = "the file looks like a database export: ask for the export command, and compare `backslash`, `quotes`, `null` and \
+     `report` with it";
+pub(super) const UNNAMED: &str = "columns without a name are not read, because a CSV header is one line. If the header has two lines or merged cells, \
+     pass the workbook itself";
+pub(super) const UNDATED: &str = "some rows of the sample have no time and are rejected: give `occurred_at` a fallback for them that is not later than \
+     their next change";
+pub(super) const MERGED: &str = "an amount is in a cell merged across several rows, so each row gets the full amount: give them one `key`, or set \
+     `merged = \"first\"`";
 pub(super) const HIDDEN: &str =
-    "a hidden sheet is read: it may be a copy or last month's. Name the sheets that are meant in `sheet`";
-pub(super) const TIMES: &str = "several columns are times of change: the one that is taken must move with every change of a row";
-const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
+    "a hidden sheet is read, which may be a copy or last month's data. List the intended sheets in `sheet`";
+pub(super) const TIMES: &str = "several columns are update times: the chosen one must change with every change of a row";
+const DBT: &str =
+    "memo fields are null, because dBase memo files (.DBT) are not supported: have the table saved by FoxPro (.FPT)";
 
 /// Returns the tables of a sample: each non-empty sheet of a workbook, or else the whole file.
-pub(super) fn in_file(wish: &ScaffoldRequest<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<FoundRows>, Vec<Fault>> {
+pub(super) fn in_file(request: &ScaffoldRequest<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<FoundRows>, Vec<Fault>> {
     let (mut all, mut faults) = (Vec::new(), Vec::new());
-    for mut form in sniff::tables(bytes, wish.fixed).map_err(|fault| vec![fault])? {
+    for mut form in sniff::tables(bytes, request.fixed).map_err(|fault| vec![fault])? {
         match form.rows(bytes) {
             Ok(rows) => {
                 form.note_merged(bytes, &rows);
@@ -50,7 +55,7 @@ pub(super) fn in_file(wish: &ScaffoldRequest<'_>, path: &FilePath, bytes: &[u8])
 
 pub(super) fn part<'a>(
     registry: &'a SchemaRegistry,
-    wish: &ScaffoldRequest<'_>,
+    request: &ScaffoldRequest<'_>,
     found: FoundRows,
 ) -> Result<SampleTable<'a>, Fault> {
     let FoundRows { object, mut form, mut rows, key } = found;
@@ -68,15 +73,15 @@ pub(super) fn part<'a>(
     let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
     let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| data_keys::has_number(name));
     if is_all || within || is_keyed {
-        let fault = Fault::new(LEAK, "names of fields are names or numbers of persons");
-        return Err(fault.hint("give the rows as a list, under a name that does not look like a person's"));
+        let fault = Fault::new(LEAK, "the field names are persons' names or numbers");
+        return Err(fault.hint("provide the rows as a list, under a key that does not look like a person's name"));
     }
     // Rows do not keep column order, so restore it from the header. Names are normalized because workbook field names have no
     // spaces.
     let header: Vec<_> = form.header.iter().map(|name| nfkc(name).into_owned()).collect();
     columns.sort_by_cached_key(|column| {
-        let own = nfkc(&column.path.to_string()).into_owned();
-        header.iter().position(|name| *name == own).unwrap_or(usize::MAX)
+        let normalized = nfkc(&column.path.to_string()).into_owned();
+        header.iter().position(|name| *name == normalized).unwrap_or(usize::MAX)
     });
     if form.format == "xlsx" {
         // Excel loses the last digits of a long number that it stores as numeric.
@@ -91,17 +96,17 @@ pub(super) fn part<'a>(
             form.options.insert("dates".to_owned(), months.into());
         }
     }
-    let schema = choose(registry, wish.dataset, &columns)?;
+    let schema = choose(registry, request.dataset, &columns)?;
     propose::assign_code_lists(schema, &mut columns);
-    let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
-    let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
+    let index_of = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
+    let key = key.iter().map(index_of).collect::<Option<Vec<usize>>>().unwrap_or_default();
     let to_do = columns.iter().any(|column| column.in_myriads).then_some(MYRIADS);
     let has_dbt = form.option("memo") == Some("none");
     let is_dump = ["backslash", "quotes", "null", "report"].iter().any(|name| form.options.contains_key(*name));
     let pairs = propose::pairs(schema, &columns);
     let is_merged_amount =
         |column: &columns::Column| column.sort == columns::ColumnType::Money && form.merged.contains(column.path.last());
-    let doubts = [
+    let notes = [
         (form.unnamed > 0, UNNAMED),
         (form.is_hidden, HIDDEN),
         (columns.iter().any(is_merged_amount), MERGED),
@@ -116,7 +121,7 @@ pub(super) fn part<'a>(
         (has_undated(&columns), UNDATED),
         (program::times_of_change(&columns) > 1, TIMES),
     ];
-    let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();
+    let to_do = to_do.into_iter().chain(notes.into_iter().filter_map(|(applies, text)| applies.then_some(text))).collect();
     Ok(SampleTable { object, form, rows, columns, schema, key, to_do })
 }
 

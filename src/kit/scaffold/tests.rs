@@ -42,11 +42,11 @@ fn registry() -> SchemaRegistry {
 }
 
 fn made_in(dir: &FilePath, from: From<'_>, dataset: &str) -> Result<ScaffoldResult, Vec<Fault>> {
-    let wish = ScaffoldRequest { slug: "new", from, name: None, owner: None, dataset: Some(dataset), fixed: None };
-    make(dir, &registry(), &wish)
+    let request = ScaffoldRequest { slug: "new", from, name: None, owner: None, dataset: Some(dataset), fixed: None };
+    make(dir, &registry(), &request)
 }
 
-/// The program that is made from a text, and what is left to do.
+/// Scaffolds from a text sample, and returns the mapping script and the to-do notes.
 fn draft(text: impl AsRef<[u8]>, dataset: &str) -> Result<(String, Vec<&'static str>), Vec<Fault>> {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a.txt"), text).unwrap();
@@ -54,7 +54,7 @@ fn draft(text: impl AsRef<[u8]>, dataset: &str) -> Result<(String, Vec<&'static 
     Ok((fs::read_to_string(made.dir.join("a.vrl")).unwrap(), made.objects.remove(0).to_do))
 }
 
-/// The folder that is made from a workbook of two sheets that have little in common.
+/// Scaffolds from a workbook with two unrelated sheets.
 fn made() -> (tempfile::TempDir, ScaffoldResult) {
     let dir = tempfile::tempdir().unwrap();
     let mut book = Workbook::new();
@@ -66,9 +66,9 @@ fn made() -> (tempfile::TempDir, ScaffoldResult) {
     (dir, made)
 }
 
-/// `to_int` alone refuses `1,200` and cuts off the decimals of a number.
+/// `to_int` alone rejects `1,200` and truncates decimals.
 #[test]
-fn a_count_is_read_as_a_figure() {
+fn a_count_is_parsed_with_the_figure_function() {
     let row = |no: u32| format!("JG{no},养老院{no},ELDER_HOME,220171001001,10{no},open,2017-07-03 09:00:00\n");
     let rows: String = (0..5).map(row).collect();
     let (program, _) =
@@ -83,8 +83,8 @@ fn every_sheet_becomes_an_object() {
     let text = fs::read_to_string(made.dir.join("adapter.toml")).unwrap();
     let document: toml::Table = text.parse().unwrap();
     let objects = document["object"].as_array().unwrap();
-    let of = |place: usize, name: &str| objects[place].get(name).map(ToString::to_string);
-    // The number of a line is another one as soon as somebody sorts the sheet.
+    let of = |index: usize, name: &str| objects[index].get(name).map(ToString::to_string);
+    // A row number is not a key, because it changes when the sheet is sorted.
     assert_eq!([of(0, "key"), of(1, "key")], [Some("[\"申请编号\"]".to_owned()), Some("[\"走访编号\"]".to_owned())]);
     assert_eq!([of(0, "sheet"), of(1, "sheet")], [None, Some("2".to_owned())]);
     assert!(of(1, "columns").unwrap().contains("走访时间"), "{text}");
@@ -100,24 +100,23 @@ fn the_time_of_the_last_change_is_preferred() {
     assert!(text.contains("occurred_at = cn_time!(.\"更新时间\")"), "{text}");
 }
 
-/// A county that begins a second sheet must not do so in vain.
+/// Data in a newly added sheet must not be ignored silently.
 #[test]
-fn a_sheet_that_no_object_reads_is_told() {
+fn reports_a_sheet_that_no_object_reads() {
     let (dir, made) = made();
     let mut spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
     let file = dir.path().join("jz20170703.xlsx");
-    let told = |spec: &adapter::spec::AdapterSpec| -> Vec<(bool, String)> {
+    let unread = |spec: &adapter::spec::AdapterSpec| -> Vec<(bool, String)> {
         let drifts = crate::infer::infer(spec, &spec.objects[0], &file).unwrap();
         drifts.into_iter().map(|drift| (drift.is_fault(), drift.what)).filter(|(_, what)| what.starts_with("sheet ")).collect()
     };
-    assert!(told(&spec).is_empty());
+    assert!(unread(&spec).is_empty());
     spec.objects.truncate(1);
-    assert_eq!(told(&spec), [(false, "sheet 2".to_owned())], "it may be a list of codes");
+    assert_eq!(unread(&spec), [(false, "sheet 2".to_owned())], "it may be a list of codes");
 }
 
-/// Only the refusal of the whole workbook was repeated, and no new column was named.
 #[test]
-fn a_renamed_column_of_a_workbook_is_told_beside_its_new_name() {
+fn a_renamed_workbook_column_is_reported_with_its_new_name() {
     let (dir, made) = made();
     let spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
     let (mut book, mut rows, file) = (Workbook::new(), GRANTS, dir.path().join("next.xlsx"));
@@ -125,14 +124,15 @@ fn a_renamed_column_of_a_workbook_is_told_beside_its_new_name() {
     fill(&mut book, "申请", &rows);
     book.save(&file).unwrap();
     let drifts = crate::infer::infer(&spec, &spec.objects[0], &file).unwrap();
-    let told = |what: &str| Vec::from_iter(drifts.iter().filter(|drift| drift.what == what).map(|drift| drift.found.is_some()));
-    assert_eq!((told("column 户籍地"), told("column 居住地")), (vec![false], vec![true]), "{drifts:?}");
+    let reported =
+        |what: &str| Vec::from_iter(drifts.iter().filter(|drift| drift.what == what).map(|drift| drift.found.is_some()));
+    assert_eq!((reported("column 户籍地"), reported("column 居住地")), (vec![false], vec![true]), "{drifts:?}");
 }
 
 const NUMBERS: [&str; 2] = [GRANTS[1][3], GRANTS[2][3]];
 
 #[test]
-fn each_field_gets_the_column_that_means_it() {
+fn each_field_is_matched_to_the_right_column() {
     let [a, b] = NUMBERS;
     let list = format!(
         "邮箱,监护人姓名,户主身份证号,姓名,身份证号,JZDQH,HKDM\n\
@@ -151,7 +151,7 @@ fn each_field_gets_the_column_that_means_it() {
 }
 
 #[test]
-fn a_key_that_rows_share_is_not_proposed_without_a_word() {
+fn warns_if_rows_share_the_proposed_key() {
     let [a, b] = NUMBERS;
     let list = |last: &str| format!("乡镇,村,姓名,身份证号\n永春镇,长岭村,郭建军,{a}\n永春镇,长岭村,何秀兰,{b}\n{last}\n");
     let (program, to_do) = draft(list("合计,,,"), "person").unwrap();
@@ -161,9 +161,9 @@ fn a_key_that_rows_share_is_not_proposed_without_a_word() {
     assert!(program.contains("key = strip_whitespace(to_string!(.\"业务单号\"))"), "{program}");
 }
 
-/// The next month's payment took the place of this one, and a person that of another of the same age.
+/// With such keys, the next month's payment or another person of the same age would overwrite a record.
 #[test]
-fn a_key_for_want_of_a_better_is_told() {
+fn warns_if_the_key_is_only_a_fallback() {
     let [a, b] = NUMBERS;
     for (list, dataset) in [
         (format!("姓名,身份证号,发放金额\n郭建军,{a},660.00\n何秀兰,{b},480.00\n"), "assistance-payment"),
@@ -176,7 +176,7 @@ fn a_key_for_want_of_a_better_is_told() {
 }
 
 #[test]
-fn a_list_of_payments_is_none_of_persons() {
+fn a_payment_list_is_not_mapped_to_the_person_dataset() {
     let registry = registry();
     for (heading, dataset) in [("发放金额", "assistance-payment"), ("FFJE", "assistance-payment"), ("月收入", "person")] {
         let rows = NUMBERS
@@ -186,20 +186,19 @@ fn a_list_of_payments_is_none_of_persons() {
 }
 
 #[test]
-fn ten_thousands_of_yuan_are_no_yuan() {
+fn amounts_in_ten_thousands_are_not_mapped_as_yuan() {
     let (program, to_do) = draft("捐赠编号,金额（万元）\nJZ001,1.50\nJZ002,20.00\n", "donation").unwrap();
     assert!(!program.contains("yuan!(") && to_do == [MYRIADS], "{program}");
 }
 
 #[test]
-fn fen_are_no_yuan() {
+fn amounts_in_fen_are_mapped_as_fen() {
     let (program, _) = draft("业务单号,金额(分)\nFF001,52300\nFF002,52301\n", "assistance-payment").unwrap();
     assert!(program.contains("record.amount = fen!("), "{program}");
 }
 
-/// The key was the number of the spouse, and the name that of the head of the household.
 #[test]
-fn nobody_is_taken_for_the_person_without_a_word() {
+fn another_persons_columns_are_avoided_or_reported() {
     let [a, b] = NUMBERS;
     let list = format!("HZXM,XM,POSFZH,SFZH\n郭建军,欧阳春,{b},{a}\n何秀兰,马志强,{a},{b}\n");
     let (program, to_do) = draft(list, "person").unwrap();
@@ -210,13 +209,13 @@ fn nobody_is_taken_for_the_person_without_a_word() {
 }
 
 #[test]
-fn a_sex_of_zero_and_one_is_told() {
+fn warns_about_sex_coded_as_zero_and_one() {
     let [a, b] = NUMBERS;
     assert_eq!(draft(format!("姓名,身份证号,性别\n郭建军,{a},1\n何秀兰,{b},0\n"), "person").unwrap().1, [ZERO_SEX]);
 }
 
 #[test]
-fn the_name_of_a_column_stays_a_name() {
+fn special_characters_in_column_names_are_escaped() {
     let [a, b] = NUMBERS;
     for name in ["\"电话\nabort #\"", "电话\\手机"] {
         let list = format!("编号,姓名,身份证号,{name},\"备\n注\"\nR1,郭建军,{a},13843112345,无\nR2,何秀兰,{b},13843112346,无\n");
@@ -228,15 +227,14 @@ fn the_name_of_a_column_stays_a_name() {
 }
 
 #[test]
-fn a_row_that_a_dbf_has_deleted_is_a_deletion() {
+fn a_deleted_dbf_row_becomes_a_delete() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../adapters/funeral/samples/hh.170703.dbf");
     let (program, _) = draft(fs::read(sample).unwrap(), "person").unwrap();
     assert!(program.contains("if ._deleted == true { op = \"delete\" }") && program.contains("\"op\": op"), "{program}");
 }
 
-/// They were null in every row, and nothing said so.
 #[test]
-fn the_memos_of_a_table_are_read() {
+fn dbf_memo_fields_are_read() {
     let dir = tempfile::tempdir().unwrap();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../adapters/tekun/samples/tk.201708-quirks.zip");
     let made = made_in(dir.path(), From::File(FilePath::new(sample)), "person").unwrap();
@@ -244,21 +242,21 @@ fn the_memos_of_a_table_are_read() {
     assert!(!fs::read_to_string(made.dir.join("samples/tk.first.expected.ndjson")).unwrap().contains("CH-342"));
 }
 
-/// The program that is made from what a system shows, and what is left to do.
+/// Scaffolds from a live source's rows, and returns the mapping script and the to-do notes.
 fn live_draft(source: &str, options: &str, key: &[&str], rows: SampleRows) -> (String, Vec<&'static str>) {
     let key = key.iter().map(ToString::to_string).collect();
-    let shown = ObjectSample { name: "a".to_owned(), options: options.parse().unwrap(), key, version: None, rows };
-    let sight = SourceSample { source: source.parse().unwrap(), variables: Vec::new(), objects: vec![shown] };
+    let object = ObjectSample { name: "a".to_owned(), options: options.parse().unwrap(), key, version: None, rows };
+    let sample = SourceSample { source: source.parse().unwrap(), variables: Vec::new(), objects: vec![object] };
     let dir = tempfile::tempdir().unwrap();
-    let mut made = made_in(dir.path(), From::Live(&sight), "person").unwrap();
+    let mut made = made_in(dir.path(), From::Live(&sample), "person").unwrap();
     (fs::read_to_string(made.dir.join("a.vrl")).unwrap(), made.objects.remove(0).to_do)
 }
 
 const SQL: &str = "kind = 'sql'\nurl = 'sqlite://a.db'";
 
-/// A day of application became the watermark, and page 1 the first of pages that count from 0: rows never came, and nothing said so.
+/// A wrong watermark or first page number silently skips rows.
 #[test]
-fn a_guess_that_may_leave_rows_out_is_told() {
+fn warns_about_guesses_that_may_skip_rows() {
     let rows = |time: &str| vec![serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], time: "2017-07-03" })];
     let table = |time: &str| live_draft(SQL, "table = 'a'", &["BH"], SampleRows::Table(Vec::new(), rows(time))).1;
     assert!(table("GXRQ").is_empty() && table("SQRQ").concat().contains("`watermark` is a guess"));
@@ -267,13 +265,13 @@ fn a_guess_that_may_leave_rows_out_is_told() {
         live_draft("kind = 'http_pull'\nbase = 'http://127.0.0.1'", options, &[], answer).1
     };
     assert!(pages("path = '/a'\npage = 'p'").is_empty() && pages("path = '/a'").concat().contains("`first_page = 0`"));
-    assert!(pages("path = '/a'\noffset = 'o'\nfirst_offset = 1").concat().contains("take `first_offset` out"));
+    assert!(pages("path = '/a'\noffset = 'o'\nfirst_offset = 1").concat().contains("remove `first_offset`"));
     assert!(pages("path = '/a?jssj=2026-02-01'").concat().contains("`path` has a fixed time"));
 }
 
-/// A server that takes seconds would have got milliseconds, and told of no change.
+/// A server that expects seconds reports no changes if it gets milliseconds.
 #[test]
-fn since_is_kept_only_for_a_time_of_change_in_its_form() {
+fn since_is_kept_only_for_an_update_time_in_the_same_format() {
     for (field, time, like, is_kept) in [
         ("updateTime", "2017-07-03 09:00:00", "2017-01-01", true),
         ("updateTime", "1499043605000", "1483200000000", true),
@@ -284,19 +282,19 @@ fn since_is_kept_only_for_a_time_of_change_in_its_form() {
         let rows = serde_json::json!([{ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], field: time }]);
         let options = format!("path = '/a'\nsince = 's'\nsince_like = '{like}'").parse().unwrap();
         let rows = SampleRows::Document(serde_json::to_vec(&rows).unwrap());
-        let shown = ObjectSample { name: "a".to_owned(), options, key: Vec::new(), version: None, rows };
+        let object_sample = ObjectSample { name: "a".to_owned(), options, key: Vec::new(), version: None, rows };
         let source = "kind = 'http_pull'\nbase = 'http://127.0.0.1'".parse().unwrap();
-        let sight = SourceSample { source, variables: Vec::new(), objects: vec![shown] };
+        let sample = SourceSample { source, variables: Vec::new(), objects: vec![object_sample] };
         let dir = tempfile::tempdir().unwrap();
-        let object = made_in(dir.path(), From::Live(&sight), "person").unwrap().objects.remove(0);
+        let object = made_in(dir.path(), From::Live(&sample), "person").unwrap().objects.remove(0);
         assert_eq!((object.form.option("since").is_some(), object.form.option("since_like")), (is_kept, None), "{field} {like}");
         assert!(object.to_do.concat().contains(if is_kept { "`since` is a guess" } else { "every poll reads all pages" }));
     }
 }
 
-/// Two rows of a table had the key `A-1-2`, and one person took the place of the other.
+/// With a hyphen as the separator, both rows would have the key `A-1-2`.
 #[test]
-fn the_parts_of_a_key_stay_apart() {
+fn the_key_separator_does_not_occur_in_the_values() {
     let program = |keys: [[&str; 2]; 2]| {
         let rows = keys.map(|[hh, seq]| serde_json::json!({ "hh": hh, "seq": seq, "XM": "郭建军", "SFZH": NUMBERS[0] }));
         live_draft(SQL, "table = 'a'", &["hh", "seq"], SampleRows::Table(Vec::new(), rows.to_vec())).0
@@ -305,10 +303,10 @@ fn the_parts_of_a_key_stay_apart() {
     assert!(program([["A", "1"], ["A", "2"]]).contains("(.hh)) + \"-\" + "));
 }
 
-/// Row 1 of two tables had one key and one reference: two persons took each other's place.
+/// Row 1 of both tables would have the same key and reference, so two persons would overwrite each other.
 #[test]
-fn tables_that_share_their_keys_are_told() {
-    for (column, is_told) in [("ID", true), ("SFZH", false)] {
+fn warns_about_tables_whose_keys_may_collide() {
+    for (column, is_reported) in [("ID", true), ("SFZH", false)] {
         let table = |(name, number): (&str, &str)| {
             let rows = SampleRows::Table(Vec::new(), vec![serde_json::json!({ "ID": "1", "XM": "郭建军", "SFZH": number })]);
             ObjectSample {
@@ -320,45 +318,45 @@ fn tables_that_share_their_keys_are_told() {
             }
         };
         let objects = ["a", "b"].into_iter().zip(NUMBERS).map(table).collect();
-        let sight = SourceSample { source: SQL.parse().unwrap(), variables: Vec::new(), objects };
+        let sample = SourceSample { source: SQL.parse().unwrap(), variables: Vec::new(), objects };
         let dir = tempfile::tempdir().unwrap();
-        let made = made_in(dir.path(), From::Live(&sight), "person").unwrap();
-        assert!(made.objects.iter().all(|object| object.to_do.contains(&super::key::TWICE) == is_told), "{column}");
+        let made = made_in(dir.path(), From::Live(&sample), "person").unwrap();
+        assert!(made.objects.iter().all(|object| object.to_do.contains(&super::key::TWICE) == is_reported), "{column}");
     }
 }
 
-/// It was copied into `person_ref` for its name, and the schema refused every row.
+/// The schema would reject a bare ID in `person_ref`.
 #[test]
-fn a_column_person_id_is_no_reference() {
+fn a_person_id_column_is_not_used_as_the_reference() {
     let [a, b] = NUMBERS;
     let (program, _) = draft(format!("PersonId,姓名,身份证号\n1,郭建军,{a}\n2,何秀兰,{b}\n"), "person").unwrap();
     assert!(program.contains("record.person_ref = \"new:\" + key"), "{program}");
 }
 
-/// A refusal with status 200 became a draft with the columns `code` and `msg`.
+/// An error response with status 200 must not become a draft with the columns `code` and `msg`.
 #[test]
-fn an_answer_without_rows_gives_no_draft() {
-    let refusal = |answer: &str| {
-        let rows = SampleRows::Document(answer.as_bytes().to_vec());
-        let shown = ObjectSample { name: "a".to_owned(), options: toml::Table::new(), key: Vec::new(), version: None, rows };
-        live_source::found(&shown).err().map(|faults| faults[0].message.clone())
+fn a_response_without_rows_gives_no_draft() {
+    let error_for = |response: &str| {
+        let rows = SampleRows::Document(response.as_bytes().to_vec());
+        let object = ObjectSample { name: "a".to_owned(), options: toml::Table::new(), key: Vec::new(), version: None, rows };
+        live_source::found(&object).err().map(|faults| faults[0].message.clone())
     };
-    for (answer, cause) in [
+    for (response, cause) in [
         (r#"{"code":401,"msg":"hush has run out"}"#, "no list of rows and the code 401"),
         (r#"{"errors":[{"message":"who?"}]}"#, "no list of rows"),
         (r#"{"data":{"total":0,"list":[]}}"#, "an empty list"),
         ("[]", "an empty list"),
     ] {
-        assert_eq!(refusal(answer), Some(format!("the interface answers with {cause}")));
+        assert_eq!(error_for(response), Some(format!("the API responds with {cause}")));
     }
     let record = format!(r#"{{"code":"R1","XM":"郭建军","SFZH":"{}","tags":[]}}"#, NUMBERS[0]);
-    assert_eq!((refusal(&record), refusal(r#"{"code":0,"list":[{"a":1}]}"#)), (None, None));
+    assert_eq!((error_for(&record), error_for(r#"{"code":0,"list":[{"a":1}]}"#)), (None, None));
     assert!(draft(&record, "person").is_ok(), "a file may have one record");
 }
 
-/// Only the number of a card, with its check digit, was hashed; `lint` knows no account that the record lacks.
+/// `lint` cannot detect an account number in the key unless the record has it too.
 #[test]
-fn an_account_is_in_no_key() {
+fn an_account_number_in_a_key_is_hashed() {
     for (heading, is_hashed) in [("银行账号", true), ("ACCOUNT_NO", true), ("申请编号", false)] {
         let text = format!("{heading},姓名,性别\n0710123401000123,王芳,女\n0710123401000124,李建国,男\n");
         let (program, _) = draft(text, "person").unwrap();
@@ -367,9 +365,9 @@ fn an_account_is_in_no_key() {
     }
 }
 
-/// They stood in the samples, in `adapter.toml` and in the list of columns.
+/// They must not appear in the samples, `adapter.toml` or the column list.
 #[test]
-fn keys_that_are_data_are_not_kept() {
+fn json_keys_that_are_personal_data_are_removed() {
     for keys in
         [["郭小军", "郭小军"], ["guoxiaojun", "hexiulan"], ["tel_13843112345", "tel_13843112345"], ["13843112345", "other"]]
     {
@@ -392,31 +390,30 @@ fn keys_that_are_data_are_not_kept() {
     }
 }
 
-/// The whole file was refused.
 #[test]
-fn a_field_may_be_named_by_a_time_or_a_drawn_id() {
+fn a_field_name_may_contain_a_timestamp_or_generated_id() {
     let row = serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], "field_20170703093000123": "a", "f1541815603606036480": "b" });
     assert!(draft(format!("[{row}]"), "person").is_ok());
     assert!(data_keys::has_number(&format!("id_{}", NUMBERS[0])));
 }
 
-/// 金 and 方 are surnames: the field was null in the samples.
+/// 金 and 方 are also surnames.
 #[test]
 fn words_that_begin_like_names_are_kept() {
     let mut row = serde_json::json!({ "pay": { "金额": "1.50", "方式": "现金" } });
     assert!(!data_keys::empty(vec![&mut row]));
 }
 
-/// No key was in most of the items, and all were null in the samples.
+/// No single key occurs in most of the items.
 #[test]
 fn a_list_may_have_items_of_several_kinds() {
     let mut rows = [0, 1, 2].map(|at| serde_json::json!({ "reach": [{ "phone": at }, { "email": at }] }));
     assert!(!data_keys::empty(rows.iter_mut().collect()));
 }
 
-/// They stood in the draft, and `infer` printed them.
+/// They must not appear in the draft or in the output of `infer`.
 #[test]
-fn names_beside_fields_and_on_the_way_to_the_rows_are_not_kept() {
+fn personal_names_in_field_names_and_row_paths_are_removed() {
     let dir = tempfile::tempdir().unwrap();
     let (file, names) = (dir.path().join("a.json"), ["郭小军(子)", "欧阳兰"]);
     let row = |at: usize| {
@@ -431,8 +428,8 @@ fn names_beside_fields_and_on_the_way_to_the_rows_are_not_kept() {
     assert_eq!(made.objects[0].to_do, [data_keys::EMPTIED]);
     fs::write(&file, serde_json::json!({ "郭建军": rows }).to_string()).unwrap();
     let spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
-    let told = format!("{:?}", crate::infer::infer(&spec, &spec.objects[0], &file).unwrap());
-    assert!(told.contains("items") && told.contains("column kin.***") && !told.contains(['郭', '欧']), "{told}");
+    let drifts = format!("{:?}", crate::infer::infer(&spec, &spec.objects[0], &file).unwrap());
+    assert!(drifts.contains("items") && drifts.contains("column kin.***") && !drifts.contains(['郭', '欧']), "{drifts}");
     assert_eq!(draft(fs::read(&file).unwrap(), "person").unwrap_err()[0].code, LEAK);
     let xml = "<a><r><BH>R1</BH><郭小军>1</郭小军></r><r><BH>R2</BH></r></a>";
     assert_eq!(draft(xml, "person").unwrap().1, [data_keys::EMPTIED]);
@@ -440,9 +437,8 @@ fn names_beside_fields_and_on_the_way_to_the_rows_are_not_kept() {
     assert!(data_keys::strip(spelled.iter_mut().collect()) && spelled[0] == serde_json::json!({ "n": 1 }));
 }
 
-/// The birthday was not mapped, and the sample had another form of time than the source.
 #[test]
-fn times_of_programs_keep_their_form() {
+fn machine_timestamps_keep_their_format() {
     let dir = tempfile::tempdir().unwrap();
     let row = serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], "birthday": -28_800_000, "gxsj": "/Date(1490000000000+0800)/" });
     fs::write(dir.path().join("a.json"), format!("[{row}]")).unwrap();
@@ -453,9 +449,9 @@ fn times_of_programs_keep_their_form() {
     assert!(read("samples/a.first.expected.ndjson").contains("1940-01-05"));
 }
 
-/// A column of MySQL with some was a text or a key: the birthday was not mapped, and no change of a row was ever read.
+/// A MySQL column with some zero dates must still be detected as a date or time.
 #[test]
-fn zero_dates_are_no_dates() {
+fn zero_dates_are_treated_as_missing() {
     let rows = [("1970-01-01", "2017-07-03 09:00:00"), ("0000-00-00", "0000-00-00 00:00:00")];
     let row = |at: usize| {
         let (born, changed) = rows[at];
@@ -470,9 +466,9 @@ fn zero_dates_are_no_dates() {
     }
 }
 
-/// `\N` was a value, in the draft and in its samples.
+/// `\N` is null, both in the draft and in its samples.
 #[test]
-fn the_samples_of_a_dump_are_dumps() {
+fn samples_of_a_database_dump_keep_the_dump_format() {
     let dir = tempfile::tempdir().unwrap();
     let text = "bh\txm\tsfzh\tbz\nR1\t郭建军\t220171197001010053\t\\N\nR2\t何秀兰\t220171197211050029\t甲\\\n乙\n";
     fs::write(dir.path().join("a.txt"), text).unwrap();
@@ -484,7 +480,7 @@ fn the_samples_of_a_dump_are_dumps() {
 }
 
 #[test]
-fn the_samples_of_a_report_have_their_count() {
+fn samples_of_a_report_keep_the_row_count_trailer() {
     let dir = tempfile::tempdir().unwrap();
     let text = "bh,xm,sfzh\nR1,郭建军,220171197001010053\nR2,何秀兰,220171197211050029\n\n(2 rows affected)\n";
     fs::write(dir.path().join("a.txt"), text).unwrap();

@@ -64,9 +64,9 @@ fn has_escapes(text: &str, delimiter: u8) -> bool {
     let is_edge = |c: Option<char>| c.is_none_or(|c| c == char::from(delimiter) || matches!(c, '\r' | '\n'));
     let (mut from, mut is_sure) = (0, false);
     while let Some(at) = text[from..].find('\\').map(|at| from + at) {
-        let mut behind = text[at + 1..].chars();
-        let Some(next) = behind.next() else { break };
-        let (before, after) = (&text[..at], behind.next());
+        let mut rest = text[at + 1..].chars();
+        let Some(next) = rest.next() else { break };
+        let (before, after) = (&text[..at], rest.next());
         let begins = is_edge(before.chars().next_back());
         let is_drive = before.strip_suffix(':').is_some_and(|name| name.ends_with(|c: char| c.is_ascii_alphabetic()));
         is_sure |= match next {
@@ -100,7 +100,7 @@ mod tests {
 
     use crate::sniff::sniff;
 
-    /// The options that are proposed for a text in GBK, which must be read in two rows.
+    /// Returns the options detected for a GBK text, and asserts that it has two rows.
     fn proposed(text: &str) -> String {
         let bytes = GB18030.encode(text).0;
         let form = sniff(&bytes, None).unwrap();
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_database_wrote_gets_its_options() {
+    fn database_dumps_get_their_dialect_options() {
         for (text, expected) in [
             ("1\t王錦\t\\N\n2\t\"五保\"户\t甲\\\n乙\n", "backslash quotes"),
             ("1,王錦,\\N\n2,NULL,甲\\,乙\n", "backslash quotes"),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_backslashes_of_an_office_are_no_escapes() {
+    fn backslashes_in_office_files_are_not_escapes() {
         for cell in ["錦", "\\", "\"\\\"", "D:\\temp\\new", "\\\\server\\files", "农\\非农"] {
             for delimiter in [",", "\t"] {
                 let text = format!("编号,姓名,备注\n1,张三,{cell}\n2,李四,无\n").replace(',', delimiter);

@@ -83,10 +83,10 @@ impl FileFormat {
 
     /// Returns the decoder for this format.
     fn decoder(&self) -> Result<Arc<dyn Format>, Vec<Fault>> {
-        let Some((ending, _)) = &self.member else { return decode::open(&self.format, &self.options).map(Arc::from) };
+        let Some((extension, _)) = &self.member else { return decode::open(&self.format, &self.options).map(Arc::from) };
         let mut table = self.options.clone();
         table.insert("format".to_owned(), self.format.as_str().into());
-        table.insert("files".to_owned(), format!("*.{ending}").into());
+        table.insert("files".to_owned(), format!("*.{extension}").into());
         table.insert("archive".to_owned(), "*".into());
         parse_file_options(&table).map(|files| files.format)
     }
@@ -116,8 +116,8 @@ impl FileFormat {
             return Err(faults);
         }
         if persons::has_column_per_person(&self.header, &rows) {
-            let fault = Fault::new(UNKNOWN_FORM, "names of persons stand where those of the columns are expected");
-            return Err(vec![fault.hint("turn the table, so that each person has a row")]);
+            let fault = Fault::new(UNKNOWN_FORM, "the header contains persons' names instead of column names");
+            return Err(vec![fault.hint("transpose the table, so that each person has a row")]);
         }
         // The name of someone who signed above the table is not a column.
         let is_signer = |name: &String| !self.header.iter().any(|own| nfkc(own) == name.as_str()) && persons::is_person(name);
@@ -168,13 +168,14 @@ pub fn tables(bytes: &[u8], fixed: Option<&str>) -> Result<Vec<FileFormat>, Faul
 }
 
 fn unknown(bytes: &[u8]) -> Fault {
-    let fault =
-        Fault::new(UNKNOWN_FORM, "the form of the file is not known").expected(format!("one of {}", decode::FORMATS.join(", ")));
+    let fault = Fault::new(UNKNOWN_FORM, "the file's format is not recognized")
+        .expected(format!("one of {}", decode::FORMATS.join(", ")));
     match text::line_length(bytes) {
         Some(length) => fault.hint(format!(
-            "all lines have {length} bytes: say how wide its fields are, with --fixed NAME:BYTES,NAME:BYTES and {length} bytes in all"
+            "all lines have {length} bytes: give the field widths with --fixed NAME:BYTES,NAME:BYTES, adding up to \
+             {length} bytes"
         )),
-        None => fault.hint("give the widths of a file of fixed width with --fixed NAME:BYTES,NAME:BYTES"),
+        None => fault.hint("for a fixed-width file, give the field widths with --fixed NAME:BYTES,NAME:BYTES"),
     }
 }
 
@@ -242,14 +243,16 @@ fn has_myriads(rows: &[Vec<String>], header: &[String]) -> bool {
 
 /// Builds a fixed-width format from a layout such as `XH:8,HM:30`. Widths are in bytes.
 fn fixed_width(bytes: &[u8], layout: &str) -> Result<FileFormat, Fault> {
-    let wrong = || Fault::new(UNKNOWN_FORM, "the layout is not understood").expected("--fixed NAME:BYTES,NAME:BYTES");
+    let wrong = || Fault::new(UNKNOWN_FORM, "the layout is invalid").expected("--fixed NAME:BYTES,NAME:BYTES");
     let (mut offset, mut fields, mut names) = (1_i64, Vec::new(), BTreeSet::new());
     for part in layout.split(',') {
         let (name, length) = part.split_once(':').ok_or_else(wrong)?;
         let length: i64 = length.trim().parse().ok().filter(|length| *length > 0).ok_or_else(wrong)?;
         if !names.insert(name.trim()) {
             let fault = Fault::new(UNKNOWN_FORM, format!("the layout names `{}` twice", name.trim()));
-            return Err(fault.hint("give each field of --fixed a name of its own, fillers too: a row keeps one value for a name"));
+            return Err(
+                fault.hint("give each field of --fixed a unique name, including fillers: a row keeps only one value per name")
+            );
         }
         let mut field = toml::Table::new();
         field.insert("name".to_owned(), name.trim().into());
@@ -272,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms_are_known_by_their_bytes() {
+    fn formats_are_detected_from_their_bytes() {
         let gbk = GB18030.encode("编号,姓名\n1,李明\n2,王芳\n").0.into_owned();
         type Case<'a> = (&'a [u8], &'a str, Option<&'a str>, Option<&'a str>);
         let cases: [Case<'_>; 6] = [
@@ -293,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_without_a_header_and_of_fixed_width() {
+    fn reads_headerless_and_fixed_width_rows() {
         let form = sniff(b"1,20170703\n2,20170704\n", None).unwrap();
         assert_eq!(form.rows(b"1,20170703\n2,20170704\n").unwrap()[1]["F2"], "20170704");
         assert_eq!(form.header, ["F1", "F2"]);
@@ -302,9 +305,8 @@ mod tests {
         assert!(sniff(b"01AB", Some("XH")).is_err() && sniff(b"", None).is_err());
     }
 
-    /// Files as offices save them: each was taken for something else, or for nothing.
     #[test]
-    fn forms_of_offices_are_known() {
+    fn detects_the_formats_that_offices_save() {
         let titled = "2017年名册,,,\n编号,姓名,金额,\n1,李明,\"1,200.00\",\n2,王芳,3.00,\n3,张伟,4.00,\n";
         let form = sniff(titled.as_bytes(), None).unwrap();
         assert_eq!((form.option("delimiter"), form.rows(titled.as_bytes()).unwrap().len()), (Some(","), 3));
@@ -338,7 +340,7 @@ mod tests {
         assert!(faults[0].message.contains("`备注` twice"), "{faults:?}");
     }
 
-    /// Its first bytes were taken for the version of a DBF and the length of its header.
+    /// Its first bytes must not be mistaken for a DBF version and header length.
     #[test]
     fn a_long_text_may_begin_with_a_digit() {
         let text = "1,20170703,480.00\n".repeat(2000);
@@ -352,14 +354,13 @@ mod tests {
         assert_eq!(header("甲乡,2016,2017\n乙乡,2011,2015\n丙乡,2012,2014\n"), "F1,F2,F3");
     }
 
-    /// One of the two fields was lost without a word.
     #[test]
-    fn a_layout_names_no_field_twice() {
+    fn rejects_a_layout_with_a_duplicate_field_name() {
         let fault = sniff(b"01AB\n02CD\n", Some("XH:2, XH:2")).unwrap_err();
         assert!(fault.message.contains("`XH` twice"), "{fault:?}");
     }
 
-    /// Half a character in one row cost a file in GBK its header, and made GBK of one in UTF-8.
+    /// One row ends in half a character.
     #[test]
     fn a_damaged_row_changes_neither_header_nor_encoding() {
         for (charset, name) in [(GB18030, "GBK"), (encoding_rs::UTF_8, "UTF-8")] {
@@ -372,18 +373,16 @@ mod tests {
         }
     }
 
-    /// With an element seven deep the document was not known as XML.
     #[test]
-    fn rows_of_xml_may_have_lists_of_their_own() {
+    fn xml_rows_may_contain_deeply_nested_lists() {
         let row = "<r><no>1</no><family><members><member><name>A</name></member></members></family></r>\n";
         let tree = format!("<?xml version='1.0'?>\n<q><body>\n{row}{row}</body></q>");
         let form = sniff(tree.as_bytes(), None).unwrap();
         assert_eq!((form.option("rows"), form.rows(tree.as_bytes()).unwrap().len()), (Some("q/body/r"), 2));
     }
 
-    /// It was looked for in the first line only, and the draft refused its own sample.
     #[test]
-    fn a_wrong_declaration_is_found_behind_empty_lines() {
+    fn a_wrong_xml_declaration_is_detected_after_empty_lines() {
         let row = "<r><name>李明</name></r>";
         let tree = format!("\r\n\r\n<?xml version='1.0' encoding='UTF-8'?>\n<q>{row}{row}</q>");
         let bytes = GB18030.encode(&tree).0;

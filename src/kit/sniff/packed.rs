@@ -51,10 +51,10 @@ fn member<R: Read + std::io::Seek>(
 ) -> Option<FileFormat> {
     let mut entry = archive.by_index(index).ok().filter(|entry| !entry.is_dir())?;
     let name = String::from_utf8_lossy(entry.name_raw()).into_owned();
-    let ending = name.rsplit_once('.').map(|(_, ending)| ending.to_owned()).filter(|ending| ending.is_ascii())?;
+    let extension = name.rsplit_once('.').map(|(_, extension)| extension.to_owned()).filter(|extension| extension.is_ascii())?;
     let inner = budget.inflate(&mut entry).ok()?;
     let form = sniff(&inner, None).ok().filter(|form| form.format != "xlsx" && form.member.is_none())?;
-    Some(FileFormat { member: Some((ending, inner)), ..form })
+    Some(FileFormat { member: Some((extension, inner)), ..form })
 }
 
 /// Returns whether the file is HTML or Excel XML, which office software often exports as a "workbook".
@@ -100,10 +100,10 @@ fn captions(rows: &[Vec<String>], header: &[String]) -> BTreeMap<String, String>
     let caption = |(at, name): (usize, &String)| {
         let name = nfkc(name);
         let lines = rows.windows(2).find(|lines| lines[1].get(at).is_some_and(|cell| nfkc(cell) == name))?;
-        let (above, own) = (&lines[0], &lines[1]);
+        let (above, lower) = (&lines[0], &lines[1]);
         let from = above.iter().take(at + 1).rposition(|cell| !cell.is_empty())?;
         // The lower line of a header starts further right. `填报人：…` is a line above the table, not a caption.
-        let is_group = start(above) < start(own) && !own[from].is_empty() && !nfkc(&above[from]).contains(':');
+        let is_group = start(above) < start(lower) && !lower[from].is_empty() && !nfkc(&above[from]).contains(':');
         is_group.then(|| (name.into_owned(), above[from].clone()))
     };
     header.iter().enumerate().filter_map(caption).collect()
@@ -143,9 +143,9 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
             .collect();
         // A title is alone in its row and is not part of the header.
         let two = (filled(above) > 1 && filled(row) > 0).then_some(both);
-        let ways = [Some(row.clone()), two, multi_line_header(&rows[..=at])];
-        let ways = ways.into_iter().flatten().map(|names| unsigned(names, &rows[at + 1..]));
-        for names in ways.filter(|names| filled(names) > 1 && is_header(names)) {
+        let candidates = [Some(row.clone()), two, multi_line_header(&rows[..=at])];
+        let candidates = candidates.into_iter().flatten().map(|names| unsigned(names, &rows[at + 1..]));
+        for names in candidates.filter(|names| filled(names) > 1 && is_header(names)) {
             if best.as_ref().is_none_or(|best| distinct(best) < distinct(&names)) {
                 best = Some(names);
             }
@@ -159,7 +159,7 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
 mod tests {
     use super::*;
 
-    /// The draft had `户主` and `配偶`, and neither of their numbers.
+    /// The draft must have the columns below `户主` and `配偶`, not only those captions.
     #[test]
     fn a_header_with_groups_keeps_every_column() {
         let names = |text: &str| {

@@ -43,7 +43,7 @@ pub(super) fn has_column_per_person(header: &[String], rows: &[Value]) -> bool {
 /// printed and the rows above it skipped. A 女 above a number or next to a 男 is the heading of a count column.
 pub(super) fn rows_before_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
     let is_word = |cell: &String| cell.chars().any(is_ideograph);
-    let tells = |row: usize| {
+    let describes_person = |row: usize| {
         let has_both = ["男", "女"].iter().all(|sex| rows[row].iter().any(|cell| cell == sex));
         let is_sex = |at: usize| !has_both && rows.get(row + 1).is_none_or(|below| below.get(at).is_some_and(is_word));
         let mut cells = rows[row].iter().enumerate();
@@ -53,7 +53,7 @@ pub(super) fn rows_before_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
                 && !heads_names(&rows[row], &rows[row + 1..])
                 && is_like_others(&rows[row], rows)
     };
-    &rows[..(0..rows.len()).position(tells).unwrap_or(rows.len())]
+    &rows[..(0..rows.len()).position(describes_person).unwrap_or(rows.len())]
 }
 
 /// Returns whether a row has a word for a person above the first column of names. In a later column, such a word may be a
@@ -94,7 +94,7 @@ mod tests {
         sniff(list.as_bytes(), None).unwrap().header.join(",")
     }
 
-    /// Name and number of the first person became names of columns.
+    /// The first person's name and number must not become column names.
     #[test]
     fn a_list_of_words_has_no_header() {
         for list in [
@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(header("郭建军\n何秀兰\n"), "F1");
     }
 
-    /// One cell like those below it made a row of the header.
+    /// One cell that resembles its column must not turn the header into a data row.
     #[test]
     fn a_header_may_have_a_cell_like_its_column() {
         for list in [
@@ -122,9 +122,9 @@ mod tests {
         }
     }
 
-    /// Such a field was left out of a draft, and rows under it were refused.
+    /// Otherwise such a field would be dropped from the draft.
     #[test]
-    fn words_of_civil_affairs_are_no_persons() {
+    fn civil_affairs_terms_are_not_personal_names() {
         for text in ["/data/高龄老人", "常住人口", "任职", "补贴(万元)"] {
             assert!(!has_person(text), "{text}");
         }
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_may_begin_like_a_name_and_come_again() {
+    fn a_header_may_look_like_names_and_be_repeated() {
         let page = "户主,曾用名,任职\n郭建军,郭小军,会计\n";
         assert_eq!(header(&page.repeat(3)), "户主,曾用名,任职");
     }

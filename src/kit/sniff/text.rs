@@ -20,8 +20,8 @@ pub fn encoding(bytes: &[u8]) -> &'static str {
         return "UTF-16";
     }
     // The examined bytes may end in the middle of a character.
-    let whole = std::str::from_utf8(bytes).map_or_else(|error| error.error_len().is_none(), |_| true);
-    if bytes.starts_with(UTF8) || whole || is_mostly_utf8(bytes) {
+    let is_utf8 = std::str::from_utf8(bytes).map_or_else(|error| error.error_len().is_none(), |_| true);
+    if bytes.starts_with(UTF8) || is_utf8 || is_mostly_utf8(bytes) {
         return "UTF-8";
     }
     if four_bytes(bytes) { "GB18030" } else { "GBK" }
@@ -110,15 +110,15 @@ impl Table {
 /// Detects a delimited table, which may have titles above its header.
 pub fn table(bytes: &[u8]) -> Option<FileFormat> {
     let text = text(bytes);
-    let whole = text.trim_end();
+    let trimmed = text.trim_end();
     // A NUL byte means binary data, unless it is alone in a field, as `bcp` writes it.
     let is_edge = |c: char| matches!(c, '\r' | '\n') || u8::try_from(c).is_ok_and(|byte| DELIMITERS.contains(&byte));
-    if whole.split(is_edge).any(|piece| piece.len() > 1 && piece.contains('\0')) {
+    if trimmed.split(is_edge).any(|piece| piece.len() > 1 && piece.contains('\0')) {
         return None;
     }
-    let (body, last) = whole.rsplit_once('\n').unwrap_or((whole, ""));
+    let (body, last) = trimmed.rsplit_once('\n').unwrap_or((trimmed, ""));
     let trailer = last.starts_with("EOF");
-    let body = if trailer { body } else { whole };
+    let body = if trailer { body } else { trimmed };
     // Skip absent delimiters, because each candidate costs several passes over the text.
     let delimiters = DELIMITERS.into_iter().filter(|delimiter| body.as_bytes().contains(delimiter));
     let tables = delimiters.filter_map(|delimiter| Table::read(body, delimiter));
@@ -131,12 +131,12 @@ pub fn table(bytes: &[u8]) -> Option<FileFormat> {
     } else if table.dialect.report && is_counted(body) {
         form = form.with("trailer", "count");
     }
-    let is_it = |record: &Vec<String>| record.len() == table.width && is_header(record);
-    let plainly = || table.records.iter().position(|record| is_it(record) && has_usual_name(record));
-    let header = rows_before_persons(&table.records).iter().position(is_it).or_else(plainly);
+    let is_table_header = |record: &Vec<String>| record.len() == table.width && is_header(record);
+    let by_usual_name = || table.records.iter().position(|record| is_table_header(record) && has_usual_name(record));
+    let header = rows_before_persons(&table.records).iter().position(is_table_header).or_else(by_usual_name);
     form.header = match header {
         Some(at) => table.records[at].clone(),
-        None => (1..=table.width).map(|place| format!("F{place}")).collect(),
+        None => (1..=table.width).map(|index| format!("F{index}")).collect(),
     };
     let has_values = |at: usize| table.records.iter().any(|record| record.get(at).is_some_and(|cell| !cell.is_empty()));
     form.unnamed = form.header.iter().enumerate().filter(|(at, name)| name.is_empty() && has_values(*at)).count();

@@ -33,13 +33,13 @@ pub fn json(bytes: &[u8]) -> Option<FileFormat> {
 }
 
 /// Collects the pointer and length of each array of objects that is not inside a row.
-fn lists_of(value: &Value, pointer: String, deeper: usize, found: &mut Vec<(String, usize)>) {
+fn lists_of(value: &Value, pointer: String, depth_left: usize, found: &mut Vec<(String, usize)>) {
     match value {
         Value::Array(items) if items.first().is_some_and(Value::is_object) => found.push((pointer, items.len())),
-        Value::Object(fields) if deeper > 0 => {
+        Value::Object(fields) if depth_left > 0 => {
             for (name, field) in fields {
                 let name = name.replace('~', "~0").replace('/', "~1");
-                lists_of(field, format!("{pointer}/{name}"), deeper - 1, found);
+                lists_of(field, format!("{pointer}/{name}"), depth_left - 1, found);
             }
         }
         _ => {}
@@ -63,9 +63,9 @@ pub fn xml(bytes: &[u8]) -> Option<FileFormat> {
     let form = FileFormat::new("xml", bytes).with("rows", rows_of(&text)?);
     let found = encoding(bytes);
     let declared = text.trim_start().lines().next().filter(|line| line.contains("encoding=")).map(str::to_lowercase);
-    let lies = declared.is_some_and(|line| line.contains("utf-8") != (found == "UTF-8") && !bytes.is_ascii());
+    let is_misdeclared = declared.is_some_and(|line| line.contains("utf-8") != (found == "UTF-8") && !bytes.is_ascii());
     let form = if found == "UTF-8" { form } else { form.with("encoding", found) };
-    Some(if lies { form.with("declared", "ignore") } else { form })
+    Some(if is_misdeclared { form.with("declared", "ignore") } else { form })
 }
 
 /// Statistics for the elements at one path.
@@ -90,9 +90,9 @@ fn rows_of(text: &str) -> Option<String> {
                 }
                 path.push(start.local_name().as_ref().to_owned());
                 let order = seen.len();
-                let one = seen.entry(path.join("/")).or_insert_with(|| ElementStats { order, ..ElementStats::default() });
-                one.count += 1;
-                one.filled += usize::from(start.attributes().next().is_some());
+                let stats = seen.entry(path.join("/")).or_insert_with(|| ElementStats { order, ..ElementStats::default() });
+                stats.count += 1;
+                stats.filled += usize::from(start.attributes().next().is_some());
             }
             Ok(Event::End(_)) => drop(path.pop()),
             // The examined bytes may end in the middle of an element.

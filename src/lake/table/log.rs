@@ -25,12 +25,12 @@ impl Table {
     /// one, but readers fail on it.
     pub(crate) async fn is_log_complete(&self) -> Result<bool, Error> {
         let (last, Some(version)) = (self.pointer().await?.version, self.version()) else { return Ok(true) };
-        let due = if last == 0 { 0 } else { last + 1 }..=version;
+        let expected = if last == 0 { 0 } else { last + 1 }..=version;
         // Every file name of that version sorts after its bare digits.
         let (store, before) = (self.delta.object_store(), entry::path(&format!("{last:020}")));
         let files = store.list_with_offset(Some(&Path::from(entry::LOG)), &before).try_collect::<Vec<_>>();
         let Ok(files) = self.limited(files).await? else { return Ok(false) };
-        let there: HashSet<u64> = files.iter().filter_map(|file| entry::commit_of(&file.location)).collect();
-        Ok(due.into_iter().all(|version| there.contains(&version)))
+        let present: HashSet<u64> = files.iter().filter_map(|file| entry::commit_of(&file.location)).collect();
+        Ok(expected.into_iter().all(|version| present.contains(&version)))
     }
 }

@@ -50,8 +50,8 @@ impl Table {
     /// Opens the table that has replaced this one. Never creates one, because an empty directory may be an unmounted share.
     pub(crate) async fn reopen(&self, columns: &Columns, options: &LakeOptions) -> Result<Self, Error> {
         if !self.exists().await? {
-            let reason =
-                "its log is gone: mount its share or put it back; where its folder was removed, a restart begins it anew";
+            let reason = "its log is missing: mount its share or restore the log. If its folder was removed, a restart creates a \
+                 new table";
             return Err(Error::reason(&self.dataset, reason));
         }
         Self::open(&self.dataset, self.delta.table_url().clone(), columns, options).await
@@ -68,9 +68,8 @@ impl Table {
         if !self.has_files().await? || self.exists().await? {
             return Ok(());
         }
-        let fault = Fault::new(UNREACHABLE, format!("the table of `{}` has files of rows and no log", self.dataset));
-        let hint =
-            "put its `_delta_log` back from a backup; without one, move the folder of the table out of the lake and keep it";
+        let fault = Fault::new(UNREACHABLE, format!("the table of `{}` has data files but no log", self.dataset));
+        let hint = "restore its `_delta_log` from a backup. Without one, move the table's folder out of the lake and keep it";
         Err(Faults(vec![fault.in_file(self.delta.table_url().path()).hint(hint)]).into())
     }
 
@@ -145,7 +144,7 @@ impl Table {
                     let message =
                         format!("column `{}` of the table of `{}` is `{}`", field.name(), self.dataset, found.data_type());
                     let fault = Fault::new(INCOMPATIBLE, message).in_file(self.delta.table_url().path()).at_column(field.name());
-                    let hint = "a change of type needs a dataset of another name, or a table rewritten by hand";
+                    let hint = "changing a type needs a dataset with another name, or a manual rewrite of the table";
                     faults.push(fault.expected(field.data_type().to_string()).hint(hint));
                 }
             }

@@ -39,7 +39,7 @@ impl RetentionProperty {
         // Use minutes, because the hub recognises its own values by the unit seconds.
         self.intended_duration()
             .filter(|_| self.is_misread())
-            .map(|meant| format!("interval {} minutes", meant.as_secs().div_ceil(60)))
+            .map(|intended| format!("interval {} minutes", intended.as_secs().div_ceil(60)))
     }
 }
 
@@ -48,11 +48,11 @@ impl Table {
     /// holiday. Values set by others are kept unless the configuration sets a retention.
     pub(super) async fn apply_retention(&mut self, options: &LakeOptions) -> Result<(), Error> {
         let mut changes = HashMap::new();
-        for ((kept, former), wanted) in
+        for ((current, former), wanted) in
             self.retention_properties()?.into_iter().zip(OLD_DEFAULTS).zip([options.log_retention, options.file_retention])
         {
             changes.extend(
-                kept.change(former, wanted, options.sets_retention).map(|text| (kept.property.as_ref().to_owned(), text)),
+                current.change(former, wanted, options.sets_retention).map(|text| (current.property.as_ref().to_owned(), text)),
             );
         }
         // An unwritable table stops its own deliveries, but must not stop the hub from starting.
@@ -69,17 +69,18 @@ impl Table {
 
     /// Fails if the library would misread a retention property, so that nothing is deleted too early.
     pub(crate) fn refuse_misread_retention(&self) -> Result<(), Error> {
-        let Some(kept) = self.retention_properties()?.into_iter().find(RetentionProperty::is_misread) else { return Ok(()) };
-        let reason = format!("nothing is removed from it until `{}` is written like `interval 30 days`", kept.property.as_ref());
+        let Some(property) = self.retention_properties()?.into_iter().find(RetentionProperty::is_misread) else { return Ok(()) };
+        let reason =
+            format!("nothing is removed from it until `{}` is written like `interval 30 days`", property.property.as_ref());
         Err(Error::reason(&self.dataset, reason))
     }
 
     fn retention_properties(&self) -> Result<[RetentionProperty; 2], Error> {
         let state = self.delta.state().map_err(|error| self.error(error))?;
-        let (texts, set) = (state.metadata().configuration(), state.table_config());
+        let (texts, config) = (state.metadata().configuration(), state.table_config());
         let both = [
-            (TableProperty::LogRetentionDuration, set.log_retention_duration),
-            (TableProperty::DeletedFileRetentionDuration, set.deleted_file_retention_duration),
+            (TableProperty::LogRetentionDuration, config.log_retention_duration),
+            (TableProperty::DeletedFileRetentionDuration, config.deleted_file_retention_duration),
         ];
         Ok(both.map(|(property, read)| RetentionProperty { text: texts.get(property.as_ref()).cloned(), property, read }))
     }

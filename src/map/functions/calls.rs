@@ -31,8 +31,8 @@ pub(super) fn with_text<T>(value: &Value, use_text: impl FnOnce(&str) -> T) -> O
 }
 
 pub(super) fn not_text_error(value: &Value) -> ExpressionError {
-    let what = if value.is_null() { "the value is missing" } else { "the value is neither text nor a number" };
-    format!("{what}; expected text or a number").into()
+    let problem = if value.is_null() { "the value is missing" } else { "the value is neither text nor a number" };
+    format!("{problem}; expected text or a number").into()
 }
 
 const VALUE: &[Parameter] = &[Parameter::required("value", kind::ANY, "The value.")];
@@ -86,10 +86,10 @@ impl Function for HubFunction {
     fn compile(&self, state: &TypeState, ctx: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
         match self.form {
             FunctionForm::Unary(call) => {
-                let insists = ctx
+                let aborts_on_error = ctx
                     .get_external_context::<invisible_chars::ScriptText>()
                     .is_some_and(|calls| calls.aborts_on_error(ctx.span().start()));
-                Ok(UnaryCall { value: arguments.required("value"), call, insists }.into())
+                Ok(UnaryCall { value: arguments.required("value"), call, insists: aborts_on_error }.into())
             }
             FunctionForm::Plain(plain) => Ok(PlainCall { value: arguments.required("value"), plain }.into()),
             FunctionForm::Lookup(_, compile) => compile(state, ctx, arguments),
@@ -112,7 +112,7 @@ impl FunctionExpression for UnaryCall {
         if result.is_err() && self.insists && ctx.target().get_secret(invisible_chars::LENIENT).is_some() {
             result = with_text(&value, |text| (self.call)(&text.replace(invisible_chars::REMOVABLE_CHARS, ""))).unwrap_or(result);
         }
-        result.map(Value::from).map_err(|refusal| refusal.to_string().into())
+        result.map(Value::from).map_err(|invalid| invalid.to_string().into())
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {
         TypeDef::bytes().fallible()
@@ -131,7 +131,7 @@ impl FunctionExpression for PlainCall {
         Ok(match self.plain {
             InfallibleFunction::Text(call) => with_text(&value, call).unwrap_or_default().into(),
             InfallibleFunction::Hmac => with_text(&value, |text| hmac_hex(ctx, text)).unwrap_or_default().into(),
-            InfallibleFunction::Is(is_it) => eval_predicate(&value, is_it).into(),
+            InfallibleFunction::Is(predicate) => eval_predicate(&value, predicate).into(),
         })
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {
@@ -143,14 +143,14 @@ impl FunctionExpression for PlainCall {
     }
 }
 
-fn eval_predicate(value: &Value, is_it: fn(&str) -> bool) -> bool {
+fn eval_predicate(value: &Value, predicate: fn(&str) -> bool) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.is_empty(),
         Value::Object(fields) => {
-            with_text(value, is_it).unwrap_or_else(|| fields.iter().all(|(name, value)| is_marker(name, value)))
+            with_text(value, predicate).unwrap_or_else(|| fields.iter().all(|(name, value)| is_marker(name, value)))
         }
-        value => with_text(value, is_it).unwrap_or(false),
+        value => with_text(value, predicate).unwrap_or(false),
     }
 }
 
@@ -186,9 +186,9 @@ fn hmac_hex(ctx: &Context, text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// An empty element with `NULL="TRUE"` refused its row as no date.
+    /// An empty element with `NULL="TRUE"` must count as blank and not as an invalid date.
     #[test]
-    fn a_marker_is_no_value_and_any_other_attribute_is() {
+    fn null_and_type_attributes_are_blank_but_others_are_not() {
         for (name, value, is_blank) in [
             ("@NULL", "TRUE", true),
             ("@nil", "false", true),

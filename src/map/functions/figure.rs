@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_takes_its_plain_form() {
+    fn numbers_are_normalized_to_plain_form() {
         for (from, to) in [
             (" 12\u{200b}\n", "12"),
             ("１２．５", "12.5"),
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn two_figures_never_become_one() {
+    fn two_numbers_are_never_joined() {
         for text in ["1 2", "1\n2", "１\u{3000}２", "1\u{a0}\u{200b}2", "1²", "①2"] {
             assert_eq!(figure(text), "1 2", "{text}");
         }

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fillers_in_any_form() {
+    fn dummy_dates_are_detected_in_any_format() {
         let none = ["", " ", "00000000", "0000-00-00 00:00:00", "99999999"];
         let first = ["0001/1/1 0:00:00", "0001-01-01T00:00:00", "17530101", "1899-12-30", "18991231", "1900年1月1日"];
         let last = ["2099-12-31", "29991231235959999", "9999-12-31 23:59:59.997", "９９９９年１２月３１日"];
@@ -109,9 +109,9 @@ mod tests {
         }
     }
 
-    /// An order that was not finished yet was refused for the day on which it was.
+    /// For example, an unfinished order may have such a value as its completion date.
     #[test]
-    fn the_ends_of_the_calendar_as_programs_write_them() {
+    fn minimum_and_maximum_dates_of_other_languages_are_dummies() {
         let counted = ["/Date(-62135596800000)/", "/Date(-62135625600000+0800)/", "/Date(253402271999000)/"];
         let in_utc = ["0000-12-31T16:00:00Z", "9999-12-30T16:00:00.000+0000"];
         let spelt = ["Dec 31, 9999 12:00:00 AM", "Fri Dec 31 00:00:00 CST 9999", "31-DEC-9999", "-0001-11-30 00:00:00"];
@@ -124,9 +124,9 @@ mod tests {
         }
     }
 
-    /// `cn_date` reads other days that are written so.
+    /// `cn_date` accepts real dates in these formats.
     #[test]
-    fn blanks_do_not_hide_a_filler() {
+    fn dummy_dates_with_spaces_are_detected() {
         for text in ["9999 年 12 月 31 日", "9999年 12月 31日", "9999. 12. 31", "0001 - 01 - 01"] {
             assert!(is_dummy_recent_date(text) && is_dummy_old_date(text), "{text}");
         }
@@ -134,14 +134,14 @@ mod tests {
     }
 
     #[test]
-    fn somebody_was_born_on_these_days() {
+    fn epoch_and_old_dates_are_valid_birth_dates() {
         for text in ["1970-01-01", "19700101", "1970-01-01 08:00:00", "1969-12-31T16:00:00Z", "25569", "1898-05-04"] {
             assert!(is_dummy_recent_date(text) && !is_dummy_old_date(text), "{text}");
         }
     }
 
     #[test]
-    fn numbers_that_fill_a_form() {
+    fn detects_dummy_document_numbers() {
         for text in ["", "护照", "000000000", "E11111111", "00000001", "１２３４５６７８９"] {
             assert!(is_dummy_number(text), "{text}");
         }
@@ -151,10 +151,10 @@ mod tests {
     }
 
     #[test]
-    fn days_slips_and_words_are_no_fillers() {
+    fn real_dates_typos_and_words_are_not_dummies() {
         let days = ["2017-07-03", "1900-01-02", "1969-12-31", "1970-01-02", "1900-1-10", "2099-12-30"];
-        let slips = ["2017-02-30", "2017-00-00", "0001-01-011", "1-1-1", "9999", "999912", "0", "不详", "-"];
-        for text in days.into_iter().chain(slips) {
+        let typos = ["2017-02-30", "2017-00-00", "0001-01-011", "1-1-1", "9999", "999912", "0", "不详", "-"];
+        for text in days.into_iter().chain(typos) {
             assert!(!is_dummy_recent_date(text) && !is_dummy_old_date(text), "{text}");
         }
     }

@@ -21,7 +21,8 @@ use base::domain::{
 pub(super) const LOOKUPS: [HubFunction; 5] = [
     HubFunction {
         name: "clear_numbers",
-        usage: "Text with `***` for identity, account and telephone numbers; `name: true` takes them out of a name.",
+        usage: "The text with identity, account and telephone numbers replaced by `***`. With `name: true`, they are removed \
+             from a name.",
         form: FunctionForm::Lookup(CLEAR_NUMBERS, compile_clear_numbers),
     },
     HubFunction {
@@ -31,24 +32,29 @@ pub(super) const LOOKUPS: [HubFunction; 5] = [
     },
     HubFunction {
         name: "division",
-        usage: "Twelve digits of a division in a county that exists or did once; `foreign: true` also takes codes of other provinces.",
+        usage: "The twelve-digit code of a division in a current or former county. `foreign: true` also accepts codes of \
+             other provinces.",
         form: FunctionForm::Lookup(DIVISION, compile_division),
     },
     HubFunction {
         name: FILLER_DATE,
-        usage: "Whether it is blank or stands for no date, as 1900-01-01 and 9999-12-31 do; with `old: true` 1970-01-01 is a day.",
+        usage: "Whether it is blank or a dummy date, such as 1900-01-01 or 9999-12-31. With `old: true`, 1970-01-01 is a real date.",
         form: FunctionForm::Lookup(FILLER, compile_filler_date),
     },
     HubFunction {
         name: "township",
-        usage: "Twelve digits of a township of a county, by its name.",
+        usage: "The twelve-digit code of a county's township, by its name.",
         form: FunctionForm::Lookup(TOWNSHIP, compile_township),
     },
 ];
 
 const CLEAR_NUMBERS: &[Parameter] = &[
     Parameter::required("value", kind::ANY, "Free text."),
-    Parameter::optional("name", kind::BOOLEAN, "It is a name, in which nothing stands for a number; a literal."),
+    Parameter::optional(
+        "name",
+        kind::BOOLEAN,
+        "Whether the text is a name, from which numbers are removed without replacement. Must be a literal.",
+    ),
 ];
 
 /// Compiles a call of `clear_numbers(value, name: false)`.
@@ -63,7 +69,7 @@ pub(super) const FILLER_DATE: &str = "filler_date";
 
 const FILLER: &[Parameter] = &[
     Parameter::required("value", kind::ANY, "A date or time."),
-    Parameter::optional("old", kind::BOOLEAN, "The day may lie far back, as that of a birth; a literal."),
+    Parameter::optional("old", kind::BOOLEAN, "Whether the date may lie far back, such as a birth date. Must be a literal."),
 ];
 
 /// Compiles a call of `filler_date(value, old: false)`.
@@ -103,8 +109,8 @@ struct CodeCall {
 impl FunctionExpression for CodeCall {
     fn resolve(&self, ctx: &mut Context) -> Resolved {
         let value = self.value.resolve(ctx)?;
-        let place = with_text(&value, |text| self.list.index_of(text)).ok_or_else(|| not_text_error(&value))?;
-        place.and_then(|place| self.codes.get(place)).cloned().ok_or_else(|| self.list.refusal().to_string().into())
+        let index = with_text(&value, |text| self.list.index_of(text)).ok_or_else(|| not_text_error(&value))?;
+        index.and_then(|index| self.codes.get(index)).cloned().ok_or_else(|| self.list.refusal().to_string().into())
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {
         TypeDef::bytes().fallible()
@@ -150,7 +156,7 @@ impl DiagnosticMessage for UnknownList {
 
 const DIVISION: &[Parameter] = &[
     Parameter::required("value", kind::ANY, "6, 9 or 12 digits."),
-    Parameter::optional("foreign", kind::BOOLEAN, "Also take codes of other provinces; a literal."),
+    Parameter::optional("foreign", kind::BOOLEAN, "Also accept codes of other provinces. Must be a literal."),
 ];
 
 /// Compiles a call of `division!(value, foreign: false)`.
@@ -162,7 +168,7 @@ fn compile_division(state: &TypeState, _: &mut FunctionCompileContext, arguments
 
 const TOWNSHIP: &[Parameter] = &[
     Parameter::required("county", kind::ANY, "6, 9 or 12 digits."),
-    Parameter::required("name", kind::ANY, "Name of the township, with its kind or without."),
+    Parameter::required("name", kind::ANY, "Name of the township, with or without its type suffix."),
 ];
 
 /// Compiles a call of `township!(county, name)`.
@@ -181,7 +187,7 @@ impl FunctionExpression for TownshipCall {
         let (county, name) = (self.county.resolve(ctx)?, self.name.resolve(ctx)?);
         let county = with_text(&county, str::to_owned).ok_or_else(|| not_text_error(&county))?;
         let found = with_text(&name, |name| division::township(&county, name)).ok_or_else(|| not_text_error(&name))?;
-        found.map(Value::from).map_err(|refusal| refusal.to_string().into())
+        found.map(Value::from).map_err(|invalid| invalid.to_string().into())
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {
         TypeDef::bytes().fallible()

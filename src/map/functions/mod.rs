@@ -70,7 +70,7 @@ const UNARY: &[UnaryFunction] = &[
     },
     UnaryFunction {
         name: "resident_id_upgrade",
-        usage: "The same as `resident_id`: says that 15 digits are expected.",
+        usage: "The same as `resident_id`, but documents that 15 digits are expected.",
         code: resident_id::RESIDENT_ID,
         call: |x| Ok(ResidentId::parse(x)?.as_str().to_owned()),
     },
@@ -104,7 +104,7 @@ const UNARY: &[UnaryFunction] = &[
     UnaryFunction { name: "mobile", usage: "A mobile number of 11 digits.", code: phone::MOBILE, call: phone::mobile },
     UnaryFunction {
         name: "division_name",
-        usage: "Names from the province down.",
+        usage: "The division's full name, from the province down.",
         code: division::DIVISION,
         call: division::full_name,
     },
@@ -137,7 +137,7 @@ const UNARY: &[UnaryFunction] = &[
     UnaryFunction { name: "yuan", usage: "Yuan with two decimals.", code: money::MONEY, call: money::yuan },
     UnaryFunction {
         name: "mojibake_repair",
-        usage: "Text decoded with the wrong character set, put right.",
+        usage: "Repairs text that was decoded with the wrong character set.",
         code: mojibake::MOJIBAKE,
         call: |x| Ok(mojibake::repair(x)?.into_owned()),
     },
@@ -147,35 +147,36 @@ const UNARY: &[UnaryFunction] = &[
 const PLAIN: &[(&str, &str, InfallibleFunction)] = &[
     (
         "nfkc",
-        "Text in one form: NFKC, no spaces, middle dots as U+00B7, no private characters that have a standard one.",
+        "Normalized text: NFKC, no spaces, middle dots as U+00B7, and private-use characters replaced by their standard \
+         equivalents.",
         InfallibleFunction::Text(|x| text::nfkc(x).into_owned()),
     ),
     (
         "figure",
-        "A number in its plain form, for `to_int` and `to_float`; two figures stay apart.",
+        "A number in plain form, for `to_int` and `to_float`. Two separate numbers are not joined.",
         InfallibleFunction::Text(figure::figure),
     ),
-    ("mask", "What may be shown of a number or name.", InfallibleFunction::Text(text::mask)),
+    ("mask", "The masked form of a number or name.", InfallibleFunction::Text(text::mask)),
     ("hmac", "Keyed hash, 64 hex digits; empty for empty text.", InfallibleFunction::Hmac),
     ("blank", "Whether it is null, empty, or nothing but spaces.", InfallibleFunction::Is(text::is_blank)),
     (
         "placeholder",
-        "Whether it is blank or stands for no value: a stroke, 无, 停发, NULL, 0000-00-00.",
+        "Whether it is blank or a placeholder for no value: a dash, 无, 停发, NULL, 0000-00-00.",
         InfallibleFunction::Is(placeholder::is_placeholder),
     ),
     (
         "filler_number",
-        "Whether it is no number of a document: no digit, one digit throughout, 123456789.",
+        "Whether it is a dummy document number: no digits, one repeated digit, or 123456789.",
         InfallibleFunction::Is(filler::is_dummy_number),
     ),
     (
         "unnamed",
-        "Whether it names nobody: 无名氏, 弃婴, 不详, nothing.",
+        "Whether it is empty or a placeholder for an unknown name: 无名氏, 弃婴, 不详.",
         InfallibleFunction::Is(|x| unnamed::unnamed(x).is_some()),
     ),
     (
         "nameless",
-        "As `unnamed`, and phrases such as 走失老人 or 待确认. It may learn more, so no key may depend on it.",
+        "Like `unnamed`, but also matches phrases such as 走失老人 or 待确认. The list may grow, so no key may depend on it.",
         InfallibleFunction::Is(|x| unnamed::nameless(x).is_some()),
     ),
 ];

@@ -162,8 +162,8 @@ fn has_day(digits: &str, at: usize, centuries: &[&str]) -> bool {
 }
 
 fn has_month_and_day(digits: &str, at: usize) -> bool {
-    let is_upto = |at: usize, most: u8| {
-        digits.get(at..at + 2).and_then(|two| two.parse::<u8>().ok()).is_some_and(|value| (1..=most).contains(&value))
+    let is_upto = |at: usize, max: u8| {
+        digits.get(at..at + 2).and_then(|two| two.parse::<u8>().ok()).is_some_and(|value| (1..=max).contains(&value))
     };
     is_upto(at, 12) && is_upto(at + 2, 31)
 }
@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_go_as_people_write_them() {
+    fn redacts_numbers_in_all_common_notations() {
         let identity = "220171197001010053|22017119700101005x|２２０１７１１９７００１０１００５Ｘ|220171700101005|220171 700101 005|\
             220171 19700101 0053|220171-1970-0101-005X|2201 7119 7001 0100 53|２２０１７１　１９７００１０１　００５３|\
             2201711970010100531|22017119700101005312|220171 19700101 0053 12|22017120100101002812|22017119700101005313904310007";
@@ -296,16 +296,15 @@ mod tests {
     }
 
     #[test]
-    fn numbers_side_by_side_and_without_an_area_code_go() {
+    fn redacts_adjacent_numbers_and_those_without_an_area_code() {
         assert_eq!(redact_text("220171197001010053 139 0431 0007 13904310008"), "*** *** ***");
         assert_eq!(redact_text("联系方式88880003"), "联系方式***");
         assert_eq!(redact_text("拨打88880003，88880004，1200000元"), "拨打***，***，1200000元");
         assert_eq!(redact_text("电话：8888 0003，座机0431-88880003/88880004（13904310007）"), "电话：***，座机***/***（***）");
     }
 
-    /// The hotline had always cleared these.
     #[test]
-    fn a_telephone_goes_with_other_digits_beside_it() {
+    fn redacts_a_phone_number_with_extra_digits() {
         for number in ["50113904310007", "20113904310007", "213904310007", "139 0431 00071", "0431-888800031", "04318888000312"] {
             assert_eq!(redact_text(&format!("住3栋{number}")), "住3栋***", "{number}");
         }
@@ -327,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_of_a_person_stays() {
+    fn keeps_numbers_that_are_not_personal() {
         let texts = "没有数字|损失13500000000元|13512345678.50元|8643188880003|52000000|１２３．５万|东经130.12345678|130.1234|120.0431.0007|1500 2000 3000 4000|\
             4000 5000 3000 4650|\
             2017-07-03 2017-07-05 09:10|20060101-20171231|2014 2015 2016 2017年|1998-2017 100户|电话20170703未通|电话12345|\

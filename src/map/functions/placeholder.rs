@@ -24,17 +24,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_says_that_there_is_no_value() {
-        let strokes = ["", " \0", "-", "--", "——", "／", "  /  /  "];
+    fn detects_placeholders_for_no_value() {
+        let dashes = ["", " \0", "-", "--", "——", "／", "  /  /  "];
         let words = ["无", "停 发", "NULL", "#N/A", r"\N"];
         let zeros = ["0000-00-00", "0000-00-00 00:00:00", "00000000"];
-        for text in strokes.into_iter().chain(words).chain(zeros) {
+        for text in dashes.into_iter().chain(words).chain(zeros) {
             assert!(is_placeholder(text), "{text}");
         }
     }
 
     #[test]
-    fn values_and_slips_are_no_placeholders() {
+    fn values_and_typos_are_not_placeholders() {
         for text in ["0", "0.00", "0000.00", "-5", "00000480", "48O", "2017-00-00", "1900-01-01", "未停发", "7月停发", "***"]
         {
             assert!(!is_placeholder(text), "{text}");

@@ -61,11 +61,11 @@ pub(super) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub(super) fn new(lore: &'a MatchContext, last: i64) -> Self {
-        let mut engine = lore.engine();
+    pub(super) fn new(context: &'a MatchContext, last: i64) -> Self {
+        let mut engine = context.engine();
         engine.population = usize::try_from(last).unwrap_or_default();
         Self {
-            lore,
+            lore: context,
             engine,
             seats: Vec::new(),
             by_number: FxHashMap::default(),
@@ -89,21 +89,21 @@ impl<'a> Batch<'a> {
     }
 
     /// Adds a person loaded from the database to the batch. Call it in order of creation, oldest first.
-    pub(super) fn add_person(&mut self, seat: PersonState) -> PersonNo {
-        let person = self.engine.add_stored_person(seat.to_engine_person());
-        self.engine.pinned.extend(seat.heard.iter().filter(|heard| heard.pinned).map(|heard| heard.statement.record.id));
-        for heard in seat.heard.iter().filter(|heard| heard.doubted) {
-            self.engine.claim(&heard.statement.record, person);
+    pub(super) fn add_person(&mut self, state: PersonState) -> PersonNo {
+        let person = self.engine.add_stored_person(state.to_engine_person());
+        self.engine.pinned.extend(state.heard.iter().filter(|sourced| sourced.pinned).map(|sourced| sourced.statement.record.id));
+        for sourced in state.heard.iter().filter(|sourced| sourced.doubted) {
+            self.engine.claim(&sourced.statement.record, person);
         }
-        self.seats.push(seat);
+        self.seats.push(state);
         person
     }
 
     /// Gives the engine the frequencies of the names in the batch. Entry 0 of `counts` is the total number of records.
-    pub(super) fn count_names<'s>(&mut self, asked: impl Iterator<Item = &'s Statement>, counts: &FxHashMap<i64, u32>) {
+    pub(super) fn count_names<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>, counts: &FxHashMap<i64, u32>) {
         let Some(field) = self.lore.counted else { return };
         let all = counts.get(&0).copied().unwrap_or_default();
-        for (term, hash) in asked.filter_map(|statement| statement.name) {
+        for (term, hash) in statements.filter_map(|statement| statement.name) {
             self.engine.judge.terms.set_frequency(field, term, counts.get(&hash).copied().unwrap_or_default(), all);
         }
     }
@@ -129,67 +129,67 @@ impl<'a> Batch<'a> {
     }
 
     /// Resolves one query to a person. Also returns the ID under which the record is filed, if it is filed with that person.
-    pub(super) fn decide(&mut self, standard: &'a NormalisedQuery, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
-        let asked = self.choose_record_id(standard, statement);
-        let decision = match self.by_reference.get(asked.id).cloned() {
-            Some(known) if known.statement.as_ref().is_some_and(|known| known.said.covers(&asked.said)) => {
-                stored_decision(&known, asked)
+    pub(super) fn decide(&mut self, query: &'a NormalisedQuery, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
+        let assertion = self.choose_record_id(query, statement);
+        let decision = match self.by_reference.get(assertion.id).cloned() {
+            Some(known) if known.statement.as_ref().is_some_and(|known| known.said.covers(&assertion.said)) => {
+                stored_decision(&known, assertion)
             }
-            Some(known) => self.resolve_update(asked, statement, &known),
-            None => self.by_evidence(asked, statement, None),
+            Some(known) => self.resolve_update(assertion, statement, &known),
+            None => self.by_evidence(assertion, statement, None),
         };
-        self.apply_merges(asked);
-        let is_filed = self.by_reference.get(asked.id).is_some_and(|known| self.root(known.person) == self.root(decision.person));
-        (decision, is_filed.then_some(asked.id))
+        self.apply_merges(assertion);
+        let is_filed =
+            self.by_reference.get(assertion.id).is_some_and(|known| self.root(known.person) == self.root(decision.person));
+        (decision, is_filed.then_some(assertion.id))
     }
 
     /// Chooses the ID under which a record is filed.
     ///
     /// Several persons can share one reference, such as an account, a family or a village. Such a reference does not link
     /// them, and each name under it is filed as a separate record.
-    fn choose_record_id(&self, standard: &'a NormalisedQuery, statement: &Statement) -> Assertion<'a> {
-        let may_be_shared = standard.has_reference && standard.said.name.is_some();
-        let known = self.by_reference.get(&standard.reference_id).filter(|_| may_be_shared);
-        let is_anothers = |known: &&LinkedRecord| {
-            let covers = known.statement.as_ref().is_some_and(|known| known.said.covers(&standard.said));
+    fn choose_record_id(&self, query: &'a NormalisedQuery, statement: &Statement) -> Assertion<'a> {
+        let may_be_shared = query.has_reference && query.said.name.is_some();
+        let known = self.by_reference.get(&query.reference_id).filter(|_| may_be_shared);
+        let is_other_person = |known: &&LinkedRecord| {
+            let covers = known.statement.as_ref().is_some_and(|known| known.said.covers(&query.said));
             !covers
                 && (self.engine.is_other_person(&statement.record, self.root(known.person))
-                    || (standard.is_account && is_another_payee(statement, known))
-                    || self.replaces_list_member(standard, statement, known))
+                    || (query.is_account && is_another_payee(statement, known))
+                    || self.replaces_list_member(query, statement, known))
         };
-        match known.filter(is_anothers) {
-            None => Assertion { standard, id: &standard.reference_id, beside: None },
+        match known.filter(is_other_person) {
+            None => Assertion { standard: query, id: &query.reference_id, beside: None },
             Some(known) => {
-                let is_asked =
-                    !self.by_reference.contains_key(&standard.named_id) && !self.has_shifted(standard, statement, known);
-                Assertion { standard, id: &standard.named_id, beside: is_asked.then_some(known.person) }
+                let needs_review = !self.by_reference.contains_key(&query.named_id) && !self.has_shifted(query, statement, known);
+                Assertion { standard: query, id: &query.named_id, beside: needs_review.then_some(known.person) }
             }
         }
     }
 
     fn link(
         &mut self,
-        asked: Assertion<'a>,
+        assertion: Assertion<'a>,
         statement: &Arc<Statement>,
         person: PersonNo,
         (evidence, remarks, is_known): (Evidence, &[&'static str], bool),
     ) {
         let (person, remarks) = (self.root(person), remarks.join(" "));
         let known = LinkedRecord { person, statement: Some(Arc::clone(statement)), remarks: remarks.clone() };
-        self.by_reference.insert(asked.id.to_owned(), known);
+        self.by_reference.insert(assertion.id.to_owned(), known);
         let doubted = remarks.contains(OTHER_NAME);
         self.count_surname(statement, doubted);
-        let heard = SourcedStatement {
+        let sourced = SourcedStatement {
             statement: Arc::clone(statement),
-            system: asked.system.as_str().into(),
+            system: assertion.system.as_str().into(),
             at: self.now,
             records: 1,
             doubted,
             pinned: false,
         };
-        self.seats[person as usize].heard.push(heard);
+        self.seats[person as usize].heard.push(sourced);
         self.touched.insert(person);
-        self.links.push(Link { person, asked, statement: Arc::clone(statement), evidence, remarks, is_known });
+        self.links.push(Link { person, asked: assertion, statement: Arc::clone(statement), evidence, remarks, is_known });
     }
 
     /// Returns true if the batch has nothing to write.
@@ -208,15 +208,15 @@ impl<'a> Batch<'a> {
 /// A welfare home has one account for all its foundlings. Under any other kind of reference, the same change may mean that an
 /// unnamed person was identified.
 fn is_another_payee(statement: &Statement, known: &LinkedRecord) -> bool {
-    known.statement.as_ref().is_some_and(|before| {
-        let has_number = statement.number.as_ref().is_some_and(|number| before.gives(&number.hash));
-        let is_renamed = before.said.name.is_some() && before.said.name != statement.said.name;
-        is_renamed && (before.name.is_none() || statement.name.is_none()) && !has_number
+    known.statement.as_ref().is_some_and(|previous| {
+        let has_number = statement.number.as_ref().is_some_and(|number| previous.gives(&number.hash));
+        let is_renamed = previous.said.name.is_some() && previous.said.name != statement.said.name;
+        is_renamed && (previous.name.is_none() || statement.name.is_none()) && !has_number
     })
 }
 
-fn stored_decision(known: &LinkedRecord, asked: Assertion<'_>) -> Decision {
-    let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
+fn stored_decision(known: &LinkedRecord, assertion: Assertion<'_>) -> Decision {
+    let evidence = if assertion.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
     let remarks = super::load::remarks(&known.remarks).collect();
     Decision { person: known.person, evidence, created: false, remarks }
 }

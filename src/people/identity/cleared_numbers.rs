@@ -36,12 +36,12 @@ pub struct ClearedNumber {
 
 /// Returns the ID of the "number emptied" review task for a stored record, or `None` if its number could not identify anyone.
 /// The birth date is ignored, because it may have been corrected along with the number.
-pub(super) fn cleared_review_id(lore: &MatchContext, record: &str, filed: &Statement) -> Option<String> {
-    let hash = filed.number.as_ref().map(|number| number.hash.clone()).or_else(|| {
-        let (text, class) = number::classify(filed.said.number.as_deref()?, None, filed.said.name.as_deref());
-        class.is_evidence().then(|| lore.keys.number_hash(&text))
+pub(super) fn cleared_review_id(context: &MatchContext, record: &str, stored: &Statement) -> Option<String> {
+    let hash = stored.number.as_ref().map(|number| number.hash.clone()).or_else(|| {
+        let (text, class) = number::classify(stored.said.number.as_deref()?, None, stored.said.name.as_deref());
+        class.is_evidence().then(|| context.keys.number_hash(&text))
     })?;
-    Some(write::review_id(lore, &[NUMBER_EMPTIED, record, &hash]))
+    Some(write::review_id(context, &[NUMBER_EMPTIED, record, &hash]))
 }
 
 impl StoreIndex {
@@ -50,17 +50,17 @@ impl StoreIndex {
         let mut tx = self.store.begin().await?;
         decision_lock::lock(&mut tx).await?;
         let wanted = Arg::rows(mentions.iter().zip(0_i64..).map(|(one, at)| (&one.person, one.record.as_str(), at)));
-        let (mut words, mut questions) = (BTreeMap::new(), BTreeMap::new());
+        let (mut statements, mut tasks) = (BTreeMap::new(), BTreeMap::new());
         for row in tx.read(FILED, &[wanted]).await? {
             let Some(mention) = usize::try_from(row.int(0)).ok().and_then(|at| mentions.get(at)) else { continue };
-            let (record, person, filed) = (row.str(1), row.str(2), self.lore.open(row.str(4), row.str(5))?);
-            let is_lost = mention.lost.iter().any(|number| filed.said.number.as_deref() == Some(number.trim()));
+            let (record, person, stored) = (row.str(1), row.str(2), self.lore.open(row.str(4), row.str(5))?);
+            let is_lost = mention.lost.iter().any(|number| stored.said.number.as_deref() == Some(number.trim()));
             // A number that is known to be someone else's did not link the record.
-            let id = cleared_review_id(&self.lore, record, &filed).filter(|_| is_lost && !row.str(3).contains(OTHER_NAME));
+            let id = cleared_review_id(&self.lore, record, &stored).filter(|_| is_lost && !row.str(3).contains(OTHER_NAME));
             let Some(id) = id else { continue };
-            let word = without_number(&filed.said, &NormalisedQuery::of(&mention.query, &self.lore.keys).said);
-            let word_id = word.id(&self.lore.keys);
-            let question = write::NewReviewTask {
+            let attributes = without_number(&stored.said, &NormalisedQuery::of(&mention.query, &self.lore.keys).said);
+            let statement_id = attributes.id(&self.lore.keys);
+            let task = write::NewReviewTask {
                 id: &id,
                 reason: NUMBER_EMPTIED,
                 persons: [person; 2],
@@ -69,14 +69,14 @@ impl StoreIndex {
                 system: mention.query.system.as_str(),
                 event: mention.query.event.as_str(),
                 record,
-                statement: &word_id,
+                statement: &statement_id,
             };
-            let question = question.row(&self.lore);
-            words.insert(word_id, self.lore.seal(&word)?);
-            questions.entry(id).or_insert(question);
+            let task = task.row(&self.lore);
+            statements.insert(statement_id, self.lore.seal(&attributes)?);
+            tasks.entry(id).or_insert(task);
         }
-        write::execute_rows(&mut tx, write::ADD_STATEMENTS, words.into_iter().collect(), &[]).await?;
-        write::execute_json_rows(&mut tx, write::ADD_REVIEWS, questions.into_values().collect(), "id", &[clock::millis().into()])
+        write::execute_rows(&mut tx, write::ADD_STATEMENTS, statements.into_iter().collect(), &[]).await?;
+        write::execute_json_rows(&mut tx, write::ADD_REVIEWS, tasks.into_values().collect(), "id", &[clock::millis().into()])
             .await?;
         tx.commit().await
     }
@@ -84,6 +84,6 @@ impl StoreIndex {
 
 /// Returns the stored attributes without the ID number. Birth date and sex come from the new version, because adapters derive
 /// them from the number.
-fn without_number(filed: &RawAttributes, now: &RawAttributes) -> RawAttributes {
-    RawAttributes { number: None, birth_date: now.birth_date.clone(), sex: now.sex.clone(), ..filed.clone() }
+fn without_number(stored: &RawAttributes, current: &RawAttributes) -> RawAttributes {
+    RawAttributes { number: None, birth_date: current.birth_date.clone(), sex: current.sex.clone(), ..stored.clone() }
 }

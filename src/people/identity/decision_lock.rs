@@ -70,17 +70,17 @@ pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<Merge, Erro
 mod tests {
     use super::*;
 
-    /// After the clock was set back, the undoing of a merge was told before the merge.
+    /// If the clock is set back, the undo of a merge must still be published after the merge.
     #[tokio::test]
-    async fn a_change_lies_behind_those_that_wait_to_be_told() {
+    async fn a_new_change_is_ordered_after_unpublished_ones() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         let (mut tx, tomorrow) = (store.begin().await.unwrap(), clock::millis() + 86_400_000);
         let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
                    VALUES ($1, 'person.merged', 'a', 'b', '', $2, $3)";
-        for (id, at, told) in [("waits", tomorrow, 0_i64), ("told", tomorrow + 5, 1), ("wild", tomorrow * 2, 0)] {
-            tx.execute(sql, &[id.into(), at.into(), told.into()]).await.unwrap();
+        for (id, at, published) in [("waits", tomorrow, 0_i64), ("told", tomorrow + 5, 1), ("wild", tomorrow * 2, 0)] {
+            tx.execute(sql, &[id.into(), at.into(), published.into()]).await.unwrap();
         }
         assert_eq!(next_timestamp(&mut tx).await.unwrap(), tomorrow + 1);
     }

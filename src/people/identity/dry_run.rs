@@ -35,34 +35,34 @@ pub async fn simulate_linking(store: &Store, rules: &Rules, model: &Model, raws:
 async fn link(index: &StoreIndex, rules: &Rules, raws: &[RawRecord]) -> Result<DryRunResult, Error> {
     index.store.migrate().await?;
     for (raws, first) in raws.chunks(BATCH).zip((0..).step_by(BATCH)) {
-        let batch: Vec<_> = raws.iter().zip(first..).map(|(raw, place)| query(rules, raw, place)).collect();
+        let batch: Vec<_> = raws.iter().zip(first..).map(|(raw, position)| query(rules, raw, position)).collect();
         index.resolve(&batch).await?;
     }
     // Read the final persons, because some records moved after they were resolved.
     let rows = index.store.read("SELECT person_key FROM source_record ORDER BY CAST(reference AS BIGINT)", &[]).await?;
-    let questions = index.reviews(Some("open"), None, i64::MAX).await?;
-    Ok(DryRunResult { persons: rows.iter().map(|row| row.str(0).into()).collect(), questions })
+    let reviews = index.reviews(Some("open"), None, i64::MAX).await?;
+    Ok(DryRunResult { persons: rows.iter().map(|row| row.str(0).into()).collect(), questions: reviews })
 }
 
 /// Derives the index keys from the file's contents. The result is reproducible, and a leftover database can be decrypted only
 /// by someone who has the file.
 fn keys(raws: &[RawRecord]) -> IdentityKeys {
-    let digest = raws.iter().fold([0; 32], |before, raw| sha256(&framed(&before, raw.texts.iter().flatten())));
+    let digest = raws.iter().fold([0; 32], |previous, raw| sha256(&framed(&previous, raw.texts.iter().flatten())));
     IdentityKeys::new(digest, sha256(&digest))
 }
 
 /// Builds the query for a record. Its position is the reference, because its ID may be a person's ID number.
-fn query(rules: &Rules, raw: &RawRecord, place: usize) -> PersonQuery {
+fn query(rules: &Rules, raw: &RawRecord, position: usize) -> PersonQuery {
     let text = |name: &str| raw.texts[rules.fields.iter().position(|field| field.name == name)?].clone();
     PersonQuery {
         system: raw.system.as_str().into(),
-        reference: place.to_string(),
+        reference: position.to_string(),
         name: text("name"),
         number: text("id_number"),
         birth_date: text("birth_date"),
         sex: text("sex"),
         address: text("address"),
         phone: text("phone"),
-        event: place.to_string().into(),
+        event: position.to_string().into(),
     }
 }

@@ -18,38 +18,41 @@ const FIELDS: [(&str, &str); 6] = [
 /// Each item of `fields` is a field name, its similarity level, and whether it supports a match.
 pub fn why<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, bool)>) -> String {
     let mut fields = fields.peekable();
-    let question = match reason {
+    let summary = match reason {
         TWO_NUMBERS if fields.peek().is_none() => {
-            "A known record gives another identity number: the citizen has two, or the new one is a mistake, or the earlier one was."
+            "A known record gives another identity number: the citizen has two, or either the new or the earlier one is a \
+             mistake."
         }
-        TWO_NUMBERS => "Two valid identity numbers, and much else in common: one citizen with two numbers, or two alike.",
+        TWO_NUMBERS => {
+            "Two valid identity numbers, and much else in common: one citizen with two numbers, or two similar citizens."
+        }
         OTHER_NAME => "One identity number under two names: a changed name, or somebody else's number.",
         OTHER_REFERENCE_NAME => {
             "One account, family or case under several names or birthdays: one person whose record changed, or several."
         }
         NUMBER_EMPTIED => {
-            "A known record no longer gives its identity number: that was somebody else's, or was emptied by mistake."
+            "A known record no longer gives its identity number: it was somebody else's, or it was cleared by mistake."
         }
-        AMBIGUOUS => "The record fits two persons who cannot be one.",
-        _ => "Perhaps one person.",
+        AMBIGUOUS => "The record matches two persons who cannot be the same.",
+        _ => "Possibly the same person.",
     };
     let (mut same, mut similar, mut other) = (Vec::new(), Vec::new(), Vec::new());
-    for (field, level, speaks_for) in fields {
-        let called = FIELDS.iter().find(|(name, _)| *name == field).map_or(field, |(_, called)| *called);
-        match (level, speaks_for) {
-            ("equal", _) => same.push(called),
+    for (field, level, supports) in fields {
+        let label = FIELDS.iter().find(|(name, _)| *name == field).map_or(field, |(_, label)| *label);
+        match (level, supports) {
+            ("equal", _) => same.push(label),
             // A disputed number is scored like one with a typo, but is equal.
-            ("one-edit", _) if reason == OTHER_NAME && field == "id_number" => same.push(called),
-            (_, true) => similar.push(called),
-            (_, false) => other.push(called),
+            ("one-edit", _) if reason == OTHER_NAME && field == "id_number" => same.push(label),
+            (_, true) => similar.push(label),
+            (_, false) => other.push(label),
         }
     }
-    let told = [("Same", same), ("Similar", similar), ("Different", other)];
-    let told = told
+    let groups = [("Same", same), ("Similar", similar), ("Different", other)];
+    let groups = groups
         .into_iter()
         .filter(|(_, fields)| !fields.is_empty())
-        .map(|(what, fields)| format!(" {what}: {}.", fields.join(", ")));
-    told.fold(question.to_owned(), |text, more| text + &more)
+        .map(|(heading, fields)| format!(" {heading}: {}.", fields.join(", ")));
+    groups.fold(summary.to_owned(), |text, more| text + &more)
 }
 
 #[cfg(test)]
@@ -57,11 +60,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_in_plain_words() {
+    fn explains_a_review_task_in_plain_words() {
         let fields = [("name", "equal", true), ("birth_date", "lunar", true), ("address", "none", false), ("xm", "equal", true)];
         assert_eq!(
             why("uncertain-match", fields.into_iter()),
-            "Perhaps one person. Same: name, xm. Similar: birth date. Different: address."
+            "Possibly the same person. Same: name, xm. Similar: birth date. Different: address."
         );
         assert!(why(OTHER_NAME, [("id_number", "one-edit", true)].into_iter()).ends_with(" Same: identity number."));
         assert!(why(OTHER_REFERENCE_NAME, std::iter::empty()).ends_with("or several."));

@@ -37,31 +37,33 @@ impl PartialResolutions {
 
     /// Resolves the queries of replayed events to the person under whom the event and its record are filed.
     ///
-    /// The record may have been corrected since, and a fresh match would send its old ID number to the current holder.
-    /// `judged` has the fresh results for the unresolved queries. They apply to all other events, and supply the remarks that
-    /// no record stores.
-    pub(super) async fn resolve_replayed(&mut self, store: &Store, judged: Vec<Resolution>) -> Result<(), Error> {
-        let files = &self.files;
-        let filed = |asked: &NormalisedQuery| asked.ids().map(|id| files.by_reference.get_key_value(id));
+    /// The record may have been corrected since, and a fresh match would send its old ID number to the current holder. `matched`
+    /// has the fresh results for the unresolved queries. They apply to all other events, and supply the remarks that no record
+    /// stores.
+    pub(super) async fn resolve_replayed(&mut self, store: &Store, matched: Vec<Resolution>) -> Result<(), Error> {
+        let stored = &self.files;
+        let filed = |query: &NormalisedQuery| query.ids().map(|id| stored.by_reference.get_key_value(id));
         let mut wanted = FxHashSet::default();
-        for asked in open(&self.asked, &self.found) {
-            wanted.extend(filed(asked).into_iter().flatten().map(|(_, on_file)| (on_file.key.as_str(), asked.event.as_str())));
+        for query in open(&self.asked, &self.found) {
+            wanted.extend(filed(query).into_iter().flatten().map(|(_, entry)| (entry.key.as_str(), query.event.as_str())));
         }
         let rows = if wanted.is_empty() { Vec::new() } else { store.read(SELECT_MENTIONS, &[Arg::rows(wanted)]).await? };
-        let mut spoken: FxHashMap<(&str, &str), Vec<&str>> = FxHashMap::default();
+        let mut marks: FxHashMap<(&str, &str), Vec<&str>> = FxHashMap::default();
         for row in &rows {
-            spoken.entry((row.str(0), row.str(1))).or_default().extend(row.str(2).split_whitespace());
+            marks.entry((row.str(0), row.str(1))).or_default().extend(row.str(2).split_whitespace());
         }
-        let mut judged = judged.into_iter();
-        for (asked, found) in self.asked.iter().zip(&mut self.found).filter(|(_, found)| found.is_none()) {
+        let mut matched = matched.into_iter();
+        for (query, found) in self.asked.iter().zip(&mut self.found).filter(|(_, found)| found.is_none()) {
             // Try the record with this exact name first, because several persons may share the reference.
-            let kept = filed(asked).into_iter().rev().flatten().find_map(|(id, on_file)| {
-                let record = RecordMark::of(id).among(spoken.get(&(on_file.key.as_str(), asked.event.as_str()))?)?;
-                Some(answer(asked, on_file, record))
+            let recorded = filed(query).into_iter().rev().flatten().find_map(|(id, entry)| {
+                let record = RecordMark::of(id).among(marks.get(&(entry.key.as_str(), query.event.as_str()))?)?;
+                Some(answer(query, entry, record))
             });
-            *found = match (kept, judged.next()) {
-                (Some(kept), Some(judged)) if kept.key == judged.key => Some(Resolution { remarks: judged.remarks, ..kept }),
-                (kept, judged) => kept.or(judged),
+            *found = match (recorded, matched.next()) {
+                (Some(recorded), Some(matched)) if recorded.key == matched.key => {
+                    Some(Resolution { remarks: matched.remarks, ..recorded })
+                }
+                (recorded, matched) => recorded.or(matched),
             };
         }
         Ok(())
@@ -78,48 +80,51 @@ impl StoreIndex {
     pub(super) async fn resolve_unchanged(&self, batch: &[PersonQuery]) -> Result<PartialResolutions, Error> {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         let clock = self.timings.clock();
-        let mut asked: Vec<NormalisedQuery> = batch.iter().map(|query| NormalisedQuery::of(query, &self.lore.keys)).collect();
+        let mut normalised: Vec<NormalisedQuery> =
+            batch.iter().map(|query| NormalisedQuery::of(query, &self.lore.keys)).collect();
         let clock = self.timings.lap(Phase::Standard, clock);
-        let mut files = StoredRecords::read(&self.store, &self.lore, &asked.iter().collect::<Vec<_>>()).await?;
-        let kept = list_positions::kept((&self.store, &self.lore), batch, &asked, &files).await?;
+        let mut stored = StoredRecords::read(&self.store, &self.lore, &normalised.iter().collect::<Vec<_>>()).await?;
+        let kept = list_positions::kept((&self.store, &self.lore), batch, &normalised, &stored).await?;
         if !kept.is_empty() {
-            for (at, standard) in kept {
-                asked[at] = standard;
+            for (at, replacement) in kept {
+                normalised[at] = replacement;
             }
-            files = StoredRecords::read(&self.store, &self.lore, &asked.iter().collect::<Vec<_>>()).await?;
+            stored = StoredRecords::read(&self.store, &self.lore, &normalised.iter().collect::<Vec<_>>()).await?;
         }
-        let mut found: Vec<Option<Resolution>> = asked.iter().map(|asked| stored_resolution(&files, asked)).collect();
-        unresolve_related(&asked, &mut found);
-        files.retain_for_queries(&open(&asked, &found));
+        let mut found: Vec<Option<Resolution>> =
+            normalised.iter().map(|normalised| stored_resolution(&stored, normalised)).collect();
+        unresolve_related(&normalised, &mut found);
+        stored.retain_for_queries(&open(&normalised, &found));
         self.timings.lap(Phase::Known, clock);
-        Ok(PartialResolutions { asked, found, files })
+        Ok(PartialResolutions { asked: normalised, found, files: stored })
     }
 }
 
-fn open<'a>(asked: &'a [NormalisedQuery], found: &[Option<Resolution>]) -> Vec<&'a NormalisedQuery> {
-    asked.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(asked, _)| asked).collect()
+fn open<'a>(normalised: &'a [NormalisedQuery], found: &[Option<Resolution>]) -> Vec<&'a NormalisedQuery> {
+    normalised.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(normalised, _)| normalised).collect()
 }
 
 /// If any version of a record in the batch is unresolved, marks all its versions as unresolved so that they are decided in
 /// order.
-fn unresolve_related(asked: &[NormalisedQuery], found: &mut [Option<Resolution>]) {
-    let open: FxHashSet<&str> = open(asked, found).into_iter().map(|asked| asked.reference_id.as_str()).collect();
-    for (asked, found) in asked.iter().zip(found) {
-        if open.contains(asked.reference_id.as_str()) {
+fn unresolve_related(normalised: &[NormalisedQuery], found: &mut [Option<Resolution>]) {
+    let unresolved: FxHashSet<&str> =
+        open(normalised, found).into_iter().map(|normalised| normalised.reference_id.as_str()).collect();
+    for (normalised, found) in normalised.iter().zip(found) {
+        if unresolved.contains(normalised.reference_id.as_str()) {
             *found = None;
         }
     }
 }
 
 /// Returns the resolution of a query whose stored record already contains all its attributes.
-fn stored_resolution(files: &StoredRecords, asked: &NormalisedQuery) -> Option<Resolution> {
-    let mut filed = asked.ids().into_iter().filter_map(|id| files.by_reference.get_key_value(id));
-    let (id, on_file) = filed.find(|(_, on_file)| on_file.said.as_ref().is_some_and(|said| said.covers(&asked.said)))?;
-    Some(answer(asked, on_file, RecordMark::of(id)))
+fn stored_resolution(stored: &StoredRecords, query: &NormalisedQuery) -> Option<Resolution> {
+    let mut filed = query.ids().into_iter().filter_map(|id| stored.by_reference.get_key_value(id));
+    let (id, entry) = filed.find(|(_, entry)| entry.said.as_ref().is_some_and(|attributes| attributes.covers(&query.said)))?;
+    Some(answer(query, entry, RecordMark::of(id)))
 }
 
-fn answer(asked: &NormalisedQuery, on_file: &StoredRecord, record: RecordMark) -> Resolution {
-    let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
-    let remarks = load::remarks(&on_file.remarks).map(remark::quality).chain(remark::on_number(asked)).collect();
-    Resolution { key: on_file.key.clone(), record, evidence, created: false, remarks }
+fn answer(query: &NormalisedQuery, entry: &StoredRecord, record: RecordMark) -> Resolution {
+    let evidence = if query.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
+    let remarks = load::remarks(&entry.remarks).map(remark::quality).chain(remark::on_number(query)).collect();
+    Resolution { key: entry.key.clone(), record, evidence, created: false, remarks }
 }

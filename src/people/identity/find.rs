@@ -49,26 +49,26 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn index_names(&self) -> Result<bool, Error> {
-        let marks = self.store.read(SELECT_CURSOR, &[]).await?;
-        let Some(mark) = marks.first() else { return Ok(false) };
-        let rows = self.store.read(NEXT, &[mark.int(0).into(), mark.text(1).into(), STEP.into()]).await?;
-        let mut filed: BTreeMap<String, String> = rows.iter().map(|row| (row.text(0), self.hash_of(row))).collect();
-        let shut = filed.values().filter(|hash| *hash == UNDECRYPTABLE).count();
-        if shut > 0 {
-            tracing::warn!(code = %store::sealed::UNDECRYPTABLE, persons = shut, "who cannot be opened is not found by name");
+        let cursors = self.store.read(SELECT_CURSOR, &[]).await?;
+        let Some(cursor) = cursors.first() else { return Ok(false) };
+        let rows = self.store.read(NEXT, &[cursor.int(0).into(), cursor.text(1).into(), STEP.into()]).await?;
+        let mut hashes: BTreeMap<String, String> = rows.iter().map(|row| (row.text(0), self.hash_of(row))).collect();
+        let undecryptable = hashes.values().filter(|hash| *hash == UNDECRYPTABLE).count();
+        if undecryptable > 0 {
+            tracing::warn!(code = %store::sealed::UNDECRYPTABLE, persons = undecryptable, "persons whose profile cannot be decrypted are missing from the name search");
         }
-        let again = self.store.read(SELECT_RETRIES, &[UNDECRYPTABLE.into(), STEP.into()]).await?;
-        filed.extend(again.iter().map(|row| (row.text(0), self.hash_of(row))).filter(|(_, hash)| hash != UNDECRYPTABLE));
-        if filed.is_empty() {
+        let retries = self.store.read(SELECT_RETRIES, &[UNDECRYPTABLE.into(), STEP.into()]).await?;
+        hashes.extend(retries.iter().map(|row| (row.text(0), self.hash_of(row))).filter(|(_, hash)| hash != UNDECRYPTABLE));
+        if hashes.is_empty() {
             return Ok(false);
         }
         // Write the cursor even if it has not moved. This step may overwrite another process's newer entries, which must then
         // be indexed again.
-        let (turn, key) = rows.last().map_or_else(|| (mark.int(0), mark.text(1)), |last| (last.int(3), last.text(0)));
+        let (revision, key) = rows.last().map_or_else(|| (cursor.int(0), cursor.text(1)), |last| (last.int(3), last.text(0)));
         let mut tx = self.store.begin().await?;
-        tx.execute(UPSERT_NAME_HASH, &[Arg::rows(filed)]).await?;
+        tx.execute(UPSERT_NAME_HASH, &[Arg::rows(hashes)]).await?;
         let sql = "UPDATE person_find_mark SET turn = $1, person_key = $2 WHERE name = 'last'";
-        tx.execute(sql, &[turn.into(), key.into()]).await?;
+        tx.execute(sql, &[revision.into(), key.into()]).await?;
         tx.commit().await?;
         Ok(i64::try_from(rows.len()).is_ok_and(|rows| rows == STEP))
     }
@@ -79,7 +79,7 @@ impl StoreIndex {
             return String::new();
         }
         let Ok(golden) = golden::open(&self.lore.keys, row.str(1)) else { return UNDECRYPTABLE.to_owned() };
-        let value = |field: &str| golden.0.get(field).map_or("", |word| word.value.as_str());
+        let value = |field: &str| golden.0.get(field).map_or("", |surviving| surviving.value.as_str());
         self.name_hash(value("name"), value("id_number"))
     }
 
@@ -117,10 +117,11 @@ impl StoreIndex {
     /// The database failed.
     pub async fn holder(&self, name: &str, number: &str) -> Result<Option<PersonKey>, Error> {
         let Some(key) = self.by_number(&visible_text(number)).await? else { return Ok(None) };
-        let (asked, records) = (comparison_form(name), self.records(&key).await?);
-        let named = |said: &RawAttributes| said.name.as_deref().is_some_and(|name| comparison_form(name) == asked);
-        let known = records.iter().any(|record| named(&record.said) || record.history.iter().any(|(_, said)| named(said)));
-        Ok((known && !asked.is_empty()).then_some(key))
+        let (wanted, records) = (comparison_form(name), self.records(&key).await?);
+        let named = |attributes: &RawAttributes| attributes.name.as_deref().is_some_and(|name| comparison_form(name) == wanted);
+        let known =
+            records.iter().any(|record| named(&record.said) || record.history.iter().any(|(_, attributes)| named(attributes)));
+        Ok((known && !wanted.is_empty()).then_some(key))
     }
 
     /// Returns all retired keys of a person, followed by the current key.
@@ -203,41 +204,40 @@ mod tests {
         }
     }
 
-    /// Every search by name failed, and every list with that person in it.
     #[tokio::test]
-    async fn a_person_who_cannot_be_opened_stops_no_search_and_is_filed_later() {
+    async fn an_undecryptable_person_blocks_no_search_and_is_indexed_later() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         let index = StoreIndex::new(store.clone(), IdentityKeys::new([1; 32], [2; 32])).unwrap();
         let two = [query("1", "王芳", "220171201001010108"), query("2", "郭建军", "220171197001010053")];
         let keys: Vec<PersonKey> = index.resolve(&two).await.unwrap().into_iter().map(|found| found.key).collect();
-        let shut = keys[0].as_str();
-        let whole = store.read("SELECT profile FROM person WHERE person_key = $1", &[shut.into()]).await.unwrap()[0].text(0);
+        let damaged = keys[0].as_str();
+        let intact = store.read("SELECT profile FROM person WHERE person_key = $1", &[damaged.into()]).await.unwrap()[0].text(0);
         let put = "UPDATE person SET profile = $2 WHERE person_key = $1";
-        store.write(put, &[shut.into(), "damaged".into()]).await.unwrap();
+        store.write(put, &[damaged.into(), "damaged".into()]).await.unwrap();
 
         assert_eq!(index.by_name("郭建军", "0053").await.unwrap(), keys[1..]);
         assert!(index.by_name("王芳", "0108").await.unwrap().is_empty());
         let names = index.masked_names(keys.iter().map(PersonKey::as_str)).await.unwrap();
-        assert_eq!([&names[shut], &names[keys[1].as_str()]], [&String::new(), &mask("郭建军")]);
+        assert_eq!([&names[damaged], &names[keys[1].as_str()]], [&String::new(), &mask("郭建军")]);
 
-        // As for a process with newer keys: the person opens, and has not changed.
-        store.write(put, &[shut.into(), whole.into()]).await.unwrap();
+        // As for a process with newer keys: the profile becomes readable without the person changing.
+        store.write(put, &[damaged.into(), intact.into()]).await.unwrap();
         assert_eq!(index.by_name("王芳", "0108").await.unwrap(), keys[..1]);
     }
 
-    /// After an upgrade it went on finding its holder, whose real number waited for a human as a second one.
+    /// A dummy number stored by an earlier version must not find its holder or make the real number look like a second one.
     #[tokio::test]
-    async fn a_stored_number_of_the_unknown_day_is_nobodys() {
+    async fn a_stored_dummy_number_belongs_to_nobody() {
         let (dummy, real) = ("220171190001010027", "220171201001010108");
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         let keys = IdentityKeys::new([1; 32], [2; 32]);
-        let says = |number: &str| query("1", "王芳", number);
+        let query_with = |number: &str| query("1", "王芳", number);
         let before = StoreIndex::new(store.clone(), keys.clone()).unwrap();
-        let key = before.resolve(&[says(dummy)]).await.unwrap().remove(0).key;
+        let key = before.resolve(&[query_with(dummy)]).await.unwrap().remove(0).key;
         let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
                    VALUES ($1, $2, $3, 'strong', 1, 'e', 0)";
         let held = [keys.number_hash(dummy).into(), key.as_str().into(), keys.seal(NUMBER, dummy).unwrap().into()];
@@ -245,14 +245,13 @@ mod tests {
 
         let index = StoreIndex::new(store, keys).unwrap();
         assert_eq!(index.by_number(dummy).await.unwrap(), None);
-        index.resolve(&[says(real)]).await.unwrap();
+        index.resolve(&[query_with(real)]).await.unwrap();
         assert_eq!(index.person(&key).await.unwrap().unwrap().numbers.len(), 1);
         assert_eq!(index.by_number(real).await.unwrap(), Some(key));
     }
 
-    /// Nobody was found, and a partner was told that there are no records.
     #[tokio::test]
-    async fn a_pasted_name_finds_its_person_and_is_found() {
+    async fn invisible_characters_in_names_do_not_affect_the_search() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();

@@ -34,7 +34,7 @@ pub struct GoldenRecord(pub BTreeMap<String, SurvivingValue>);
 /// One source record's candidate values for the golden record.
 pub(super) struct CandidateValues<'a> {
     pub(super) said: &'a RawAttributes,
-    /// The parsed form of `said`.
+    /// The parsed form of `attributes`.
     pub(super) record: &'a Record,
     pub(super) system: &'a str,
     pub(super) at: i64,
@@ -44,24 +44,25 @@ pub(super) struct CandidateValues<'a> {
 
 /// Builds the golden record. For each field it prefers the most reliable value, then the source with the best rank for that
 /// field, then the latest value.
-pub(super) fn golden(rules: &Rules, voices: &[CandidateValues<'_>]) -> GoldenRecord {
+pub(super) fn golden(rules: &Rules, candidates: &[CandidateValues<'_>]) -> GoldenRecord {
     let mut golden = GoldenRecord::default();
     for field in RawAttributes::FIELDS {
         let ranks = rules.survivorship.get(field).or_else(|| rules.survivorship.get("any"));
-        let place = rules.fields.iter().position(|known| known.name == field);
-        let rank = |voice: &CandidateValues<'_>| {
-            let place = ranks.and_then(|ranks| ranks.iter().position(|system| system == voice.system));
-            place.unwrap_or(usize::MAX)
+        let index = rules.fields.iter().position(|known| known.name == field);
+        let rank = |candidate: &CandidateValues<'_>| {
+            let index = ranks.and_then(|ranks| ranks.iter().position(|system| system == candidate.system));
+            index.unwrap_or(usize::MAX)
         };
-        let spoken = voices.iter().filter(|voice| !(field == "id_number" && voice.doubted));
-        let spoken = spoken.filter_map(|voice| Some((voice.said.get(field)?, voice)));
-        let best = spoken.min_by_key(|(value, voice)| {
-            let read = place.filter(|place| voice.record.states(*place)).and_then(|place| voice.record.values[place].as_ref());
-            (unreliability(read), rank(voice), Reverse(voice.at), *value, voice.system)
+        let eligible = candidates.iter().filter(|candidate| !(field == "id_number" && candidate.doubted));
+        let eligible = eligible.filter_map(|candidate| Some((candidate.said.get(field)?, candidate)));
+        let best = eligible.min_by_key(|(value, candidate)| {
+            let read =
+                index.filter(|index| candidate.record.states(*index)).and_then(|index| candidate.record.values[index].as_ref());
+            (unreliability(read), rank(candidate), Reverse(candidate.at), *value, candidate.system)
         });
-        if let Some((value, voice)) = best {
-            let word = SurvivingValue { value: value.to_owned(), system: voice.system.to_owned(), at: voice.at };
-            golden.0.insert(field.to_owned(), word);
+        if let Some((value, candidate)) = best {
+            let surviving = SurvivingValue { value: value.to_owned(), system: candidate.system.to_owned(), at: candidate.at };
+            golden.0.insert(field.to_owned(), surviving);
         }
     }
     golden
@@ -105,53 +106,56 @@ mod tests {
         RawAttributes { name: filled(name), number: filled(number), ..RawAttributes::default() }
     }
 
-    fn chosen(voices: &[(&str, i64, &RawAttributes, bool)], field: &str) -> String {
+    fn chosen(candidates: &[(&str, i64, &RawAttributes, bool)], field: &str) -> String {
         let rules = Rules::built_in().unwrap();
         let read =
-            |said: &RawAttributes| Record::of(&rules, &RawAttributes::FIELDS.map(|field| said.get(field).map(str::to_owned)));
-        let records: Vec<Record> = voices.iter().map(|(_, _, said, _)| read(said)).collect();
-        let voices = voices.iter().zip(&records).map(|(&(system, at, said, doubted), record)| CandidateValues {
-            said,
+            |raw: &RawAttributes| Record::of(&rules, &RawAttributes::FIELDS.map(|field| raw.get(field).map(str::to_owned)));
+        let records: Vec<Record> = candidates.iter().map(|(_, _, raw, _)| read(raw)).collect();
+        let candidates = candidates.iter().zip(&records).map(|(&(system, at, raw, doubted), record)| CandidateValues {
+            said: raw,
             record,
             system,
             at,
             doubted,
         });
-        let voices: Vec<CandidateValues<'_>> = voices.collect();
-        golden(&rules, &voices).0.get(field).map_or(String::new(), |word| word.value.clone())
+        let candidates: Vec<CandidateValues<'_>> = candidates.collect();
+        golden(&rules, &candidates).0.get(field).map_or(String::new(), |surviving| surviving.value.clone())
     }
 
-    /// The best system's 不详 stood on a citizen's page, though another knew the name.
+    /// A placeholder such as 不详 from the best-ranked system must lose to a real name from another.
     #[test]
-    fn what_says_nothing_or_little_goes_last() {
-        for little in ["不详", "王先生", "王*英", "王xiu英", "李丽之女"] {
-            let voices = [("marriage", 2, &said(little, ""), false), ("x", 1, &said("王秀英", ""), false)];
-            assert_eq!((chosen(&voices, "name"), chosen(&voices[..1], "name")), ("王秀英".to_owned(), little.to_owned()));
+    fn placeholders_and_partial_values_rank_last() {
+        for partial in ["不详", "王先生", "王*英", "王xiu英", "李丽之女"] {
+            let candidates = [("marriage", 2, &said(partial, ""), false), ("x", 1, &said("王秀英", ""), false)];
+            assert_eq!(
+                (chosen(&candidates, "name"), chosen(&candidates[..1], "name")),
+                ("王秀英".to_owned(), partial.to_owned())
+            );
         }
         let of = |birth: &str, phone: &str| RawAttributes {
             birth_date: Some(birth.into()),
             phone: Some(phone.into()),
             ..RawAttributes::default()
         };
-        let voices =
+        let candidates =
             [("urban-dibao", 2, &of("1950-01-01", "13800000000"), false), ("x", 1, &of("1950-03-12", "14005802577"), false)];
-        assert_eq!([chosen(&voices, "birth_date"), chosen(&voices, "phone")], ["1950-03-12", "14005802577"]);
+        assert_eq!([chosen(&candidates, "birth_date"), chosen(&candidates, "phone")], ["1950-03-12", "14005802577"]);
     }
 
     #[test]
-    fn quality_then_rank_then_recency() {
+    fn values_rank_by_quality_then_source_then_recency() {
         let (wild, old, new) = (said("王?", ""), said("王喆", ""), said("王哲", ""));
         assert_eq!(chosen(&[("marriage", 3, &wild, false), ("x", 1, &old, false), ("y", 2, &new, false)], "name"), "王哲");
         assert_eq!(chosen(&[("urban-dibao", 1, &old, false), ("y", 2, &new, false)], "name"), "王喆");
         let (strong, bad) = (said("", "220171197001010053"), said("", "220171197001010054"));
         assert_eq!(chosen(&[("urban-dibao", 2, &bad, false), ("x", 1, &strong, false)], "id_number"), "220171197001010053");
-        assert_eq!(chosen(&[("x", 1, &strong, true)], "id_number"), "", "a number of somebody else is not theirs");
+        assert_eq!(chosen(&[("x", 1, &strong, true)], "id_number"), "", "somebody else's number is not used");
     }
 
     #[test]
-    fn the_order_of_voices_does_not_matter() {
+    fn the_order_of_candidates_does_not_matter() {
         let (one, two) = (said("王喆", ""), said("王哲", ""));
-        let forth = chosen(&[("x", 1, &one, false), ("x", 1, &two, false)], "name");
-        assert_eq!(forth, chosen(&[("x", 1, &two, false), ("x", 1, &one, false)], "name"));
+        let forward = chosen(&[("x", 1, &one, false), ("x", 1, &two, false)], "name");
+        assert_eq!(forward, chosen(&[("x", 1, &two, false), ("x", 1, &one, false)], "name"));
     }
 }

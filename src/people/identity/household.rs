@@ -58,9 +58,9 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
         families.iter().map(|family| (source_id(keys, &family.system, &family.reference), family)).collect();
     let mut tx = store.begin().await?;
     decision_lock::lock_households(&mut tx).await?;
-    let mut known = HouseholdMatcher::load(&mut tx, &families).await?;
-    write::execute_rows(&mut tx, CLEAR, known.sources.keys().collect(), &[]).await?;
-    let found = known.assign_all(keys, &families);
+    let mut matcher = HouseholdMatcher::load(&mut tx, &families).await?;
+    write::execute_rows(&mut tx, CLEAR, matcher.sources.keys().collect(), &[]).await?;
+    let found = matcher.assign_all(keys, &families);
     put(&mut tx, &families, &found).await?;
     tx.commit().await?;
     Ok(found)
@@ -127,9 +127,9 @@ mod tests {
         Family { division: "220102000000".to_owned(), ..family }
     }
 
-    /// She had taken the child along, and he saw her new community as that of his household.
+    /// The wife leaves with the child. Her new division must not appear as that of the husband's household.
     #[tokio::test]
-    async fn a_family_that_separates_is_two_households_however_its_rows_come() {
+    async fn a_separated_family_is_two_households_in_any_row_order() {
         let keys = IdentityKeys::new([1; 32], [2; 32]);
         let (his, hers, elsewhere) =
             (family("a", "1", "he"), moved(family("a", "2", "she child")), family("b", "2", "she child"));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_family_that_is_entered_anew_without_its_dead_head_keeps_its_household() {
+    async fn a_family_reentered_without_its_dead_head_keeps_its_household() {
         let (keys, rest) = (IdentityKeys::new([1; 32], [2; 32]), family("a", "2", "she child"));
         for (deleted, rest) in [(Vec::new(), rest.clone()), (vec![("a".into(), "1".to_owned())], moved(rest))] {
             let folder = tempfile::tempdir().unwrap();
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_household_is_found_by_the_keys_that_its_members_had() {
+    async fn a_household_is_found_by_its_members_former_keys() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();

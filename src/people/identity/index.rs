@@ -78,10 +78,18 @@ impl StoreIndex {
     /// # Errors
     /// The model is inconsistent with the matching rules.
     pub fn with_model(store: Store, keys: IdentityKeys, model: &Model) -> Result<Self, Fault> {
-        let lore = Opaque::new(MatchContext::new(keys, model)?);
-        let hot = Opaque::new(Mutex::new(MemoryIndex::new(&lore.rules)));
+        let context = Opaque::new(MatchContext::new(keys, model)?);
+        let memory = Opaque::new(Mutex::new(MemoryIndex::new(&context.rules)));
         let (is_preparing, bytes) = Default::default();
-        Ok(Self { store, lore, hot, is_preparing, bytes, keys_checked: OnceCell::new(), timings: Timings::default() })
+        Ok(Self {
+            store,
+            lore: context,
+            hot: memory,
+            is_preparing,
+            bytes,
+            keys_checked: OnceCell::new(),
+            timings: Timings::default(),
+        })
     }
 
     /// Verifies that the cryptographic keys are those that the index was created with. The first use of an empty index
@@ -92,8 +100,8 @@ impl StoreIndex {
     pub async fn check_keys(&self) -> Result<(), Error> {
         let hash = self.lore.keys.number_hash(KEY_CHECK);
         if self.get_or_store_check("hmac", hash.clone()).await? != hash {
-            let fault = Fault::new(WRONG_KEY, "the hub's keys are not those that the person index was made with");
-            return Err(Error::Unfit(Box::new(fault.hint("use the key file with which the store was made"))));
+            let fault = Fault::new(WRONG_KEY, "the hub's keys differ from those that the person index was created with");
+            return Err(Error::Unfit(Box::new(fault.hint("use the key file that the database was created with"))));
         }
         self.get_or_store_check("aes", self.lore.keys.seal(CHECK, KEY_CHECK)?).await?;
         let keys = &self.lore.keys;

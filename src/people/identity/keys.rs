@@ -43,8 +43,8 @@ impl IdentityKeys {
 
     /// Derives the index keys from the hub's keys.
     pub fn of(keys: &Keys) -> Self {
-        let before = keys.before.as_ref().map(|before| Cipher::new(&before.aes));
-        Self { before, digest: store::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
+        let previous = keys.before.as_ref().map(|previous| Cipher::new(&previous.aes));
+        Self { before: previous, digest: store::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
     }
 
     /// Returns the keyed hash of a normalised ID number as 64 hex digits. It allows joins without revealing the number.
@@ -59,7 +59,7 @@ impl IdentityKeys {
 
     /// Decrypts a person's golden record and returns the name in it.
     pub fn name(&self, profile: &str) -> Option<String> {
-        super::golden::open(self, profile).ok()?.0.remove("name").map(|word| word.value)
+        super::golden::open(self, profile).ok()?.0.remove("name").map(|surviving| surviving.value)
     }
 
     /// Returns a source record's ID: the keyed hash of its system and reference.
@@ -92,10 +92,8 @@ impl IdentityKeys {
         for row in store.read_if_there("identity_key_check", sql, &[]).await? {
             match self.open(super::index::CHECK, row.str(0)) {
                 Err(_) if row.str(1) == "aes-next" => {
-                    let fault = Fault::new(WRONG_KEY, "a change of keys has begun, and this file lacks the new ones");
-                    return Err(store::Error::Unfit(Box::new(
-                        fault.hint("use the file that `civilhub keys rotate` has written"),
-                    )));
+                    let fault = Fault::new(WRONG_KEY, "a key rotation has begun, and this file lacks the new keys");
+                    return Err(store::Error::Unfit(Box::new(fault.hint("use the file that `civilhub keys rotate` wrote"))));
                 }
                 opened => drop(opened?),
             }
@@ -111,8 +109,8 @@ impl IdentityKeys {
             // Database failures are reported elsewhere.
             let rows = store.read("SELECT sealed FROM identity_key_check WHERE name = 'aes'", &[]).await.unwrap_or_default();
             if rows.iter().any(|row| self.open(super::index::CHECK, row.str(0)).is_err()) {
-                let fault = Fault::new(WRONG_KEY, "the keys of the store were changed while this process had the old ones");
-                return fault.hint("start it with the new key file, then say `civilhub ledger verify`: see docs/keys.md");
+                let fault = Fault::new(WRONG_KEY, "the database's keys were rotated while this process still had the old ones");
+                return fault.hint("restart it with the new key file, then run `civilhub ledger verify` (see docs/keys.md)");
             }
         }
     }
@@ -144,9 +142,9 @@ impl IdentityKeys {
     }
 }
 
-fn wrong_key(what: &str) -> store::Error {
-    let fault = Fault::new(WRONG_KEY, format!("a value of the person index cannot be {what}"));
-    store::Error::Unfit(Box::new(fault.hint("use the key file with which the store was made")))
+fn wrong_key(operation: &str) -> store::Error {
+    let fault = Fault::new(WRONG_KEY, format!("a value of the person index cannot be {operation}"));
+    store::Error::Unfit(Box::new(fault.hint("use the key file that the database was created with")))
 }
 
 #[cfg(test)]
@@ -157,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seals_and_opens_for_one_purpose() {
+    fn a_value_decrypts_only_with_its_key_and_purpose() {
         let keys = IdentityKeys::new([1; 32], [2; 32]);
         let sealed = keys.seal("number", "220171197001010053").unwrap();
         assert_eq!(keys.open("number", &sealed).unwrap(), "220171197001010053");
@@ -167,10 +165,10 @@ mod tests {
         assert!(keys.open("number", "AAAA").is_err());
     }
 
-    /// A second `rotate` of the old file passed, and its keys took the place of those under which a day's work was sealed. A process
-    /// that had been frozen through a change went on with the old ones.
+    /// A second `rotate` of the old file must not replace keys that are already in use. A process that was frozen during a
+    /// rotation must not continue with the old keys.
     #[tokio::test]
-    async fn old_keys_fit_no_more_once_new_ones_are_in_use_and_end_their_process_with_the_change() {
+    async fn old_keys_are_rejected_and_stop_their_process_after_a_rotation() {
         let dir = tempfile::tempdir().unwrap();
         let (store, old) = (store::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let (both, frozen) = (old.next().unwrap(), IdentityKeys::of(&old));
@@ -178,19 +176,19 @@ mod tests {
             super::super::StoreIndex::new(store.clone(), IdentityKeys::of(keys)).unwrap().check_keys().await.unwrap();
         }
         for keys in [&frozen, &IdentityKeys::of(&old.next().unwrap())] {
-            assert!(keys.verify_against(&store).await.unwrap_err().to_string().contains("a change of keys has begun"));
+            assert!(keys.verify_against(&store).await.unwrap_err().to_string().contains("a key rotation has begun"));
         }
         assert!(
             tokio::time::timeout(KEY_CHECK_INTERVAL * 3 / 2, frozen.until_discarded(&store)).await.is_err(),
-            "it waits for its restart"
+            "it keeps running until the rotation finishes"
         );
         Box::pin(store::reseal::reseal(&store, &both, &PURPOSES, &|_, _| {})).await.unwrap();
         assert_eq!(frozen.until_discarded(&store).await.code, WRONG_KEY);
     }
 
-    /// A copy from the middle of a change passed with today's key file, which opens half of it.
+    /// A backup from the middle of a rotation cannot be fully decrypted with the new keys alone.
     #[tokio::test]
-    async fn a_store_that_is_half_sealed_anew_fits_only_both_keys() {
+    async fn a_half_reencrypted_database_needs_both_keys() {
         let dir = tempfile::tempdir().unwrap();
         let (store, mut old) = (store::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let check = IdentityKeys::of(&old).seal(super::super::index::CHECK, "first").unwrap();
@@ -202,8 +200,8 @@ mod tests {
             IdentityKeys::of(&both).begin_rotation(&store).await.unwrap();
             assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, false]);
             let last = std::sync::Mutex::new(String::new());
-            let tell = |table: &str, _: u64| table.clone_into(&mut last.lock().unwrap());
-            Box::pin(store::reseal::reseal(&store, &both, &PURPOSES, &tell)).await.unwrap();
+            let on_progress = |table: &str, _: u64| table.clone_into(&mut last.lock().unwrap());
+            Box::pin(store::reseal::reseal(&store, &both, &PURPOSES, &on_progress)).await.unwrap();
             assert_eq!(*last.lock().unwrap(), "identity_key_check");
             assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, true]);
             old = new;

@@ -55,7 +55,7 @@ impl Provider {
                 let signature: p256::ecdsa::Signature = self.ec.sign(message.as_bytes());
                 signature.to_bytes().to_vec()
             }
-            // The old trick: the public key as if it were a shared secret.
+            // Algorithm confusion: the public key is used as an HMAC secret.
             "HS256" => {
                 let mut mac = Hmac::<Sha256>::new_from_slice(&self.modulus()).unwrap();
                 mac.update(message.as_bytes());
@@ -81,7 +81,7 @@ fn judge(provider: &Provider, header: &Value, claims: &Value) -> Result<(), Toke
 }
 
 #[test]
-fn tokens_of_both_kinds_are_taken_and_hostile_ones_are_not() {
+fn accepts_rs256_and_es256_and_rejects_forged_tokens() {
     let provider = Provider::new();
     for (header, expected) in [
         (json!({ "alg": "RS256", "kid": "r" }), Ok(())),
@@ -108,8 +108,8 @@ fn tokens_of_both_kinds_are_taken_and_hostile_ones_are_not() {
 }
 
 #[test]
-fn what_a_token_says_of_itself_must_be_right() {
-    let judge = |name: &str, value: Value| {
+fn validates_issuer_audience_nonce_subject_and_times() {
+    let validate = |name: &str, value: Value| {
         let mut claims = claims();
         claims[name] = value;
         expected().login(&claims, "n1")
@@ -133,16 +133,16 @@ fn what_a_token_says_of_itself_must_be_right() {
         ("nbf", json!(NOW + 120), Err(TokenError::Time)),
         ("iat", json!(NOW + 120), Err(TokenError::Time)),
     ] {
-        assert_eq!(judge(name, value.clone()), expected, "{name} {value}");
+        assert_eq!(validate(name, value.clone()), expected, "{name} {value}");
     }
 }
 
 #[test]
-fn an_id_token_ends_no_session() {
+fn an_id_token_is_not_a_logout_token() {
     let mut logout = claims();
     assert_eq!(expected().logout(&logout), Err(TokenError::NoLogout));
     logout["events"] = json!({ LOGOUT: {} });
-    assert_eq!(expected().logout(&logout), Err(TokenError::NoLogout), "with a nonce it is none");
+    assert_eq!(expected().logout(&logout), Err(TokenError::NoLogout), "a logout token must not have a nonce");
     logout.as_object_mut().unwrap().remove("nonce");
     assert_eq!(expected().logout(&logout), Ok(()));
     logout["iat"] = json!(NOW - 3600);

@@ -36,8 +36,8 @@ impl Walker {
     /// Records the fields that a call reads and the code list it translates them with.
     fn note_call(&mut self, name: &str, arguments: &[Argument], span: &Range<usize>) {
         let list = (name == "code").then(|| argument(arguments, "list", 0)).flatten();
-        if let Some((_, list, place)) = list {
-            let named = list.texts.iter().map(|text| NameSpan { name: text.clone(), span: place.clone() });
+        if let Some((_, list, list_span)) = list {
+            let named = list.texts.iter().map(|text| NameSpan { name: text.clone(), span: list_span.clone() });
             self.flow.lists_named.extend(named);
         }
         let lists: BTreeSet<String> = list.map(|(_, list, _)| list.texts.clone()).unwrap_or_default();
@@ -59,10 +59,10 @@ impl Walker {
 
     /// Analyzes a call with a closure, whose body runs for each item or field of the first argument.
     fn closure(&mut self, name: &str, arguments: &[Argument], names: Vec<String>, block: Block) -> Shape {
-        let whole = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
-        let value = if whole.items.is_empty() { whole.field(ANY) } else { whole.item() };
-        let hidden: Vec<_> = names.iter().map(|name| (name.clone(), self.variables.remove(name))).collect();
-        let (mut made, every) = (Shape::default(), FieldPath::row(vec![ANY.to_owned()]));
+        let collection = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
+        let value = if collection.items.is_empty() { collection.field(ANY) } else { collection.item() };
+        let shadowed: Vec<_> = names.iter().map(|name| (name.clone(), self.variables.remove(name))).collect();
+        let (mut mapped, every) = (Shape::default(), FieldPath::row(vec![ANY.to_owned()]));
         let was_read = self.flow.reads.contains_key(&every);
         // Run twice, because one iteration can leave values for the next.
         for _ in 0..2 {
@@ -71,13 +71,13 @@ impl Walker {
                 self.variables.insert(last.clone(), value.clone());
             }
             if let (2, Some(first)) = (names.len(), names.first()) {
-                self.variables.insert(first.clone(), Shape::made(whole.from.clone()));
+                self.variables.insert(first.clone(), Shape::made(collection.from.clone()));
             }
             let result = self.block(block.clone());
-            made.join(&result);
+            mapped.join(&result);
             self.merge(before);
         }
-        for (name, shape) in hidden {
+        for (name, shape) in shadowed {
             self.variables.remove(&name);
             self.variables.extend(shape.map(|shape| (name, shape)));
         }
@@ -87,14 +87,14 @@ impl Walker {
                 if !was_read {
                     self.flow.reads.remove(&every);
                 }
-                let mut shape = whole;
-                shape.push(made);
+                let mut shape = collection;
+                shape.push(mapped);
                 shape
             }
             "for_each" => Shape::default(),
             _ => {
-                self.use_all(&whole, &(0..0));
-                whole
+                self.use_all(&collection, &(0..0));
+                collection
             }
         }
     }
@@ -103,8 +103,8 @@ impl Walker {
 type Argument = (Option<String>, Shape, Range<usize>);
 
 /// Finds an argument by name or by position.
-fn argument<'a>(arguments: &'a [Argument], name: &str, place: usize) -> Option<&'a Argument> {
-    arguments.iter().find(|(given, ..)| given.as_deref() == Some(name)).or_else(|| arguments.get(place))
+fn argument<'a>(arguments: &'a [Argument], name: &str, position: usize) -> Option<&'a Argument> {
+    arguments.iter().find(|(keyword, ..)| keyword.as_deref() == Some(name)).or_else(|| arguments.get(position))
 }
 
 /// Returns the shape of a call's result.

@@ -44,8 +44,8 @@ struct Walker {
 
 impl Walker {
     fn end(mut self) -> DataFlow {
-        let left = self.variables.get(ROW).cloned().unwrap_or_default();
-        let outputs = if left.items.is_empty() { vec![left] } else { left.items.clone() };
+        let result = self.variables.get(ROW).cloned().unwrap_or_default();
+        let outputs = if result.items.is_empty() { vec![result] } else { result.items.clone() };
         for shape in outputs.into_iter().filter(|shape| shape.fields.contains_key("record")) {
             self.use_all(&shape, &(0..0));
             self.flow.outputs.push(Output { datasets: shape.field("dataset").texts, shape });

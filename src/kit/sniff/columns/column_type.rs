@@ -80,7 +80,7 @@ pub(super) fn sort(column: &Column) -> (ColumnType, usize) {
     }
     // 2017.07 could be an amount.
     let of_months = column.hints(MONTH) && !column.hints(MONEY);
-    let sorts: [(ColumnType, Fits<'_>); 10] = [
+    let candidates: [(ColumnType, Fits<'_>); 10] = [
         (ColumnType::Identity, &|value| ResidentId::parse(value).is_ok()),
         (ColumnType::Uscc, &|value| text::without_apostrophe(value).len() == 18 && uscc::uscc(value).is_ok()),
         (ColumnType::Mobile, &|value| phone::mobile(value).is_ok()),
@@ -94,10 +94,10 @@ pub(super) fn sort(column: &Column) -> (ColumnType, usize) {
     ];
     // A code such as 高中 starts like a personal name.
     let of_codes = LISTS.iter().any(|(hint, _)| column.hints(*hint));
-    for (sort, fits) in sorts {
+    for (kind, fits) in candidates {
         let share = share(fits);
-        if share >= MIN_MATCH_PERCENT && (sort != ColumnType::Name || column.hints(NAME) || share >= 95 && !of_codes) {
-            return (sort, share);
+        if share >= MIN_MATCH_PERCENT && (kind != ColumnType::Name || column.hints(NAME) || share >= 95 && !of_codes) {
+            return (kind, share);
         }
     }
     by_name(column, &share)

@@ -74,11 +74,13 @@ impl Column {
     }
 
     /// Returns whether the column's name matches a hint.
-    pub fn hints(&self, at: Hint) -> bool {
+    pub fn hints(&self, hint_set: Hint) -> bool {
         let name = self.heading().to_uppercase();
-        at.0.iter()
+        hint_set
+            .0
+            .iter()
             .any(|hint| if hint.len() <= 2 { name == *hint || name.ends_with(&format!("_{hint}")) } else { name.contains(hint) })
-            || at.1.iter().any(|hint| name.ends_with(hint))
+            || hint_set.1.iter().any(|hint| name.ends_with(hint))
     }
 
     /// Returns `unix` or `unix_ms` if the column holds Unix timestamps. Only the name distinguishes them from a user ID in a

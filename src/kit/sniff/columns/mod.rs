@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_known_by_their_values() {
+    fn column_types_are_detected_from_their_values() {
         let rows = [
             json!({"BH": "RZ1", "XM": "张三", "SFZH": "220171197001010053", "RZSJ": "2017-07-03 09:00:00", "HKDM": "220105", "JE": "12.50", "XB": "1", "DH": "13900000001", "CSRQ": "19700101", "CH": 12}),
             json!({"BH": "RZ2", "XM": "李四", "SFZH": "", "RZSJ": "2017-07-03 10:00:00", "HKDM": "220104", "JE": "3.00", "XB": "2", "DH": "13900000002", "CSRQ": "19700202", "CH": 12}),
@@ -119,7 +119,7 @@ mod tests {
         for (name, expected) in expected {
             assert_eq!(sort(name), expected, "{name}");
         }
-        // As workbooks have them; the identity number has a slip.
+        // Values with a leading apostrophe, as in workbooks. The ID number has a typo.
         for (row, expected) in [
             (json!({"SFZH": "'220171197001010054"}), ColumnType::Identity),
             (json!({"DM": "'51220000500187342L"}), ColumnType::Uscc),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_look_like_others() {
+    fn ambiguous_values_get_the_right_type() {
         let cases = [
             ("救助标准", ["12000.00", "23456.78"], ColumnType::Money),
             ("补助", ["300元", "1,200元"], ColumnType::Money),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_from_1970_are_told_from_other_numbers() {
+    fn unix_timestamps_are_distinguished_from_other_numbers() {
         for (name, values, expected) in [
             ("birthday", ["-28800000", "631123200000"], Some("unix_ms")),
             ("CSRQ", ["-315648000", "631123200"], Some("unix")),

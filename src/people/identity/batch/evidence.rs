@@ -16,7 +16,7 @@ impl<'a> Batch<'a> {
     /// Links a new record by evidence, or relinks a changed record that has `left` its previous person.
     pub(super) fn by_evidence(
         &mut self,
-        asked: Assertion<'a>,
+        assertion: Assertion<'a>,
         statement: &Arc<Statement>,
         left: Option<(u64, PersonNo)>,
     ) -> Decision {
@@ -28,8 +28,8 @@ impl<'a> Batch<'a> {
         let created = linked.way == MatchMethod::New;
         self.engine.moves.extend(left.map(|(record, from)| Moved { record, from, to: linked.person }));
         // The person that the record left may already have the key derived from this record.
-        self.add_new_persons(asked, created && left.is_none());
-        self.apply_moves(asked);
+        self.add_new_persons(assertion, created && left.is_none());
+        self.apply_moves(assertion);
         let evidence = match (linked.way, linked.score) {
             (MatchMethod::Number, _) => Evidence::Number,
             (MatchMethod::Evidence, Some(score)) => {
@@ -37,15 +37,15 @@ impl<'a> Batch<'a> {
             }
             _ => Evidence::New,
         };
-        let mut remarks = self.collect_reviews(asked, statement);
-        if let Some(beside) = asked.beside.filter(|beside| self.root(*beside) != self.root(linked.person)) {
+        let mut remarks = self.collect_reviews(assertion, statement);
+        if let Some(sharer) = assertion.beside.filter(|sharer| self.root(*sharer) != self.root(linked.person)) {
             remarks.push(OTHER_REFERENCE_NAME);
             let (reason, statement) = (OTHER_REFERENCE_NAME, Arc::clone(statement));
             self.asks.push(PendingReview {
                 reason,
-                person: beside,
+                person: sharer,
                 other: linked.person,
-                asked,
+                asked: assertion,
                 statement,
                 score: None,
                 is_second_thought: false,
@@ -53,21 +53,21 @@ impl<'a> Batch<'a> {
         }
         let doubted = remarks.contains(&OTHER_NAME);
         if !doubted {
-            self.assign_if_unheld(asked, statement, linked.person);
+            self.assign_if_unheld(assertion, statement, linked.person);
         }
         // Without a reference, file the record under its event ID only if no ID number will find the person again.
-        let is_kept = asked.has_reference || left.is_some() || linked.way != MatchMethod::Number;
-        if is_kept {
-            self.link(asked, statement, linked.person, (evidence.clone(), &remarks, left.is_some()));
+        let is_filed = assertion.has_reference || left.is_some() || linked.way != MatchMethod::Number;
+        if is_filed {
+            self.link(assertion, statement, linked.person, (evidence.clone(), &remarks, left.is_some()));
         }
-        if doubted && self.dispute(asked, statement, linked.person) {
+        if doubted && self.dispute(assertion, statement, linked.person) {
             remarks.retain(|remark| *remark != OTHER_NAME);
         }
         Decision { person: linked.person, evidence, created, remarks }
     }
 
     /// Turns the engine's pending questions into review tasks. Returns the remarks that apply to this record.
-    pub(super) fn collect_reviews(&mut self, asked: Assertion<'a>, statement: &Arc<Statement>) -> Vec<&'static str> {
+    pub(super) fn collect_reviews(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>) -> Vec<&'static str> {
         let mut remarks = Vec::new();
         for Question { reason, is_second_thought, person, other, score } in std::mem::take(&mut self.engine.questions) {
             let reason = remark::of(reason);
@@ -75,22 +75,22 @@ impl<'a> Batch<'a> {
                 remarks.push(reason);
             }
             let (statement, score) = (Arc::clone(statement), Some(score));
-            self.asks.push(PendingReview { reason, person, other, asked, statement, score, is_second_thought });
+            self.asks.push(PendingReview { reason, person, other, asked: assertion, statement, score, is_second_thought });
         }
         remarks
     }
 
     /// Adds state and a key for each person that the engine has just created: first the record's own person, then those of
     /// moved records.
-    fn add_new_persons(&mut self, asked: Assertion<'_>, created: bool) {
+    fn add_new_persons(&mut self, assertion: Assertion<'_>, created: bool) {
         let first = self.seats.len();
         // One record can displace others repeatedly. The person and link counts make each derived key unique.
         let before = || format!("{}/{}", self.last, self.links.len());
         while self.engine.len() > self.seats.len() {
             let after = (self.seats.len() - first).to_string();
             let key = match created && self.seats.len() == first {
-                true => self.lore.person_key(&[asked.id]),
-                false => self.lore.person_key(&[asked.id, "moved", &before(), &after]),
+                true => self.lore.person_key(&[assertion.id]),
+                false => self.lore.person_key(&[assertion.id, "moved", &before(), &after]),
             };
             self.seats.push(PersonState::new(key));
         }

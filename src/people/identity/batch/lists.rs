@@ -6,41 +6,41 @@ use crate::identity::{batch_types::LinkedRecord, match_context::Statement, stand
 
 impl Batch<'_> {
     /// Records the names that appear in the member lists of the batch's events.
-    pub(in crate::identity) fn record_member_names<'s>(&mut self, asked: impl Iterator<Item = &'s NormalisedQuery>) {
-        let listed = asked.filter(|asked| asked.is_in_list);
-        self.listed.extend(listed.filter_map(|asked| Some((asked.event.clone(), asked.said.name.clone()?))));
+    pub(in crate::identity) fn record_member_names<'s>(&mut self, normalised: impl Iterator<Item = &'s NormalisedQuery>) {
+        let listed = normalised.filter(|normalised| normalised.is_in_list);
+        self.listed.extend(listed.filter_map(|normalised| Some((normalised.event.clone(), normalised.said.name.clone()?))));
     }
 
     /// Returns whether this member is a different person from the previous occupant of the list position, however similar
     /// they are. That holds if the previous occupant is still listed, or the two were distinguished earlier.
-    pub(super) fn replaces_list_member(&self, asked: &NormalisedQuery, statement: &Statement, before: &LinkedRecord) -> bool {
-        let is_filed = || other_name(asked, before).is_some() && self.by_reference.contains_key(&asked.named_id);
-        asked.is_in_list && (self.is_still_listed(asked, before) || is_filed() || self.is_known_apart(statement, before))
+    pub(super) fn replaces_list_member(&self, query: &NormalisedQuery, statement: &Statement, previous: &LinkedRecord) -> bool {
+        let is_filed = || other_name(query, previous).is_some() && self.by_reference.contains_key(&query.named_id);
+        query.is_in_list && (self.is_still_listed(query, previous) || is_filed() || self.is_known_apart(statement, previous))
     }
 
     /// Returns whether the previous occupant of the list position cannot be this member under a former name: they have
     /// different ID numbers, or both are in the list.
-    pub(super) fn has_shifted(&self, asked: &NormalisedQuery, statement: &Statement, before: &LinkedRecord) -> bool {
-        asked.is_in_list
-            && (self.engine.has_another_number(&statement.record, self.root(before.person))
-                || self.is_still_listed(asked, before))
+    pub(super) fn has_shifted(&self, query: &NormalisedQuery, statement: &Statement, previous: &LinkedRecord) -> bool {
+        query.is_in_list
+            && (self.engine.has_another_number(&statement.record, self.root(previous.person))
+                || self.is_still_listed(query, previous))
     }
 
-    fn is_still_listed(&self, asked: &NormalisedQuery, before: &LinkedRecord) -> bool {
-        other_name(asked, before).is_some_and(|name| self.listed.contains(&(asked.event.clone(), name)))
+    fn is_still_listed(&self, query: &NormalisedQuery, previous: &LinkedRecord) -> bool {
+        other_name(query, previous).is_some_and(|name| self.listed.contains(&(query.event.clone(), name)))
     }
 
     /// Returns whether a person with this exact name and ID number exists, while the previous occupant has another name and
     /// number. Twins differ in nothing else.
-    fn is_known_apart(&self, statement: &Statement, before: &LinkedRecord) -> bool {
+    fn is_known_apart(&self, statement: &Statement, previous: &LinkedRecord) -> bool {
         let (Some(holder), Some((name, _))) = (self.holder(statement), statement.name) else { return false };
         self.person(holder).has_name(name)
-            && !self.person(before.person).has_name(name)
-            && self.engine.has_another_number(&statement.record, self.root(before.person))
+            && !self.person(previous.person).has_name(name)
+            && self.engine.has_another_number(&statement.record, self.root(previous.person))
     }
 }
 
 /// Returns the name of the previous occupant of the list position, if it differs from the member's name.
-fn other_name(asked: &NormalisedQuery, before: &LinkedRecord) -> Option<String> {
-    before.statement.as_ref()?.said.name.clone().filter(|name| asked.said.name.as_ref() != Some(name))
+fn other_name(query: &NormalisedQuery, previous: &LinkedRecord) -> Option<String> {
+    previous.statement.as_ref()?.said.name.clone().filter(|name| query.said.name.as_ref() != Some(name))
 }

@@ -15,25 +15,25 @@ use crate::identity::{
 
 impl<'a> Batch<'a> {
     /// Applies the record moves that the engine has made since the last call to the person states.
-    pub(super) fn apply_moves(&mut self, asked: Assertion<'a>) {
+    pub(super) fn apply_moves(&mut self, assertion: Assertion<'a>) {
         for moved in std::mem::take(&mut self.engine.moves) {
             let (from, to) = (self.root(moved.from), self.root(moved.to));
             if from == to {
                 continue;
             }
-            let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
-            let places: Vec<PersonNo> = places.filter(|place| self.engine.root(*place) == from).collect();
-            for place in places {
-                let is_moved = |heard: &mut SourcedStatement| heard.statement.record.id == moved.record;
-                let heard: Vec<SourcedStatement> = self.seats[place as usize].heard.extract_if(.., is_moved).collect();
-                let Some(statement) = heard.first().map(|heard| Arc::clone(&heard.statement)) else { continue };
-                self.seats[to as usize].heard.extend(heard);
+            let members = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+            let members: Vec<PersonNo> = members.filter(|member| self.engine.root(*member) == from).collect();
+            for member in members {
+                let is_moved = |sourced: &mut SourcedStatement| sourced.statement.record.id == moved.record;
+                let sourced: Vec<SourcedStatement> = self.seats[member as usize].heard.extract_if(.., is_moved).collect();
+                let Some(statement) = sourced.first().map(|sourced| Arc::clone(&sourced.statement)) else { continue };
+                self.seats[to as usize].heard.extend(sourced);
                 self.move_links(&statement, from, to);
                 let engine = &self.engine;
                 let is_known = |known: &&mut Move<'_>| known.statement.id == statement.id && engine.root(known.to) == from;
                 match self.moves.iter_mut().find(is_known) {
                     Some(known) => known.to = to,
-                    None => self.moves.push(Move { statement, from: place, to, asked }),
+                    None => self.moves.push(Move { statement, from: member, to, asked: assertion }),
                 }
             }
             self.touched.extend([from, to]);
@@ -55,26 +55,26 @@ impl<'a> Batch<'a> {
     }
 
     /// Applies the merges that the engine has made since the last call to the person states.
-    pub(super) fn apply_merges(&mut self, asked: Assertion<'a>) {
+    pub(super) fn apply_merges(&mut self, assertion: Assertion<'a>) {
         if self.engine.counts.merges == self.merges.len() as u64 {
             return;
         }
-        let noted: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
-        let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+        let applied: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
+        let persons = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
         let merged: Vec<PersonNo> =
-            places.filter(|person| self.engine.root(*person) != *person && !noted.contains(person)).collect();
+            persons.filter(|person| self.engine.root(*person) != *person && !applied.contains(person)).collect();
         for retired in merged {
             let survivor = self.engine.root(retired);
-            let gone = &mut self.seats[retired as usize];
-            let (numbers, heard) = (std::mem::take(&mut gone.numbers), std::mem::take(&mut gone.heard));
-            let (kept, awarded) = (std::mem::take(&mut gone.kept), std::mem::take(&mut gone.awarded));
-            let seat = &mut self.seats[survivor as usize];
-            seat.kept.extend(kept);
-            seat.numbers.extend(numbers);
-            seat.awarded.extend(awarded);
-            seat.heard.extend(heard);
+            let retired_state = &mut self.seats[retired as usize];
+            let (numbers, statements) = (std::mem::take(&mut retired_state.numbers), std::mem::take(&mut retired_state.heard));
+            let (kept, awarded) = (std::mem::take(&mut retired_state.kept), std::mem::take(&mut retired_state.awarded));
+            let state = &mut self.seats[survivor as usize];
+            state.kept.extend(kept);
+            state.numbers.extend(numbers);
+            state.awarded.extend(awarded);
+            state.heard.extend(statements);
             self.touched.insert(survivor);
-            self.merges.push((retired, asked));
+            self.merges.push((retired, assertion));
             // The holder of an ID number and a person doubted for giving it may now be the same person.
             self.clear_number_doubts(survivor);
         }

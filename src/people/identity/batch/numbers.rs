@@ -14,54 +14,70 @@ use crate::identity::{
 
 impl<'a> Batch<'a> {
     /// Assigns the statement's ID number to the person, if the number counts as evidence and nobody holds it yet.
-    pub(super) fn assign_if_unheld(&mut self, asked: Assertion<'a>, statement: &Statement, person: PersonNo) {
+    pub(super) fn assign_if_unheld(&mut self, assertion: Assertion<'a>, statement: &Statement, person: PersonNo) {
         let number = statement.number.as_ref().filter(|number| !self.by_number.contains_key(&number.hash));
         let Some(number) = number.cloned() else { return };
         let person = self.root(person);
         self.by_number.insert(number.hash.clone(), person);
         self.seats[person as usize].numbers.push(number.hash.clone());
-        self.numbers.push((person, number, asked));
+        self.numbers.push((person, number, assertion));
         self.touched.insert(person);
     }
 
     /// Settles a filed record's claim to an ID number that another person holds. Returns whether the number was transferred
     /// to the claimant.
-    pub(super) fn dispute(&mut self, asked: Assertion<'a>, statement: &Arc<Statement>, claimant: PersonNo) -> bool {
-        self.apply_merges(asked);
+    pub(super) fn dispute(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>, claimant: PersonNo) -> bool {
+        self.apply_merges(assertion);
         let (claimant, rules) = (self.root(claimant), &self.lore.rules);
         let holder = self.holder(statement).filter(|holder| *holder != claimant);
         let Some((number, holder)) = statement.number.as_ref().zip(holder) else { return false };
-        let (hash, held) = (&number.hash, self.person(holder));
-        if held.is_manually_assigned(hash) {
+        let (hash, holder_state) = (&number.hash, self.person(holder));
+        if holder_state.is_manually_assigned(hash) {
             return false;
         }
-        let (bare, word) = (held.without(hash, rules), held.best_statement_with(hash).map(|word| word.without_number(rules)));
-        let sources = self.person(claimant).sources(hash).cmp(&held.sources(hash));
+        let (bare, best_record) = (
+            holder_state.without(hash, rules),
+            holder_state.best_statement_with(hash).map(|best_record| best_record.without_number(rules)),
+        );
+        let sources = self.person(claimant).sources(hash).cmp(&holder_state.sources(hash));
         if !self.engine.settle(Dispute {
             number: &statement.record,
             holder,
             claimant,
             bare: bare.to_engine_person(),
-            word,
+            word: best_record,
             sources,
         }) {
             return false;
         }
-        for heard in bare.giving(hash) {
-            self.set_number_doubted(holder, &heard.statement, true);
+        for sourced in bare.giving(hash) {
+            self.set_number_doubted(holder, &sourced.statement, true);
         }
         self.seats[holder as usize] = bare;
         self.transfer_number(hash, holder, claimant);
         // The review task is now about the former holder.
-        self.ask_about_number(asked, statement, [holder, claimant]);
+        self.ask_about_number(assertion, statement, [holder, claimant]);
         true
     }
 
     /// Raises a review task that asks whether the person giving an ID number is its holder under another name.
-    pub(super) fn ask_about_number(&mut self, asked: Assertion<'a>, statement: &Arc<Statement>, [person, other]: [PersonNo; 2]) {
-        let [giver, holder] = [person, other].map(|person| &*self.engine.person(self.root(person)).profile);
-        let (statement, score) = (Arc::clone(statement), Some(self.engine.judge.score(giver, holder, true)));
-        self.asks.push(PendingReview { reason: OTHER_NAME, person, other, asked, statement, score, is_second_thought: false });
+    pub(super) fn ask_about_number(
+        &mut self,
+        assertion: Assertion<'a>,
+        statement: &Arc<Statement>,
+        [person, other]: [PersonNo; 2],
+    ) {
+        let [claimant, holder] = [person, other].map(|person| &*self.engine.person(self.root(person)).profile);
+        let (statement, score) = (Arc::clone(statement), Some(self.engine.judge.score(claimant, holder, true)));
+        self.asks.push(PendingReview {
+            reason: OTHER_NAME,
+            person,
+            other,
+            asked: assertion,
+            statement,
+            score,
+            is_second_thought: false,
+        });
     }
 
     fn transfer_number(&mut self, hash: &str, from: PersonNo, to: PersonNo) {
@@ -70,29 +86,29 @@ impl<'a> Batch<'a> {
         self.touched.extend([from, to]);
         self.seats[to as usize].numbers.push(hash.to_owned());
         self.clear_number_doubts(to);
-        let seat = &mut self.seats[to as usize];
-        seat.rebuild_profile(&self.lore.rules);
-        self.engine.replace_person(to, seat.to_engine_person());
+        let state = &mut self.seats[to as usize];
+        state.rebuild_profile(&self.lore.rules);
+        self.engine.replace_person(to, state.to_engine_person());
     }
 
     /// Clears the doubt on statements whose ID number now belongs to their person.
     pub(super) fn clear_number_doubts(&mut self, person: PersonNo) {
-        let seat = &mut self.seats[person as usize];
-        let is_own = |heard: &SourcedStatement| seat.numbers.iter().any(|number| heard.statement.gives(number));
-        let mut believed = Vec::new();
-        for heard in seat.heard.iter_mut().filter(|heard| heard.doubted && is_own(heard)) {
-            heard.doubted = false;
-            believed.push(Arc::clone(&heard.statement));
+        let state = &mut self.seats[person as usize];
+        let is_own = |sourced: &SourcedStatement| state.numbers.iter().any(|number| sourced.statement.gives(number));
+        let mut cleared = Vec::new();
+        for sourced in state.heard.iter_mut().filter(|sourced| sourced.doubted && is_own(sourced)) {
+            sourced.doubted = false;
+            cleared.push(Arc::clone(&sourced.statement));
         }
-        believed.iter().for_each(|statement| self.set_number_doubted(person, statement, false));
+        cleared.iter().for_each(|statement| self.set_number_doubted(person, statement, false));
     }
 
     /// Sets or clears the "number belongs to someone else" remark on the person's records that make this statement.
     fn set_number_doubted(&mut self, person: PersonNo, statement: &Statement, is_doubted: bool) {
         let person = self.root(person);
         self.recast.push((person, statement.id.clone(), is_doubted));
-        let sayers = self.by_reference.values_mut().filter(|known| known.has_statement(statement));
-        for known in sayers.filter(|known| self.engine.root(known.person) == person) {
+        let records = self.by_reference.values_mut().filter(|known| known.has_statement(statement));
+        for known in records.filter(|known| self.engine.root(known.person) == person) {
             let others = known.remarks.split_whitespace().filter(|remark| *remark != OTHER_NAME);
             known.remarks = others.chain(is_doubted.then_some(OTHER_NAME)).collect::<Vec<_>>().join(" ");
         }
@@ -108,8 +124,8 @@ impl<'a> Batch<'a> {
 
     /// Returns whether a person holds an ID number, and every doubted number in the person's records is therefore a mistake.
     pub(in crate::identity) fn has_own_number(&self, person: PersonNo) -> bool {
-        let (seat, person) = (self.person(person), self.root(person));
-        let is_mistaken = |heard: &SourcedStatement| self.engine.has_another_number(&heard.statement.record, person);
-        !seat.numbers.is_empty() && seat.heard.iter().filter(|heard| heard.doubted).all(is_mistaken)
+        let (state, person) = (self.person(person), self.root(person));
+        let is_mistaken = |sourced: &SourcedStatement| self.engine.has_another_number(&sourced.statement.record, person);
+        !state.numbers.is_empty() && state.heard.iter().filter(|sourced| sourced.doubted).all(is_mistaken)
     }
 }

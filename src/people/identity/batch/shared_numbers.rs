@@ -32,11 +32,11 @@ impl Batch<'_> {
             let named = self.holder(statement).zip(statement.name);
             named.is_some_and(|(holder, (name, _))| !self.person(holder).has_name(name))
         };
-        let mut given: Vec<_> =
+        let mut unowned: Vec<_> =
             statements.filter_map(|statement| self.unowned_number(statement, is_anothers(statement))).collect();
-        let heard = self.seats.iter().flat_map(|seat| &seat.heard);
-        given.extend(heard.filter_map(|heard| self.unowned_number(&heard.statement, heard.doubted)));
-        self.givers.known = given.into_iter().map(|(hash, term)| (hash, (term, BTreeSet::new()))).collect();
+        let sourced = self.seats.iter().flat_map(|seat| &seat.heard);
+        unowned.extend(sourced.filter_map(|sourced| self.unowned_number(&sourced.statement, sourced.doubted)));
+        self.givers.known = unowned.into_iter().map(|(hash, term)| (hash, (term, BTreeSet::new()))).collect();
         self.givers.known.keys().cloned().collect()
     }
 

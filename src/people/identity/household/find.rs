@@ -98,7 +98,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn head_and_division_of_a_deleted_description_are_shown_no_more() {
+    async fn head_and_division_of_a_deleted_description_are_not_shown() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();

@@ -55,11 +55,11 @@ impl HouseholdMatcher {
     pub async fn load(tx: &mut Tx, families: &[(String, &Family)]) -> Result<Self, Error> {
         let sources = families.iter().map(|(source, _)| (Some(source.as_str()), None));
         let members = families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| (None, Some(member)));
-        let (rows, mut known) = (Arg::rows(sources.chain(members)), Self::default());
+        let (rows, mut matcher) = (Arg::rows(sources.chain(members)), Self::default());
         let mut stored = FxHashMap::default();
         for row in tx.read(FIND, &[rows]).await? {
             if row.str(0) == "s" {
-                known.sources.insert(row.text(1), row.text(2));
+                matcher.sources.insert(row.text(1), row.text(2));
             } else {
                 let empty = || FamilyDescription {
                     system: row.str(3).into(),
@@ -69,25 +69,25 @@ impl HouseholdMatcher {
                 };
                 let family = stored.entry((row.text(2), row.text(1))).or_insert_with(empty);
                 family.members.insert(row.str(4).into());
-                known.join(row.str(2), row.str(4).into());
+                matcher.join(row.str(2), row.str(4).into());
             }
         }
         for ((household, source), family) in stored {
-            known.describe(&household, source, family);
+            matcher.describe(&household, source, family);
         }
-        Ok(known)
+        Ok(matcher)
     }
 
     /// Records a source's current description of a family, and returns its previous one.
     fn describe(&mut self, household: &str, source: String, family: FamilyDescription) -> Option<FamilyDescription> {
         let families = self.families.entry(household.to_owned()).or_default();
         *families.entry(family.clone()).or_default() += 1;
-        let before = self.described.insert(source, family)?;
-        match families.get_mut(&before) {
+        let previous = self.described.insert(source, family)?;
+        match families.get_mut(&previous) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(families.remove(&before)),
+            _ => drop(families.remove(&previous)),
         }
-        Some(before)
+        Some(previous)
     }
 
     fn join(&mut self, household: &str, person: PersonKey) {
@@ -121,16 +121,16 @@ impl HouseholdMatcher {
     /// one.
     fn assign(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
         let members: BTreeSet<PersonKey> = family.members.iter().map(|(member, _)| member.clone()).collect();
-        let known = self.sources.get(source).cloned();
-        let key = known
+        let existing = self.sources.get(source).cloned();
+        let key = existing
             .or_else(|| self.best_match(&members, &family.system, &family.division))
             .unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
         self.sources.insert(source.to_owned(), key.clone());
         members.iter().for_each(|member| self.join(&key, member.clone()));
         let described =
             FamilyDescription { system: family.system.clone(), division: family.division.clone(), members, is_deleted: false };
-        let before = self.describe(&key, source.to_owned(), described);
-        before.into_iter().flat_map(|before| before.members).for_each(|member| self.leave(&key, member));
+        let previous = self.describe(&key, source.to_owned(), described);
+        previous.into_iter().flat_map(|previous| previous.members).for_each(|member| self.leave(&key, member));
         key
     }
 
@@ -168,14 +168,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn half_of_the_larger_one() {
+    fn overlap_must_be_half_of_the_larger_group() {
         assert!(overlaps(1, 1, 2) && overlaps(2, 4, 3) && overlaps(3, 3, 3));
         assert!(!overlaps(1, 3, 2) && !overlaps(0, 0, 0) && !overlaps(2, 5, 2));
     }
 
-    /// He saw her new community as that of his household.
     #[test]
-    fn who_leaves_a_family_of_two_has_a_household_of_her_own() {
+    fn a_person_who_leaves_a_family_of_two_gets_a_new_household() {
         let keys = IdentityKeys::new([1; 32], [2; 32]);
         let family = |system: &str, members: &[&str]| Family {
             system: system.into(),
@@ -186,16 +185,16 @@ mod tests {
             event: "e".into(),
         };
         for (system, members, is_same) in [("a", &["she"][..], false), ("a", &["she", "he"], true), ("b", &["she"], true)] {
-            let mut known = HouseholdMatcher::default();
-            let couple = known.assign(&keys, "1", &family("a", &["he", "she"]));
-            assert_eq!(known.assign(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
+            let mut matcher = HouseholdMatcher::default();
+            let couple = matcher.assign(&keys, "1", &family("a", &["he", "she"]));
+            assert_eq!(matcher.assign(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
         }
     }
 
-    /// Each new one was held against all before it.
+    /// Otherwise each new family would be compared with all earlier ones.
     #[test]
-    fn families_that_are_just_alike_are_looked_at_once() {
-        let (keys, mut known) = (IdentityKeys::new([1; 32], [2; 32]), HouseholdMatcher::default());
+    fn identical_family_descriptions_are_stored_once() {
+        let (keys, mut matcher) = (IdentityKeys::new([1; 32], [2; 32]), HouseholdMatcher::default());
         let family = |division: &str| Family {
             system: "a".into(),
             reference: String::new(),
@@ -205,40 +204,41 @@ mod tests {
             event: "e".into(),
         };
         let homes: BTreeSet<String> =
-            (0..1_000).map(|source| known.assign(&keys, &source.to_string(), &family("here"))).collect();
-        let counts = |known: &HouseholdMatcher| known.families.values().flat_map(BTreeMap::values).copied().collect::<Vec<_>>();
-        assert_eq!((homes.len(), counts(&known)), (1, vec![1_000]));
-        known.assign(&keys, "7", &family("there"));
-        assert_eq!(counts(&known), [999, 1]);
-        known.assign(&keys, "7", &family("here"));
-        assert_eq!(counts(&known), [1_000]);
+            (0..1_000).map(|source| matcher.assign(&keys, &source.to_string(), &family("here"))).collect();
+        let counts =
+            |matcher: &HouseholdMatcher| matcher.families.values().flat_map(BTreeMap::values).copied().collect::<Vec<_>>();
+        assert_eq!((homes.len(), counts(&matcher)), (1, vec![1_000]));
+        matcher.assign(&keys, "7", &family("there"));
+        assert_eq!(counts(&matcher), [999, 1]);
+        matcher.assign(&keys, "7", &family("here"));
+        assert_eq!(counts(&matcher), [1_000]);
     }
 
     #[test]
-    fn a_guardian_of_many_leads_to_no_household_and_counts_in_each() {
-        let mut known = HouseholdMatcher::default();
+    fn a_guardian_of_many_counts_as_a_member_but_finds_no_candidates() {
+        let mut matcher = HouseholdMatcher::default();
         for number in 0..=MAX_HOUSEHOLDS_PER_PERSON {
             [format!("ward{number}"), "guardian".to_owned()]
                 .into_iter()
-                .for_each(|one| known.join(&format!("h{number}"), one.as_str().into()));
+                .for_each(|one| matcher.join(&format!("h{number}"), one.as_str().into()));
         }
         for (members, expected) in [("guardian new", None), ("guardian ward7 new", Some("h7"))] {
             let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.best_match(&keys.into_iter().collect(), &"a".into(), "").as_deref(), expected, "{members}");
+            assert_eq!(matcher.best_match(&keys.into_iter().collect(), &"a".into(), "").as_deref(), expected, "{members}");
         }
     }
 
     #[test]
     fn a_family_joins_the_household_with_which_it_shares_most() {
-        let mut known = HouseholdMatcher::default();
+        let mut matcher = HouseholdMatcher::default();
         for (household, members) in [("h1", "a b c"), ("h2", "b c d d"), ("h3", "e f g h i")] {
-            members.split(' ').for_each(|member| known.join(household, member.into()));
+            members.split(' ').for_each(|member| matcher.join(household, member.into()));
         }
         for (members, expected) in
             [("b c d", Some("h2")), ("b c", Some("h1")), ("e f", None), ("e f g x", Some("h3")), ("x", None)]
         {
             let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.best_match(&keys.into_iter().collect(), &"a".into(), "").as_deref(), expected, "{members}");
+            assert_eq!(matcher.best_match(&keys.into_iter().collect(), &"a".into(), "").as_deref(), expected, "{members}");
         }
     }
 }

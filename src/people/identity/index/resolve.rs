@@ -35,103 +35,108 @@ impl StoreIndex {
     /// Makes one attempt to decide and write a batch, holding the decision lock.
     async fn attempt(
         &self,
-        asked: &[(&NormalisedQuery, Arc<Statement>)],
-        files: &StoredRecords,
+        normalised: &[(&NormalisedQuery, Arc<Statement>)],
+        stored: &StoredRecords,
     ) -> Result<Vec<Resolution>, Error> {
         let clock = self.timings.clock();
-        let mut hot = self.lock_memory_index(&|_, _| {}).await?;
+        let mut memory = self.lock_memory_index(&|_, _| {}).await?;
         let mut tx = self.store.begin().await?;
-        let turn = decision_lock::lock(&mut tx).await?;
+        let revision = decision_lock::lock(&mut tx).await?;
         let clock = self.timings.lap(Phase::Wait, clock);
-        if prepare::forget_if_ahead(&self.lore, &mut hot, turn) {
+        if prepare::forget_if_ahead(&self.lore, &mut memory, revision) {
             // The next attempt rebuilds the in-memory index without holding the decision lock.
-            return Err(Error::Taken("the store is behind the person index".to_owned()));
+            return Err(Error::Taken("the database is behind the in-memory person index".to_owned()));
         }
-        prepare::catch_up(&mut tx, &self.lore, &mut hot, turn).await?;
-        let again = match files.turn == turn {
+        prepare::catch_up(&mut tx, &self.lore, &mut memory, revision).await?;
+        let reloaded = match stored.turn == revision {
             true => None,
             false => {
-                let asked: Vec<&NormalisedQuery> = asked.iter().map(|(asked, _)| *asked).collect();
-                Some(StoredRecords::read_again(&mut tx, &self.lore, &asked).await?)
+                let normalised: Vec<&NormalisedQuery> = normalised.iter().map(|(normalised, _)| *normalised).collect();
+                Some(StoredRecords::read_again(&mut tx, &self.lore, &normalised).await?)
             }
         };
-        let mut batch = load::load(&mut tx, (&self.lore, &*hot), asked, again.as_ref().unwrap_or(files)).await?;
+        let mut batch = load::load(&mut tx, (&self.lore, &*memory), normalised, reloaded.as_ref().unwrap_or(stored)).await?;
         let clock = self.timings.lap(Phase::Load, clock);
-        let decisions: Vec<_> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let clock = self.timings.lap(Phase::Decide, clock);
         if !batch.is_empty() {
             write::write(&mut tx, &mut batch, &self.lore).await?;
             let clock = self.timings.lap(Phase::Write, clock);
             tx.commit().await?;
             let clock = self.timings.lap(Phase::Commit, clock);
-            hot.apply_batch(&batch, &self.lore.rules, turn + 1);
-            self.bytes.store(hot.bytes(), Ordering::Relaxed);
+            memory.apply_batch(&batch, &self.lore.rules, revision + 1);
+            self.bytes.store(memory.bytes(), Ordering::Relaxed);
             self.timings.lap(Phase::Follow, clock);
             let (merged, reviews) = (batch.merges.len(), batch.asks.len());
             if merged + reviews > 0 {
-                tracing::debug!(merged, reviews, "identity: persons joined or put to review");
+                tracing::debug!(merged, reviews, "identity: merged persons or raised review tasks");
             }
         }
-        drop(hot);
-        Ok(asked.iter().zip(decisions).map(|((asked, _), decision)| resolution(&batch, asked, decision)).collect())
+        drop(memory);
+        Ok(normalised.iter().zip(decisions).map(|((normalised, _), decision)| resolution(&batch, normalised, decision)).collect())
     }
 
     /// Resolves queries read-only, among the persons found by reference or ID number. Returns `None` if that would create or
     /// merge persons.
-    async fn look_up(&self, asked: &[&NormalisedQuery]) -> Result<Option<Vec<Resolution>>, Error> {
-        if asked.is_empty() {
+    async fn look_up(&self, normalised: &[&NormalisedQuery]) -> Result<Option<Vec<Resolution>>, Error> {
+        if normalised.is_empty() {
             return Ok(Some(Vec::new()));
         }
         let mut tx = self.store.begin().await?;
-        let hot = prepare::of_holders(&mut tx, &self.lore, asked).await?;
-        let files = StoredRecords::read_again(&mut tx, &self.lore, asked).await?;
-        let asked: Vec<(&NormalisedQuery, Arc<Statement>)> = asked.iter().map(|asked| (*asked, self.lore.of(asked))).collect();
-        let mut batch = load::load(&mut tx, (&self.lore, &hot), &asked, &files).await?;
-        let decisions: Vec<_> = asked.iter().map(|(asked, statement)| batch.decide(asked, statement)).collect();
+        let memory = prepare::of_holders(&mut tx, &self.lore, normalised).await?;
+        let stored = StoredRecords::read_again(&mut tx, &self.lore, normalised).await?;
+        let normalised: Vec<(&NormalisedQuery, Arc<Statement>)> =
+            normalised.iter().map(|normalised| (*normalised, self.lore.of(normalised))).collect();
+        let mut batch = load::load(&mut tx, (&self.lore, &memory), &normalised, &stored).await?;
+        let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let are_known = batch.merges.is_empty() && decisions.iter().all(|(decision, _)| !batch.person(decision.person).is_new);
         // Moves are not stored either, so each query keeps the person that it was first given.
-        let answers = asked.iter().zip(decisions).map(|((asked, _), (decision, _))| resolution(&batch, asked, (decision, None)));
-        Ok(are_known.then(|| answers.collect()))
+        let resolutions = normalised
+            .iter()
+            .zip(decisions)
+            .map(|((normalised, _), (decision, _))| resolution(&batch, normalised, (decision, None)));
+        Ok(are_known.then(|| resolutions.collect()))
     }
 
-    async fn decide(&self, asked: &[&NormalisedQuery], files: &StoredRecords) -> Result<Vec<Resolution>, Error> {
-        if asked.is_empty() {
+    async fn decide(&self, normalised: &[&NormalisedQuery], stored: &StoredRecords) -> Result<Vec<Resolution>, Error> {
+        if normalised.is_empty() {
             return Ok(Vec::new());
         }
         let clock = self.timings.clock();
-        let asked: Vec<(&NormalisedQuery, Arc<Statement>)> = asked.iter().map(|asked| (*asked, self.lore.of(asked))).collect();
+        let normalised: Vec<(&NormalisedQuery, Arc<Statement>)> =
+            normalised.iter().map(|normalised| (*normalised, self.lore.of(normalised))).collect();
         self.timings.lap(Phase::Standard, clock);
-        for tried in 1..=TRIES {
-            match self.attempt(&asked, files).await {
-                Err(Error::Taken(_)) if tried < TRIES => {}
+        for attempt_no in 1..=TRIES {
+            match self.attempt(&normalised, stored).await {
+                Err(Error::Taken(_)) if attempt_no < TRIES => {}
                 result => return result,
             }
-            let pause = LONGEST_PAUSE.min(Duration::from_millis(2 << tried.min(8)));
+            let pause = LONGEST_PAUSE.min(Duration::from_millis(2 << attempt_no.min(8)));
             // Add jitter, so that two routers that collided do not collide again.
             let share: f64 = rand::random_range(0.5..1.0);
             tokio::time::sleep(pause.mul_f64(share)).await;
         }
-        Err(Error::Taken(format!("the batch lost {TRIES} races for its persons")))
+        Err(Error::Taken(format!("the batch hit write conflicts on its persons {TRIES} times")))
     }
 }
 
 #[async_trait]
 impl PersonIndex for StoreIndex {
     async fn resolve(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
-        let known = self.resolve_unchanged(batch).await?;
-        let rest = self.decide(&known.open(), &known.files).await?;
-        Ok(known.into_resolutions(rest))
+        let partial = self.resolve_unchanged(batch).await?;
+        let rest = self.decide(&partial.open(), &partial.files).await?;
+        Ok(partial.into_resolutions(rest))
     }
 
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
-        let mut known = self.resolve_unchanged(batch).await?;
-        let judged = self.look_up(&known.open()).await?;
-        known.resolve_replayed(&self.store, judged.unwrap_or_default()).await?;
-        let rest = match self.look_up(&known.open()).await? {
+        let mut partial = self.resolve_unchanged(batch).await?;
+        let matched = self.look_up(&partial.open()).await?;
+        partial.resolve_replayed(&self.store, matched.unwrap_or_default()).await?;
+        let rest = match self.look_up(&partial.open()).await? {
             Some(rest) => rest,
-            None => self.decide(&known.open(), &known.files).await?,
+            None => self.decide(&partial.open(), &partial.files).await?,
         };
-        Ok(known.into_resolutions(rest))
+        Ok(partial.into_resolutions(rest))
     }
 
     async fn emptied(&self, mentions: &[ClearedNumber]) -> Result<(), Error> {
@@ -151,11 +156,11 @@ impl PersonIndex for StoreIndex {
     }
 }
 
-fn resolution(batch: &Batch<'_>, asked: &NormalisedQuery, (decision, record): (Decision, Option<&str>)) -> Resolution {
+fn resolution(batch: &Batch<'_>, query: &NormalisedQuery, (decision, record): (Decision, Option<&str>)) -> Resolution {
     let Decision { person, evidence, created, remarks } = decision;
     // A later query of the batch may have shown that the record is somebody else's.
     let person = record.and_then(|id| batch.by_reference.get(id)).map_or(person, |known| known.person);
-    let remarks = remarks.into_iter().map(remark::quality).chain(remark::on_number(asked)).collect();
+    let remarks = remarks.into_iter().map(remark::quality).chain(remark::on_number(query)).collect();
     Resolution {
         key: batch.person(person).key.clone(),
         record: record.map_or(RecordMark::NONE, RecordMark::of),

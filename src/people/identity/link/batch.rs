@@ -56,8 +56,8 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[RawRecord], mut stat
     }
     engine.judge.has_families = engine.judge.has_families && !engine.judge.shows_no_families(&records);
     let mut linked = vec![LinkResult { person: 0, way: MatchMethod::New, score: None }; records.len()];
-    for place in order(rules, raws, &records) {
-        linked[place] = engine.link(&records[place]);
+    for index in order(rules, raws, &records) {
+        linked[index] = engine.link(&records[index]);
     }
     let persons = |engine: &Engine| linked.iter().map(|linked| engine.root(linked.person)).collect::<Vec<_>>();
     let open = engine.refine();
@@ -72,24 +72,24 @@ fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
     let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
         return;
     };
-    let bearer = |record: &Record| match (&record.values[name], &record.values[number]) {
-        (Some(Value::Name(called)), Some(Value::Number(given))) if given.class.is_evidence() => {
-            Some((hash(&(called.term, given.chars().get(..GROUP)?)), given.birth?))
+    let person_of = |record: &Record| match (&record.values[name], &record.values[number]) {
+        (Some(Value::Name(full_name)), Some(Value::Number(id_number))) if id_number.class.is_evidence() => {
+            Some((hash(&(full_name.term, id_number.chars().get(..GROUP)?)), id_number.birth?))
         }
         _ => None,
     };
     let is_made_up = |record: &Record| matches!(&record.values[number], Some(Value::Number(given)) if given.may_be_made_up());
     // For each name, county and birth date: the counts of records with a real and with a made-up number.
-    let mut givers: FxHashMap<u64, [u32; 2]> =
-        records.iter().filter(|record| is_made_up(record)).filter_map(bearer).map(|(who, _)| (who, [0; 2])).collect();
+    let mut counts_by_person: FxHashMap<u64, [u32; 2]> =
+        records.iter().filter(|record| is_made_up(record)).filter_map(person_of).map(|(person, _)| (person, [0; 2])).collect();
     for record in &*records {
-        if let Some(counts) = bearer(record).and_then(|(who, _)| givers.get_mut(&who)) {
+        if let Some(counts) = person_of(record).and_then(|(person, _)| counts_by_person.get_mut(&person)) {
             counts[usize::from(is_made_up(record))] += 1;
         }
     }
     for record in records.iter_mut().filter(|record| is_made_up(record)) {
-        if let Some((who, born)) = bearer(record)
-            && matches!(givers[&who], [real, 1] if real > 0)
+        if let Some((person, born)) = person_of(record)
+            && matches!(counts_by_person[&person], [real, 1] if real > 0)
         {
             record.values[number] = None;
             record.values[date].get_or_insert(Value::Date(PartialDate::of(born)));
@@ -110,11 +110,11 @@ impl Clusters {
     /// Returns each record's cluster ID. It is the smallest record ID in the cluster, so it does not depend on the input
     /// order.
     pub fn ids<'a>(&self, raws: &'a [RawRecord]) -> Vec<&'a str> {
-        let mut least: FxHashMap<PersonNo, &str> = FxHashMap::default();
+        let mut smallest: FxHashMap<PersonNo, &str> = FxHashMap::default();
         for (raw, person) in raws.iter().zip(&self.persons) {
-            let id = least.entry(*person).or_insert(&raw.id);
+            let id = smallest.entry(*person).or_insert(&raw.id);
             *id = (*id).min(&raw.id);
         }
-        self.persons.iter().map(|person| least[person]).collect()
+        self.persons.iter().map(|person| smallest[person]).collect()
     }
 }

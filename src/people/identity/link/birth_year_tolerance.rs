@@ -39,7 +39,7 @@ mod tests {
     const NUMBER: &str = "220171198203150243";
 
     #[test]
-    fn names_that_sound_nearly_alike_may_be_twins() {
+    fn names_that_sound_similar_may_be_twins() {
         let of = |name, number| [name, number, "1982-03-15", "女", HOME, "14005802577"];
         for number in ["", NUMBER] {
             check(&[of("王玲", number), of("王琳", "")], &["0", "1"]);
@@ -48,14 +48,14 @@ mod tests {
     }
 
     #[test]
-    fn twins_who_sound_alike_keep_their_records() {
+    fn twins_with_similar_names_keep_their_own_records() {
         let of = |name, number| [name, number, "1982-03-15", "女", HOME, "14005802577"];
         let twins = [of("李淑玲", NUMBER), of("李淑琳", "22017119820315026X"), of("李淑玲", ""), of("李淑琳", "")];
         check(&twins, &["0", "1", "0", "1"]);
     }
 
     #[test]
-    fn namesakes_of_a_village_are_born_a_year_apart() {
+    fn village_namesakes_born_a_year_apart_stay_separate() {
         let (village, group) = ("长春市双阳区鹿乡镇信家村", "长春市双阳区鹿乡镇信家村3组");
         let (phone, second) = ("14005802577", "14105813399");
         for (home, one, other) in [(village, "", ""), (village, phone, phone), ("", phone, phone), (group, phone, second)] {
@@ -64,13 +64,13 @@ mod tests {
     }
 
     #[test]
-    fn a_year_from_an_age_is_off_by_one() {
-        let beside = |name, born| [["李淑玲", NUMBER, "", "", HOME, ""], [name, "", born, "女", HOME, ""]];
+    fn a_birth_year_from_an_age_may_be_off_by_one() {
+        let pair_with = |name, born| [["李淑玲", NUMBER, "", "", HOME, ""], [name, "", born, "女", HOME, ""]];
         for born in ["1981", "1983-01-01"] {
-            check(&beside("李淑玲", born), &["0", "0"]);
+            check(&pair_with("李淑玲", born), &["0", "0"]);
         }
         for (name, born) in [("李淑玲", "1984"), ("李淑*", "1983"), ("李淑苓", "1983")] {
-            check(&beside(name, born), &["0", "1"]);
+            check(&pair_with(name, born), &["0", "1"]);
         }
     }
 }

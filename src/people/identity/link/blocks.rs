@@ -14,7 +14,7 @@ const SHORT_LIST: usize = 40;
 /// Ranking weight of a key that has one person. Each doubling of its persons subtracts one.
 const RAREST: u32 = 7;
 
-/// Persons by blocking key. Each key keeps at most `most` persons, the oldest ones.
+/// Persons by blocking key. Each key keeps at most `max_per_key` persons, the oldest ones.
 #[derive(Debug, Default)]
 pub struct BlockingIndex {
     /// One entry per key. Most keys have one or two persons and need no list.
@@ -29,8 +29,8 @@ pub struct BlockingIndex {
 }
 
 impl BlockingIndex {
-    pub fn new(most: usize) -> Self {
-        Self { most, ..Self::default() }
+    pub fn new(max_per_key: usize) -> Self {
+        Self { most: max_per_key, ..Self::default() }
     }
 
     /// The persons under a key.
@@ -92,8 +92,8 @@ impl BlockingIndex {
         // Prefetch the pairs and lists too, so that their cache misses overlap.
         std::hint::black_box(entries.iter().fold(0, |sum, entry| sum ^ self.persons(entry).first().copied().unwrap_or_default()));
         // Use long lists only as a fallback, because a real match also shares a rare key.
-        for most in [SHORT_LIST, usize::MAX] {
-            for persons in entries.iter().map(|entry| self.persons(entry)).filter(|persons| persons.len() <= most) {
+        for max_len in [SHORT_LIST, usize::MAX] {
+            for persons in entries.iter().map(|entry| self.persons(entry)).filter(|persons| persons.len() <= max_len) {
                 let (first, mut count, mut is_merged) = (found.len(), persons.len(), false);
                 found.extend(persons.iter().map(|person| {
                     let root = root(*person);
@@ -116,11 +116,13 @@ impl BlockingIndex {
         ranked.clear();
         for (person, weight) in found.iter().map(|found| ((found >> 32) as u32, *found as u32)) {
             match ranked.last_mut() {
-                Some(near) if near.person == person => (near.shared, near.weight) = (near.shared + 1, near.weight + weight),
+                Some(candidate) if candidate.person == person => {
+                    (candidate.shared, candidate.weight) = (candidate.shared + 1, candidate.weight + weight)
+                }
                 _ => ranked.push(RankedCandidate { person, shared: 1, weight }),
             }
         }
-        ranked.sort_unstable_by_key(|near| (u64::from(u32::MAX - near.weight) << 32) | u64::from(near.person));
+        ranked.sort_unstable_by_key(|candidate| (u64::from(u32::MAX - candidate.weight) << 32) | u64::from(candidate.person));
     }
 
     /// Estimates the memory of the tables in bytes.
@@ -143,10 +145,10 @@ fn last<T>(all: &[T]) -> u32 {
 /// Removes duplicates from the sorted tail `found[first..]` and returns its new length.
 fn distinct(found: &mut Vec<u64>, first: usize) -> usize {
     let mut last = first;
-    for place in first + 1..found.len() {
-        if found[place] != found[last] {
+    for index in first + 1..found.len() {
+        if found[index] != found[last] {
             last += 1;
-            found[last] = found[place];
+            found[last] = found[index];
         }
     }
     found.truncate(last + 1);
@@ -176,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_has_each_person_once_and_the_oldest_when_it_is_full() {
+    fn a_key_lists_each_person_once_and_keeps_the_oldest_when_full() {
         let mut blocks = BlockingIndex::new(3);
         let steps: [(u32, &[u32]); 5] = [(5, &[5]), (0, &[5, 0]), (7, &[5, 0, 7]), (9, &[5, 0, 7]), (1, &[5, 0, 1])];
         for (person, expected) in steps {

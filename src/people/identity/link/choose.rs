@@ -21,44 +21,44 @@ impl Engine {
     /// Also returns a candidate who would match except for a different valid ID number. That may be a typo that passed the
     /// checksum, or one person with two numbers.
     pub(super) fn choose(&mut self, record: &Record) -> (Choice, Option<(PersonNo, Score)>) {
-        let most = self.judge.rules.decide.compare;
+        let limit = self.judge.rules.decide.compare;
         let mut best: Option<(PersonNo, Score)> = None;
         let mut second: Option<(PersonNo, Score)> = None;
         let mut barred: Option<(PersonNo, Score)> = None;
-        let mut bearer: Option<(PersonNo, Score)> = None;
-        for place in 0..self.near.ranked.len().min(most) {
-            let RankedCandidate { shared, person, .. } = self.near.ranked[place];
+        let mut zero_holder: Option<(PersonNo, Score)> = None;
+        for index in 0..self.near.ranked.len().min(limit) {
+            let RankedCandidate { shared, person, .. } = self.near.ranked[index];
             if shared < NEAR_ENOUGH && self.people.has_another_number(record, person) {
                 continue;
             }
             let score = self.compare(record, person);
-            if self.links_by_zero_number(&score) && bearer.is_none_or(|(_, most)| score.bits > most.bits) {
-                bearer = Some((person, score));
+            if self.links_by_zero_number(&score) && zero_holder.is_none_or(|(_, limit)| score.bits > limit.bits) {
+                zero_holder = Some((person, score));
             }
             if score.two_numbers {
-                if barred.is_none_or(|(_, most)| score.bits > most.bits) {
+                if barred.is_none_or(|(_, limit)| score.bits > limit.bits) {
                     barred = Some((person, score));
                 }
-            } else if best.is_none_or(|(_, most)| score.bits > most.bits) {
+            } else if best.is_none_or(|(_, limit)| score.bits > limit.bits) {
                 second = best.replace((person, score));
-            } else if second.is_none_or(|(_, most)| score.bits > most.bits) {
+            } else if second.is_none_or(|(_, limit)| score.bits > limit.bits) {
                 second = Some((person, score));
             }
         }
-        let choice = match (self.decide(best, second), bearer) {
+        let choice = match (self.decide(best, second), zero_holder) {
             // Prefer the holder of the full number, because anyone with the same first 15 digits scores as high.
             (Choice::New | Choice::Ask(Reason::Uncertain, ..), Some((person, score))) => Choice::Same(person, score),
             (choice, _) => choice,
         };
-        let is_asked = matches!(choice, Choice::Ask(..));
-        (choice, barred.filter(|(_, score)| !is_asked && self.is_doubtful(score)))
+        let needs_review = matches!(choice, Choice::Ask(..));
+        (choice, barred.filter(|(_, score)| !needs_review && self.is_doubtful(score)))
     }
 
     fn decide(&self, best: Option<(PersonNo, Score)>, second: Option<(PersonNo, Score)>) -> Choice {
         if let Some((person, score)) = best {
             let verdict = self.verdict(&score);
-            if let (Verdict::Link, Some((other, there))) = (verdict, second)
-                && self.is_ambiguous([&score, &there], [person, other])
+            if let (Verdict::Link, Some((other, second_score))) = (verdict, second)
+                && self.is_ambiguous([&score, &second_score], [person, other])
             {
                 return Choice::Ask(Reason::Ambiguous, person, score);
             }
@@ -86,9 +86,9 @@ impl Engine {
     /// Returns whether all evidence except two different valid ID numbers points to one person. A different home usually
     /// means a namesake. A different name and birth date mean a relative.
     pub(super) fn is_doubtful(&self, score: &Score) -> bool {
-        let number = self.judge.number.map_or(0.0, |place| score.by_field[place].min(0.0));
-        let is_other_day = self.judge.rules.of_kind(Kind::Date).is_some_and(|place| score.by_field[place] < 0.0);
-        let is_other_name = self.judge.rules.of_kind(Kind::Name).is_some_and(|place| score.levels[place] != Some(0));
+        let number = self.judge.number.map_or(0.0, |field| score.by_field[field].min(0.0));
+        let is_other_day = self.judge.rules.of_kind(Kind::Date).is_some_and(|field| score.by_field[field] < 0.0);
+        let is_other_name = self.judge.rules.of_kind(Kind::Name).is_some_and(|field| score.levels[field] != Some(0));
         let is_relative = score.other_veto || (is_other_day && is_other_name);
         !is_relative && !score.alone && score.bits - number >= self.threshold()
     }

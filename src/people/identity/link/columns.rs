@@ -9,12 +9,12 @@ use base::domain::text::is_ideograph;
 /// Moves a value that clearly belongs to another field into that field, if the value there fits in exchange. `kinds` has the
 /// field kind of each of `texts`.
 pub(super) fn fix_swapped_columns(kinds: &[Kind], texts: &mut [Option<String>]) {
-    for (place, &own) in kinds.iter().enumerate() {
-        let Some(kind) = texts[place].as_deref().and_then(|text| misplaced_kind(own, text.trim())) else { continue };
-        let Some(right) = kinds.iter().position(|known| *known == kind) else { continue };
+    for (index, &column_kind) in kinds.iter().enumerate() {
+        let Some(kind) = texts[index].as_deref().and_then(|text| misplaced_kind(column_kind, text.trim())) else { continue };
+        let Some(target) = kinds.iter().position(|known| *known == kind) else { continue };
         // Do not move an address to an empty field, because a care home may be entered in place of a name.
-        if texts[right].as_deref().map_or(kind != Kind::Address, |text| fits(own, text.trim())) {
-            texts.swap(place, right);
+        if texts[target].as_deref().map_or(kind != Kind::Address, |text| fits(column_kind, text.trim())) {
+            texts.swap(index, target);
         }
     }
 }
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn two_columns_change_places() {
+    fn swapped_columns_are_swapped_back() {
         for (one, other) in [(0, 0), (0, 1), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4), (3, 4)] {
             let mut texts = RIGHT;
             texts.swap(one, other);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_pushed_out_of_its_own_column() {
+    fn a_value_that_fits_its_column_is_not_displaced() {
         for texts in [
             ["王丽", RIGHT[4], "", "", "85800777"],
             ["王丽", RIGHT[1], RIGHT[1], "", RIGHT[1]],

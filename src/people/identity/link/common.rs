@@ -36,26 +36,28 @@ pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
     let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
         return;
     };
-    let mut givers: FxHashMap<u64, NamesForNumber> = FxHashMap::default();
+    let mut names_by_number: FxHashMap<u64, NamesForNumber> = FxHashMap::default();
     for record in &*records {
-        if let (Some(called), Some(given)) = (whole_name(record, name), whole_number(record, number)) {
-            let all = givers.entry(given.term()).or_default();
-            let is_born_so =
-                matches!(&record.values[date], Some(Value::Date(day)) if day.date().is_some_and(|day| given.birth == Some(day)));
-            add_distinct(&mut all.surnames, called.chars.first().copied());
-            add_distinct(&mut all.born, is_born_so.then_some(called.term));
+        if let (Some(full_name), Some(id_number)) = (whole_name(record, name), whole_number(record, number)) {
+            let all = names_by_number.entry(id_number.term()).or_default();
+            let has_birth_date = matches!(&record.values[date], Some(Value::Date(day)) if day.date().is_some_and(|day| id_number.birth == Some(day)));
+            add_distinct(&mut all.surnames, full_name.chars.first().copied());
+            add_distinct(&mut all.born, has_birth_date.then_some(full_name.term));
         }
     }
-    givers.retain(|_, all| all.surnames.len() >= SHARED_NUMBER_SURNAMES);
-    if givers.is_empty() {
+    names_by_number.retain(|_, all| all.surnames.len() >= SHARED_NUMBER_SURNAMES);
+    if names_by_number.is_empty() {
         return;
     }
     for record in records {
-        let Some(all) = whole_number(record, number).and_then(|given| givers.get(&given.term())) else { continue };
+        let Some(all) = whole_number(record, number).and_then(|id_number| names_by_number.get(&id_number.term())) else {
+            continue;
+        };
         if all.born.len() >= SHARED_NUMBER_SURNAMES {
             record.forget_birthday_of(number);
         }
-        let is_owner = all.born.len() == 1 && whole_name(record, name).is_some_and(|called| all.born.contains(&called.term));
+        let is_owner =
+            all.born.len() == 1 && whole_name(record, name).is_some_and(|full_name| all.born.contains(&full_name.term));
         if !is_owner {
             record.values[number] = None;
         }
@@ -66,14 +68,14 @@ impl Scorer {
     /// Returns whether a value is a [common](Self::common) ID number that both sides give and neither holds, or the birth
     /// date in that number.
     pub(super) fn is_common(&self, value: &Value, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number else { return false };
-        let is_it = |given: &Value| match given {
+        let Some(field) = self.number else { return false };
+        let is_common_number = |candidate: &Value| match candidate {
             Value::Number(number) if !number.class.is_evidence() && self.common.contains(&number.term()) => {
-                given == value || number.birth.is_some_and(|born| *value == Value::Date(PartialDate::of(born)))
+                candidate == value || number.birth.is_some_and(|born| *value == Value::Date(PartialDate::of(born)))
             }
             _ => false,
         };
-        one.each(place).any(|left| is_it(left) && other.each(place).any(|right| left == right))
+        one.each(field).any(|left| is_common_number(left) && other.each(field).any(|right| left == right))
     }
 }
 
@@ -83,8 +85,8 @@ pub fn surname(rules: &Rules, record: &Record) -> Option<char> {
 }
 
 /// Returns the record's name unless it is partial or in Latin letters, which would count one surname several times.
-fn whole_name(record: &Record, place: usize) -> Option<&Name> {
-    match &record.values[place] {
+fn whole_name(record: &Record, field: usize) -> Option<&Name> {
+    match &record.values[field] {
         Some(Value::Name(name)) if !name.is_partial() && !name.is_in_letters() => Some(&**name),
         _ => None,
     }
@@ -92,8 +94,8 @@ fn whole_name(record: &Record, place: usize) -> Option<&Name> {
 
 /// Returns the record's ID number unless it is masked or made up from county and birth date. Many persons legitimately share
 /// such a number.
-pub fn whole_number(record: &Record, place: usize) -> Option<&Number> {
-    match &record.values[place] {
+pub fn whole_number(record: &Record, field: usize) -> Option<&Number> {
+    match &record.values[field] {
         Some(Value::Number(number)) if !number.may_be_made_up() && !number.chars().contains(&HIDDEN) => Some(number),
         _ => None,
     }

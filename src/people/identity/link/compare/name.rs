@@ -128,25 +128,25 @@ fn of_one_length(one: &Name, other: &Name) -> Option<Level> {
 
 fn pairs(one: &Name, other: &Name) -> Pairs {
     let mut pairs = Pairs::default();
-    for (place, (left, right)) in one.chars.iter().zip(&other.chars).enumerate() {
-        let sounds = (one.sounds[place], other.sounds[place]);
-        let are_heard = is_pinyin(sounds.0) && is_pinyin(sounds.1);
+    for (index, (left, right)) in one.chars.iter().zip(&other.chars).enumerate() {
+        let sounds = (one.sounds[index], other.sounds[index]);
+        let are_pinyin = is_pinyin(sounds.0) && is_pinyin(sounds.1);
         let count = match (left, right) {
             _ if left == right && *left != WILD => &mut pairs.same,
-            _ if are_heard && sounds.0 == sounds.1 => &mut pairs.homophones,
-            (&WILD, c) if are_heard && has_other_sound(*c, sounds.0) => &mut pairs.homophones,
-            (c, &WILD) if are_heard && has_other_sound(*c, sounds.1) => &mut pairs.homophones,
+            _ if are_pinyin && sounds.0 == sounds.1 => &mut pairs.homophones,
+            (&WILD, c) if are_pinyin && has_other_sound(*c, sounds.0) => &mut pairs.homophones,
+            (c, &WILD) if are_pinyin && has_other_sound(*c, sounds.1) => &mut pairs.homophones,
             // A character that one system typed in pinyin is one that the other cannot encode either.
             (&WILD, &WILD) if is_pinyin(sounds.0) != is_pinyin(sounds.1) => &mut pairs.homophones,
-            (&WILD, &WILD) if !are_heard => &mut pairs.wild,
-            (&WILD, c) | (c, &WILD) if !are_heard && is_rare(*c) => &mut pairs.homophones,
-            (&WILD, _) | (_, &WILD) if !are_heard => &mut pairs.wild,
+            (&WILD, &WILD) if !are_pinyin => &mut pairs.wild,
+            (&WILD, c) | (c, &WILD) if !are_pinyin && is_rare(*c) => &mut pairs.homophones,
+            (&WILD, _) | (_, &WILD) if !are_pinyin => &mut pairs.wild,
             _ if sounds.0 == sounds.1 => &mut pairs.homophones,
             _ if has_other_sound(*left, sounds.1) || has_other_sound(*right, sounds.0) => &mut pairs.homophones,
             _ if look_alike(*left, *right) => &mut pairs.look_alikes,
             _ => {
-                pairs.last = place;
-                pairs.own += usize::from(place < one.own_length().max(other.own_length()));
+                pairs.last = index;
+                pairs.own += usize::from(index < one.own_length().max(other.own_length()));
                 &mut pairs.others
             }
         };
@@ -207,9 +207,9 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
     if long.chars.ends_with(&short.chars) {
         return Some(ONE_CHARACTER);
     }
-    let slips = long.chars.len() / CHARS_PER_TYPO;
-    let is_long = length >= LONG && long.chars.len() - length <= slips;
-    if is_long && strsim::generic_levenshtein(&short.sounds, &long.sounds) <= slips {
+    let max_typos = long.chars.len() / CHARS_PER_TYPO;
+    let is_long = length >= LONG && long.chars.len() - length <= max_typos;
+    if is_long && strsim::generic_levenshtein(&short.sounds, &long.sounds) <= max_typos {
         return Some(ONE_CHARACTER);
     }
     Some(by_surname(one, other))
@@ -254,14 +254,14 @@ fn missing_one(missing: char) -> Level {
 /// kinship term.
 fn compare_around_placeholder(short: &Name, long: &Name) -> Option<Option<Level>> {
     let gap = short.chars.iter().zip(&short.sounds).position(|(c, sound)| *c == WILD && !is_pinyin(*sound))?;
-    let behind = short.chars.len() - gap - 1;
+    let after_gap = short.chars.len() - gap - 1;
     let is_two = long.chars.len() == short.chars.len() + 1;
     let is_same =
         |mine: usize, theirs: usize| short.chars[mine] == long.chars[theirs] || short.sounds[mine] == long.sounds[theirs];
-    let is_around = (is_two || gap == 0 || behind > 0 || long.has_parts())
+    let is_around = (is_two || gap == 0 || after_gap > 0 || long.has_parts())
         && (0..gap).all(|at| is_same(at, at))
-        && (1..=behind).all(|back| is_same(short.chars.len() - back, long.chars.len() - back));
-    is_around.then_some((is_two && gap + behind >= 2).then_some(PARTLY_UNKNOWN))
+        && (1..=after_gap).all(|back| is_same(short.chars.len() - back, long.chars.len() - back));
+    is_around.then_some((is_two && gap + after_gap >= 2).then_some(PARTLY_UNKNOWN))
 }
 
 /// Returns the position of the syllable that the shorter name lacks, if that is the only difference.
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn every_level() {
+    fn rates_every_name_similarity_level() {
         check("张国强", "張國強", Some("equal"));
         check("王丽欣", "王丽馨", Some("homophone"));
         check("王晴", "王睛", Some("look-alike"));
@@ -313,14 +313,14 @@ mod tests {
     }
 
     #[test]
-    fn characters_that_could_not_be_written() {
+    fn handles_characters_that_could_not_be_encoded() {
         check("梁qi", "梁琦", Some("homophone"));
         check("梁qi", "梁伟", Some("one-character"));
         check("曾士zhen", "曾士祯", Some("homophone"));
         check("曾士", "曾士祯", Some("homophone"));
         check("赵欣", "赵倩欣", Some("homophone"));
         check("赵xin", "赵欣倩", Some("homophone"));
-        // Another character beside the one that is left out: these were two brothers.
+        // A different character next to the missing one: these are two brothers.
         check("赵信", "赵欣倩", Some("one-character"));
         check("孙信sheng", "孙信晟", Some("homophone"));
         check("卢?", "邓军", Some("none"));
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_surname_alone_says_only_who_it_is_not() {
+    fn a_surname_alone_can_only_rule_out_a_match() {
         check("王先生", "王先生", None);
         check("王某某", "王建国", None);
         check("张大娘", "章女士", None);
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mask_contradicts_only_by_what_it_shows() {
+    fn a_masked_name_conflicts_only_in_its_visible_characters() {
         check("萧**", "肖金超", None);
         check("阎某", "闫娟", None);
         check("史某某", "*英", None);
@@ -358,14 +358,14 @@ mod tests {
     }
 
     #[test]
-    fn a_former_name_that_the_record_gives() {
+    fn a_stated_former_name_matches() {
         check("李婷(曾用名:李淑兰)", "李淑兰", Some("homophone"));
         check("李婷（原名李淑兰）", "李婷", Some("equal"));
         check("李婷(曾用名李淑兰)", "李淑兰之女", Some("none"));
     }
 
     #[test]
-    fn characters_with_two_readings() {
+    fn characters_with_two_readings_match_either() {
         check("CENG GUOQIANG", "曾国强", Some("letters"));
         check("王长英", "王常英", Some("homophone"));
         check("热依汗·阿不都拉", "热依汗·阿卜都拉", Some("homophone"));
@@ -377,14 +377,15 @@ mod tests {
         check("CHONG JIANHUA", "种建华", Some("letters"));
         check("JIN SHUNYU", "金淑女", Some("letters"));
         check("QIANOUYANG", "欧阳倩", Some("letters"));
-        // A surname's reading holds for no given name, and no reading of letters for characters.
+        // A reading specific to a surname does not apply to a given name. A reading accepted for Latin letters does not apply
+        // between characters.
         check("WANG CHONG", "王种", Some("one-character"));
         check("种建华", "崇建华", Some("given-name"));
         check("王长英", "王章英", Some("one-character"));
     }
 
     #[test]
-    fn a_part_in_letters_is_read_as_a_whole_name_in_letters_is() {
+    fn a_partly_pinyin_name_is_read_like_a_fully_pinyin_one() {
         check("ceng国强", "曾国强", Some("letters"));
         check("王pingan", "王平安", Some("letters"));
         check("王yue", "王玉娥", Some("letters"));
@@ -394,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn simplifying_changes_no_sound() {
+    fn simplifying_a_character_keeps_its_sound() {
         check("WANG QIAN", "王乾", Some("letters"));
         check("李han东", "李捍东", Some("homophone"));
         check("王乾", "王干", Some("look-alike"));
@@ -402,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn long_names_are_guarded_as_short_ones_are() {
+    fn long_names_and_kinship_suffixes_are_not_matched_loosely() {
         check("艾力·买买提", "艾尼·买买提", Some("one-character"));
         check("艾力·买买提", "艾力", Some("dropped"));
         check("阿依古莉·热娜", "阿依古丽", Some("dropped"));
@@ -433,14 +434,14 @@ mod tests {
         check("王子涵", "王子涵王子涵", Some("dropped"));
     }
 
-    /// The word was taken for a character that the mother's name had dropped, and the newborn became its mother.
+    /// If the kinship term counted as a dropped character, a newborn would be matched with its mother.
     #[test]
-    fn a_word_for_a_relative_counts_behind_any_spelling() {
+    fn a_kinship_term_counts_after_any_spelling_of_the_name() {
         for mother in ["潘sheng2霞", "潘sheng霞", "潘?霞", "潘昇?", "潘昇xia", "潘升霞", "PAN SHENGXIA"] {
-            for (word, level) in
+            for (term, level) in
                 [("婴", "none"), ("B", "none"), ("之女", "none"), ("宝宝", "none"), ("女", "surname"), ("毛", "surname")]
             {
-                check(mother, &format!("潘昇霞{word}"), Some(level));
+                check(mother, &format!("潘昇霞{term}"), Some(level));
             }
         }
         check("潘昇霞", "潘sheng霞婴", Some("none"));
@@ -450,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sign_in_the_place_of_the_dot() {
+    fn a_wrong_symbol_may_replace_the_middle_dot() {
         for name in ["艾力?买买提", "艾力??买买提", "艾力●买买提", "艾力\u{fffd}买买提", "艾利?买买提"]
         {
             check(name, "艾力·买买提", Some("homophone"));
@@ -461,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn foreigners_in_two_scripts() {
+    fn compares_foreign_names_in_two_scripts() {
         check("KIM MINJUN", "金民俊", None);
         check("IVANOV SERGEI", "谢尔盖", None);
         check("KIM MINJUN", "Minjun Kim", Some("swapped"));

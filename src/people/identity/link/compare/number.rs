@@ -90,8 +90,8 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
 }
 
 fn may_be_twins(left: &[u8], right: &[u8]) -> bool {
-    let mut places = left.iter().zip(right).enumerate().filter(|(_, (one, other))| one != other).map(|(at, _)| at);
-    left.len() == right.len() && places.next().is_some_and(|at| SEQUENCE.contains(&at)) && places.next().is_none()
+    let mut positions = left.iter().zip(right).enumerate().filter(|(_, (one, other))| one != other).map(|(at, _)| at);
+    left.len() == right.len() && positions.next().is_some_and(|at| SEQUENCE.contains(&at)) && positions.next().is_none()
 }
 
 /// Compares masked numbers on the positions where both show a digit.
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn every_level() {
+    fn rates_every_id_number_similarity_level() {
         check("110105491231002", "11010519491231002X", Some("equal"));
         check("11010519491231003X", "11010519491231002X", Some("one-edit"));
         check("1101051949123102X", "11010519491231002X", Some("one-edit"));

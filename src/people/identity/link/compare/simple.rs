@@ -62,8 +62,8 @@ fn are_years_apart(one: PartialDate, other: PartialDate) -> bool {
 /// Returns whether the months of two dates are more than two apart, the most by which the lunar and solar calendars differ.
 /// January and July in a vague date may be placeholders and are ignored.
 fn are_months_apart(one: PartialDate, other: PartialDate) -> bool {
-    let tells = |day: PartialDate| (1..=12).contains(&day.month) && !(day.is_vague() && matches!(day.month, 1 | 7));
-    tells(one) && tells(other) && one.month.abs_diff(other.month) > 2
+    let has_real_month = |day: PartialDate| (1..=12).contains(&day.month) && !(day.is_vague() && matches!(day.month, 1 | 7));
+    has_real_month(one) && has_real_month(other) && one.month.abs_diff(other.month) > 2
 }
 
 /// Returns whether two dates may be an inexact lunar and solar pair, or the same birthday in a nearby year.
@@ -158,7 +158,7 @@ mod tests {
         assert_eq!(level("1953-08-05", "1958-08-05"), "one-digit");
         assert_eq!(level("1953-08-05", "1953-01-01"), "vague");
         assert_eq!([level("1953-11-25", "1953-07-01"), level("1953-07-01", "1953-07-01")], ["vague"; 2]);
-        assert_eq!(level("1953-08-05", "1953-08"), "vague", "a day that is left out is no wrong digit");
+        assert_eq!(level("1953-08-05", "1953-08"), "vague", "a missing day is not a wrong digit");
         let months = ["1953-01", "1953-07", "1953-09", "1953-08", "1953-03"].map(|month| level("1953-11-25", month));
         assert_eq!(months, ["vague", "vague", "vague", "year", "year"]);
         assert_eq!(level("1953-08-25", "1953-09-11"), "near");
@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(level("1953-08-25", "1966-12-11"), "none");
         assert_eq!([level("1952-01-01", "1955-01-01"), level("1952-07-01", "1958-07-01"), level("1952", "1955")], ["none"; 3]);
         assert_eq!(level("1953-08-25", "1970-01-01"), "");
-        assert_eq!(level("1970-01-01", "1970-01-01"), "vague", "two who did not know the day");
+        assert_eq!(level("1970-01-01", "1970-01-01"), "vague", "both dates mean unknown");
     }
 
     #[test]
@@ -178,7 +178,7 @@ mod tests {
         };
         let home = "吉林省长春市南关区民康路12号3单元501室";
         assert_eq!(level(home, "南关区民康路12号3-501"), "equal");
-        // Many leave the district out, or name a zone that lies in several.
+        // Many sources omit the district, or name a development zone that spans several.
         assert_eq!(level(home, "长春市民康路12号3单元501室"), "door");
         assert_eq!(level(home, "长春市高新区民康路12号"), "door");
         assert_eq!(level(home, "四平市民康路12号3单元501室"), "none");
@@ -220,9 +220,9 @@ mod tests {
         }
     }
 
-    /// Only the first number and the room were compared, so that neighbours had one home.
+    /// Comparing only the first number and the room would give neighbours the same home.
     #[test]
-    fn a_part_that_both_say_tells_homes_apart() {
+    fn a_differing_part_in_both_addresses_separates_homes() {
         for (one, other, expected) in [
             ("阳光小区3栋1单元501", "阳光小区3栋2单元501", "district"),
             ("阳光小区3-1-501", "阳光小区3号楼二单元501", "district"),
@@ -288,9 +288,9 @@ mod tests {
         }
     }
 
-    /// Only the name of the district was compared, and a city outside Jilin was none.
+    /// Districts of different cities may have the same name, including cities outside Jilin.
     #[test]
-    fn a_house_in_another_city_is_another() {
+    fn the_same_street_address_in_another_city_differs() {
         assert_levels(&[
             ("北京市朝阳区民康路12号", "长春市朝阳区民康路12号", "none"),
             ("辽宁省沈阳市铁西区民康路12号", "鞍山市铁西区民康路12号", "none"),
@@ -306,9 +306,9 @@ mod tests {
         ]);
     }
 
-    /// 广州 was a district, and what was left of its street, 路, was that of 贵州 too.
+    /// For example, 广州路 and 贵州路 are streets and not divisions.
     #[test]
-    fn a_word_for_a_division_inside_a_name() {
+    fn a_division_suffix_inside_a_name_is_not_a_division() {
         assert_levels(&[
             ("长春市宽城区广州路12号", "长春市宽城区贵州路12号", "district"),
             ("长春市宽城区广州路12号", "宽城区广州路12号", "equal"),
@@ -325,9 +325,9 @@ mod tests {
         ]);
     }
 
-    /// Without a prefecture before it the county was lost, and namesakes of two counties lived at one door.
+    /// The county must be kept even without a prefecture before it, or namesakes of two counties would share an address.
     #[test]
-    fn a_zone_is_no_county_and_hides_none() {
+    fn a_development_zone_is_not_a_county_and_does_not_hide_one() {
         assert_levels(&[
             ("梨树县经济开发区民康路12号", "永吉县经济开发区民康路12号", "none"),
             ("青山县经济开发区民康路12号", "白水县经济开发区民康路12号", "none"),
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_county_or_city_without_its_kind() {
+    fn a_county_or_city_is_recognized_without_its_suffix() {
         assert_levels(&[
             ("榆树双井村3组", "榆树市双井村3组", "equal"),
             ("榆树大岭镇双井村3组", "德惠市大岭镇双井村3组", "none"),
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn lanes_hamlets_hundreds_and_postal_codes() {
+    fn handles_lanes_hamlets_hundreds_and_postal_codes() {
         assert_levels(&[
             ("榆树市民康路东胡同3号", "榆树市岳阳街东胡同3号", "district"),
             ("榆树市民康路一巷3号", "榆树市岳阳街一巷3号", "district"),
@@ -375,9 +375,9 @@ mod tests {
         ]);
     }
 
-    /// Without its signs `**村` was a village, and `1**号` the first house of the street.
+    /// `**村` is not a village name, and `1**号` is not house number 1.
     #[test]
-    fn what_a_mask_hides_is_no_home() {
+    fn masked_address_parts_do_not_identify_a_home() {
         for rest in [
             "大岭镇**村",
             "大岭镇XX村3组",
@@ -405,9 +405,9 @@ mod tests {
         ]);
     }
 
-    /// 2社区 was a group of houses, and the estate behind it was not read.
+    /// 2社区 is a community name and not a village group, and the estate after it must be read.
     #[test]
-    fn a_number_in_a_name_is_no_house() {
+    fn a_number_in_a_place_name_is_not_a_house_number() {
         assert_levels(&[
             ("榆树市大岭镇2社区阳光小区3栋", "榆树市大岭镇2社区海棠小区3栋", "district"),
             ("榆树市大岭镇2社区阳光小区3栋", "榆树市阳光小区3栋", "door"),
@@ -419,9 +419,9 @@ mod tests {
         ]);
     }
 
-    /// Only the last name was compared, so that all 家属楼 of a county were one house.
+    /// Comparing only the last place name would make every 家属楼 in a county the same building.
     #[test]
-    fn a_name_that_every_place_has() {
+    fn a_generic_place_name_is_compared_with_its_parent() {
         assert_levels(&[
             ("榆树市民康路家属楼3栋", "榆树市岳阳街家属楼3栋", "district"),
             ("榆树市民康路家属楼3栋", "榆树市正阳街道民康路家属楼3号楼", "door"),
@@ -435,9 +435,9 @@ mod tests {
         ]);
     }
 
-    /// The village of one address was compared with the estate of the other, and one house was two.
+    /// The village of one address must not be compared with the estate of the other.
     #[test]
-    fn a_village_says_nothing_against_an_estate() {
+    fn a_village_does_not_contradict_an_estate() {
         assert_levels(&[
             ("榆树市双井村中心街12号", "榆树市双井村中心街12号阳光小区3栋", "door"),
             ("榆树市双井村中心街12号3栋", "榆树市中心街12号阳光小区3栋", "door"),
@@ -447,9 +447,8 @@ mod tests {
         ]);
     }
 
-    /// With their village before them, two spellings of one house in a hamlet were two homes.
     #[test]
-    fn a_village_does_not_part_the_spellings_of_a_house() {
+    fn two_spellings_of_a_hamlet_house_match_after_a_village() {
         assert_levels(&[
             ("榆树市双井村王家屯3-12", "榆树市双井村王家屯3组12号", "door"),
             ("榆树市双井村王家屯3-12", "榆树市双井村王家屯5组12号", "district"),
@@ -457,9 +456,9 @@ mod tests {
         ]);
     }
 
-    /// A hamlet behind a number was not read, nor the village of one that does not end in 屯.
+    /// The hamlet may follow a number, and its name need not end in 屯.
     #[test]
-    fn a_hamlet_that_both_name_tells_homes_apart() {
+    fn different_hamlets_in_both_addresses_separate_homes() {
         assert_levels(&[
             ("榆树市双井村3组王家屯", "榆树市双井村3组李家屯", "district"),
             ("榆树市双井村王家屯3组", "榆树市双井村三社李家窝堡", "district"),
@@ -478,9 +477,9 @@ mod tests {
         ]);
     }
 
-    /// Area codes and extensions were dropped, so that strangers had one telephone.
+    /// Ignoring area codes and extensions would give strangers the same phone number.
     #[test]
-    fn a_part_that_both_say_tells_telephones_apart() {
+    fn differing_area_codes_or_extensions_separate_phone_numbers() {
         for (one, other, expected) in [
             ("0433-2580777", "0434-2580777", "none"),
             ("0433-2580777", "2580777", "equal"),

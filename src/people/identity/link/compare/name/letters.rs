@@ -54,8 +54,8 @@ fn by_sounds(one: &Name, other: &Name) -> Level {
         these.sounds.iter().copied().filter(|sound| !those.sounds.contains(sound)).collect()
     };
     let (left, right) = (others(one, other), others(other, one));
-    let is_slip = |sounds: &[u16]| matches!(sounds, [sound] if !is_pinyin(*sound));
-    let is_near = left.len() < one.sounds.len() && (left.len().max(right.len()) <= 1 || is_slip(&left) || is_slip(&right));
+    let is_typo = |sounds: &[u16]| matches!(sounds, [sound] if !is_pinyin(*sound));
+    let is_near = left.len() < one.sounds.len() && (left.len().max(right.len()) <= 1 || is_typo(&left) || is_typo(&right));
     match (is_near, one.sounds.first() == other.sounds.first()) {
         (true, true) => ONE_CHARACTER,
         (true, false) => GIVEN_NAME,
