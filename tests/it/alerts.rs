@@ -1,4 +1,4 @@
-//! The alert rules: metrics and labels that exist, a section of the runbook each, and cases that fire and do not.
+//! Checks that each alert rule uses existing metrics and labels, and has a runbook section and promtool test cases.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -22,7 +22,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').filter(|word| !word.is_empty())
 }
 
-/// The metric of a name, that of its buckets too.
+/// Finds a metric by name. A histogram also matches its `_bucket` series.
 fn metric(word: &str) -> Option<Metric> {
     Metric::ALL.iter().copied().find(|metric| {
         let spec = metric.spec();
@@ -31,14 +31,14 @@ fn metric(word: &str) -> Option<Metric> {
 }
 
 #[test]
-fn rules_speak_of_metrics_and_labels_that_exist() {
+fn rules_use_only_existing_metrics_and_labels() {
     let rules = read("config/alerts/civilhub.rules.yaml");
     for rule in rules.split("- alert: ").skip(1) {
         let (name, rest) = rule.split_once('\n').unwrap();
         let expression = rest.split("labels:").next().unwrap();
         let named: Vec<&str> =
             words(expression).filter(|word| word.starts_with("civilhub_") || word.starts_with("process_")).collect();
-        assert!(!named.is_empty(), "{name} asks for no metric");
+        assert!(!named.is_empty(), "{name} uses no metric");
         let mut labels = BTreeSet::from(["le", "instance", "job"]);
         for word in named {
             let metric = metric(word).unwrap_or_else(|| panic!("{name}: there is no metric `{word}`"));
@@ -46,12 +46,12 @@ fn rules_speak_of_metrics_and_labels_that_exist() {
         }
         for grouped in expression.split(" by (").skip(1).chain(expression.split(" on (").skip(1)) {
             for label in words(grouped.split(')').next().unwrap()) {
-                assert!(labels.contains(label), "{name}: no metric of it has the label `{label}`");
+                assert!(labels.contains(label), "{name}: none of its metrics has the label `{label}`");
             }
         }
         for selector in expression.split('{').skip(1) {
             let label = words(selector).next().unwrap();
-            assert!(labels.contains(label), "{name}: no metric of it has the label `{label}`");
+            assert!(labels.contains(label), "{name}: none of its metrics has the label `{label}`");
         }
         for used in rest.split("$labels.").skip(1) {
             let label = words(used).next().unwrap();
@@ -61,12 +61,12 @@ fn rules_speak_of_metrics_and_labels_that_exist() {
 }
 
 #[test]
-fn each_alert_has_a_page_a_case_and_a_severity() {
+fn each_alert_has_a_runbook_section_a_test_case_and_a_severity() {
     let (rules, page) = (read("config/alerts/civilhub.rules.yaml"), read("docs/alerts.md"));
     let cases = ["tests", "days.tests"].map(|name| read(&format!("config/alerts/civilhub.{name}.yaml"))).concat();
     let (names, real) = (alerts(&rules), read("tests/it/alerts/real.rs"));
     assert!(names.len() > 15);
-    assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "a name twice");
+    assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "duplicate alert name");
     for name in &names {
         let rule = rules.split(&format!("- alert: {name}\n")).nth(1).unwrap().split("- alert: ").next().unwrap();
         assert!(["page", "ticket", "info"].iter().any(|severity| rule.contains(&format!("severity: {severity}\n"))), "{name}");
@@ -81,11 +81,11 @@ fn each_alert_has_a_page_a_case_and_a_severity() {
         }
     }
     let pages: BTreeSet<&str> = page.lines().filter_map(|line| line.strip_prefix("### Civilhub")).collect();
-    assert_eq!(pages.len(), names.len(), "a page of an alert that is no more: {pages:?}");
+    assert_eq!(pages.len(), names.len(), "the runbook describes an alert that no longer exists: {pages:?}");
 }
 
 #[tokio::test]
-async fn the_cases_fire_as_written() {
-    let said = script("alerts.sh", &[]).await;
-    assert!(said.contains("SUCCESS"), "{said}");
+async fn promtool_test_cases_pass() {
+    let output = script("alerts.sh", &[]).await;
+    assert!(output.contains("SUCCESS"), "{output}");
 }

@@ -1,4 +1,4 @@
-//! The archive of the ledger: what is old leaves the store, and whoever asks is answered as before.
+//! The ledger archive: old rows leave the database, and queries still return the same results.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -55,16 +55,16 @@ on_both! {
 
 const DAY: u64 = 86_400;
 
-/// Event, occurrence and delivery of a record. Every fourth is of a store of data format 1.
+/// The event, occurrence and delivery IDs of record `n`. Every fourth record uses data format 1.
 fn ids(n: usize) -> (EventId, Occurrence, DeliveryId) {
-    let place = (!n.is_multiple_of(4)).then(|| IdPrefix::of_key(&["fund-payment"], &n.to_string()));
-    let event = EventId::at(place.as_ref(), &"fund-payment".into(), "PAY", &n.to_string(), &ContentHash::of(&json!(n)), 1);
+    let prefix = (!n.is_multiple_of(4)).then(|| IdPrefix::of_key(&["fund-payment"], &n.to_string()));
+    let event = EventId::at(prefix.as_ref(), &"fund-payment".into(), "PAY", &n.to_string(), &ContentHash::of(&json!(n)), 1);
     let occurrence = Occurrence::derive(&event, &format!("file#{n}/0"));
     let delivery = DeliveryId::derive(&occurrence, &"bank".into());
     (event, occurrence, delivery)
 }
 
-/// Records that came and went to a bank.
+/// Writes ledger entries for records that were received and delivered to a bank.
 async fn deliver(store: &Store, records: std::ops::Range<usize>) {
     let day = clock::iso_date(clock::today());
     let entry = |kind, n| {
@@ -78,7 +78,7 @@ async fn deliver(store: &Store, records: std::ops::Range<usize>) {
     };
     for (chain, kind) in [("router.0", Kind::Received), ("deliver.bank", Kind::Delivered)] {
         let entries: Vec<Entry> = records.clone().map(|n| entry(kind, n)).collect();
-        // One of either kind.
+        // One chain is packed and the other is not.
         let mut chain = Chain::open(store, chain, key()).await.unwrap().packing(kind == Kind::Received);
         let mut tx = store.begin().await.unwrap();
         chain.append(&mut tx, &entries).await.unwrap();
@@ -86,7 +86,7 @@ async fn deliver(store: &Store, records: std::ops::Range<usize>) {
     }
 }
 
-/// A store with 2,500 records that are 450 days old, and five of today.
+/// A database with 2,500 records that are 450 days old, and five from today.
 async fn with_a_past(db: &Db) -> (Store, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().join("archive"))));
@@ -101,11 +101,11 @@ async fn keep_400_days(store: &Store) -> Result<i64, Error> {
     close(store, &keys(), before, &CancellationToken::new()).await
 }
 
-/// The numbers of the router's lines behind one, as `ledger export` reads them.
+/// The sequence numbers of the router's entries after `after`, as `ledger export` reads them.
 async fn exported(store: &Store, mut after: i64) -> Vec<i64> {
     let mut read = Vec::new();
     while let Some((lines, last)) = full_chain::read_after(store, "router.0", after, None, &mut Vec::new()).await.unwrap() {
-        assert!(last > after, "it goes round");
+        assert!(last > after, "the export does not advance");
         read.extend(lines.iter().map(|line| line.seq));
         after = last;
     }
@@ -128,33 +128,33 @@ async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
     let report = verified(&store).await;
     assert_eq!((report.chains, report.rows, report.faults.len()), (2, 5_010, 0));
     assert_eq!(store::ledger::root::compare(&[root], &store, &[key().verifying_key()]).await.unwrap(), []);
-    let told = |steps: &[trace::TraceStep]| serde_json::to_value(steps).unwrap();
+    let to_json = |steps: &[trace::TraceStep]| serde_json::to_value(steps).unwrap();
     for id in [event.as_str(), occurrence.as_str(), delivery.as_str()] {
-        assert_eq!(told(&trace::trace(&store, id).await.unwrap()), told(&before), "{id}");
+        assert_eq!(to_json(&trace::trace(&store, id).await.unwrap()), to_json(&before), "{id}");
     }
     let (event, _, delivery) = ids(776);
-    assert_eq!(trace::trace(&store, delivery.as_str()).await.unwrap().len(), 2, "of a store of data format 1: {event}");
-    // Some of them are in the archive, one is not, one is nowhere.
-    let asked = [ids(1).0, ids(2_000).0, ids(2_502).0, ids(9_999).0];
-    let found = line::received(&store, asked.iter().map(EventId::as_str)).await.unwrap();
+    assert_eq!(trace::trace(&store, delivery.as_str()).await.unwrap().len(), 2, "ID of data format 1: {event}");
+    // Two events are archived, one is in the database and one does not exist.
+    let events = [ids(1).0, ids(2_000).0, ids(2_502).0, ids(9_999).0];
+    let found = line::received(&store, events.iter().map(EventId::as_str)).await.unwrap();
     assert_eq!(
         found.iter().map(|line| line.event_id.as_str()).collect::<Vec<_>>(),
-        [asked[0].as_str(), asked[1].as_str(), asked[2].as_str()]
+        [events[0].as_str(), events[1].as_str(), events[2].as_str()]
     );
-    // The chain goes on where it was.
+    // The chain continues where it left off.
     deliver(&store, 2_505..2_510).await;
     assert_eq!((verified(&store).await.rows, verified(&store).await.faults.len()), (5_020, 0));
 }
 
 async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
     let (store, folder) = with_a_past(&db).await;
-    // A file that the store has not noted: it died before, or came back from an older copy. That one was written over.
+    // A crash or a restore can leave a file that the database does not list. It must not be overwritten.
     let unknown = folder.path().join("archive/router.0/000000000001-000000002500.ndjson.zst");
     std::fs::create_dir_all(folder.path().join("archive/router.0")).unwrap();
     std::fs::write(&unknown, "other rows").unwrap();
     assert_eq!(keep_400_days(&store).await.unwrap(), 5_000);
     assert_eq!(std::fs::read(&unknown).unwrap(), b"other rows");
-    // Killed when it was noted and its rows had not all gone.
+    // Simulate a crash after the part was recorded but before all its rows were deleted.
     let lines = archive::parts(&store).await.unwrap()[1].lines(&store).await.unwrap();
     for line in &lines[2_000..] {
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
@@ -166,7 +166,7 @@ async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
     }
     let report = verified(&store).await;
     assert_eq!((report.rows, report.faults.len()), (5_010, 0));
-    // From the middle of a part too: what is in both comes once.
+    // Rows that are in both places are exported once, even when starting in the middle of a part.
     for begins in [0, 1_234] {
         assert!(exported(&store, begins).await.into_iter().eq(begins + 1..=2_505));
     }
@@ -180,14 +180,14 @@ async fn a_delivery_on_its_way_holds_its_day_and_later_ones(db: Db) {
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ('o', 'fund-payment', $1, 'dispatched', 2, $2)";
     store.write(sql, &[old.into(), 0.into()]).await.unwrap();
     assert_eq!(keep_400_days(&store).await.unwrap(), 0, "it may have to be sent again");
-    // Parked for one receiver, on its way to the other.
+    // Parked for one receiver and pending for the other.
     store.write("UPDATE arrival SET parked = 1", &[]).await.unwrap();
-    let letter = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place) \
+    let dead_letter = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place) \
                   VALUES ('l', 'parked', 'deliver', 'bank', 'k', 'e', 'o', 's', 'd', 'd', '', '[]', '', 0, '', 1)";
-    store.write(letter, &[]).await.unwrap();
+    store.write(dead_letter, &[]).await.unwrap();
     assert_eq!(keep_400_days(&store).await.unwrap(), 0);
     store.write("UPDATE arrival SET open = 1", &[]).await.unwrap();
-    assert_eq!(keep_400_days(&store).await.unwrap(), 5_000, "its letter has all that it needs");
+    assert_eq!(keep_400_days(&store).await.unwrap(), 5_000, "the dead letter does not depend on the ledger");
 }
 
 async fn a_store_that_no_newer_program_has_opened_is_read(db: Db) {
@@ -212,7 +212,7 @@ async fn faults(store: &Store) -> String {
     verified(store).await.faults.iter().map(|fault| format!("{fault}\n")).collect()
 }
 
-/// Neighbours of an event stand in nearly every part: for a record of today all years were read.
+/// Nearly every part contains events with a similar ID prefix. Tracing a new record must not open them.
 async fn an_event_opens_its_own_parts_only(db: Db) {
     let (store, folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
@@ -230,10 +230,10 @@ async fn an_occurrence_without_a_delivery_is_found_by_its_day(db: Db) {
     store.write(sql, &[ids(2_503).1.as_str().into(), clock::iso_date(clock::today()).into()]).await.unwrap();
     assert_eq!(trace::trace(&store, ids(2_503).1.as_str()).await.unwrap().len(), 2);
     keep_400_days(&store).await.unwrap();
-    assert!(trace::trace(&store, &ids(7).1.as_str()[..12]).await.unwrap().is_empty(), "the beginning of an id is none");
+    assert!(trace::trace(&store, &ids(7).1.as_str()[..12]).await.unwrap().is_empty(), "an ID prefix must not match");
 }
 
-/// What an export says of the router's first part.
+/// The error codes that an export reports for the router's first part.
 async fn named(store: &Store) -> Vec<Code> {
     let mut faults = Vec::new();
     full_chain::read_after(store, "router.0", i64::MIN, None, &mut faults).await.unwrap();
@@ -247,15 +247,14 @@ async fn an_export_goes_on_behind_a_changed_part(db: Db) {
     change(&folder.path().join("archive").join(&part.file), "\"seq\":2500,", "\"seq\":7,");
     assert!(exported(&store, i64::MIN).await.into_iter().eq((1..2_500).chain([7]).chain(2_501..=2_505)));
     assert_eq!(named(&store).await, [archive::ARCHIVE_UNAVAILABLE]);
-    // And behind a lost one: no later day could be exported any more.
+    // It also continues after a lost part.
     std::fs::write(folder.path().join("archive").join(&part.file), "").unwrap();
     assert!(exported(&store, i64::MIN).await.into_iter().eq(2_501..=2_505));
     assert_eq!(named(&store).await, [archive::ARCHIVE_UNAVAILABLE]);
 }
 
-/// It ended at the first such file, and nothing of the chains behind it could be searched any more.
 #[tokio::test]
-async fn a_search_goes_on_behind_a_lost_part() {
+async fn search_continues_after_a_lost_part() {
     let folder = tempfile::tempdir().unwrap();
     let (files, url) = (folder.path().join("archive"), format!("sqlite://{}", folder.path().join("hub.db").display()));
     let store = Store::open(&url).await.unwrap().with_archive(Arc::new(Folder(files.clone())));
@@ -268,11 +267,10 @@ async fn a_search_goes_on_behind_a_lost_part() {
     assert_eq!(done.stdout.matches("router.0").count(), 3, "{}", done.stdout);
 }
 
-/// For one day all years were read.
 async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
-    // Of 2017-07-03, and written years later.
+    // The rows have the booking date 2017-07-03 but are written years later.
     write(&store, "router.0", &key(), "true").await;
     assert_eq!(keep_nothing(&store).await.unwrap(), 3);
     let opened = async |day: &str| {
@@ -284,7 +282,7 @@ async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
     for (day, lines) in [("2017-07-02", 0), ("2017-07-03", 3), ("2017-07-04", 0)] {
         assert_eq!(opened(day).await, Some((lines, 3)), "{day}");
     }
-    // What was delivered or decided on a later day was in the export of none.
+    // Filtering by write date finds deliveries and decisions that came after the booking date.
     let part = store.read("SELECT until FROM ledger_part", &[]).await.unwrap().remove(0);
     for (day, count) in [("2017-07-03".to_owned(), 0), (base::clock::day_of(part.int(0)), 3)] {
         let day = full_chain::DayFilter::Written(&day);
@@ -298,7 +296,6 @@ async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
     assert_eq!(faults(&store).await, "");
 }
 
-/// No receipt was forgotten any more, for good.
 async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
@@ -316,10 +313,9 @@ async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
     let left = store.read("SELECT occurrence FROM arrival", &[]).await.unwrap();
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [ids(0).1.as_str()]);
     stop.cancel();
-    assert_eq!(forget(&store, clock::millis(), &stop).await.unwrap(), 0, "a process that stops asks for no file");
+    assert_eq!(forget(&store, clock::millis(), &stop).await.unwrap(), 0, "a stopping process must not read archive files");
 }
 
-/// Its part was never looked at again.
 async fn what_was_parked_is_forgotten_once_it_is_delivered_and_old(db: Db) {
     let (store, _folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
@@ -333,7 +329,7 @@ async fn what_was_parked_is_forgotten_once_it_is_delivered_and_old(db: Db) {
     assert_eq!(forgotten().await, 1);
 }
 
-/// An archive that the hourly upkeep adds to whenever somebody reads of it.
+/// An archive that runs the hourly archiving job on every read.
 struct Busy(Folder, Store);
 
 #[async_trait::async_trait]
@@ -348,7 +344,7 @@ impl ArchiveStorage for Busy {
     }
 }
 
-/// The parts were listed once, at the start: rows that went since were told as removed by somebody.
+/// Rows that are archived after verification has listed the parts must not be reported as deleted.
 async fn what_leaves_the_store_during_a_verification_is_no_fault(db: Db) {
     let (store, folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
@@ -363,24 +359,24 @@ async fn keep_nothing(store: &Store) -> Result<i64, Error> {
     close(store, &keys(), clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await
 }
 
-/// A process whose share was not mounted made the folder anew, and the rows left the store for its own disk.
+/// If the share is not mounted, rows must not be archived to the local disk.
 async fn nothing_goes_to_a_folder_that_is_not_the_archive(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Share(Folder(folder.path().join("shared")))));
     deliver(&store, 0..3).await;
-    // The very first files too, where the mount point is there.
+    // This also holds for the first files, when only the mount point exists.
     std::fs::create_dir(folder.path().join("shared")).unwrap();
     assert_eq!(keep_nothing(&store).await.unwrap_err().fault().code, archive::ARCHIVE_UNAVAILABLE);
     std::fs::write(folder.path().join("shared/.civilhub"), "").unwrap();
     assert_eq!(keep_nothing(&store).await.unwrap(), 6);
     deliver(&store, 3..5).await;
-    let own = folder.path().join("own");
-    let error = keep_nothing(&store.clone().with_archive(Arc::new(Folder(own.clone())))).await.unwrap_err();
-    assert_eq!((error.fault().code, own.exists()), (archive::ARCHIVE_UNAVAILABLE, false));
+    let local = folder.path().join("own");
+    let error = keep_nothing(&store.clone().with_archive(Arc::new(Folder(local.clone())))).await.unwrap_err();
+    assert_eq!((error.fault().code, local.exists()), (archive::ARCHIVE_UNAVAILABLE, false));
     assert_eq!(keep_nothing(&store).await.unwrap(), 4);
 }
 
-/// A folder in whose place there is an empty one from the moment at which a file of the router is written.
+/// A folder that is replaced by an empty one as soon as a router file is written.
 struct Unmounted(Folder);
 
 #[async_trait::async_trait]
@@ -397,7 +393,7 @@ impl ArchiveStorage for Unmounted {
     }
 }
 
-/// The archive was looked for once, at the beginning: the other files went to the mount point, and were hidden when the share was back.
+/// Files written to the bare mount point would be hidden once the share is mounted again.
 async fn a_share_that_goes_meanwhile_takes_nothing_out_of_the_store(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let shared = folder.path().join("shared");
@@ -411,14 +407,14 @@ async fn a_share_that_goes_meanwhile_takes_nothing_out_of_the_store(db: Db) {
     assert_eq!(faults(&store).await, "");
 }
 
-/// Three rows that say this.
+/// Appends three rows with this text.
 async fn write(store: &Store, chain: &str, key: &Arc<SigningKey>, text: &str) {
     let [event_id, system, bookdate, dataset] = ["e", "s", "2017-07-03", "d"].map(str::to_owned);
     let entry = Entry { kind: Kind::Delivered, event_id, system, bookdate, dataset, body: json!(text) };
     append(store, &mut Chain::open(store, chain, Arc::clone(key)).await.unwrap(), &vec![entry; 3]).await.unwrap();
 }
 
-/// Their hashes followed from one another, and that was enough for the hub's signature under their file.
+/// A valid hash chain alone must not be enough for the hub to sign an archive part.
 async fn rows_that_the_hub_has_not_signed_stay_in_the_store(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
@@ -436,14 +432,14 @@ async fn rows_that_the_hub_has_not_signed_stay_in_the_store(db: Db) {
     }
     let sql = format!("UPDATE ledger_head SET hash = $1, signature = $2 {is_rewritten}");
     store.write(&sql, &[head[0].str(0).into(), head[0].str(1).into()]).await.unwrap();
-    // What vouches for a part may lie among the young rows.
+    // The checkpoint that covers a part may be among the recent rows.
     clock::advance(Duration::from_secs(450 * DAY));
     for chain in ["deliver.continued", "deliver.hidden", "router.0"] {
         write(&store, chain, &key(), "true").await;
     }
     store.write("DELETE FROM ledger_checkpoint WHERE chain = 'deliver.hidden'", &[]).await.unwrap();
     assert_eq!(keep_400_days(&store).await.unwrap(), 3);
-    assert_eq!(archive::parts(&store).await.unwrap()[0].chain, "router.0", "it comes behind all others");
+    assert_eq!(archive::parts(&store).await.unwrap()[0].chain, "router.0", "the genuine chain sorts after all forged ones");
     let faults = faults(&store).await;
     assert!(forged.iter().all(|chain| faults.contains(chain)), "{faults}");
 }
@@ -455,6 +451,6 @@ async fn a_change_of_keys_keeps_nothing_from_the_archive(db: Db) {
     for key in [&key(), &new.ledger] {
         write(&store, "router.0", key, "true").await;
     }
-    // With the row `continued`.
+    // The count includes the `continued` row.
     assert_eq!(close(&store, &new, clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await.unwrap(), 7);
 }

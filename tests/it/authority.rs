@@ -1,5 +1,5 @@
-//! Servers whose certificates come from the department's own authority: the store, databases and interfaces of legacy systems. The
-//! broker is in `bus.rs`, webhooks in `deliver.rs`, the object store in `lake/objects.rs`.
+//! TLS with the department's own CA, for the hub's database and for the databases and APIs of legacy systems. See `bus.rs` for
+//! the broker, `deliver.rs` for webhooks and `lake/objects.rs` for the object store.
 
 use std::{path::Path, process::Command, sync::Arc};
 
@@ -18,8 +18,8 @@ use tokio_rustls::{
 
 use crate::support::{certificates, mariadb::MariaDb, postgres::Postgres, program};
 
-/// A certificate `server` with its authority `server-ca`, and an authority `other-ca` that has not signed it. The servers run as users
-/// of their own, who must be able to read the key, and nobody else.
+/// Issues the certificate `server` from `server-ca`, and creates the unrelated `other-ca`. The key is readable only by `owner`,
+/// the user that the server runs as.
 fn certificates(owner: &str) -> tempfile::TempDir {
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
     let dir = tempfile::tempdir().unwrap();
@@ -38,7 +38,7 @@ fn path(dir: &tempfile::TempDir, file: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_is_trusted_by_the_authority_that_its_address_names() {
+async fn hub_database_is_verified_with_the_ca_in_its_url() {
     let dir = certificates("postgres");
     let settings =
         format!("ssl = on\nssl_cert_file = '{}'\nssl_key_file = '{}'", path(&dir, "server.pem"), path(&dir, "server.key"));
@@ -49,7 +49,7 @@ async fn the_store_is_trusted_by_the_authority_that_its_address_names() {
     let secured = "SELECT CAST(version AS TEXT) FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl";
     assert!(store.read(secured, &[]).await.unwrap()[0].text(0).starts_with("TLS"));
     assert!(matches!(Store::open(&address("other-ca.pem")).await, Err(Error::Unreachable(_))));
-    // Of several servers it was said, after 20 s, that none takes writes.
+    // A multi-host URL must report the certificate error too.
     let port = url::Url::parse(&address("other-ca.pem")).unwrap().port().unwrap();
     let several = address("other-ca.pem").replace("@127.0.0.1:", &format!("@127.0.0.1:{port},127.0.0.1:"));
     assert!(Store::open(&several).await.err().unwrap().to_string().contains("UnknownIssuer"));
@@ -65,12 +65,12 @@ async fn the_store_is_trusted_by_the_authority_that_its_address_names() {
     assert!(doctor("other-ca.pem").contains("CH-8208"));
     assert!(!doctor("server-ca.pem").contains("CH-8208"));
 
-    // The one mode for a certificate that lacks the name of its host ended in a panic.
+    // `verify-ca` accepts a certificate that lacks the host name.
     for (authority, is_trusted) in [("server-ca.pem", true), ("other-ca.pem", false)] {
         let url = address(authority).replace("verify-full", "verify-ca").replace("@127.0.0.1:", "@localhost:");
         let done = program::command(&["migrate"]).current_dir(dir.path()).env("CIVILHUB__STORE__URL", url).output().unwrap();
-        let said = String::from_utf8_lossy(&done.stderr);
-        assert_eq!((done.status.success(), said.contains("UnknownIssuer")), (is_trusted, !is_trusted), "{said}");
+        let stderr = String::from_utf8_lossy(&done.stderr);
+        assert_eq!((done.status.success(), stderr.contains("UnknownIssuer")), (is_trusted, !is_trusted), "{stderr}");
     }
 }
 
@@ -143,12 +143,12 @@ fn a_tls_option_that_would_be_ignored_stops_the_start() {
     }
 }
 
-/// A first draft of an adapter, which reads the system.
-fn draft(dir: &Path, address: &str, more: &[&str], authority: Option<&str>) -> Result<(), String> {
+/// Runs `adapter new`, which connects to the source system.
+fn draft(dir: &Path, address: &str, more: &[&str], ca_file: Option<&str>) -> Result<(), String> {
     let arguments = [&["adapter", "new", "night-shelter", "--dataset", "person", "--from", address], more].concat();
     let mut program = program::command(&arguments);
     program.current_dir(dir);
-    if let Some(file) = authority {
+    if let Some(file) = ca_file {
         program.env("SSL_CERT_FILE", file).env_remove("SSL_CERT_DIR");
     }
     let done = program.output().unwrap();
@@ -156,7 +156,7 @@ fn draft(dir: &Path, address: &str, more: &[&str], authority: Option<&str>) -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn so_is_the_database_of_a_system() {
+async fn source_database_is_verified_with_the_ca_in_its_url() {
     let dir = certificates("mysql");
     let settings =
         format!("ssl_cert = {}\nssl_key = {}\nrequire_secure_transport = ON", path(&dir, "server.pem"), path(&dir, "server.key"));
@@ -173,7 +173,7 @@ async fn so_is_the_database_of_a_system() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn so_is_the_interface_of_a_system() {
+async fn source_api_is_verified_with_ssl_cert_file() {
     let dir = certificates("root");
     let read = |file: &str| std::fs::read(dir.path().join(file)).unwrap();
     let chain = CertificateDer::pem_slice_iter(&read("server.pem")).map(|one| one.unwrap()).collect();
@@ -198,9 +198,9 @@ async fn so_is_the_interface_of_a_system() {
         tokio::task::spawn_blocking(move || self::draft(&dir, &address, &[], Some(&file))).await.unwrap()
     };
     assert!(draft("other-ca.pem").await.is_err());
-    // The option `base` was blamed.
+    // The error must point to the missing CA file.
     assert!(draft("none.pem").await.unwrap_err().contains("no authority"));
-    // The doctor said that it opens.
+    // The doctor must verify the certificate too.
     for (authority, is_trusted) in [("other-ca.pem", false), ("server-ca.pem", true)] {
         let mut doctor = program::command(&["doctor", "--pre", "-o", "json"]);
         doctor.current_dir(dir.path()).env("CIVILHUB__PATHS__PARTNERS", dir.path());
@@ -208,8 +208,12 @@ async fn so_is_the_interface_of_a_system() {
         doctor.env("ELDERCARE_URL", &address).env("ELDERCARE_TOKEN", "t").env("NO_PROXY", "127.0.0.1");
         doctor.env("SSL_CERT_FILE", path(&dir, authority));
         let done = tokio::task::spawn_blocking(move || doctor.output()).await.unwrap().unwrap();
-        let said = String::from_utf8_lossy(&done.stdout);
-        assert_eq!((said.contains(" opens\""), said.contains("server is not trusted")), (is_trusted, !is_trusted), "{said}");
+        let report = String::from_utf8_lossy(&done.stdout);
+        assert_eq!(
+            (report.contains(" opens\""), report.contains("server is not trusted")),
+            (is_trusted, !is_trusted),
+            "{report}"
+        );
     }
     draft("server-ca.pem").await.unwrap();
 }

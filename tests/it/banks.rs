@@ -1,4 +1,5 @@
-//! Verification over the 17 simulated banks, each with the transport of the list: JSON, XML, CSV and fixed width in files.
+//! Asset verification against the 17 simulated banks, each with its configured transport: JSON, XML, or CSV and fixed-width
+//! files.
 
 mod appeals;
 mod kills;
@@ -27,10 +28,10 @@ fn requests(usual: usize) -> usize {
     std::env::var("CIVILHUB_VERIFICATIONS").ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
 }
 
-/// Three banks slow, one away for an hour, one that answers twice, one that answers for others, one that sends half a file: all
-/// households end in the right report. The hour passes by the clock that the exchange is given.
+/// Three banks are slow and one is down for an hour. One answers twice, one answers about the wrong persons, and one sends half a
+/// file. The hour passes on a simulated clock.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_household_ends_in_the_right_report() {
+async fn every_household_gets_the_right_report_despite_bank_faults() {
     let street = Street::open().await;
     for slow in ["ICBC", "CCB", "CEB"] {
         street.manners[slow].delay.store(20, Ordering::Relaxed);
@@ -42,8 +43,8 @@ async fn every_household_ends_in_the_right_report() {
     let books = street.hub.books();
     let count = requests(150);
     for number in 0..count {
-        let (paper, ask) = household(number);
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+        let (consent, ask) = household(number);
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         let begun = request::begin(&books, &ask, "operator").await.unwrap();
         std::assert_matches!(begun, RequestOutcome::Open { .. });
     }
@@ -57,27 +58,27 @@ async fn every_household_ends_in_the_right_report() {
     }
     let attempts = "SELECT MAX(attempts) FROM verification_query WHERE provider = $1";
     let tries = street.number(attempts, &[truth::DOWN.into()]).await;
-    assert!((2..=70).contains(&tries), "an hour away is tried with pauses: {tries}");
+    assert!((2..=70).contains(&tries), "retries must back off during the outage: {tries}");
     street.manners[truth::DOWN].down.store(false, Ordering::Relaxed);
-    // Pauses last five minutes at most, and one pass sends a step of each bank.
+    // The backoff is at most five minutes, and each pass sends one batch per bank.
     street.quiet(start + 66 * 60_000).await;
-    // Those on line have two hours, those with files five workdays.
+    // Online banks have two hours to answer, and file-based banks five workdays.
     street.quiet(start + 121 * 60_000).await;
     street.quiet(start + 20 * 86_400_000).await;
     truth::compare(&street, count).await;
     let packets = street.packets();
     street.quiet(start + 21 * 86_400_000).await;
-    assert_eq!(street.packets(), packets, "nothing is asked after the end");
+    assert_eq!(street.packets(), packets, "no queries are sent after the deadline");
     isolation(&street, count);
 }
 
-/// What each bank has seen: the five fields, each person once by one number of its own, and nothing of household or benefit.
+/// Asserts that each bank saw only the five allowed fields and its own query number per person, and no household or benefit data.
 fn isolation(street: &Street, count: usize) {
     let mut numbers = BTreeSet::new();
     let persons: BTreeSet<String> =
         (0..count).flat_map(|number| household(number).1.members).map(|member| member.id_number).collect();
     for bank in banks() {
-        let mut own = BTreeSet::new();
+        let mut bank_numbers = BTreeSet::new();
         let mut subjects = BTreeSet::new();
         for query in street.seen(&bank.code) {
             let keys: Vec<&String> = query.as_object().unwrap().keys().collect();
@@ -85,10 +86,10 @@ fn isolation(street: &Street, count: usize) {
             let keys: Vec<&String> = query["subject"].as_object().unwrap().keys().collect();
             assert_eq!(keys, ["id_number", "id_type", "name"]);
             subjects.insert(query["subject"]["id_number"].as_str().unwrap().to_owned());
-            own.insert(query["query_no"].as_str().unwrap().to_owned());
+            bank_numbers.insert(query["query_no"].as_str().unwrap().to_owned());
         }
-        assert_eq!((own.len(), &subjects), (persons.len(), &persons), "{}: one number for each person", bank.code);
-        for number in own {
+        assert_eq!((bank_numbers.len(), &subjects), (persons.len(), &persons), "{}: one number for each person", bank.code);
+        for number in bank_numbers {
             assert!(numbers.insert(number), "two banks share a number");
         }
         for (file, bytes) in street.files(&bank.code) {
@@ -101,7 +102,7 @@ fn isolation(street: &Street, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_good_authorisation_no_bank_gets_a_packet_and_the_ledger_one_row() {
+async fn invalid_authorisation_sends_nothing_and_writes_one_ledger_row() {
     let street = Street::open().await;
     let books = street.hub.books();
     let cases = [
@@ -117,14 +118,14 @@ async fn without_a_good_authorisation_no_bank_gets_a_packet_and_the_ledger_one_r
         ("none", json!({ "no": "SQ-other" }), json!({}), "CH-6702"),
         ("other division", json!({}), json!({ "division": "220200000000" }), "CH-6707"),
     ];
-    for (number, (what, paper_change, ask_change, code)) in cases.into_iter().enumerate() {
-        let (mut paper, mut ask) = (json!(household(number).0), json!(household(number).1));
-        paper.as_object_mut().unwrap().extend(paper_change.as_object().unwrap().clone());
+    for (number, (what, consent_change, ask_change, code)) in cases.into_iter().enumerate() {
+        let (mut consent, mut ask) = (json!(household(number).0), json!(household(number).1));
+        consent.as_object_mut().unwrap().extend(consent_change.as_object().unwrap().clone());
         ask.as_object_mut().unwrap().extend(ask_change.as_object().unwrap().clone());
-        let paper: authorisation::Authorisation = serde_json::from_value(paper).unwrap();
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+        let consent: authorisation::Authorisation = serde_json::from_value(consent).unwrap();
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         if what == "revoked" {
-            assert!(authorisation::revoke(&books, &paper.no, "li", "by letter").await.unwrap());
+            assert!(authorisation::revoke(&books, &consent.no, "li", "by letter").await.unwrap());
         }
         let ask: request::Request = serde_json::from_value(ask).unwrap();
         let RequestOutcome::Refused { fault, .. } = request::begin(&books, &ask, "operator").await.unwrap() else {
@@ -138,15 +139,15 @@ async fn without_a_good_authorisation_no_bank_gets_a_packet_and_the_ledger_one_r
     assert_eq!(rows, 6, "one row each");
 }
 
-/// Between batch and sending: the file is made while the folder cannot be written, then the household changes its mind.
+/// The file is built while its folder is unwritable. The household revokes its authorisation before the file is sent.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_waits_loses_the_queries_of_a_revoked_authorisation() {
+async fn revocation_removes_queries_from_an_unsent_file() {
     let street = Street::open().await;
     let books = street.hub.books();
     for number in 0..2 {
-        let (paper, mut ask) = household(number);
+        let (consent, mut ask) = household(number);
         ask.providers = vec!["CITIC".to_owned(), "PSBC".to_owned()];
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         request::begin(&books, &ask, "operator").await.unwrap();
     }
     let folders = ["CITIC", "PSBC"].map(|code| street.banks().join(code).join("out"));
@@ -156,7 +157,7 @@ async fn a_file_that_waits_loses_the_queries_of_a_revoked_authorisation() {
     }
     let start = clock::millis();
     let done = worker::pass(&books, &street.hub.agreements, &street.providers, start).await.unwrap();
-    assert_eq!(done.sent, 0, "the folders are away");
+    assert_eq!(done.sent, 0, "the folders are unavailable");
     assert_eq!(street.number("SELECT COUNT(*) FROM verification_file WHERE state = 'MADE'", &[]).await, 2);
     assert!(authorisation::revoke(&books, &household(0).0.no, "li", "by letter").await.unwrap());
     for folder in &folders {
@@ -165,27 +166,27 @@ async fn a_file_that_waits_loses_the_queries_of_a_revoked_authorisation() {
     }
     street.quiet(start + 600_000).await;
     for code in ["CITIC", "PSBC"] {
-        let asked: BTreeSet<String> =
+        let queried: BTreeSet<String> =
             street.seen(code).iter().map(|query| query["subject"]["id_number"].as_str().unwrap().to_owned()).collect();
-        assert_eq!(asked, household(1).1.members.into_iter().map(|member| member.id_number).collect(), "{code}");
+        assert_eq!(queried, household(1).1.members.into_iter().map(|member| member.id_number).collect(), "{code}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bank_that_got_half_a_file_gets_it_again_and_one_that_refuses_it_is_named() {
+async fn truncated_file_is_resent_and_a_rejected_file_is_reported() {
     let street = Street::open().await;
     let books = street.hub.books();
     for (number, code) in ["CITIC", "JLRCU"].into_iter().enumerate() {
-        let (paper, mut ask) = household(number);
+        let (consent, mut ask) = household(number);
         ask.providers = vec![code.to_owned()];
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         request::begin(&books, &ask, "operator").await.unwrap();
         street.manners[code].down.store(true, Ordering::Relaxed);
     }
     let start = clock::millis();
     street.pass(start).await;
     let name = |code: &str| street.out(code).into_iter().find(|name| name.ends_with(".REQ")).unwrap();
-    // The transfer to one breaks off; the other finds a bank's name that is not its own.
+    // One bank gets a truncated file. The other gets a file with a corrupt header.
     let half = street.banks().join("CITIC/out").join(name("CITIC"));
     let whole = std::fs::read(&half).unwrap();
     std::fs::write(&half, &whole[..whole.len() / 2]).unwrap();
@@ -211,16 +212,16 @@ async fn a_bank_that_got_half_a_file_gets_it_again_and_one_that_refuses_it_is_na
     assert_eq!(report["coverage"]["missing"][0]["queries"][0]["code"], "CH-6806", "{report}");
 }
 
-/// Left open after the first answer, asked again after three workdays, and run out after five.
+/// The query stays open after the first answer, is sent again after three workdays, and expires after five.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bank_that_leaves_a_query_open_is_reminded_once() {
     let street = Street::open().await;
     let books = street.hub.books();
     let silent = |place: &usize| household(*place).1.members.iter().any(|member| &member.id_number[14..17] == "908");
-    let (paper, mut ask) = household((0..200).find(silent).unwrap());
+    let (consent, mut ask) = household((0..200).find(silent).unwrap());
     ask.providers = vec!["JTRCB".to_owned()];
     let all = ask.members.len();
-    authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+    authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
     request::begin(&books, &ask, "operator").await.unwrap();
     street.quiet(clock::millis()).await;
     assert_eq!(street.seen("JTRCB").len(), all);
@@ -240,38 +241,42 @@ async fn a_bank_that_leaves_a_query_open_is_reminded_once() {
     assert_eq!((&report["result"], street.seen("JTRCB").len()), (&json!("PARTIAL"), seen.len()));
 }
 
-/// A household says that one bank is wrong: another person must agree, then this bank alone is asked again.
+/// A household disputes one bank's answer. After a second person approves, only that bank is queried again.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
+async fn approved_appeal_queries_only_the_disputed_bank_again() {
     let street = Street::open().await;
     let books = street.hub.books();
     let healthy = |place: &usize| household(*place).1.members.iter().all(|member| member.id_number.as_bytes()[14] != b'9');
-    let (paper, mut ask) = household((0..50).find(healthy).unwrap());
+    let (consent, mut ask) = household((0..50).find(healthy).unwrap());
     ask.providers = ["ICBC", "ABC", "CITIC"].map(str::to_owned).to_vec();
     let (number, persons) = (ask.request_no.clone().unwrap(), ask.members.len());
-    authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+    authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
     request::begin(&books, &ask, "operator").await.unwrap();
-    let word = |by| AppealInput { by, reason: "the account was closed" };
-    let early = appeal::file_appeal(&books, &number, "ICBC", word("clerk 1")).await.unwrap_err();
+    let input = |by| AppealInput { by, reason: "the account was closed" };
+    let early = appeal::file_appeal(&books, &number, "ICBC", input("clerk 1")).await.unwrap_err();
     assert_eq!(early.code, appeal::NO_APPEAL, "there is no report yet");
     street.quiet(clock::millis()).await;
     let first = affairs::verification::report::newest(&books, &number).await.unwrap().unwrap();
     assert_eq!((&first["version"], &first["appeals"]), (&json!(1), &json!([])), "{first}");
     assert_eq!(
-        appeal::file_appeal(&books, &number, "CEB", word("clerk 1")).await.unwrap_err().code,
+        appeal::file_appeal(&books, &number, "CEB", input("clerk 1")).await.unwrap_err().code,
         appeal::NO_APPEAL,
         "not asked"
     );
-    let id = appeal::file_appeal(&books, &number, "ICBC", word("clerk 1")).await.unwrap();
+    let id = appeal::file_appeal(&books, &number, "ICBC", input("clerk 1")).await.unwrap();
     assert_eq!(
-        appeal::file_appeal(&books, &number, "ICBC", word("clerk 2")).await.unwrap_err().code,
+        appeal::file_appeal(&books, &number, "ICBC", input("clerk 2")).await.unwrap_err().code,
         appeal::NO_APPEAL,
         "one at a time"
     );
-    assert_eq!(appeal::file_appeal(&books, &number, "ICBC", word("clerk 1")).await.unwrap(), id, "its answer was lost");
+    assert_eq!(
+        appeal::file_appeal(&books, &number, "ICBC", input("clerk 1")).await.unwrap(),
+        id,
+        "a retry returns the same appeal"
+    );
     assert_eq!(appeal::decide(&books, &id, " Clerk 1", true).await.unwrap_err().code, appeal::FOUR_EYES);
     street.quiet(clock::millis()).await;
-    assert_eq!(street.seen("ICBC").len(), persons, "nothing leaves before the second pair of eyes");
+    assert_eq!(street.seen("ICBC").len(), persons, "nothing is sent before a second person approves");
     assert_eq!(appeal::decide(&books, &id, "head of office", true).await.unwrap(), persons);
     assert_eq!(appeal::decide(&books, &id, "head of office", true).await.unwrap_err().code, appeal::NO_APPEAL, "once");
     street.quiet(clock::millis()).await;
@@ -281,8 +286,8 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     assert_eq!((&second["version"], &second["appeals"][0]["result"]), (&json!(2), &json!("CONFIRMED")), "{second}");
     assert_eq!((&second["total"], &second["coverage"]), (&first["total"], &first["coverage"]), "nothing counts twice");
     assert!(second["appeals"][0]["as_of"].as_str() > second["as_of"].as_str(), "the second answer is about a later day");
-    // A bank that says nothing to the second question: its first answer stands.
-    let id = appeal::file_appeal(&books, &number, "CITIC", word("clerk 1")).await.unwrap();
+    // If the bank does not answer the second query, its first answer remains valid.
+    let id = appeal::file_appeal(&books, &number, "CITIC", input("clerk 1")).await.unwrap();
     street.manners["CITIC"].down.store(true, Ordering::Relaxed);
     appeal::decide(&books, &id, "head of office", true).await.unwrap();
     street.pass(clock::millis()).await;
@@ -291,16 +296,16 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     let results: Vec<&Value> = third["appeals"].as_array().unwrap().iter().map(|one| &one["result"]).collect();
     assert!(results.contains(&&json!("NO_ANSWER")) && third["version"] == 3, "{third}");
     assert_eq!(third["total"], first["total"]);
-    // Without the household's word there is no second question either.
-    let id = appeal::file_appeal(&books, &number, "ABC", word("clerk 1")).await.unwrap();
-    authorisation::revoke(&books, &paper.no, "li", "by letter").await.unwrap();
+    // A second query also needs a valid authorisation.
+    let id = appeal::file_appeal(&books, &number, "ABC", input("clerk 1")).await.unwrap();
+    authorisation::revoke(&books, &consent.no, "li", "by letter").await.unwrap();
     assert_eq!(appeal::decide(&books, &id, "head of office", true).await.unwrap_err().code.to_string(), "CH-6703");
     assert_eq!(appeal::decide(&books, &id, "head of office", false).await.unwrap(), 0);
 }
 
 /// The same files over an SFTP server: one bank with commas, one with fixed width.
 #[tokio::test(flavor = "multi_thread")]
-async fn files_travel_by_sftp() {
+async fn exchanges_files_over_sftp() {
     let sshd = Sshd::start().await;
     let server: toml::Table = sshd.source().parse().unwrap();
     let text = |name: &str| server[name].as_str().unwrap().to_owned();
@@ -309,8 +314,8 @@ async fn files_travel_by_sftp() {
     let partners = sims.dir.path().join("partners");
     std::fs::create_dir(&partners).unwrap();
     let names = [("CITIC", BankProtocol::Csv), ("PSBC", BankProtocol::Fixed)];
-    for (code, speech) in names {
-        mock_banks::start(&sshd.files(), code, speech, sims.manners[code].clone()).await.unwrap();
+    for (code, protocol) in names {
+        mock_banks::start(&sshd.files(), code, protocol, sims.manners[code].clone()).await.unwrap();
         let file = format!("bank-{}.toml", code.to_lowercase());
         let old = std::fs::read_to_string(config.paths.partners.join(&file)).unwrap();
         let lines = format!(
@@ -326,9 +331,9 @@ async fn files_travel_by_sftp() {
     config.paths.partners = partners;
     let street = Street::over(sims, config).await;
     let books = street.hub.books();
-    let (paper, mut ask) = household(0);
+    let (consent, mut ask) = household(0);
     ask.providers = names.iter().map(|(code, _)| (*code).to_owned()).collect();
-    authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+    authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
     request::begin(&books, &ask, "operator").await.unwrap();
     let answered = "SELECT COUNT(*) FROM verification_query WHERE state = 'ANSWERED'";
     let start = clock::millis();

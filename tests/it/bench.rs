@@ -1,4 +1,4 @@
-//! `civilhub bench adapters|identity|year|lake|crowd`, small. Speeds are not judged here.
+//! Runs `civilhub bench adapters|identity|year|lake|crowd` with small inputs. These tests do not check speed.
 
 use serde_json::Value;
 
@@ -7,11 +7,11 @@ use crate::support::program::{Done, command, expect};
 const FORMATS: [&str; 10] = ["csv", "fixed", "dbf", "zip", "xlsx", "xml", "soap", "json", "ndjson", "sql"];
 
 #[test]
-fn every_format_is_measured_beside_its_library() {
+fn adapters_bench_compares_every_format_with_its_library() {
     let shown = expect(0, &["bench", "adapters", "--rows", "1200", "--rounds", "1", "-o", "json"]).stdout;
     let lines: Vec<Value> = serde_json::from_str(&shown).unwrap();
     assert_eq!(lines.iter().map(|line| line["format"].as_str().unwrap()).collect::<Vec<_>>(), FORMATS);
-    // Only several rounds have a spread, and one format shows it.
+    // A spread needs several rounds. One format is enough to check it.
     let again = expect(0, &["bench", "adapters", "--rows", "1200", "--rounds", "2", "--formats", "json", "-o", "json"]).stdout;
     let again: [Value; 1] = serde_json::from_str(&again).unwrap();
     for line in lines.iter().chain(&again) {
@@ -27,41 +27,41 @@ fn every_format_is_measured_beside_its_library() {
         let ratio = line["decoder"]["median"].as_f64().unwrap() / line["bare"]["median"].as_f64().unwrap();
         assert!((ratio - line["ratio"].as_f64().unwrap()).abs() < 1e-9);
     }
-    let least = lines.iter().min_by(|one, other| one["ratio"].as_f64().unwrap().total_cmp(&other["ratio"].as_f64().unwrap()));
+    let slowest = lines.iter().min_by(|one, other| one["ratio"].as_f64().unwrap().total_cmp(&other["ratio"].as_f64().unwrap()));
     let named: Vec<&Value> = lines.iter().filter(|line| line["slowest"] == true).collect();
-    assert_eq!(named, [least.unwrap()]);
+    assert_eq!(named, [slowest.unwrap()]);
 }
 
 #[test]
-fn one_format_may_be_measured_alone_and_the_last_line_names_the_slowest() {
+fn adapters_bench_filters_formats_and_names_the_slowest() {
     let shown = expect(0, &["bench", "adapters", "--rows", "50", "--rounds", "1", "--formats", "csv,xml"]).stdout;
     assert!(shown.contains("senior-allowance GL_FULL") && shown.contains("quick-xml") && !shown.contains("calamine"), "{shown}");
     let last = shown.lines().last().unwrap();
     assert!(last.starts_with("slowest beside its library: ") && last.contains(" rows per CPU second)"), "{shown}");
     expect(2, &["bench", "adapters", "--formats", "tape"]);
-    // Of nothing they printed NaN, or found all well.
+    // A size of zero is a usage error.
     for (bench, option) in [("pipeline", "--records"), ("identity", "--records"), ("settle", "--rate")] {
         expect(2, &["bench", bench, option, "0"]);
     }
 }
 
-/// The aims of docs/linking.md, on a tenth of its records.
+/// Checks the targets in docs/linking.md on a tenth of the records.
 #[test]
-fn a_simulated_population_is_linked_as_well_as_is_aimed_at() {
+fn identity_bench_meets_the_accuracy_targets() {
     let shown = expect(0, &["bench", "identity", "--records", "10000", "--seed", "1", "-o", "json"]).stdout;
     let linking: Value = serde_json::from_str(&shown).unwrap();
-    for way in ["stream", "batch"] {
-        let (part, scores) = (&linking[way], &linking[way]["scores"]);
-        for (figure, least) in [(&scores["precision"], 0.9995), (&scores["recall"], 0.99), (&part["order_f1"], 0.9995)] {
-            assert!(figure.as_f64().unwrap() >= least, "{way}: {part}");
+    for mode in ["stream", "batch"] {
+        let (part, scores) = (&linking[mode], &linking[mode]["scores"]);
+        for (figure, minimum) in [(&scores["precision"], 0.9995), (&scores["recall"], 0.99), (&part["order_f1"], 0.9995)] {
+            assert!(figure.as_f64().unwrap() >= minimum, "{mode}: {part}");
         }
-        assert!(scores["twin_pairs"].as_u64() > Some(10) && scores["namesake_pairs"].as_u64() > Some(5), "{way}: {part}");
-        assert!(scores["twins_merged"] == 0 && scores["namesakes_merged"] == 0, "{way}: {part}");
+        assert!(scores["twin_pairs"].as_u64() > Some(10) && scores["namesake_pairs"].as_u64() > Some(5), "{mode}: {part}");
+        assert!(scores["twins_merged"] == 0 && scores["namesakes_merged"] == 0, "{mode}: {part}");
     }
 }
 
 #[test]
-fn after_a_year_the_store_has_a_season_and_everything_is_found() {
+fn after_a_year_the_database_is_bounded_and_records_are_traceable() {
     let shown = expect(0, &["bench", "year", "--records", "2400", "--persons", "100", "-o", "json"]).stdout;
     let year: Value = serde_json::from_str(&shown).unwrap();
     assert_eq!(
@@ -77,9 +77,9 @@ fn after_a_year_the_store_has_a_season_and_everything_is_found() {
     assert!((50..200).contains(&((lake(11) - lake(0)) / 2_200)), "bytes a record: {} to {}", lake(0), lake(11));
 }
 
-/// With the settings of a real hub it wrote to that one's store, and a simulated year moved its ledger to a folder that was removed.
+/// A benchmark must never write to the database, lake or broker of a real hub.
 #[test]
-fn days_of_a_lake_are_measured_apart_from_the_hub_of_the_settings() {
+fn lake_bench_does_not_touch_the_configured_hub() {
     let real = tempfile::tempdir().unwrap();
     let mut bench = command(&["bench", "lake", "--days", "2", "--commits", "6", "--records", "3", "-o", "json"]);
     bench.env("CIVILHUB__STORE__URL", format!("sqlite://{}", real.path().join("hub.db").display()));
@@ -94,7 +94,7 @@ fn days_of_a_lake_are_measured_apart_from_the_hub_of_the_settings() {
 }
 
 #[test]
-fn what_hangs_together_is_measured_beside_what_does_not() {
+fn crowd_bench_compares_related_records_with_independent_ones() {
     let shown = expect(0, &["bench", "crowd", "--records", "500", "--most", "1000", "-o", "json"]).stdout;
     let lines: Vec<Value> = serde_json::from_str(&shown).unwrap();
     let counts: Vec<(&str, u64)> =
@@ -103,6 +103,6 @@ fn what_hangs_together_is_measured_beside_what_does_not() {
         [("payments", 500), ("one-person", 100), ("one-account", 500), ("families", 100), ("clans", 100), ("one-applicant", 100)];
     assert_eq!(counts, kinds);
     assert_eq!((&lines[0]["times"], &lines[3]["times"]), (&1.0.into(), &1.0.into()));
-    // Each takes more than a thousandth of the time of an ordinary one.
+    // Every case exceeds a limit of 0.001 times the baseline.
     expect(1, &["bench", "crowd", "--records", "50", "--most", "0.001"]);
 }

@@ -1,4 +1,4 @@
-//! The console in a real browser. The cases are in `tests/browser/suite.py`; `make browser` runs them with more.
+//! The console in a real browser. The cases are in `tests/browser/suite.py`. `make browser` runs a longer version.
 
 use crate::support::program::{Done, PROGRAM};
 

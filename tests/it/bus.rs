@@ -1,4 +1,4 @@
-//! The bus: one suite against both backends, then what only a broker can suffer.
+//! One test suite for both bus backends, plus failures that are specific to a broker.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ mod network;
 mod shared;
 mod trust;
 
-/// Long enough for anything that is coming.
+/// Long enough for any expected message to arrive.
 const WAIT: Duration = Duration::from_secs(10);
 /// Long enough to see that nothing comes.
 const SHORT: Duration = Duration::from_millis(500);
@@ -31,7 +31,7 @@ struct Fixture {
     place: Place,
 }
 
-/// What is left of a bus when it is closed.
+/// The resources to clean up after the bus is closed.
 enum Place {
     Folder(TempDir),
     Broker { url: String, prefix: String },
@@ -52,13 +52,13 @@ impl Fixture {
         Self::declared(bus, Place::Broker { url, prefix }).await
     }
 
-    async fn declared(bus: Arc<dyn Bus>, place: Place) -> Self {
+    async fn declared(bus: Arc<dyn Bus>, backend: Place) -> Self {
         bus.declare(&topology()).await.unwrap();
         bus.declare(&topology()).await.unwrap();
-        Self { bus, place }
+        Self { bus, place: backend }
     }
 
-    /// Closes the bus and tidies up: a broker slows down with every quorum queue that is left on it.
+    /// Closes the bus and deletes its queues, because leftover quorum queues slow the broker down.
     async fn finish(self) {
         self.bus.close().await;
         match self.place {
@@ -83,7 +83,7 @@ async fn remove_queues(url: &str, prefix: &str) {
     connection.close(200, "bye".into()).await.unwrap();
 }
 
-/// Short limits, so that a test of a failure is short too.
+/// Uses short timeouts to keep failure tests fast.
 fn options(url: &str) -> RabbitOptions {
     logs();
     RabbitOptions {

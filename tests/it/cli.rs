@@ -1,4 +1,4 @@
-//! The program as a user starts it: exit codes, what is printed where, and the shape of `-o json`.
+//! The CLI as a user runs it: exit codes, stdout and stderr, and the shape of `-o json`.
 
 use std::{
     path::{Path, PathBuf},
@@ -14,7 +14,7 @@ use crate::support::{
     program::{self, PROGRAM},
 };
 
-/// Runs the program in the project's folder, with nothing of this process's own settings.
+/// Runs the binary in the project folder, without inheriting this process's settings.
 fn civilhub(arguments: &[&str]) -> Output {
     civilhub_with(arguments, &[])
 }
@@ -31,7 +31,7 @@ fn err(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-/// Standard output as JSON, of a command that ended well.
+/// Runs a command that must succeed and parses its stdout as JSON.
 fn json(arguments: &[&str]) -> Value {
     let output = civilhub(arguments);
     assert_eq!(output.status.code(), Some(0), "{arguments:?}: {}", err(&output));
@@ -39,7 +39,7 @@ fn json(arguments: &[&str]) -> Value {
 }
 
 #[test]
-fn usage_is_2_and_help_is_0() {
+fn usage_errors_exit_with_2_and_help_with_0() {
     for (arguments, code) in [
         (&["--help"][..], 0),
         (&["--version"], 0),
@@ -58,10 +58,10 @@ fn usage_is_2_and_help_is_0() {
     ] {
         let output = civilhub(arguments);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}");
-        let says_how = ["Usage", "possible values", "invalid value"].iter().any(|words| err(&output).contains(words));
-        assert_eq!(says_how, code == 2, "{arguments:?}: {}", err(&output));
-        let (told, silent) = if code == 0 { (output.stdout, output.stderr) } else { (output.stderr, output.stdout) };
-        assert!(!told.is_empty() && silent.is_empty(), "{arguments:?}");
+        let shows_usage = ["Usage", "possible values", "invalid value"].iter().any(|words| err(&output).contains(words));
+        assert_eq!(shows_usage, code == 2, "{arguments:?}: {}", err(&output));
+        let (printed, silent) = if code == 0 { (output.stdout, output.stderr) } else { (output.stderr, output.stdout) };
+        assert!(!printed.is_empty() && silent.is_empty(), "{arguments:?}");
     }
 }
 
@@ -90,7 +90,7 @@ fn every_command_has_help_and_hidden_ones_are_not_shown() {
 }
 
 #[test]
-fn unknown_keys_are_told_with_the_nearest_name_and_all_at_once() {
+fn reports_all_unknown_keys_with_suggestions() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("hub.toml");
     std::fs::write(&file, "[bus]\npartition = 3\n[hub]\ndate = \"x\"\n[stoer]\nurl = \"\"\n").unwrap();
@@ -110,7 +110,7 @@ fn unknown_keys_are_told_with_the_nearest_name_and_all_at_once() {
 }
 
 #[test]
-fn layers_lie_over_one_another() {
+fn flags_override_environment_which_overrides_the_file() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let file = at("hub.toml");
@@ -132,14 +132,14 @@ fn layers_lie_over_one_another() {
     assert_eq!(civilhub(&["migrate", "--data", &flag]).status.code(), Some(0), "again");
 }
 
-/// Each key of the file is read into the struct, and each field of the struct is in the file.
+/// Every key in the file is a struct field, and every struct field is in the file.
 #[test]
-fn the_default_file_is_the_reference_of_all_keys() {
+fn default_config_file_documents_every_key() {
     let config = Config::load(None, None).unwrap();
     let file: toml::Table = toml::from_str(DEFAULTS).unwrap();
     let read = |file| std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/base/config").join(file)).unwrap();
     let source = read("mod.rs") + &read("sections.rs") + &read("retention.rs");
-    // Unknown keys are refused, so every key of the file is a field. The other way round: the fields of each section's struct.
+    // Unknown keys are rejected, so every key is a field. Check the reverse for each section's struct.
     let fields = |name: &str| -> Vec<String> {
         let body = source
             .split(&format!("pub struct {name} {{\n"))
@@ -149,7 +149,7 @@ fn the_default_file_is_the_reference_of_all_keys() {
             .next()
             .unwrap();
         let field = |line: &str| Some(line.trim().strip_prefix("pub ")?.split(':').next()?.to_owned());
-        // A skipped field is set by the program and has no key.
+        // A skipped field is set by the code and has no key.
         body.replace("#[serde(skip)]\n    pub ", "").lines().filter_map(field).collect()
     };
     for section in fields("Config") {
@@ -169,7 +169,7 @@ fn the_default_file_is_the_reference_of_all_keys() {
         );
     }
     assert_eq!(config.bus.partitions, 2);
-    // A page without a word on a key is no reference: every key has a comment above it, or its section or the key before has.
+    // Every key needs a comment: its own, its section's or the previous key's.
     let mut commented = false;
     for line in DEFAULTS.lines() {
         match line.trim() {
@@ -183,7 +183,7 @@ fn the_default_file_is_the_reference_of_all_keys() {
 }
 
 #[test]
-fn check_finds_everything_at_once() {
+fn check_reports_all_errors_at_once() {
     let value = json(&["check", "-o", "json"]);
     assert_eq!(value["faults"], Value::Array(Vec::new()));
     for part in ["schemas", "adapters", "partners"] {
@@ -215,7 +215,7 @@ fn check_finds_everything_at_once() {
 }
 
 #[test]
-fn commands_that_read_make_nothing() {
+fn read_only_commands_create_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("none");
     for arguments in [&["books"][..], &["dead", "list"], &["ledger", "verify"], &["trace", "x"], &["dead", "stop"]] {
@@ -224,7 +224,7 @@ fn commands_that_read_make_nothing() {
         assert!(err(&output).contains("CH-1003"), "{arguments:?}: {}", err(&output));
         assert!(!data.exists(), "{arguments:?}");
     }
-    // A store without its keys: the keys are not made anew beside it.
+    // If the key file of an existing database is missing, no new keys are generated.
     std::fs::create_dir_all(&data).unwrap();
     assert_eq!(civilhub(&["migrate", "--data", data.to_str().unwrap()]).status.code(), Some(0));
     for arguments in [&["dead", "list"][..], &["ledger", "verify"]] {
@@ -235,7 +235,7 @@ fn commands_that_read_make_nothing() {
 }
 
 #[test]
-fn books_balance_and_have_their_shape() {
+fn books_balance_and_have_the_expected_columns() {
     let data = demo();
     let value = json(&["books", "-o", "json", "--data", data]);
     let rows = value["rows"].as_array().unwrap();
@@ -257,7 +257,7 @@ fn books_balance_and_have_their_shape() {
 }
 
 #[test]
-fn dead_letters_show_faults_and_no_personal_data() {
+fn dead_letters_show_errors_but_no_personal_data() {
     let data = demo();
     let letters = json(&["dead", "list", "-o", "json", "--limit", "5", "--data", data]);
     let letters = letters.as_array().unwrap();
@@ -272,7 +272,7 @@ fn dead_letters_show_faults_and_no_personal_data() {
         assert!(!letter["faults"].as_array().unwrap().is_empty());
         assert!(letter.get("body").is_none());
     }
-    // A file that was refused whole has no body.
+    // A file that was rejected as a whole has no body.
     let shown: Vec<Value> = letters
         .iter()
         .map(|letter| json(&["dead", "show", letter["id"].as_str().unwrap(), "-o", "json", "--data", data]))
@@ -287,23 +287,23 @@ fn dead_letters_show_faults_and_no_personal_data() {
 }
 
 #[test]
-fn a_decision_needs_the_number_it_is_about() {
+fn dead_discard_requires_the_matching_count() {
     let data = demo();
     let discard = |count: &[&str]| {
         let arguments =
             ["dead", "discard", "--state", "rejected", "--system", "no-such-system", "--reason", "test", "--data", data];
         civilhub(&[&arguments, count].concat())
     };
-    let asked = discard(&[]);
-    assert_eq!(asked.status.code(), Some(1));
-    assert!(err(&asked).contains("CH-1005") && err(&asked).contains("0 dead letters fit"), "{}", err(&asked));
+    let unconfirmed = discard(&[]);
+    assert_eq!(unconfirmed.status.code(), Some(1));
+    assert!(err(&unconfirmed).contains("CH-1005") && err(&unconfirmed).contains("0 dead letters fit"), "{}", err(&unconfirmed));
     assert_eq!(discard(&["--count", "3"]).status.code(), Some(1));
     assert_eq!(discard(&["--count", "0"]).status.code(), Some(0));
     assert_eq!(civilhub(&["dead", "stop", "--data", data]).status.code(), Some(0));
 }
 
 #[test]
-fn the_ledger_verifies_and_its_export_leads_to_a_trace() {
+fn ledger_verifies_and_exported_ids_can_be_traced() {
     let data = demo();
     let report = json(&["ledger", "verify", "-o", "json", "--data", data]);
     assert!(report["chains"].as_u64().unwrap() > 1 && report["rows"].as_u64().unwrap() > 0, "{report}");
@@ -323,7 +323,7 @@ fn the_ledger_verifies_and_its_export_leads_to_a_trace() {
             steps.iter().any(|step| step["what"] == "received") && steps.iter().any(|step| step["what"] == "delivered"),
             "{steps:?}"
         );
-        // A receiver may have it before the router has counted it; its life begins with the arrival all the same.
+        // A delivery may be recorded before the router records the arrival. The trace still starts with the arrival.
         let later = steps.iter().filter(|step| step["what"] != "received");
         assert!(later.is_sorted_by_key(|step| step["at"].as_i64().unwrap()), "{steps:?}");
     }
@@ -331,13 +331,13 @@ fn the_ledger_verifies_and_its_export_leads_to_a_trace() {
     assert!(missing.status.code() == Some(1) && err(&missing).contains("CH-1004"));
     let day = civilhub(&["ledger", "export", "--date", "2001-01-01", "--data", data]);
     assert!(day.status.success() && day.stdout.is_empty());
-    // A number in the place of a key looked as if nothing of that person had been delivered.
+    // An ID number given instead of a person key must warn, so that the empty result is not misread.
     let nobody = civilhub(&["archive", "search", "--person", "220171197001010053", "--data", data]);
     assert!(nobody.status.success() && nobody.stdout.is_empty() && err(&nobody).contains("warning CH-1004"));
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_panic() {
+fn closed_stdout_does_not_panic() {
     let data = demo();
     let output = Command::new("sh")
         .args(["-c", &format!("'{PROGRAM}' ledger export --data '{data}' | head -n 1")])
@@ -348,7 +348,7 @@ fn a_reader_that_goes_away_is_no_panic() {
 }
 
 #[test]
-fn findings_are_told_by_the_exit_code_when_nobody_reads_them() {
+fn exit_code_reports_findings_when_stdout_is_closed() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let mut check = program::command(&["check", "-o", "json"]);
@@ -357,9 +357,9 @@ fn findings_are_told_by_the_exit_code_when_nobody_reads_them() {
     assert_eq!((output.status.code(), err(&output).as_str()), (Some(1), ""));
 }
 
-/// It stayed up for ever, at an address that nobody had read.
+/// Otherwise it would listen forever on an address that nobody has seen.
 #[tokio::test]
-async fn what_waits_for_ctrl_c_ends_when_nobody_reads_it() {
+async fn sandbox_exits_when_stdout_is_closed() {
     let folder = tempfile::tempdir().unwrap();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -373,7 +373,7 @@ async fn what_waits_for_ctrl_c_ends_when_nobody_reads_it() {
 
 #[test]
 fn adapters_list_run_and_test() {
-    // A list compiles every adapter of its folder.
+    // `adapter list` compiles every adapter in the folder, so use a folder with only one.
     let few = tempfile::tempdir().unwrap();
     copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters/fund-payment"), &few.path().join("fund-payment"));
     let list = civilhub_with(&["adapter", "list", "-o", "json"], &[("CIVILHUB__PATHS__ADAPTERS", few.path().to_str().unwrap())]);
@@ -409,16 +409,16 @@ fn adapters_list_run_and_test() {
     assert!(unfit.status.code() == Some(1) && err(&unfit).contains("CH-1011"), "{}", err(&unfit));
 }
 
-/// A golden sample of an adapter whose name begins so.
-fn sample(system: &str, begin: &str) -> PathBuf {
+/// An adapter's first golden sample with this prefix.
+fn sample(system: &str, prefix: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system).join("samples");
     let mut files: Vec<PathBuf> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let fits = |path: &&PathBuf| {
         let name = path.file_name().unwrap().to_str().unwrap();
-        name.starts_with(begin) && !name.contains(".expected.")
+        name.starts_with(prefix) && !name.contains(".expected.")
     };
-    files.iter().find(fits).cloned().unwrap_or_else(|| panic!("no sample {begin}* in {}", folder.display()))
+    files.iter().find(fits).cloned().unwrap_or_else(|| panic!("no sample {prefix}* in {}", folder.display()))
 }
 
 #[test]
@@ -451,9 +451,9 @@ fn schemas_list_validate_and_compare() {
     assert!(names("adapters", "urban-dibao") && names("partners", "bigdata-platform") && value["dataset"] == "person", "{value}");
 }
 
-/// The shipped schemas say most of what they demand by references.
+/// The shipped schemas define most constraints through `$ref`.
 #[test]
-fn a_change_behind_a_reference_is_a_change() {
+fn schema_diff_follows_references() {
     let dir = tempfile::tempdir().unwrap();
     let new = dir.path().join("new.json");
     for (schema, before, after) in [("donation", "moneyNonNegative", "date"), ("common", "\"pattern\": \"^", "\"pattern\": \"^x")]
@@ -465,9 +465,9 @@ fn a_change_behind_a_reference_is_a_change() {
     }
 }
 
-/// In January the year is easily that of today, and all that is open would go into next December's statements for good.
+/// In January it is easy to type the wrong year, which would put all open items on next December's statements permanently.
 #[test]
-fn no_statement_is_issued_for_a_month_to_come() {
+fn refuses_to_issue_a_statement_for_a_future_month() {
     let output = civilhub(&["settle", "clearing", "--month", "2099-12", "--issue"]);
     assert!(output.status.code() == Some(1) && err(&output).contains("has not begun"), "{}", err(&output));
 }
@@ -485,7 +485,7 @@ fn completions_for_every_shell() {
 }
 
 #[test]
-fn a_store_that_is_away_is_told_with_its_code() {
+fn unavailable_database_is_reported_with_its_code() {
     let started = std::time::Instant::now();
     let output = civilhub_with(&["migrate"], &[("CIVILHUB__STORE__URL", "postgres://hub:secret@127.0.0.1:1/hub")]);
     assert_eq!(output.status.code(), Some(1));

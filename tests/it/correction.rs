@@ -1,4 +1,4 @@
-//! Disputes over a running hub: partners call it as partners do, desks with the program, and the ledger is read afterwards.
+//! Disputes on a running hub. Partners use the API, officers use the CLI, and the tests check the ledger afterwards.
 
 mod offices;
 
@@ -27,7 +27,7 @@ use crate::support::{
     postgres::Postgres,
 };
 
-/// A partner that fetches; `divisions` and `fields` make the difference. Only a dispute withdraws a record from it.
+/// A mailbox partner with the given divisions and fields. Only a dispute withdraws a record from it.
 fn partner(slug: &str, divisions: &str, fields: &str) -> String {
     format!(
         "slug = \"{slug}\"\nname = \"测试\"\nrequests_per_second = 1000\n[transport]\nkind = \"mailbox\"\n\
@@ -37,7 +37,7 @@ fn partner(slug: &str, divisions: &str, fields: &str) -> String {
     )
 }
 
-/// Three that receive payments: one of the province, one of one county only, one that sees names masked.
+/// Three partners that receive payments: one province-wide, one for a single county, and one that sees masked names.
 fn partners() -> Vec<(&'static str, String)> {
     vec![
         ("finance", partner("finance", "22", "amount = \"plain\"\nstatus = \"plain\"\n")),
@@ -46,7 +46,7 @@ fn partners() -> Vec<(&'static str, String)> {
     ]
 }
 
-/// A hub of which the test drives the disputes by itself.
+/// A hub whose dispute worker the test steps by hand.
 struct World {
     dir: TempDir,
     url: String,
@@ -65,7 +65,7 @@ impl World {
         config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
         config.http.listen = "127.0.0.1:0".to_owned();
         config.store.url = url.clone().unwrap_or_default();
-        // One in each pool: a dispute was closed in a transaction that waited for a second connection.
+        // One connection per pool: closing a dispute must not need a second connection.
         config.store.connections = 2;
         for folder in [&config.paths.adapters, &config.paths.partners] {
             std::fs::create_dir_all(folder).unwrap();
@@ -81,36 +81,37 @@ impl World {
         worker::step(self.hub.bus.as_ref(), &self.hub.disputes(), &self.hub.agreements).await.unwrap()
     }
 
-    /// One more word of the payment; answers its event id.
+    /// Publishes another version of the payment and returns its event ID.
     async fn say(&self, sequence: i64, division: &str, change: Value) -> String {
         let mut record = json!({ "payment_no": NUMBER, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707",
             "payee_name": "王建国", "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00",
             "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
         record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-        let said = events::said("fund-payment", "assistance-payment", (NUMBER, sequence), "2017-07-10T09:00:00+08:00", record);
-        let event = Event { division: division.to_owned(), ..said };
-        // The bus may bring it twice.
+        let base_event =
+            events::said("fund-payment", "assistance-payment", (NUMBER, sequence), "2017-07-10T09:00:00+08:00", record);
+        let event = Event { division: division.to_owned(), ..base_event };
+        // The bus delivers at least once, so publish it twice.
         for _ in 0..2 {
             events::publish(&self.hub, &event).await;
         }
         event.id.to_string()
     }
 
-    async fn call(&self, who: usize, method: &'static str, path: &str, body: &str, key: &str) -> (u16, Value) {
-        self.called.call(partners()[who].0, method, path, body, key).await
+    async fn call(&self, partner: usize, method: &'static str, path: &str, body: &str, key: &str) -> (u16, Value) {
+        self.called.call(partners()[partner].0, method, path, body, key).await
     }
 
-    async fn dispute(&self, who: usize, body: Value, key: &str) -> (u16, Value) {
-        self.call(who, "POST", "/v1/disputes", &body.to_string(), key).await
+    async fn dispute(&self, partner: usize, body: Value, key: &str) -> (u16, Value) {
+        self.call(partner, "POST", "/v1/disputes", &body.to_string(), key).await
     }
 
-    async fn shown(&self, who: usize, id: &str) -> Value {
-        let (status, value) = self.call(who, "GET", &format!("/v1/disputes/{id}"), "", "").await;
+    async fn shown(&self, partner: usize, id: &str) -> Value {
+        let (status, value) = self.call(partner, "GET", &format!("/v1/disputes/{id}"), "", "").await;
         assert_eq!(status, 200, "{value}");
         value
     }
 
-    /// What the ledger says until now goes to the archive.
+    /// Archives the ledger entries written so far.
     async fn grow_old(&self) {
         let (store, later) = (&self.hub.store, clock::millis() + 40 * 86_400_000);
         eventually(Duration::from_secs(20), "all is delivered and archived", async || {
@@ -124,15 +125,15 @@ impl World {
         .await;
     }
 
-    /// Events in the mailbox of a partner, once there are so many.
-    async fn mail(&self, who: usize, count: usize) -> Vec<Value> {
+    /// Waits until a partner's mailbox has `count` events and returns them.
+    async fn mail(&self, partner: usize, count: usize) -> Vec<Value> {
         let mut events = Vec::new();
         eventually(Duration::from_secs(20), "the mailbox fills", async || {
             let rows = self.hub.store.read("SELECT faults FROM dead", &[]).await.unwrap();
             assert_eq!(rows.iter().map(|row| row.text(0)).collect::<String>(), "");
-            let (_, page) = self.call(who, "GET", "/v1/events", "", "").await;
+            let (_, page) = self.call(partner, "GET", "/v1/events", "", "").await;
             events = page["events"].as_array().unwrap().iter().map(|one| one["event"].clone()).collect();
-            // The books come a moment behind the mailbox, and a step of the disputes goes by them.
+            // Receipts lag slightly behind the mailbox, and the dispute worker depends on them.
             let behind = "SELECT delivery_id FROM mailbox WHERE delivery_id NOT IN (SELECT delivery_id FROM receipt) \
                           UNION ALL SELECT occurrence FROM arrival WHERE state = 'early'";
             events.len() >= count && self.hub.store.read(behind, &[]).await.unwrap().is_empty()
@@ -142,7 +143,7 @@ impl World {
         events
     }
 
-    /// The program on the folder of this hub.
+    /// Runs the CLI against this hub's data folder.
     async fn program(&self, arguments: &[&str]) -> (Option<i32>, String, String) {
         let mut command = crate::support::program::command(arguments);
         command.arg("--data").arg(self.dir.path());
@@ -155,20 +156,20 @@ impl World {
         (output.status.code(), text(output.stdout), text(output.stderr))
     }
 
-    /// The ledger's rows about an event that are about disputes.
+    /// The kinds of an event's dispute entries in the ledger.
     async fn kinds(&self, event: &str) -> Vec<String> {
         let sql = "SELECT kind FROM ledger WHERE chain = 'correction' AND event_id = $1 ORDER BY seq";
         self.hub.store.read(sql, &[event.into()]).await.unwrap().iter().map(|row| row.text(0)).collect()
     }
 
-    /// What the audit log has of disputes, each with its reason.
+    /// The dispute decisions in the audit log, each with its reason.
     async fn decisions(&self) -> Vec<String> {
         let rows = self.hub.store.read("SELECT body FROM ledger WHERE chain = 'console' ORDER BY seq", &[]).await.unwrap();
         let bodies = rows.iter().map(|row| serde_json::from_str::<Value>(row.str(0)).unwrap());
         bodies.map(|body| ["decision", "reason"].map(|name| body[name].as_str().unwrap()).concat()).collect()
     }
 
-    /// No value stands in the ledger or beside the sealed texts.
+    /// Asserts that no secret appears in plain text in the ledger or the dispute table.
     async fn hides(&self, secrets: &[&str]) {
         for sql in ["SELECT body FROM ledger", "SELECT said || body || reason || fix_said FROM dispute"] {
             for row in self.hub.store.read(sql, &[]).await.unwrap() {
@@ -177,7 +178,7 @@ impl World {
         }
     }
 
-    /// Chains hold, books balance, and the secrets are hidden.
+    /// Asserts that the ledger verifies, no delivery is open and no secret leaked. Then stops the hub.
     async fn end(self, secrets: &[&str]) {
         let store = &self.hub.store;
         let report = verify::verify(store, &self.hub.keys.ledger.verifying_key()).await.unwrap();
@@ -194,7 +195,7 @@ async fn backends() -> Vec<Option<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dispute_travels_round_and_everyone_holds_the_right_value() {
+async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
     for backend in backends().await {
         let world = World::new(backend).await;
         let wrong = world.say(1, "220171000000", json!({})).await;
@@ -207,7 +208,7 @@ async fn a_dispute_travels_round_and_everyone_holds_the_right_value() {
         let (status, opened) = world.dispute(0, claim.clone(), "d1").await;
         assert_eq!((status, &opened["state"]), (201, &json!("opened")), "{opened}");
         let id = opened["id"].as_str().unwrap();
-        // The same again is the same dispute, whatever the key; and by the attributes of the event too.
+        // A repeated claim returns the same dispute, even with another idempotency key or by event attributes.
         assert_eq!(world.dispute(0, claim, "d1").await.0, 201);
         let named =
             json!({ "id": wrong, "source": "/systems/fund-payment", "dataschema": "assistance-payment/v1", "subject": NUMBER });
@@ -227,11 +228,11 @@ async fn a_dispute_travels_round_and_everyone_holds_the_right_value() {
         assert_eq!((one.state.as_str(), one.newer_record.as_str()), ("sent", "unchanged"));
         let (_, out, err) = world.program(&["dispute", "answer", id, "--uphold", "--by", "220171"]).await;
         assert!(out.contains("says the same"), "{out}{err}");
-        // The fix: the right amount, and the payment is another county's now.
+        // The fix corrects the amount and moves the payment to another county.
         let fix = world.say(3, "220172000000", json!({ "amount": "500.00" })).await;
         assert_eq!(world.mail(0, 3).await[2]["data"]["record"]["amount"], "500.00");
         world.mail(2, 3).await;
-        // The broker takes the withdrawal of the county and does not say so: it is sent again.
+        // The broker stores the county's withdrawal without confirming it, so it is sent again.
         assert!(worker::step(&*mute(&world.hub.bus), &world.hub.disputes(), &world.hub.agreements).await.is_err());
         let half = world.shown(0, id).await;
         assert_eq!((&half["state"], &half["outcome"]), (&json!("answered"), &json!("corrected")), "{half}");
@@ -241,22 +242,25 @@ async fn a_dispute_travels_round_and_everyone_holds_the_right_value() {
         })
         .await;
         let mail = world.mail(1, 3).await;
-        let (had, told) = (&mail[0], mail.last().unwrap());
-        assert_eq!((&told["type"], &told["subject"]), (&json!("assistance-payment.delete"), &had["subject"]));
+        let (original, withdrawal) = (&mail[0], mail.last().unwrap());
+        assert_eq!((&withdrawal["type"], &withdrawal["subject"]), (&json!("assistance-payment.delete"), &original["subject"]));
         assert_eq!(
-            told["data"]["record"],
-            json!({ "payment_no": had["data"]["record"]["payment_no"] }),
+            withdrawal["data"]["record"],
+            json!({ "payment_no": original["data"]["record"]["payment_no"] }),
             "the key and nothing else"
         );
-        assert!(!told.to_string().contains(NUMBER), "the number contains the month, which the agreement omits: {told}");
-        let own = world.shown(0, id).await;
-        assert_eq!((&own["receivers"], &own["yours"]["kind"]), (&json!({ "all": 2, "done": 2 }), &json!("version")), "{own}");
+        assert!(
+            !withdrawal.to_string().contains(NUMBER),
+            "the number contains the month, which the agreement omits: {withdrawal}"
+        );
+        let view = world.shown(0, id).await;
+        assert_eq!((&view["receivers"], &view["yours"]["kind"]), (&json!({ "all": 2, "done": 2 }), &json!("version")), "{view}");
         let states: Vec<_> = list::receivers(&world.hub.store, id).await.unwrap();
         let states: Vec<_> =
             states.iter().map(|one| (one.subscription.as_str(), one.kind.as_str(), one.state.as_str())).collect();
-        // The audit has never had the amount.
+        // The `audit` partner never received the amount.
         assert_eq!(states, [("county", "withdrawal", "received"), ("finance", "version", "received")]);
-        // Both stand in the ledger; nothing changes any more.
+        // Both events have their ledger entries, and further steps change nothing.
         assert_eq!(world.kinds(&wrong).await, ["disputed", "asked", "answered", "answered", "closed"]);
         assert_eq!(world.kinds(&fix).await, ["corrected"]);
         let (_, out, _) = world.program(&["trace", &wrong]).await;
@@ -268,7 +272,7 @@ async fn a_dispute_travels_round_and_everyone_holds_the_right_value() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
+async fn only_received_fields_can_be_disputed_and_rejections_need_a_reason() {
     let world = World::new(None).await;
     let event = world.say(1, "220171000000", json!({})).await;
     let mail = world.mail(2, 1).await;
@@ -295,35 +299,35 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
     let (_, opened) =
         world.dispute(2, json!({ "delivery_id": mine, "pointer": "/payee_name", "problem": "姓名有误" }), "good").await;
     let id = opened["id"].as_str().unwrap();
-    assert_eq!(world.call(0, "GET", &format!("/v1/disputes/{id}"), "", "").await.0, 404, "only its own");
+    assert_eq!(world.call(0, "GET", &format!("/v1/disputes/{id}"), "", "").await.0, 404, "a partner sees only its own disputes");
     world.step().await;
     let (code, _, err) = world.program(&["dispute", "answer", id, "--reject", "--by", "220171"]).await;
     assert_eq!(code, Some(2), "{err}");
-    let why = "与户口簿一致";
-    let (code, out, err) = world.program(&["dispute", "answer", id, "--reject", "--reason", why, "--by", "220171"]).await;
+    let reason = "与户口簿一致";
+    let (code, out, err) = world.program(&["dispute", "answer", id, "--reject", "--reason", reason, "--by", "220171"]).await;
     assert_eq!(code, Some(0), "{out}{err}");
     let (code, _, err) = world.program(&["dispute", "answer", id, "--uphold", "--by", "220171"]).await;
     assert!(code == Some(1) && err.contains("CH-7606"), "{err}");
     assert_eq!(world.step().await, 1);
-    let own = world.shown(2, id).await;
-    assert_eq!((&own["state"], &own["outcome"], &own["reason"]), (&json!("closed"), &json!("rejected"), &json!(why)));
+    let view = world.shown(2, id).await;
+    assert_eq!((&view["state"], &view["outcome"], &view["reason"]), (&json!("closed"), &json!("rejected"), &json!(reason)));
     let (_, list) = world.call(2, "GET", "/v1/disputes", "", "").await;
     assert_eq!(list["disputes"].as_array().unwrap().len(), 1, "{list}");
     let (_, out, _) = world.program(&["dispute", "show", id, "-o", "json"]).await;
-    assert!(out.contains(id) && !out.contains("姓名有误"), "what people say is not shown by itself: {out}");
+    assert!(out.contains(id) && !out.contains("姓名有误"), "free text is hidden by default: {out}");
     let (_, out, err) = world.program(&["dispute", "show", id, "--plain", "--reason", "desk", "-o", "json"]).await;
     assert!(out.contains("姓名有误"), "{out}{err}");
     assert_eq!(world.kinds(&event).await, ["disputed", "asked", "answered", "closed", "seen"]);
     assert_eq!(world.decisions().await, ["dispute-reject"]);
     world.hub.store.write("UPDATE dispute SET subject = '13800001111'", &[]).await.unwrap();
-    for words in [&["list", "--state", "all"][..], &["show", id][..], &["show", id, "--plain", "--reason", "desk"][..]] {
-        let (code, out, err) = world.program(&[&["dispute"][..], words].concat()).await;
+    for arguments in [&["list", "--state", "all"][..], &["show", id][..], &["show", id, "--plain", "--reason", "desk"][..]] {
+        let (code, out, err) = world.program(&[&["dispute"][..], arguments].concat()).await;
         assert!(code == Some(0) && !out.is_empty(), "{out}{err}");
-        assert_eq!(out.contains("13800001111"), words.contains(&"--plain"), "{out}");
+        assert_eq!(out.contains("13800001111"), arguments.contains(&"--plain"), "{out}");
     }
-    // While the reason is still the one that the desk gave.
+    // Check before the officer's reason is overwritten below.
     world.hides(&["户口"]).await;
-    // Under newer keys it was a rejection without a reason.
+    // A reason encrypted with newer keys must cause an error, not appear empty.
     let newer = world.hub.keys.next().unwrap().seal(b"{}");
     world.hub.store.write("UPDATE dispute SET reason = $1", &[newer.into()]).await.unwrap();
     assert_eq!(world.call(2, "GET", &format!("/v1/disputes/{id}"), "", "").await.0, 503);
@@ -333,11 +337,11 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_officer_disputes_a_fix_comes_first_and_a_receiver_is_given_up() {
+async fn officer_dispute_closes_after_an_early_fix_and_a_waived_receiver() {
     let world = World::new(None).await;
     world.say(1, "220171000000", json!({})).await;
-    for who in 0..3 {
-        world.mail(who, 1).await;
+    for index in 0..3 {
+        world.mail(index, 1).await;
     }
     let record = ["--system", "fund-payment", "--dataset", "assistance-payment", "--subject", NUMBER];
     let open =
@@ -347,15 +351,15 @@ async fn an_officer_disputes_a_fix_comes_first_and_a_receiver_is_given_up() {
     let (code, out, err) = world.program(&open("/amount")).await;
     assert_eq!(code, Some(0), "{err}");
     let id = serde_json::from_str::<Value>(&out).unwrap()["id"].as_str().unwrap().to_owned();
-    // The right value comes before the dispute lies in any queue.
+    // The correct value arrives before the dispute is queued.
     world.say(2, "220172000000", json!({ "amount": "520.00" })).await;
     world.mail(0, 2).await;
     world.mail(2, 2).await;
-    // Its owner is late.
+    // Make the dispute overdue.
     world.hub.store.write("UPDATE dispute SET due_on = '2017-07-03'", &[]).await.unwrap();
     let (code, out, _) = world.program(&["dispute", "list", "--overdue"]).await;
     assert!(code == Some(1) && out.contains("OVERDUE"), "{out}");
-    // The county's partner file is gone: nothing can be sent there, until somebody answers for it.
+    // Without the county's partner file nothing can be sent there. The dispute stays open until an officer waives that receiver.
     let folder = world.dir.path().join("fewer");
     std::fs::create_dir_all(&folder).unwrap();
     for (slug, text) in partners().into_iter().filter(|(slug, _)| *slug != "county") {
@@ -374,8 +378,8 @@ async fn an_officer_disputes_a_fix_comes_first_and_a_receiver_is_given_up() {
     assert!(code == Some(1) && err.contains("CH-7606"), "{err}");
     assert_eq!(worker::step(world.hub.bus.as_ref(), &world.hub.disputes(), &without).await.unwrap(), 1);
     assert_eq!(list::find(&world.hub.store, &id).await.unwrap().state, "closed");
-    let said = list::reveal_claim(&world.hub.disputes(), &id, "li", "audit").await.unwrap();
-    assert_eq!(said["waived_because"], json!({ "county": "left" }));
+    let claim = list::reveal_claim(&world.hub.disputes(), &id, "li", "audit").await.unwrap();
+    assert_eq!(claim["waived_because"], json!({ "county": "left" }));
     assert_eq!(world.decisions().await, ["dispute-open", "waived"]);
     let seen = world.hub.store.read("SELECT body FROM ledger WHERE kind = 'seen'", &[]).await.unwrap();
     assert!(seen.iter().any(|row| row.str(0).contains(r#""by":"li""#)));
@@ -383,9 +387,9 @@ async fn an_officer_disputes_a_fix_comes_first_and_a_receiver_is_given_up() {
     world.end(&["480.00", "520.00"]).await;
 }
 
-/// The province's payment system is corrected, and the hub dies again and again on the way.
+/// The payment is corrected at the source, and the hub is killed repeatedly while it processes the fix.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_fix_comes_through_the_adapter_of_a_hub_that_is_killed() {
+async fn source_fix_closes_the_dispute_despite_kills() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("province");
     let today = time::macros::date!(2017 - 07 - 15);

@@ -1,7 +1,7 @@
-//! The hub as a process that dies: killed at random moments, by a record, or while its servers die under it.
+//! Crash tests: the hub is killed at random moments or by a poison record, or its servers fail.
 //!
-//! Long forms: `CIVILHUB_KILLS=100` for more kills and records, `CIVILHUB_LONG=1` for a broker that is frozen for a minute,
-//! `CIVILHUB_SEED=…` for the kill times of an earlier run.
+//! For longer runs, set `CIVILHUB_KILLS=100` (more kills and records) or `CIVILHUB_LONG=1` (freeze the broker for a minute).
+//! `CIVILHUB_SEED=…` repeats the kill times of an earlier run.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -29,7 +29,7 @@ mod province;
 mod rolling;
 mod stub;
 
-/// Longest time of an undisturbed run to its end, on a machine that does other things too.
+/// Timeout for an undisturbed run to finish on a busy machine.
 const DRAIN: Duration = Duration::from_secs(400);
 
 /// A hub in the folder `name` beside the province, with the stub as its partner.
@@ -46,13 +46,13 @@ async fn drain(hub: &HubFolder) {
 
 async fn ends_well(hub: &HubFolder, child: &mut Child) {
     let Ok(status) = tokio::time::timeout(DRAIN, child.wait()).await else {
-        panic!("the hub does not come to its end: {:?}\n{}", hub.books().await, hub.log_tail());
+        panic!("the hub does not finish: {:?}\n{}", hub.books().await, hub.log_tail());
     };
     let status = status.unwrap();
     assert!(status.success(), "{status}: {}", hub.log_tail());
 }
 
-/// Every record had exactly one effect at each receiver, and everything that counts says the same. Gives the books.
+/// Asserts that each record had exactly one effect at each receiver and that all counts agree. Returns the reconciliation totals.
 async fn all_is_well(hub: &HubFolder, stub: &Stub) -> Books {
     once::without_second_try(Box::pin(all_agree(hub, stub))).await
 }
@@ -81,7 +81,7 @@ async fn all_agree(hub: &HubFolder, stub: &Stub) -> Books {
     books
 }
 
-/// Also that nothing has gone to the dead letters of the bus, where the books do not see it.
+/// Includes the bus's dead-letter queue, which reconciliation does not see.
 async fn queues_are_empty(hub: &HubFolder) {
     let bus: std::sync::Arc<dyn Bus> = match hub.backends() {
         Backends::Embedded => EmbeddedBus::open(&hub.data().join("bus")).unwrap(),

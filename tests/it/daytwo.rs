@@ -1,4 +1,4 @@
-//! The commands of the second day: what holds, what would be migrated, what waits, what goes to support.
+//! Operator commands: `config print`, `migrate plan`, `man`, `tap`, `top` and `bundle`.
 
 use std::{
     collections::BTreeSet,
@@ -28,7 +28,7 @@ fn parse(done: &Done) -> Value {
 }
 
 #[test]
-fn every_value_tells_where_it_comes_from() {
+fn config_print_shows_the_origin_of_each_value() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("hub.toml");
     fs::write(&file, "[store]\nurl = \"postgres://hub:geheim@db/hub\"\n[env]\nBANK_SECRET = \"geheim\"\n").unwrap();
@@ -55,7 +55,7 @@ fn every_value_tells_where_it_comes_from() {
 }
 
 #[test]
-fn a_plan_of_migration_changes_nothing() {
+fn migrate_plan_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
     let plan = || parse(&expect(0, &["migrate", "plan", "-o", "json", "--data", data]));
@@ -73,13 +73,13 @@ fn a_plan_of_migration_changes_nothing() {
 }
 
 #[test]
-fn each_command_has_a_page_for_man() {
+fn each_public_command_has_a_man_page() {
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("man1");
     expect(0, &["man", folder.to_str().unwrap()]);
     let page = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap();
     assert!(page("civilhub.1").contains("civilhub\\-serve(1)") && page("civilhub-dead-replay.1").contains("\\-\\-code"));
-    assert!(!folder.join("civilhub-probe.1").exists(), "nobody calls it by hand");
+    assert!(!folder.join("civilhub-probe.1").exists(), "internal commands have no man page");
 }
 
 const NUMBER: &str = "220171197001010053";
@@ -90,7 +90,7 @@ fn message(id: &str) -> Message {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tap_on_the_embedded_bus_takes_nothing() {
+async fn tap_on_the_embedded_bus_consumes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
     bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
@@ -99,7 +99,7 @@ async fn a_tap_on_the_embedded_bus_takes_nothing() {
         let done = expect(0, &[&["tap", "deliver.bank", "--data", dir.path().to_str().unwrap()], more].concat());
         done.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     };
-    // Beside the process that has the folder open, and after it.
+    // Tap while another process has the folder open, and again after it has closed it.
     let beside = tap(&[]);
     assert_eq!(beside.iter().map(|line| line["id"].as_str().unwrap()).collect::<Vec<_>>(), ["m1", "m2"]);
     assert_eq!(beside[0]["message"]["data"]["record"]["id_no"], NUMBER);
@@ -110,11 +110,11 @@ async fn a_tap_on_the_embedded_bus_takes_nothing() {
     let masked = tap(&["--masked", "--count", "1"]);
     assert_eq!((masked.len(), masked[0]["message"]["data"]["record"]["id_no"].as_str()), (1, Some("*** (18 characters)")));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no copy is left");
-    // A mistyped partner looked like one for which nothing waits.
+    // A mistyped queue name is an error, not an empty queue.
     for (queue, code) in [("nowhere", 1), ("deliver.bnak", 1), ("records.0", 0)] {
         expect(code, &["tap", queue, "--data", dir.path().to_str().unwrap()]);
     }
-    // So far there was no store to tell.
+    // Once a database exists, an unmasked tap is written to the audit log.
     base::config::keys::Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = store::Store::open(&base::config::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
     store.migrate().await.unwrap();
@@ -124,7 +124,7 @@ async fn a_tap_on_the_embedded_bus_takes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tap_on_the_broker_copies_and_takes_nothing() {
+async fn tap_on_the_broker_copies_without_consuming() {
     let (url, prefix) = (Broker::shared().await, format!("{}.", unique("tap")));
     let mut options = RabbitOptions::new(&url);
     options.prefix.clone_from(&prefix);
@@ -133,9 +133,9 @@ async fn a_tap_on_the_broker_copies_and_takes_nothing() {
     let mut tap = command(&["tap", "deliver.bank", "--masked", "--count", "2", "--for", "20s"]);
     tap.env("CIVILHUB__BUS__KIND", "rabbitmq").env("CIVILHUB__BUS__URL", &url).env("CIVILHUB__BUS__PREFIX", &prefix);
     let mut tap = tap.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // It once said so before it was true.
-    let mut said = BufReader::new(tap.stderr.take().unwrap()).lines();
-    assert!(said.any(|line| line.unwrap().contains("from now on")));
+    // The tap must be active by the time it says so.
+    let mut stderr = BufReader::new(tap.stderr.take().unwrap()).lines();
+    assert!(stderr.any(|line| line.unwrap().contains("from now on")));
     let tapping = tokio::task::spawn_blocking(move || tap.wait_with_output().unwrap());
     bus.publish(vec![message("m1"), message("m2")]).await;
     let output = tapping.await.unwrap();
@@ -144,27 +144,27 @@ async fn a_tap_on_the_broker_copies_and_takes_nothing() {
     assert_eq!(lines.iter().map(|line| line["id"].as_str().unwrap()).collect::<Vec<_>>(), ["m1", "m2"], "{output:?}");
     assert!(!String::from_utf8_lossy(&output.stdout).contains(NUMBER));
     let mut consumer = bus.consume(&Queue::Deliver("bank".into()), 10).await.unwrap();
-    // One answer may hold the first alone.
-    let mut kept = Vec::new();
+    // A single call may return only the first message.
+    let mut queued = Vec::new();
     for _ in 0..5 {
-        if kept.len() < 2 {
-            kept.extend(consumer.next(10, std::time::Duration::from_secs(2)).await.unwrap());
+        if queued.len() < 2 {
+            queued.extend(consumer.next(10, std::time::Duration::from_secs(2)).await.unwrap());
         }
     }
-    assert_eq!(kept.iter().map(|message| message.id.as_str()).collect::<Vec<_>>(), ["m1", "m2"], "the queue has both");
-    assert!(kept.iter().all(|message| !message.redelivered), "and nobody has touched them");
+    assert_eq!(queued.iter().map(|message| message.id.as_str()).collect::<Vec<_>>(), ["m1", "m2"], "the queue has both");
+    assert!(queued.iter().all(|message| !message.redelivered), "and nobody has touched them");
     drop(consumer);
     bus.close().await;
 }
 
-/// A hub that has read a province, and the province.
+/// Writes a simulated province and runs a hub over it.
 async fn province(dir: &Path) {
     let out = dir.join("province");
     let options = simulate::Options { persons: 200, seed: 7, out: out.clone(), today: date!(2017 - 07 - 15) };
     simulate::write(&options, &|_| ()).await.unwrap();
     let data = dir.join("data");
     for system in ["funeral", "senior-allowance", "fund-payment"] {
-        // The doctor of a bundle compiles every adapter that there is.
+        // `bundle` runs the doctor, which compiles every installed adapter.
         copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system), &dir.join("adapters").join(system));
         let inbox = data.join("inbox").join(system);
         fs::create_dir_all(&inbox).unwrap();
@@ -188,7 +188,7 @@ fn hub(dir: &Path, arguments: &[&str]) -> Done {
     command.env("CIVILHUB__PATHS__PARTNERS", partners(dir)).output().unwrap().into()
 }
 
-/// Only the lake: a hub with a partner that is away would never be done.
+/// Installs only the lake partner. With an unreachable partner, `serve --once` would never finish.
 fn partners(dir: &Path) -> PathBuf {
     let folder = dir.join("partners");
     fs::create_dir_all(&folder).unwrap();
@@ -196,7 +196,7 @@ fn partners(dir: &Path) -> PathBuf {
     folder
 }
 
-/// Every name, number and phone of the province.
+/// The names and ID numbers of the province's persons.
 fn secrets(province: &Path) -> BTreeSet<String> {
     let text = fs::read_to_string(province.join("truth/persons.csv")).unwrap();
     let mut reader = csv::Reader::from_reader(text.as_bytes());
@@ -210,7 +210,7 @@ fn secrets(province: &Path) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_of_a_citizen_survives_in_a_bundle() {
+async fn support_bundle_contains_no_personal_data() {
     let dir = tempfile::tempdir().unwrap();
     province(dir.path()).await;
     let screen = parse(&hub(dir.path(), &["top", "--once", "-o", "json"]));
@@ -224,13 +224,13 @@ async fn nothing_of_a_citizen_survives_in_a_bundle() {
     );
     assert!(screen["queues"].as_array().unwrap().iter().any(|line| line["queue"] == "deliver.bigdata-platform"), "{screen}");
 
-    // What an operator might put beside the hub's own lines.
+    // Add personal data to the log, as an operator's own lines might.
     let secrets = secrets(&dir.path().join("province"));
     let log = dir.path().join("hub.log");
     let spoiled: String = secrets.iter().map(|text| format!("2026-11-24T00:00:00+08:00 INFO civilhub: {text}\n")).collect();
     fs::write(&log, fs::read_to_string(&log).unwrap() + &spoiled + "civilhub: 13812345678\n").unwrap();
-    let why = secrets.iter().find(|text| !text.is_ascii()).unwrap();
-    assert_eq!(hub(dir.path(), &["adapter", "pause", "funeral", "--by", why, "--reason", why]).code, Some(0));
+    let person_name = secrets.iter().find(|text| !text.is_ascii()).unwrap();
+    assert_eq!(hub(dir.path(), &["adapter", "pause", "funeral", "--by", person_name, "--reason", person_name]).code, Some(0));
     let out = dir.path().join("bundle.zip");
     let done = hub(dir.path(), &["bundle", "--out", out.to_str().unwrap(), "--log", log.to_str().unwrap()]);
     assert_eq!(done.code, Some(0), "{}", done.stderr);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::program;
 
-/// The settings that hold with this configuration file.
+/// The effective settings with this configuration file.
 fn settings(file: &Path) -> BTreeMap<String, Value> {
     let printed = program::expect(0, &["config", "print", "-o", "json", "--config", file.to_str().unwrap()]).stdout;
     let entries: Vec<Value> = serde_json::from_str(&printed).unwrap();

@@ -51,7 +51,7 @@ fn delivery(number: usize, key: &str) -> Delivery {
     Delivery::new(id, event)
 }
 
-/// `count` deliveries over `keys` partition keys, in turn.
+/// `count` deliveries, spread round-robin over `keys` partition keys.
 fn deliveries(count: usize, keys: usize) -> Vec<Delivery> {
     (0..count).map(|number| delivery(number, &format!("k{}", number % keys))).collect()
 }
@@ -84,8 +84,8 @@ fn settings(url: &str) -> Settings {
     }
 }
 
-async fn partner(mood: Mood) -> (Receiver, Webhook) {
-    let receiver = Receiver::start(mood, verifier()).await;
+async fn partner(behaviour: Mood) -> (Receiver, Webhook) {
+    let receiver = Receiver::start(behaviour, verifier()).await;
     let target = Webhook::new(&settings(&receiver.url)).unwrap();
     (receiver, target)
 }
@@ -97,7 +97,7 @@ fn code(outcome: &Outcome) -> Option<Code> {
     }
 }
 
-/// How many are to be sent again for this reason; a refusal with the same code would park them.
+/// Counts the outcomes that will be retried with this code. A rejection with the same code is not counted.
 fn unavailable(outcomes: &[Outcome], code: Code) -> usize {
     outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == code)).count()
 }

@@ -1,5 +1,5 @@
-//! The demo as its user sees it: the books balance, the lake says what the books say, every planted fault is found and
-//! nothing else is refused, a second demo beside it or after it changes nothing, and supervision finds what was planted.
+//! The demo from a user's point of view. Reconciliation balances and matches the lake. Exactly the planted faults are rejected. A
+//! concurrent or repeated demo changes nothing, and supervision finds the planted cases.
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
@@ -18,7 +18,7 @@ use std::{
 
 use crate::support::program::{self, Running, command, expect};
 
-/// `doctor` warned of new columns in a fresh demo. An installed hub has no samples.
+/// `doctor` must not warn of new columns in a fresh demo. Samples are hidden because an installed hub has none.
 async fn no_source_differs_from_its_adapter(data: &Path) {
     let mut adapters = adapter::spec::list_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters")).0;
     for spec in &mut adapters {
@@ -32,7 +32,7 @@ async fn no_source_differs_from_its_adapter(data: &Path) {
     store.close().await;
 }
 
-/// Starts the same demo twice, a moment apart: one does the work, the other is refused.
+/// Starts the same demo twice in quick succession. One runs and the other is refused.
 fn two_in_one_folder(demo: impl Fn() -> Command, logs: &Path) {
     let mut both = ["first.log", "second.log"].map(|name| {
         let running = Running::start(demo(), &logs.join(name));
@@ -48,7 +48,7 @@ fn two_in_one_folder(demo: impl Fn() -> Command, logs: &Path) {
     assert!(refused.len() == 1 && refused[0].contains("CH-7003"), "{codes:?}");
 }
 
-/// Slugs of the adapters that the product brings.
+/// The slugs of the shipped adapters.
 fn systems() -> impl Iterator<Item = String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters");
     let folders =
@@ -56,20 +56,20 @@ fn systems() -> impl Iterator<Item = String> {
     folders.map(|entry| entry.file_name().into_string().unwrap())
 }
 
-/// The least in whom every rule of supervision has something to find. `CIVILHUB_DEMO_PERSONS=20000` is the long form.
+/// The smallest population in which every supervision rule has a case. Set `CIVILHUB_DEMO_PERSONS=20000` for a long run.
 fn persons() -> String {
     std::env::var("CIVILHUB_DEMO_PERSONS").unwrap_or_else(|_| "1500".to_owned())
 }
 
 #[tokio::test]
-async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() {
-    let (folder, nowhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+async fn a_demo_reconciles_finds_every_planted_fault_and_is_idempotent() {
+    let (folder, empty_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (data, persons) = (folder.path().join("demo"), persons());
     let (data, seed) = (data.as_path(), alerts::seed_with_every_rule(&persons));
     let demo = || {
         let mut demo = command(&["demo", "--persons", &persons, "--seed", &seed, "--once", "--data", data.to_str().unwrap()]);
-        // In an empty folder: the program brings its adapters, schemas and partners.
-        demo.current_dir(nowhere.path());
+        // Run in an empty folder to check that the binary embeds its adapters, schemas and partners.
+        demo.current_dir(empty_dir.path());
         demo
     };
     let started = Instant::now();
@@ -91,7 +91,7 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
 
     let again = program::Done::from(demo().output().unwrap());
     assert_eq!(again.code, Some(0), "{}{}", again.stdout, again.stderr);
-    // The line for DuckDB named the first table, which is empty in a small province.
+    // The DuckDB example must not name the first table, which is empty in a small province.
     assert!(again.stdout.contains("delta_scan(") && !again.stdout.contains("/adoption-registration')"), "{}", again.stdout);
     assert_eq!(program::books(data), books, "a second run changes no count");
     lake::agrees(data).await;
@@ -99,7 +99,7 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
 
     alerts::each_rule_finds_what_was_planted_and_nothing_else(data);
 
-    // Records that a damaged bus had lost were no reason for another exit code.
+    // Lost records must cause a non-zero exit code.
     let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 100000, 0)", &[]).await.unwrap();
     store.close().await;
@@ -107,17 +107,17 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
     assert!(short.code == Some(1) && short.stderr.contains("the books have a gap"), "{}", short.stderr);
 }
 
-/// A sandbox made its key good for a real partner there, and a demo took real deliveries from the queues.
+/// A sandbox would register its key for a real partner, and a demo would consume real deliveries.
 #[tokio::test]
-async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
+async fn demo_sandbox_and_bench_refuse_the_data_of_a_real_hub() {
     let folder = tempfile::tempdir().unwrap();
-    let (real, own) = (folder.path().join("real"), folder.path().join("own"));
+    let (real, separate) = (folder.path().join("real"), folder.path().join("own"));
     std::fs::create_dir(&real).unwrap();
     let url = format!("sqlite://{}", real.join("hub.db").display());
     let store = store::Store::open(&url).await.unwrap();
     store.migrate().await.unwrap();
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 1, 0)", &[]).await.unwrap();
-    let apart = ["--data", own.to_str().unwrap()];
+    let apart = ["--data", separate.to_str().unwrap()];
     let trials: [&[&str]; 3] =
         [&["demo", "--once"], &["settle", "sandbox"], &["partner", "sandbox", "bank-icbc", "--public", "x"]];
     for trial in trials {
@@ -130,7 +130,7 @@ async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
         }
     }
     assert!(expect(1, &["bench", "settle", "--seconds", "1", "--store", &url]).stderr.contains("CH-1045"));
-    // These asked for the key file of that store, also of their own run before, and left their folder where they failed.
+    // Benchmarks refuse that database too, and remove their temporary folder when they fail.
     let temporary = tempfile::tempdir().unwrap();
     for bench in ["pipeline", "soak", "year"] {
         let done =
@@ -143,5 +143,5 @@ async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
     assert!(!settle.env("TMPDIR", temporary.path()).output().unwrap().status.success());
     let mut left = std::fs::read_dir(temporary.path()).unwrap();
     assert!(left.all(|entry| !entry.unwrap().file_name().to_string_lossy().starts_with("civilhub-bench")));
-    assert!(!own.exists() && !real.join("keys.toml").exists());
+    assert!(!separate.exists() && !real.join("keys.toml").exists());
 }

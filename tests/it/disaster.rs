@@ -1,7 +1,7 @@
-//! A flood during a bulk load: reports of townships come shuffled, repeated, late, and some are returned; the province is
-//! told the truth at every time, and soon.
+//! A flood during a bulk load. Township reports arrive shuffled, duplicated and late, and some are returned. The provincial
+//! totals must be correct for every point in time, with low latency.
 //!
-//! Long form: `make flood`, 560,000 rows beside 900 reports in a minute.
+//! `make flood` runs the long version: 560,000 rows and 900 reports in a minute.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,9 +33,9 @@ use crate::support::{
 const EVENT: &str = "0102002017071322022101";
 const SECRET: &str = "flood-push-secret-of-a-test-of-32";
 const TOWNS: usize = 300;
-/// Every township reports on these, the first at once.
+/// The as-of times of each township's three reports.
 const TIMES: [&str; 3] = ["2017-07-13 19:00:00", "2017-07-14 00:00:00", "2017-07-15 00:00:00"];
-/// Reports of the second time whose figures are a slip, and that the county returns.
+/// The number of second reports with a tenfold typo, which the county returns.
 const SLIPS: usize = 20;
 const SENDERS: usize = 8;
 
@@ -48,14 +48,14 @@ struct Body {
 
 struct Flood {
     reports: Vec<Body>,
-    /// The same reports as they should have been, for those that are returned.
+    /// The corrected versions of the returned reports.
     corrections: Vec<Body>,
-    /// What each township truly has, by time.
+    /// Each township's true figures at each reporting time.
     truth: Vec<BTreeMap<String, BTreeMap<&'static str, i64>>>,
     late: BTreeSet<String>,
 }
 
-/// Chance that is the same every time.
+/// A deterministic random number generator.
 fn dice(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut state = seed;
     move |below| {
@@ -78,7 +78,7 @@ fn flood() -> Flood {
     let mut dice = dice(20_170_713);
     let mut flood =
         Flood { reports: Vec::new(), corrections: Vec::new(), truth: vec![BTreeMap::new(); 3], late: BTreeSet::new() };
-    for (place, town) in towns.enumerate() {
+    for (index, town) in towns.enumerate() {
         let town = format!("{:012}", town.code);
         let late = dice(10) == 0;
         let mut figures =
@@ -88,21 +88,21 @@ fn flood() -> Flood {
         if late {
             flood.late.insert(format!("{EVENT}-{town}-1"));
         }
-        // Half of the townships know of deaths by now; the others say nothing of them, which is not zero.
+        // Half of the townships now report deaths. The others omit the figure, which does not mean zero.
         *figures.get_mut("A02").unwrap() += 100;
         if dice(2) == 0 {
             figures.insert("A03", i64::try_from(dice(2)).unwrap());
         }
         flood.truth[1].insert(town.clone(), figures.clone());
         let right = body(&town, 2, "XB", "2017-07-14 08:50:00", &figures);
-        if place < SLIPS {
-            let slip = BTreeMap::from([("A02", figures["A02"] * 10)]);
-            flood.reports.push(body(&town, 2, "XB", "2017-07-14 08:00:00", &slip));
+        if index < SLIPS {
+            let typo = BTreeMap::from([("A02", figures["A02"] * 10)]);
+            flood.reports.push(body(&town, 2, "XB", "2017-07-14 08:00:00", &typo));
             flood.corrections.push(right);
         } else {
             flood.reports.push(right);
         }
-        // Of three one has nothing new.
+        // One township in three has nothing new.
         let zero = dice(3) == 0;
         if !zero {
             *figures.get_mut("A06").unwrap() += 5;
@@ -112,18 +112,18 @@ fn flood() -> Flood {
         let kind = if zero { ("LB", &none) } else { ("XB", &figures) };
         flood.reports.push(body(&town, 3, kind.0, "2017-07-15 08:30:00", kind.1));
     }
-    let again: Vec<Body> = (0..45).map(|_| flood.reports[usize::try_from(dice(900)).unwrap()].clone()).collect();
-    flood.reports.extend(again);
-    for place in (1..flood.reports.len()).rev() {
-        flood.reports.swap(place, usize::try_from(dice(place as u64 + 1)).unwrap());
+    let duplicates: Vec<Body> = (0..45).map(|_| flood.reports[usize::try_from(dice(900)).unwrap()].clone()).collect();
+    flood.reports.extend(duplicates);
+    for index in (1..flood.reports.len()).rev() {
+        flood.reports.swap(index, usize::try_from(dice(index as u64 + 1)).unwrap());
     }
     flood
 }
 
-/// Sums of the truth at a time, over places that begin so.
-fn sums(truth: &BTreeMap<String, BTreeMap<&'static str, i64>>, stem: &str) -> BTreeMap<String, i64> {
+/// Sums the true figures over the townships whose code has this prefix.
+fn sums(truth: &BTreeMap<String, BTreeMap<&'static str, i64>>, prefix: &str) -> BTreeMap<String, i64> {
     let mut sums: BTreeMap<String, i64> = BTreeMap::new();
-    for figures in truth.iter().filter(|(town, _)| town.starts_with(stem)).map(|(_, figures)| figures) {
+    for figures in truth.iter().filter(|(town, _)| town.starts_with(prefix)).map(|(_, figures)| figures) {
         *sums.entry("A01".to_owned()).or_default() += i64::from(figures.values().any(|value| *value != 0));
         for (code, value) in figures {
             *sums.entry((*code).to_owned()).or_default() += value;
@@ -181,7 +181,7 @@ impl Scene {
         self.dir.path().join(name)
     }
 
-    /// A monthly file of so many old people, complete before it has its name.
+    /// Writes a monthly senior allowance file with `rows` rows, and renames it into place when complete.
     fn bulk(&self, rows: u32) {
         let inbox = self.path("data/inbox/senior-allowance");
         fs::create_dir_all(&inbox).unwrap();
@@ -193,7 +193,7 @@ impl Scene {
             let number = numbers::resident_id("220171", born, row / 7_000 + 1);
             let day = clock::iso_date(born).replace('-', "");
             let card = format!("LN220171{row:06}");
-            // An account of their own for everybody: one that all share would hold all of them together.
+            // Give everybody a distinct account. A shared one would relate all the records to each other.
             let account = format!("621799{row:012}");
             let account = format!("{account}{}", numbers::luhn_check(&account));
             file.push(&[card.as_str(), "孙玉兰", &number, &day, "220171001001", "100.0", &account, "正常"]).unwrap();
@@ -207,7 +207,7 @@ impl Scene {
         self.store.read(sql, &[]).await.unwrap().first().map_or(0, |row| row.int(0))
     }
 
-    /// A command of the program on this hub, which prints JSON.
+    /// Runs a CLI command against this hub and parses its JSON output.
     fn json(&self, arguments: &[&str]) -> Value {
         let config = self.path("civilhub.toml");
         let output = command(&[arguments, &["-o", "json", "--config", config.to_str().unwrap()]].concat()).output().unwrap();
@@ -220,7 +220,7 @@ impl Scene {
     }
 }
 
-/// When each revision of a report was sent, and when the view had it.
+/// When each revision of a report was sent, and how long it took to appear in the view.
 #[derive(Default)]
 struct Watch {
     sent: Mutex<BTreeMap<(String, i64), Instant>>,
@@ -228,7 +228,7 @@ struct Watch {
 }
 
 impl Watch {
-    /// Looks at the province again and again.
+    /// Loads the provincial view and records the latency of newly visible reports.
     async fn look(&self, store: &Store) {
         let reports = disaster::load(store, EVENT, "22").await.unwrap();
         let view = view::roll_up(EVENT, &reports, "220000000000", clock::millis());
@@ -254,7 +254,7 @@ impl Watch {
     }
 }
 
-async fn send(client: &reqwest::Client, url: &str, place: usize, body: &Body, watch: &Watch) {
+async fn send(client: &reqwest::Client, url: &str, index: usize, body: &Body, watch: &Watch) {
     let bytes = body.value.to_string().into_bytes();
     let submitted = body.value["submitTime"].as_str().unwrap().replace(' ', "T") + "+08:00";
     let submitted = time::OffsetDateTime::parse(&submitted, &time::format_description::well_known::Rfc3339).unwrap();
@@ -264,100 +264,103 @@ async fn send(client: &reqwest::Client, url: &str, place: usize, body: &Body, wa
     mac.update(timestamp.as_bytes());
     mac.update(b".");
     mac.update(&bytes);
-    let answer = client
+    let response = client
         .post(format!("{url}/in/disaster-report/report"))
         .timeout(Duration::from_secs(30))
         .header("x-signature", hex::encode(mac.finalize().into_bytes()))
         .header("x-timestamp", timestamp)
-        .header("x-delivery-id", format!("{place}-{}", body.key))
+        .header("x-delivery-id", format!("{index}-{}", body.key))
         .body(bytes)
         .send()
         .await
         .unwrap();
-    assert!(answer.status().is_success(), "{}", answer.status());
+    assert!(response.status().is_success(), "{}", response.status());
 }
 
-/// Sends the reports evenly over the time, by several senders.
-async fn send_all(scene: &Scene, reports: &[Body], over: Duration, watch: &Arc<Watch>) {
+/// Sends the reports evenly over `over`, from several senders.
+async fn send_all(fixture: &Scene, reports: &[Body], over: Duration, watch: &Arc<Watch>) {
     let mut senders = JoinSet::new();
     let began = Instant::now();
     for sender in 0..SENDERS {
-        let (client, url, watch) = (scene.client.clone(), scene.url.clone(), Arc::clone(watch));
+        let (client, url, watch) = (fixture.client.clone(), fixture.url.clone(), Arc::clone(watch));
         let mine: Vec<(usize, Body)> = reports.iter().cloned().enumerate().skip(sender).step_by(SENDERS).collect();
         let count = u32::try_from(reports.len()).unwrap();
         senders.spawn(async move {
-            for (place, body) in mine {
-                let due = over * u32::try_from(place).unwrap() / count;
+            for (index, body) in mine {
+                let due = over * u32::try_from(index).unwrap() / count;
                 tokio::time::sleep(due.saturating_sub(began.elapsed())).await;
-                send(&client, &url, place, &body, &watch).await;
+                send(&client, &url, index, &body, &watch).await;
             }
         });
     }
     while !senders.is_empty() {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        watch.look(&scene.store).await;
+        watch.look(&fixture.store).await;
         while let Some(done) = senders.try_join_next() {
             done.unwrap();
         }
     }
     eventually(Duration::from_secs(60), "every report is in the view", async || {
-        watch.look(&scene.store).await;
+        watch.look(&fixture.store).await;
         watch.missing() == 0
     })
     .await;
 }
 
 async fn a_flood_during_a_bulk_load(backends: Backends, rows: u32, over: Duration, limit: Duration) {
-    let (flood, scene, watch) = (flood(), Scene::start(&backends).await, Arc::new(Watch::default()));
-    scene.bulk(rows);
-    eventually(Duration::from_secs(120), "the bulk load begins", async || scene.routed().await > 0).await;
-    let before = scene.routed().await;
-    send_all(&scene, &flood.reports, over, &watch).await;
-    let during = scene.routed().await;
+    let (flood, fixture, watch) = (flood(), Scene::start(&backends).await, Arc::new(Watch::default()));
+    fixture.bulk(rows);
+    eventually(Duration::from_secs(120), "the bulk load begins", async || fixture.routed().await > 0).await;
+    let before = fixture.routed().await;
+    send_all(&fixture, &flood.reports, over, &watch).await;
+    let during = fixture.routed().await;
     println!("{} rows of the bulk load were routed during the flood, {} before it", during - before, before);
     // Rows count when their batch is committed, and on a busy machine one batch can outlast the flood.
-    eventually(Duration::from_secs(120), "there was load beside the reports", async || scene.routed().await > before).await;
+    eventually(Duration::from_secs(120), "there was load beside the reports", async || fixture.routed().await > before).await;
 
-    // The slips are in the sums until the counties return them; then their last figures stand, until they are entered again.
+    // The typos are in the totals until the counties return them. The previous figures then apply until corrections arrive.
     let second = "2017-07-14T12:00:00+08:00";
-    assert_ne!(scene.view("220000", second)["totals"]["A02"], sums(&flood.truth[1], "22")["A02"]);
-    // Those whose figures had not doubled meanwhile are asked back as ten times too many.
-    let asked = scene.view("220000", second)["places"]["asked"].clone();
+    assert_ne!(fixture.view("220000", second)["totals"]["A02"], sums(&flood.truth[1], "22")["A02"]);
+    // Reports whose true figures grew little are flagged as probably ten times too high.
+    let questioned = fixture.view("220000", second)["places"]["asked"].clone();
     let of_unit = |one: &&Value| one["questions"].as_array().unwrap().iter().any(|question| question["code"] == "CH-7560");
-    let asked: BTreeSet<&str> =
-        asked.as_array().unwrap().iter().filter(of_unit).map(|one| one["report"].as_str().unwrap()).collect();
+    let questioned: BTreeSet<&str> =
+        questioned.as_array().unwrap().iter().filter(of_unit).map(|one| one["report"].as_str().unwrap()).collect();
     let plain = |body: &&Body| flood.truth[0][&body.key[23..35]]["A02"] >= 400;
-    assert!(flood.corrections.iter().filter(plain).all(|body| asked.contains(body.key.as_str())), "{asked:?}");
+    assert!(flood.corrections.iter().filter(plain).all(|body| questioned.contains(body.key.as_str())), "{questioned:?}");
     let mut by_county: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for body in &flood.corrections {
         by_county.entry(&body.key[23..29]).or_default().push(&body.key);
     }
     for (county, keys) in &by_county {
-        scene.json(&[&["disaster", "return", "--by", county, "--reason", "ten times as many"][..], keys].concat());
+        fixture.json(&[&["disaster", "return", "--by", county, "--reason", "ten times as many"][..], keys].concat());
     }
-    assert_eq!(scene.view("220000", second)["places"]["returned"].as_array().unwrap().len(), SLIPS);
-    send_all(&scene, &flood.corrections, Duration::from_secs(1), &watch).await;
+    assert_eq!(fixture.view("220000", second)["places"]["returned"].as_array().unwrap().len(), SLIPS);
+    send_all(&fixture, &flood.corrections, Duration::from_secs(1), &watch).await;
 
     let county = &flood.corrections[0].key[23..29];
-    for (place, as_of) in ["2017-07-13T20:00:00+08:00", second, "2017-07-15T08:45:00+08:00"].into_iter().enumerate() {
+    for (index, as_of) in ["2017-07-13T20:00:00+08:00", second, "2017-07-15T08:45:00+08:00"].into_iter().enumerate() {
         for division in ["220000", county] {
-            let view = scene.view(division, as_of);
-            let stem = if division == "220000" { "22" } else { division };
-            assert_eq!(view["totals"], json!(sums(&flood.truth[place], stem)), "{division} as of {as_of}");
+            let view = fixture.view(division, as_of);
+            let prefix = if division == "220000" { "22" } else { division };
+            assert_eq!(view["totals"], json!(sums(&flood.truth[index], prefix)), "{division} as of {as_of}");
             assert!(view["places"]["refused"].as_array().unwrap().is_empty());
         }
     }
-    let first = scene.view("220000", "2017-07-13T20:00:00+08:00");
+    let first = fixture.view("220000", "2017-07-13T20:00:00+08:00");
     let late = first["places"]["late"].as_array().unwrap().iter().map(|late| late["report"].as_str().unwrap().to_owned());
     assert_eq!(late.collect::<BTreeSet<_>>(), flood.late);
     // Half of the townships said nothing of deaths.
-    let last = scene.view("220000", "2017-07-15T08:45:00+08:00");
+    let last = fixture.view("220000", "2017-07-15T08:45:00+08:00");
     let silent = flood.truth[2].values().filter(|figures| !figures.contains_key("A03")).count();
     assert_eq!(last["not_stated"]["A03"], silent);
-    let (half, most) = (watch.percentile(50), watch.percentile(99));
-    println!("report to view: p50 {half:?}, p99 {most:?} of {} reports beside {rows} rows", watch.seen.lock().unwrap().len());
-    assert!(most < limit, "report to view p99 {most:?}");
-    drop(scene.hub);
+    let (median, p99_latency) = (watch.percentile(50), watch.percentile(99));
+    println!(
+        "report to view: p50 {median:?}, p99 {p99_latency:?} of {} reports beside {rows} rows",
+        watch.seen.lock().unwrap().len()
+    );
+    assert!(p99_latency < limit, "report to view p99 {p99_latency:?}");
+    drop(fixture.hub);
 }
 
 fn long() -> bool {
@@ -365,7 +368,7 @@ fn long() -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_province_is_told_the_truth_soon() {
+async fn flood_totals_are_correct_and_timely_on_servers() {
     if long() {
         a_flood_during_a_bulk_load(Backends::servers().await, 560_000, Duration::from_secs(60), Duration::from_secs(2)).await;
     } else {
@@ -374,7 +377,7 @@ async fn the_province_is_told_the_truth_soon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_in_one_process() {
+async fn flood_totals_are_correct_and_timely_on_the_embedded_bus() {
     if long() {
         a_flood_during_a_bulk_load(Backends::Embedded, 560_000, Duration::from_secs(60), Duration::from_secs(2)).await;
     } else {
@@ -383,7 +386,7 @@ async fn the_same_in_one_process() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn figures_that_come_during_a_check_are_not_checked() {
+async fn concurrent_revision_makes_the_county_check_fail() {
     let db = crate::store::Db::new(store::Backend::Postgres).await;
     let store = db.open().await;
     let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \

@@ -1,4 +1,4 @@
-//! Notices to the public: the feed of a running hub, and the program over a simulated province.
+//! Public notices: the feed of a running hub, and the CLI on a simulated province.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ fn notice(no: &str, kind: &str, days: (i64, Option<i64>), head: &str) -> Event {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_feed_shows_what_stands_today_and_nothing_else() {
+async fn feed_shows_only_current_notices_without_private_data() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::load(None, Some(dir.path())).unwrap();
     config.http.listen = "127.0.0.1:0".to_owned();
@@ -56,11 +56,11 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     disclosure::store_notices(&mut tx, &hub.keys, notices.iter()).await.unwrap();
     tx.commit().await.unwrap();
     let base = format!("http://{}", running.listen.unwrap());
-    let answer = http::get(format!("{base}/v1/disclosures")).await.unwrap();
-    assert_eq!(answer.headers()["content-type"], "application/feed+json");
-    assert_eq!(answer.headers()["cache-control"], "public, no-cache");
-    let etag = answer.headers()["etag"].to_str().unwrap().to_owned();
-    let text = answer.text().await.unwrap();
+    let response = http::get(format!("{base}/v1/disclosures")).await.unwrap();
+    assert_eq!(response.headers()["content-type"], "application/feed+json");
+    assert_eq!(response.headers()["cache-control"], "public, no-cache");
+    let etag = response.headers()["etag"].to_str().unwrap().to_owned();
+    let text = response.text().await.unwrap();
     for secret in ["王小明", "尿毒症", "李小红", "2201711970", "金哲洙", "孙玉兰", "case_nos", "UD20170105"] {
         assert!(!text.contains(secret), "{secret}: {text}");
     }
@@ -69,16 +69,16 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     let ids = |feed: &Value| {
         feed["items"].as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
-    let mut standing = [0, 3, 4].map(|place: usize| notices[place].object_id());
-    standing.sort();
-    assert_eq!(ids(&feed), standing, "the one of the last day, the list and the approval");
+    let mut current = [0, 3, 4].map(|index: usize| notices[index].object_id());
+    current.sort();
+    assert_eq!(ids(&feed), current, "the one of the last day, the list and the approval");
     let list = feed["items"].as_array().unwrap().iter().find(|one| one["id"] == notices[3].object_id().as_str()).unwrap();
     assert_eq!(list["_notice"]["items"][0]["head_name"], "***");
     let get = async |path: String, etag: &str| {
         http::client().get(format!("{base}{path}")).header("if-none-match", etag).send().await.unwrap()
     };
     assert_eq!(get("/v1/disclosures".to_owned(), &etag).await.status(), 304);
-    // Page by page the same.
+    // Paging returns the same notices.
     let (mut path, mut paged) = ("/v1/disclosures?division=220171&limit=2".to_owned(), Vec::new());
     loop {
         let page: Value = get(path, "").await.json().await.unwrap();
@@ -89,17 +89,17 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
     assert_eq!(paged, ids(&feed));
     let other: Value = get("/v1/disclosures?division=220172".to_owned(), "").await.json().await.unwrap();
     assert_eq!(ids(&other), Vec::<String>::new());
-    // A province or prefecture by its own digits was refused, by a detail that asked for 2 to 12.
+    // A province or prefecture can be given by its short code.
     for (division, all) in [("22", true), ("2201", true), ("220100", true), ("2202", false)] {
-        let answer = get(format!("/v1/disclosures?division={division}"), "").await;
-        assert_eq!(answer.status(), 200, "{division}");
-        let page: Value = answer.json().await.unwrap();
+        let response = get(format!("/v1/disclosures?division={division}"), "").await;
+        assert_eq!(response.status(), 200, "{division}");
+        let page: Value = response.json().await.unwrap();
         assert_eq!(ids(&page), if all { ids(&feed) } else { Vec::new() }, "{division}");
     }
     for wrong in ["on=2017-07-05", "division=99", "division=2201710010010", "division=x", "after=x", "limit=0"] {
-        let answer = get(format!("/v1/disclosures?{wrong}"), "").await;
-        assert_eq!(answer.status(), 400, "{wrong}");
-        let problem: Value = answer.json().await.unwrap();
+        let response = get(format!("/v1/disclosures?{wrong}"), "").await;
+        assert_eq!(response.status(), 400, "{wrong}");
+        let problem: Value = response.json().await.unwrap();
         described::check("GET", "/v1/disclosures", b"", 400, &problem);
         assert_eq!(problem["code"], "CH-6623", "{problem}");
     }
@@ -107,22 +107,22 @@ async fn the_feed_shows_what_stands_today_and_nothing_else() {
 }
 
 #[test]
-fn notices_of_a_province_come_and_go_by_the_day() {
+fn notices_are_listed_until_their_last_day() {
     let data = crate::support::demo::demo();
     let on = |day: &str| -> Vec<Value> {
         serde_json::from_str(&program::expect(0, &["disclosure", "list", "--on", day, "-o", "json", "--data", data]).stdout)
             .unwrap()
     };
-    let known = on(&clock::iso_date(clock::today()));
-    assert!(!known.is_empty(), "the province has notices");
-    let last = known.iter().filter_map(|one| one["to"].as_str()).min().unwrap();
+    let current = on(&clock::iso_date(clock::today()));
+    assert!(!current.is_empty(), "the province has notices");
+    let last = current.iter().filter_map(|one| one["to"].as_str()).min().unwrap();
     let parts = time::macros::format_description!("[year]-[month]-[day]");
     let after = clock::iso_date(time::Date::parse(last, &parts).unwrap() + Duration::days(1));
     let ids = |notices: &[Value]| notices.iter().map(|one| one["id"].to_string()).collect::<BTreeSet<_>>();
-    let ending: Vec<Value> = known.iter().filter(|one| one["to"] == last).cloned().collect();
+    let ending: Vec<Value> = current.iter().filter(|one| one["to"] == last).cloned().collect();
     assert!(ids(&ending).is_subset(&ids(&on(last))), "the last day counts");
     assert!(ids(&ending).is_disjoint(&ids(&on(&after))), "withdrawn on the next");
-    for one in &known {
+    for one in &current {
         let fields: BTreeSet<&String> =
             one["items"].as_array().unwrap().iter().flat_map(|item| item.as_object().unwrap().keys()).collect();
         assert!(

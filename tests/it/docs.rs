@@ -1,4 +1,4 @@
-//! The pages as their readers find them: what something points to is there, and both languages say the same.
+//! Checks the manual: links resolve, and the English and Chinese pages match.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,7 +31,7 @@ fn texts(under: &str, ends: &[&str]) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// The pages for people: of the top folder, of `docs`, of the chart.
+/// The Markdown pages in the repository root, `docs` and `charts`.
 fn pages() -> Vec<(PathBuf, String)> {
     let top = fs::read_dir(root())
         .unwrap()
@@ -41,7 +41,7 @@ fn pages() -> Vec<(PathBuf, String)> {
     top.chain(texts("docs", &[".md"])).chain(texts("charts", &[".md"])).collect()
 }
 
-/// A page as its lines outside of code, and its blocks of code; drawings are marked as `text`.
+/// Splits a page into prose lines and code blocks. Blocks marked `text` are diagrams and are skipped.
 fn parts(page: &str) -> (Vec<&str>, Vec<String>) {
     let (mut lines, mut blocks, mut open) = (Vec::new(), Vec::new(), None::<(bool, String)>);
     for line in page.lines() {
@@ -49,7 +49,7 @@ fn parts(page: &str) -> (Vec<&str>, Vec<String>) {
             (Some(kind), None) => open = Some((kind.trim() != "text", String::new())),
             (Some(_), Some((is_code, block))) => blocks.extend(is_code.then_some(block)),
             (None, Some((is_code, block))) => {
-                // A line that is nothing but a remark is none of the commands.
+                // Comments are not part of the commands.
                 let command = if line.starts_with("# ") { "" } else { line.split(" # ").next().unwrap_or(line).trim_end() };
                 open = Some((is_code, block + command + "\n"))
             }
@@ -63,7 +63,7 @@ fn headings(page: &str) -> Vec<&str> {
     parts(page).0.into_iter().filter(|line| line.starts_with('#')).collect()
 }
 
-/// The address of a heading, as GitHub and others make it.
+/// The anchor that GitHub generates for a heading.
 fn anchor(heading: &str) -> String {
     let text = heading.trim_start_matches('#').trim().to_lowercase();
     let text: String = text
@@ -74,7 +74,7 @@ fn anchor(heading: &str) -> String {
     text.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_')).map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
-/// `page.md` or `page.md#heading` behind each of these words.
+/// Finds each `page.md` or `page.md#heading` that follows `before`.
 fn pointers<'a>(text: &'a str, before: &str) -> Vec<&'a str> {
     let end = |c: char| !(c.is_alphanumeric() || "-_./#".contains(c));
     let after = text.split(before).skip(1).map(|rest| rest.split(end).next().unwrap_or_default().trim_end_matches('.'));
@@ -82,7 +82,7 @@ fn pointers<'a>(text: &'a str, before: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn what_is_pointed_to_is_there() {
+fn all_doc_links_resolve() {
     let anchors: BTreeMap<PathBuf, BTreeSet<String>> = pages()
         .into_iter()
         .map(|(path, text)| (path.canonicalize().unwrap(), headings(&text).into_iter().map(anchor).collect()))
@@ -91,13 +91,13 @@ fn what_is_pointed_to_is_there() {
     let mut check = |from: &Path, folder: &Path, pointer: &str| {
         let (page, heading) = pointer.split_once('#').unwrap_or((pointer, ""));
         let target = folder.join(page).canonicalize().ok();
-        let there =
+        let exists =
             target.is_some_and(|target| heading.is_empty() || anchors.get(&target).is_some_and(|known| known.contains(heading)));
-        if !there {
+        if !exists {
             wrong.push(format!("{}: {pointer}", from.strip_prefix(root()).unwrap().display()));
         }
     };
-    // Hints of the program, runbooks of alerts, comments of files that people edit.
+    // Links in error hints, alert rules and comments of user-edited files.
     let mut hints = 0;
     for folder in ["src", "config", "charts", "scripts", "adapters", "examples"] {
         for (path, text) in texts(folder, &[".rs", ".toml", ".yaml", ".yml", ".tpl", ".txt", ".sh", ".py", ".json"]) {
@@ -133,7 +133,7 @@ fn figures(page: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn both_languages_say_the_same() {
+fn translations_have_the_same_headings_commands_and_numbers() {
     let mut pairs = 0;
     for (path, chinese) in pages().into_iter().filter(|(path, _)| path.to_str().unwrap().ends_with(CHINESE)) {
         let name = path.strip_prefix(root()).unwrap().display().to_string();
@@ -154,23 +154,22 @@ fn both_languages_say_the_same() {
 }
 
 #[test]
-fn every_code_has_its_title_and_cure_in_chinese() {
+fn every_error_code_has_a_chinese_title_and_fix() {
     let read = |page: &str| fs::read_to_string(root().join("docs").join(page)).unwrap();
     let (english, chinese) = (read("errors.md"), read("errors.zh-CN.md"));
     let codes: BTreeSet<&str> = english.lines().filter_map(|line| line.strip_prefix("### ")?.split(' ').next()).collect();
-    let mut told = BTreeSet::new();
+    let mut translated = BTreeSet::new();
     for line in chinese.lines().filter(|line| line.starts_with("| CH-")) {
         let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
         assert!(cells.len() == 3 && cells.iter().all(|cell| !cell.is_empty()), "{line}");
-        assert!(told.insert(cells[0]), "{} stands twice", cells[0]);
+        assert!(translated.insert(cells[0]), "{} appears twice", cells[0]);
     }
     assert!(codes.len() > 300);
-    assert_eq!(told.symmetric_difference(&codes).collect::<Vec<_>>(), Vec::<&&str>::new());
+    assert_eq!(translated.symmetric_difference(&codes).collect::<Vec<_>>(), Vec::<&&str>::new());
 }
 
-/// Who looks at the size of a store finds each of its tables on the page.
 #[test]
-fn the_page_on_capacity_has_every_table() {
+fn capacity_page_lists_every_table() {
     let mut tables = BTreeSet::new();
     for (_, sql) in texts("migrations", &[".sql"]) {
         let named = |begin: &str| -> Vec<String> {
@@ -178,8 +177,8 @@ fn the_page_on_capacity_has_every_table() {
             names.map(|name| name.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()).collect()
         };
         tables.extend(named("CREATE TABLE "));
-        for gone in named("DROP TABLE ") {
-            tables.remove(&gone);
+        for dropped in named("DROP TABLE ") {
+            tables.remove(&dropped);
         }
     }
     assert!(tables.len() > 100, "{}", tables.len());
@@ -190,9 +189,9 @@ fn the_page_on_capacity_has_every_table() {
     }
 }
 
-/// The console calls states, kinds and roles as the glossary does, in both languages.
+/// The console uses the glossary's terms for states, kinds and roles, in both languages.
 #[test]
-fn the_words_of_the_console_stand_in_the_glossary() {
+fn console_terms_are_in_the_glossary() {
     let source = fs::read_to_string(root().join("src/web/console/i18n.rs")).unwrap();
     let words: Vec<(&str, &str)> =
         source.lines().filter_map(|line| line.trim().strip_prefix("(\"")?.strip_suffix("\"),")?.split_once("\", \"")).collect();
@@ -204,10 +203,10 @@ fn the_words_of_the_console_stand_in_the_glossary() {
     }
 }
 
-/// What this house once called things: whoever knows the field looks for the terms of the glossary.
+/// Keeps the project's former private vocabulary out of user-facing text.
 #[test]
-fn pages_help_and_messages_use_the_terms_of_the_field() {
-    // Those of an alphabet, and dead ones.
+fn pages_help_and_messages_use_standard_terms() {
+    // Allowed uses of "letter": the alphabet and dead letters.
     let named = [
         "small letters",
         "lower-case letters",
@@ -223,35 +222,35 @@ fn pages_help_and_messages_use_the_terms_of_the_field() {
         "dead letter",
         "dead-letter",
     ];
-    let is_ours = |line: &str| {
+    let is_jargon = |line: &str| {
         let line = named.iter().fold(line.to_lowercase(), |line, allowed| line.replace(allowed, ""));
         let words: Vec<&str> = line.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
         ["letter", "letters", "road", "mended"].iter().any(|word| words.contains(word)) || line.contains("newest word")
     };
     let mut found = Vec::new();
     for (name, text) in pages() {
-        found.extend(text.lines().filter(|line| is_ours(line)).map(|line| format!("{}: {line}", name.display())));
+        found.extend(text.lines().filter(|line| is_jargon(line)).map(|line| format!("{}: {line}", name.display())));
     }
     for (name, text) in texts("src/cli", &[".rs"]).into_iter().chain(texts("src/web/console/pages", &[".rs"])) {
-        let said = text.lines().flat_map(|line| match line.trim().strip_prefix("///") {
-            // Of the command line they are its help.
+        let user_texts = text.lines().flat_map(|line| match line.trim().strip_prefix("///") {
+            // Doc comments in `src/cli` become help text.
             Some(help) => Vec::from_iter(name.starts_with(root().join("src/cli")).then_some(help)),
             None => line.split('"').skip(1).step_by(2).filter(|text| text.contains(' ')).collect(),
         });
-        found.extend(said.filter(|text| is_ours(text)).map(|text| format!("{}: {text}", name.display())));
+        found.extend(user_texts.filter(|text| is_jargon(text)).map(|text| format!("{}: {text}", name.display())));
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
-/// Commands that a page shows: in blocks of code, and inside of a sentence.
+/// The commands that a page shows, in code blocks and inline code.
 fn commands(page: &str) -> Vec<String> {
     let (lines, blocks) = parts(page);
-    let said = lines.iter().flat_map(|line| line.split('`').skip(1).step_by(2)).map(str::to_owned);
+    let inline = lines.iter().flat_map(|line| line.split('`').skip(1).step_by(2)).map(str::to_owned);
     let shown = blocks.iter().flat_map(|block| block.replace("\\\n", " ").lines().map(str::to_owned).collect::<Vec<_>>());
-    said.chain(shown).filter_map(|line| Some(line.trim().strip_prefix("civilhub ")?.to_owned())).collect()
+    inline.chain(shown).filter_map(|line| Some(line.trim().strip_prefix("civilhub ")?.to_owned())).collect()
 }
 
-/// Subcommands and options of an example, without values, remarks and what comes after a pipe; `a|b` are two examples.
+/// Splits an example into arguments, up to a comment or pipe. `a|b` expands to two examples.
 fn words(command: &str) -> Vec<Vec<String>> {
     let end = ["  ", " | ", " > ", " && ", ";", " #"].iter().filter_map(|end| command.find(end)).min().unwrap_or(command.len());
     let mut all = vec![Vec::new()];
@@ -268,9 +267,9 @@ fn words(command: &str) -> Vec<Vec<String>> {
     all
 }
 
-/// The program knows every subcommand and option that a page shows.
+/// The CLI accepts every subcommand and option that a page shows.
 #[test]
-fn examples_are_commands_of_the_program() {
+fn documented_commands_and_options_exist() {
     let mut examples = BTreeMap::new();
     for (name, text) in pages() {
         for words in commands(&text).iter().flat_map(|command| words(command)) {
@@ -280,13 +279,13 @@ fn examples_are_commands_of_the_program() {
     assert!(examples.len() > 300, "{}", examples.len());
     let mut wrong = Vec::new();
     for (words, page) in &examples {
-        let told = program::command(&[]).args(words).arg("--help").output().unwrap();
-        let told = String::from_utf8_lossy(&told.stderr).lines().next().unwrap_or_default().to_owned();
+        let output = program::command(&[]).args(words).arg("--help").output().unwrap();
+        let output = String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or_default().to_owned();
         // Values are placeholders more often than not.
-        if ["unrecognized subcommand", "unexpected argument '-"].iter().any(|fault| told.contains(fault)) {
-            wrong.push(format!("{}: civilhub {}: {told}", page.display(), words.join(" ")));
-        } else if told.starts_with("error") {
-            // The program has read no further than to that value: the help must know the options.
+        if ["unrecognized subcommand", "unexpected argument '-"].iter().any(|fault| output.contains(fault)) {
+            wrong.push(format!("{}: civilhub {}: {output}", page.display(), words.join(" ")));
+        } else if output.starts_with("error") {
+            // Parsing stopped at a placeholder value, so look the options up in the help text instead.
             let command = words.iter().take_while(|word| !word.starts_with('-'));
             let help = program::command(&[]).args(command).arg("--help").output().unwrap();
             let help = String::from_utf8_lossy(&help.stdout);
@@ -298,9 +297,9 @@ fn examples_are_commands_of_the_program() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The first examples of the page, word for word, at a hub of its own: a paper that has run out would be refused.
+/// Runs the page's first examples verbatim on a fresh hub. This fails if the example authorisation has expired.
 #[test]
-fn the_household_of_the_page_is_verified() {
+fn verification_page_examples_work() {
     let dir = std::env::temp_dir().join(format!("civilhub-household-{}", std::process::id()));
     fs::create_dir_all(&dir).unwrap();
     let reserved = crate::support::reserved_port();
@@ -328,13 +327,13 @@ fn the_household_of_the_page_is_verified() {
         std::thread::sleep(Duration::from_millis(300));
         authorised = civilhub(&["verify", "authorise", "--input", "paper.json"]).output().unwrap();
     }
-    let asked = civilhub(&["verify", "request", "--input", "request.json"]).output().unwrap();
+    let requested = civilhub(&["verify", "request", "--input", "request.json"]).output().unwrap();
     let unknown = civilhub(&["verify", "status", "HD2"]).output().unwrap();
     hub.kill().unwrap();
     hub.wait().unwrap();
     fs::remove_dir_all(&dir).unwrap();
-    assert!(authorised.status.success() && asked.status.success(), "{authorised:?} {asked:?}");
-    // It told who had asked for the status to ask for the status.
-    let told = String::from_utf8_lossy(&unknown.stderr);
-    assert!(told.contains("CH-6714") && !told.contains("verify status"), "{told}");
+    assert!(authorised.status.success() && requested.status.success(), "{authorised:?} {requested:?}");
+    // The hint must not suggest the command that just failed.
+    let stderr = String::from_utf8_lossy(&unknown.stderr);
+    assert!(stderr.contains("CH-6714") && !stderr.contains("verify status"), "{stderr}");
 }

@@ -1,5 +1,5 @@
-//! `civilhub doctor` on set-ups that are broken on purpose: each is found by code, with the right hint, and nothing else is
-//! blamed. The servers are real.
+//! Runs `civilhub doctor` on deliberately broken set-ups with real servers. Each fault must be reported with the right code and
+//! hint, and nothing else may fail.
 
 mod doors;
 mod rights;
@@ -18,7 +18,7 @@ use self::{
 };
 use crate::support::{broker::Broker, postgres::Postgres};
 
-/// What breaks, and what must be said of it.
+/// A fault to inject and the finding that it must produce.
 struct Case {
     name: &'static str,
     code: &'static str,
@@ -204,7 +204,7 @@ const LOCAL: &[Case] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_sound_set_up_is_sound() {
+async fn healthy_setup_has_no_findings() {
     let mut site = Site::new().await;
     let (code, findings, text) = site.doctor(&[]).await;
     assert_eq!(code, Some(0), "{text}");
@@ -218,7 +218,7 @@ async fn a_sound_set_up_is_sound() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_partner_file_hides_no_other_and_a_failing_source_is_told() {
+async fn reports_bad_partner_files_and_failing_sources_together() {
     let mut site = Site::new().await;
     site.partner_url("http://127.0.0.1:9/events");
     fs::write(site.path("partners/x.toml"), "slug = \"x").unwrap();
@@ -231,7 +231,7 @@ async fn a_bad_partner_file_hides_no_other_and_a_failing_source_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_linger_that_fills_the_lake_with_files_is_told() {
+async fn warns_of_a_linger_that_creates_too_many_lake_files() {
     let mut site = Site::new().await;
     site.add("[lake]\nlinger = \"1s\"\n");
     site.sql(
@@ -239,23 +239,26 @@ async fn a_linger_that_fills_the_lake_with_files_is_told() {
          INSERT INTO lake_batch SELECT (unixepoch() * 1000 - n) << 20, 'person', 'a', n, 'done', n, 1, 0 FROM n",
     );
     let (_, findings, text) = site.doctor(&[]).await;
-    let told: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
-    assert!(told.len() == 1 && told[0]["code"] == "CH-8219" && text.contains("`person` of the lake had 10000 commits"), "{text}");
+    let problems: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
+    assert!(
+        problems.len() == 1 && problems[0]["code"] == "CH-8219" && text.contains("`person` of the lake had 10000 commits"),
+        "{text}"
+    );
 }
 
-/// A policy of the broker had thrown away every record, and the doctor found all in order.
+/// A broker policy can silently discard records, which shows only as a reconciliation gap.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gap_in_the_books_of_the_last_days_is_told() {
+async fn warns_of_a_recent_reconciliation_gap() {
     let mut site = Site::new().await;
     site.sql("INSERT INTO handed_over VALUES ('funeral', date('now', '-2 days'), 6, 0), ('funeral', '2017-07-01', 5, 0)");
     let (_, findings, text) = site.doctor(&[]).await;
-    let told: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
-    assert!(told.len() == 1 && told[0]["code"] == "CH-8277" && text.contains("6 records of `funeral`"), "{text}");
+    let problems: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
+    assert!(problems.len() == 1 && problems[0]["code"] == "CH-8277" && text.contains("6 records of `funeral`"), "{text}");
     assert!(text.contains("books write-off"), "{text}");
-    // For `settlement` its only advice was a command that ends with CH-1011.
+    // The hint must also cover systems without an adapter, such as `settlement`.
     assert!(text.contains("records without a source"), "{text}");
     assert!(text.contains("`message-ttl` or `expires`"), "{text}");
-    // What waited on the bus of a hub that was killed was called lost.
+    // Records still on the bus of a killed hub are not reported as lost.
     site.sql("DELETE FROM process; INSERT INTO process VALUES ('a', 'all', 'host', 1, '0', '[]', '{}', '{}', 0, 1, 1, 0, '')");
     let (_, _, text) = site.doctor(&[]).await;
     assert!(!text.contains("CH-8277"), "{text}");
@@ -263,7 +266,7 @@ async fn a_gap_in_the_books_of_the_last_days_is_told() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn local_faults_are_found() {
-    // Side by side: the doctor waits long for what cannot be reached.
+    // Run concurrently, because the doctor waits a long time for unreachable servers.
     let found = stream::iter(LOCAL).for_each_concurrent(3, |case| async move {
         let mut site = Site::new().await;
         (case.spoil)(&mut site);
@@ -285,43 +288,43 @@ async fn check(site: &Site, name: &str, code: &str, category: &str, hint: &str) 
 #[tokio::test(flavor = "multi_thread")]
 async fn faults_of_the_broker_are_found() {
     let good = Broker::shared().await;
-    let place = good.split_once('@').unwrap().1.split('/').next().unwrap().to_owned();
+    let host = good.split_once('@').unwrap().1.split('/').next().unwrap().to_owned();
     let mut site = Site::new().await;
     site.broker(&good);
     let (code, findings, text) = site.doctor(&[]).await;
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "{text}");
     assert!(text.contains("CH-8215"), "the queues are not declared yet: {text}");
-    site.broker(&format!("amqp://guest:guest@127.0.0.1:9,{place}/%2f"));
+    site.broker(&format!("amqp://guest:guest@127.0.0.1:9,{host}/%2f"));
     let (code, findings, text) = site.doctor(&[]).await;
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "one node is enough: {text}");
     assert!(text.contains("CH-8211"), "the other is named: {text}");
-    site.broker(&format!("amqp://guest:geheim@{place}/%2f"));
+    site.broker(&format!("amqp://guest:geheim@{host}/%2f"));
     check(&site, "wrong password", "CH-8212", "broker", "CIVILHUB__BUS__URL").await;
-    site.broker(&format!("amqp://guest:guest@{place}/nowhere"));
+    site.broker(&format!("amqp://guest:guest@{host}/nowhere"));
     check(&site, "missing vhost", "CH-8213", "broker", "add_vhost").await;
     let bare = Broker::bare().await;
     site.broker(bare.url());
     check(&site, "missing plugin", "CH-8214", "broker", "rabbitmq-plugins enable").await;
-    let said = site.refused_start().await;
-    assert!(said.contains("rabbitmq-plugins enable"), "the start blamed `bus.url`: {said}");
+    let stderr = site.refused_start().await;
+    assert!(stderr.contains("rabbitmq-plugins enable"), "the start blamed `bus.url`: {stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn faults_of_the_database_are_found() {
     let server = Postgres::private().await;
-    let place = server.url().split_once('@').unwrap().1.split('/').next().unwrap().to_owned();
+    let host = server.url().split_once('@').unwrap().1.split('/').next().unwrap().to_owned();
     require_password(server.url()).await;
     let mut site = Site::new().await;
-    site.store(&format!("postgres://locked:right@{place}/hub"));
+    site.store(&format!("postgres://locked:right@{host}/hub"));
     let (code, findings, text) = site.doctor(&["--pre"]).await;
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "{text}");
     assert!(text.contains("0 s ahead of that of the database") || text.contains("0 s behind that of the database"), "{text}");
-    site.store(&format!("postgres://locked:right@127.0.0.1:9,{place}/hub"));
+    site.store(&format!("postgres://locked:right@127.0.0.1:9,{host}/hub"));
     let (code, findings, text) = site.doctor(&["--pre"]).await;
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "one server is enough: {text}");
-    site.store(&format!("postgres://locked:geheim@{place}/hub"));
+    site.store(&format!("postgres://locked:geheim@{host}/hub"));
     check(&site, "wrong password", "CH-8202", "database", "pg_hba.conf").await;
-    site.store(&format!("postgres://locked:right@{place}/nowhere"));
+    site.store(&format!("postgres://locked:right@{host}/nowhere"));
     check(&site, "no such database", "CH-8203", "database", "createdb").await;
     let narrow = Postgres::made_with(server.url(), "ENCODING 'EUC_CN' TEMPLATE template0").await;
     site.store(&narrow);
@@ -350,7 +353,7 @@ async fn a_clock_ten_minutes_off_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_are_looked_at() {
+async fn reports_expired_untrusted_and_expiring_certificates() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/doctor");
     let read = |name: &str| fs::read(format!("{folder}/{name}")).unwrap();
     let address = tls(&read("expired.pem"), &read("expired.key.pem")).await;
@@ -395,7 +398,7 @@ async fn certificates_are_looked_at() {
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "{text}");
     let soon = findings.iter().find(|finding| finding["code"] == "CH-8232").unwrap();
     assert_eq!((soon["status"].as_str(), soon["category"].as_str()), (Some("warn"), Some("certificate")));
-    // Five whole days are left in the second in which it was made, four after it.
+    // Five whole days remain during the second in which the certificate was issued, and four after that.
     let message = soon["message"].as_str().unwrap();
     assert!(message.contains("in 4 days") || message.contains("in 5 days"), "{soon}");
 }
@@ -414,29 +417,29 @@ async fn a_full_disk_is_found() {
     fs::copy(site.data().join("hub.db"), small.join("hub.db")).unwrap();
     let filled = fs::write(small.join("fill"), vec![0; 8 << 20]);
     site.data = Some(small.clone());
-    let looked = site.doctor(&[]).await;
+    let result = site.doctor(&[]).await;
     let _ = std::process::Command::new("umount").arg(&small).status();
     assert!(filled.is_err());
-    let (code, findings, text) = looked;
-    // The store on it cannot be opened either, and that is said as well.
+    let (code, findings, text) = result;
+    // The database on that disk cannot be opened either, which is reported too.
     assert_eq!((code, fails(&findings)), (Some(1), vec!["CH-8207", "CH-8251"]), "{text}");
     assert!(text.contains("make room"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn before_installation_nothing_need_be_there_and_nothing_is_made() {
+async fn pre_install_check_needs_no_files_and_creates_none() {
     let mut site = Site::new().await;
     let data = site.path("fresh/data");
     site.data = Some(data.clone());
     let (code, findings, text) = site.doctor(&["--pre"]).await;
     assert_eq!((code, fails(&findings)), (Some(0), vec![]), "{text}");
-    assert!(!site.path("fresh").exists(), "looking makes nothing");
+    assert!(!site.path("fresh").exists(), "`load` must not create the file");
     let (code, findings, text) = site.doctor(&[]).await;
     assert_eq!((code, fails(&findings)), (Some(1), vec!["CH-8203", "CH-8241"]), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_faults_come_at_once() {
+async fn reports_all_faults_at_once() {
     let mut site = Site::new().await;
     site.add("[bus]\npartition = 3\n");
     site.source("postgres://hub:geheim@127.0.0.1:9/dibao");

@@ -1,8 +1,8 @@
-//! The short form of the fuzz tests, on stable Rust: every body of `fuzz` over its seeds, everything that was ever
-//! found, and some hundred mutations of both. `make fuzz` is the long form, with libFuzzer.
+//! The short fuzz run on stable Rust. Each `fuzz` target runs on its seeds, its past regressions and a few hundred mutations.
+//! `make fuzz` is the long run with libFuzzer.
 //!
-//! `CIVILHUB_FUZZ_RUNS` sets the mutations of each target, `CIVILHUB_FUZZ_SEED` where they begin; a failure names both and
-//! keeps its input.
+//! `CIVILHUB_FUZZ_RUNS` sets the mutations per target, and `CIVILHUB_FUZZ_SEED` the random seed. A failure prints the round and
+//! seed, and saves its input.
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
@@ -15,7 +15,7 @@ mod seeds;
 
 use mutate::Mutator;
 
-/// Mutations of a target that costs 1.
+/// The number of mutations for a target of cost 1.
 const RUNS: usize = 600;
 const SEED: u64 = 20_170_703;
 /// As libFuzzer's `-max_len`.
@@ -29,7 +29,7 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
 }
 
-/// What was found once, and what a person wrote down.
+/// Reads a target's checked-in inputs: regressions or handwritten seeds.
 fn kept(folder: &str, target: &str) -> Vec<(String, Vec<u8>)> {
     let Ok(entries) = fs::read_dir(root().join("fuzz").join(folder).join(target)) else { return Vec::new() };
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()).collect();
@@ -37,7 +37,7 @@ fn kept(folder: &str, target: &str) -> Vec<(String, Vec<u8>)> {
     files.iter().map(|path| (path.display().to_string(), fs::read(path).unwrap())).collect()
 }
 
-/// Everything a target begins with.
+/// A target's initial corpus.
 fn inputs(target: &Target) -> Vec<(String, Vec<u8>)> {
     let mut all = seeds::of(target.name);
     all.extend(kept("seeds", target.name));
@@ -45,7 +45,7 @@ fn inputs(target: &Target) -> Vec<(String, Vec<u8>)> {
     all
 }
 
-/// The text of a panic is the invariant that broke: invented bytes may be shown.
+/// Shows panic messages, which name the broken invariant. The inputs are synthetic, so this is safe.
 fn show_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -129,8 +129,8 @@ targets! {
 #[test]
 fn seeds_are_written() {
     let folder = std::env::var("CIVILHUB_FUZZ_CORPUS").map(PathBuf::from);
-    let own = tempfile::tempdir().unwrap();
-    let folder = folder.unwrap_or_else(|_| own.path().to_owned());
+    let temp_dir = tempfile::tempdir().unwrap();
+    let folder = folder.unwrap_or_else(|_| temp_dir.path().to_owned());
     for target in TARGETS {
         let to = folder.join(target.name);
         fs::create_dir_all(&to).unwrap();
@@ -141,17 +141,17 @@ fn seeds_are_written() {
     }
 }
 
-/// A body that never reaches what it is for would find nothing: the samples must be read, not only refused.
+/// Seeds must get past the format checks, or the fuzzer would only exercise early rejections.
 #[test]
-fn the_seeds_reach_what_they_are_for() {
-    for (target, least) in [("csv", 6), ("fixed", 8), ("dbf", 5), ("xlsx", 10), ("archive", 4)] {
+fn seeds_produce_valid_rows() {
+    for (target, min_seeds) in [("csv", 6), ("fixed", 8), ("dbf", 5), ("xlsx", 10), ("archive", 4)] {
         let labels = bodies::labels(target);
         let seeds = seeds::of(target);
-        assert!(seeds.len() >= least, "{target}: {} seeds for {labels:?}", seeds.len());
+        assert!(seeds.len() >= min_seeds, "{target}: {} seeds for {labels:?}", seeds.len());
         let mut read = BTreeMap::new();
         for (_, bytes) in &seeds {
             let label = String::from_utf8_lossy(bytes).lines().next().unwrap().to_owned();
-            // The seeds of a form whose options are refused would go to another.
+            // If a format's options were rejected, its seeds would silently go to another format.
             assert!(labels.contains(&label), "{target}: {label} is not among {labels:?}");
             if label.contains('/') {
                 let is_read = read.entry(label).or_insert(false);
@@ -173,5 +173,5 @@ fn the_same_seed_gives_the_same_mutations() {
     assert_ne!(draw(1), draw(2));
     let drawn = draw(3);
     assert!(drawn.iter().all(|bytes| bytes.len() <= 100));
-    assert!(drawn.iter().filter(|bytes| corpus.contains(&bytes.as_slice())).count() < 5, "too many are no mutations");
+    assert!(drawn.iter().filter(|bytes| corpus.contains(&bytes.as_slice())).count() < 5, "too many inputs are unchanged");
 }

@@ -1,5 +1,5 @@
-//! Hostile input of every format in use, end to end through a running hub: each gets a coded fault with its place, costs
-//! only itself, and the hub stays up and small.
+//! Malformed input of every format, end to end through a running hub. Each input gets an error code and a location, and affects
+//! no other input. The hub stays up and within its memory budget.
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
@@ -20,10 +20,10 @@ mod xlsx;
 
 use hub::Hub;
 
-/// The budget of memory of the whole program, under any input.
+/// The memory budget of the whole process for any input.
 const MOST_MIB: u64 = 256;
 
-/// One hub for each source: what one input left behind must not hurt the next.
+/// One hub per source gets all its inputs, so leftovers of one input must not affect the next.
 macro_rules! sources {
     ($($source:ident: $system:literal,)*) => {$(
         #[tokio::test(flavor = "multi_thread")]

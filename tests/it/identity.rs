@@ -1,5 +1,5 @@
-//! The person index over a real store: SQLite always, PostgreSQL when `CIVILHUB_TEST_PG` holds the URL of a server where
-//! databases may be made.
+//! The person index on a real database: always SQLite, and PostgreSQL if `CIVILHUB_TEST_PG` names a server where tests may create
+//! databases.
 
 #![allow(clippy::unwrap_used, reason = "helpers outside `#[test]` functions are tests too")]
 
@@ -14,7 +14,7 @@ use store::{Arg, Store};
 
 use crate::support::{postgres::Postgres, tables};
 
-/// A fresh database that vanishes with the test.
+/// A temporary database for one test.
 struct Database {
     url: String,
     _dir: Option<tempfile::TempDir>,
@@ -30,7 +30,7 @@ impl Database {
         Self { url: tables::postgres(server).await, _dir: None }
     }
 
-    /// Without tables.
+    /// A database without tables.
     async fn bare() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let url = match std::env::var("CIVILHUB_TEST_PG") {
@@ -72,7 +72,7 @@ mod turning;
 mod years;
 mod zeros;
 
-/// Runs one test on every store there is.
+/// Runs each test on every available database backend.
 macro_rules! on_every_store {
     ($module:ident: $($name:ident)*) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -103,8 +103,8 @@ on_every_store! {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn killed_while_linking() {
-    // The first kills may come while the tables are made.
+async fn kills_during_linking_do_not_change_the_result() {
+    // The first kills may hit the migrations.
     kills::killed_while_linking(&Database::bare().await, &Database::bare().await).await;
 }
 
@@ -198,12 +198,12 @@ pub(crate) fn query(system: &str, reference: &str, name: &str, number: &str) -> 
 }
 
 async fn one(index: &StoreIndex, query: PersonQuery) -> Resolution {
-    let mut answers = index.resolve(&[query]).await.unwrap();
-    assert_eq!(answers.len(), 1);
-    answers.remove(0)
+    let mut resolutions = index.resolve(&[query]).await.unwrap();
+    assert_eq!(resolutions.len(), 1);
+    resolutions.remove(0)
 }
 
-/// The n-th citizen's number: demonstration division, a running sequence, the check digit of GB 11643.
+/// The ID number of the n-th citizen: the demo division, a running sequence and the GB 11643 check digit.
 fn number(n: u32) -> String {
     let day = n / 900 % 28 + 1;
     let body = format!("220171197001{day:02}{:03}", n % 900 + 1);
@@ -227,7 +227,7 @@ mod checks {
         let index = database.index().await;
         let first = one(&index, query("urban-dibao", "m:1", "王喆", &number(1))).await;
         assert!(first.created && first.evidence == Evidence::New);
-        // Twice: the first time leaves nothing behind that changes the answer.
+        // Run twice to check that the first lookup does not change the result.
         for _ in 0..2 {
             let second = one(&index, query("funeral", "f:9", "王 哲", &number(1))).await;
             assert_eq!((second.key.clone(), second.created), (first.key.clone(), false));
@@ -241,7 +241,7 @@ mod checks {
         assert_ne!(other.key, first.key);
     }
 
-    /// A guardian, a village, a care home: three payees with one account.
+    /// Three payees share one account, as with a guardian, a village or a care home.
     pub(super) async fn an_account_is_no_person(database: &Database) {
         let index = database.index().await;
         let names = ["王喆", "李秀英", "赵小梅"];
@@ -250,7 +250,7 @@ mod checks {
         let keys: HashSet<&PersonKey> = first.iter().map(|answer| &answer.key).collect();
         assert_eq!(keys.len(), 3);
         assert_eq!(first.iter().map(rules).collect::<Vec<_>>(), [vec![], vec![OTHER], vec![OTHER]]);
-        // The next month, in another order: by the same router, and by one that has just started.
+        // Next month's records come in another order, to the same router and to a newly started one.
         for index in [&index, &database.index().await] {
             for _ in 0..2 {
                 let again = index.resolve(&[batch[2].clone(), batch[0].clone(), batch[1].clone()]).await.unwrap();
@@ -260,8 +260,8 @@ mod checks {
         }
         let store = database.open().await;
         assert_eq!(count(&store, "person").await, 3);
-        assert_eq!(count(&store, &format!("review_item WHERE reason = '{OTHER}'")).await, 1, "one question for the account");
-        // A slip of the pen is no other payee, nor is what the bank cuts off or adds.
+        assert_eq!(count(&store, &format!("review_item WHERE reason = '{OTHER}'")).await, 1, "one review task for the account");
+        // A typo, or text that the bank cuts off or adds, does not create another payee.
         for name in ["王哲", "王 喆", "王喆（户主）"] {
             assert_eq!(
                 one(&database.index().await, query("fund-payment", "account:1", name, "")).await.key,
@@ -269,12 +269,16 @@ mod checks {
                 "{name}"
             );
         }
-        // Brothers may share an account, too; a number says who is meant.
+        // Brothers may share an account too. The ID number tells them apart.
         let brothers = [query("a", "family:1", "张国强", &number(1)), query("a", "family:1", "张国伟", "")];
         let brothers = index_of(&database.index().await, &brothers).await;
         assert_ne!(brothers[0], brothers[1]);
         let renamed = one(&database.index().await, query("a", "family:1", "张小宝", &number(1))).await;
-        assert_eq!((&renamed.key, rules(&renamed)), (&brothers[0], vec![OTHER]), "a question: the name may have changed");
+        assert_eq!(
+            (&renamed.key, rules(&renamed)),
+            (&brothers[0], vec![OTHER]),
+            "a review task is opened because the name may have changed"
+        );
     }
 
     async fn index_of(index: &StoreIndex, batch: &[PersonQuery]) -> Vec<PersonKey> {
@@ -287,7 +291,7 @@ mod checks {
         let new = one(&index, query("urban-dibao", "m:1", "张建国", "２２０１０５１９８００３１５００４２")).await;
         assert_eq!(old.key, new.key);
         let bad = one(&index, query("urban-dibao", "m:2", "张建国", "220105198003150041")).await;
-        assert_eq!(bad.key, new.key, "a slip in the check digit, under the same name and birthday");
+        assert_eq!(bad.key, new.key, "a wrong check digit still links with the same name and birthday");
         assert_eq!(rules(&bad), ["number-bad"]);
         let stranger = one(&index, query("urban-dibao", "m:3", "李秀英", "220105198003150041")).await;
         assert_ne!(stranger.key, new.key);
@@ -321,7 +325,7 @@ mod checks {
 
         let joined = one(&here, query("shelter", "s:1", "赵六", &number(1))).await;
         assert_eq!(joined.key, older.key, "the older key survives");
-        // The other router has given the retired key out.
+        // The other router has already returned the retired key once.
         let seen = one(&elsewhere, query("urban-dibao", "m:1", "赵六", &number(1))).await;
         assert_eq!(seen.key, older.key);
         assert_eq!(here.current(&younger.key).await.unwrap(), older.key);
@@ -348,7 +352,7 @@ mod checks {
         assert_eq!(one(&index, query("rural-dibao", "r:1", "孙八", &number(2))).await.key, two_key);
         let store = database.open().await;
         assert_eq!(count(&store, "person WHERE state = 'merged'").await, 0);
-        // The two persons as such, and each of the two contradictions.
+        // One review task for the pair, and one for each of the two contradictions.
         assert_eq!(count(&store, "review_item WHERE reason = 'two-valid-numbers'").await, 3);
     }
 
@@ -368,10 +372,10 @@ mod checks {
         assert_ne!(answers[4].key, answers[5].key, "without any evidence nobody is the same");
         let store = database.open().await;
         assert_eq!(count(&store, "person").await, 3);
-        assert_eq!(count(&store, "identity_event").await, 0, "nobody has seen the key that went");
+        assert_eq!(count(&store, "identity_event").await, 0, "no merge event, because the retired key was never returned");
         assert!(index.resolve(&[]).await.unwrap().is_empty());
 
-        // The process died before it acked, and everything comes again: nobody is made twice.
+        // Simulate redelivery after a crash before the ack. No person is created twice.
         let after = database.index().await.resolve(&batch).await.unwrap();
         assert!(answers.iter().zip(&after).all(|(before, after)| before.key == after.key && !after.created));
         let clash = PersonQuery { event: "third".into(), ..query("shelter", "", "李秀英", &number(1)) };
@@ -410,7 +414,7 @@ mod checks {
         assert_eq!(count(&store, "source_record").await, 1_600);
     }
 
-    /// Persons known by reference alone, whose numbers turn up in two routers at once.
+    /// Persons known only by reference get their ID numbers in two routers at once.
     pub(super) async fn merging_routers_agree(database: &Database) {
         let indexes = [Arc::new(database.index().await), Arc::new(database.index().await)];
         let seed: Vec<_> = (0..40).map(|n| query("shelter", &format!("s:{n}"), "郑一", "")).collect();
@@ -462,9 +466,9 @@ mod checks {
 
     pub(super) async fn no_number_and_no_name_in_plain_text(database: &Database) {
         let index = database.index().await;
-        let mut asked = query("urban-dibao", &format!("id:{}", number(1)), "褚四", &number(1));
-        asked.phone = Some("13800000000".to_owned());
-        one(&index, asked).await;
+        let mut person = query("urban-dibao", &format!("id:{}", number(1)), "褚四", &number(1));
+        person.phone = Some("13800000000".to_owned());
+        one(&index, person).await;
         one(&index, query("rural-dibao", "r:1", "卫五", &number(1))).await;
         one(&index, query("shelter", "s:1", "褚四", "")).await;
         one(&index, query("shelter", "s:1", "褚四", &number(1))).await;
@@ -477,12 +481,12 @@ mod checks {
                 columns.iter().map(|name| format!("CAST({name} AS TEXT)")).collect::<Vec<_>>().join(" || '|' || ")
             );
             let rows = store.read(&sql, &[]).await.unwrap();
-            assert!(!rows.is_empty(), "{table} is empty: the test looks at nothing");
+            assert!(!rows.is_empty(), "{table} is empty, so the test checks nothing");
             for row in rows {
                 let text = row.text(0);
                 assert!(text.len() > 20, "{table}");
                 for secret in [number(1).as_str(), &number(1)[6..], "褚四", "卫五", "13800000000"] {
-                    assert!(!text.contains(secret), "{table} shows it");
+                    assert!(!text.contains(secret), "{table} contains plain text");
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Pushed deliveries: those that wait go together, and one that fails fails alone.
+//! Push intake: waiting deliveries are published in one batch, and a failure affects only its own delivery.
 
 use std::{
     fs,
@@ -47,7 +47,7 @@ const PROGRAM: &str = r#"
 /// The number of a delivery at which the bus panics.
 const POISON: usize = 13;
 
-/// A bus far away, which counts the trips to it.
+/// A slow bus that counts its round trips.
 async fn far(trips: Arc<AtomicUsize>, bus: Arc<dyn Bus>, batch: Vec<Message>) -> Vec<Confirm> {
     trips.fetch_add(1, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -90,7 +90,7 @@ impl Place {
         Self { trips, store, intake, tasks, _dir: dir, _db: db }
     }
 
-    /// The numbers of the deliveries that were not taken.
+    /// Pushes `count` deliveries concurrently and returns the numbers of those that were not accepted.
     async fn push(&self, count: usize) -> Vec<usize> {
         let system = "bell".into();
         let delivery = async |number: usize| match self.intake.accept(&system, delivery(number)).await {
@@ -122,34 +122,34 @@ fn delivery(number: usize) -> Batch {
 }
 
 async fn deliveries_that_wait_go_together(db: Db) {
-    let mut place = Place::new(db).await;
-    assert!(place.push(POISON).await.is_empty());
-    assert_eq!(place.counted().await, 13);
-    assert!(place.trips.load(Ordering::SeqCst) <= 3, "each delivery went alone");
-    // What comes again after a lost answer counts once.
-    assert!(place.push(POISON).await.is_empty());
-    assert_eq!(place.counted().await, 13);
-    drop(place.intake);
-    assert!(place.tasks.join_next().await.unwrap().is_ok(), "the task outlives the intake");
+    let mut fixture = Place::new(db).await;
+    assert!(fixture.push(POISON).await.is_empty());
+    assert_eq!(fixture.counted().await, 13);
+    assert!(fixture.trips.load(Ordering::SeqCst) <= 3, "each delivery went alone");
+    // A retry after a lost response is counted once.
+    assert!(fixture.push(POISON).await.is_empty());
+    assert_eq!(fixture.counted().await, 13);
+    drop(fixture.intake);
+    assert!(fixture.tasks.join_next().await.unwrap().is_ok(), "the task outlives the intake");
 }
 
 async fn one_that_fails_fails_alone(db: Db) {
-    let place = Place::new(db).await;
-    assert_eq!(place.push(20).await, [POISON]);
-    assert_eq!(place.counted().await, 19);
+    let fixture = Place::new(db).await;
+    assert_eq!(fixture.push(20).await, [POISON]);
+    assert_eq!(fixture.counted().await, 19);
 }
 
-/// Each repeat during an outage stayed in memory: 150 of one delivery took 842 MiB.
+/// Otherwise each retry during an outage would stay in memory.
 async fn what_a_sender_has_given_up_is_not_kept(db: Db) {
-    let (place, system) = (Place::new(db).await, "bell".into());
+    let (fixture, system) = (Place::new(db).await, "bell".into());
     let impatient = async {
-        eventually(Duration::from_secs(20), "the first is on its way", async || place.trips.load(Ordering::SeqCst) == 1).await;
+        eventually(Duration::from_secs(20), "the first is on its way", async || fixture.trips.load(Ordering::SeqCst) == 1).await;
         for number in 1..10 {
-            assert!(place.intake.accept(&system, delivery(number)).now_or_never().is_none());
+            assert!(fixture.intake.accept(&system, delivery(number)).now_or_never().is_none());
         }
-        place.intake.accept(&system, delivery(10)).await
+        fixture.intake.accept(&system, delivery(10)).await
     };
-    let (first, last) = tokio::join!(place.intake.accept(&system, delivery(0)), impatient);
+    let (first, last) = tokio::join!(fixture.intake.accept(&system, delivery(0)), impatient);
     assert!(first.is_ok() && last.is_ok());
-    assert_eq!(place.counted().await, 2);
+    assert_eq!(fixture.counted().await, 2);
 }

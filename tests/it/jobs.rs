@@ -1,4 +1,4 @@
-//! What operators do, followed word by word: the blocks of the pages that are marked as a job run on a server that is a folder.
+//! Runs the manual's operator procedures verbatim. Code blocks marked as a job run on a server simulated by a folder.
 
 use std::{
     fs,
@@ -22,7 +22,7 @@ use crate::support::{
     program, reserved_port, script,
 };
 
-/// The lines of the block behind the mark `<!-- job: NAME -->` of a page.
+/// The code block that follows `<!-- job: NAME -->` on a page.
 fn job(page: &str, name: &str) -> String {
     let text = fs::read_to_string(root().join("docs").join(page)).unwrap();
     let (_, rest) = text.split_once(&format!("<!-- job: {name} -->\n")).unwrap_or_else(|| panic!("{page} has no job `{name}`"));
@@ -54,7 +54,7 @@ impl Machine {
         machine
     }
 
-    /// With adapters of its own, and only these: `check`, `doctor` and every change of a partner compile all that there are.
+    /// Installs only these adapters, because `check`, `doctor` and each partner change compile all installed ones.
     fn with_adapters(systems: &[&str]) -> Self {
         let machine = Self::installed();
         for system in systems {
@@ -67,22 +67,22 @@ impl Machine {
         self.dir.path().join("var/lib/civilhub")
     }
 
-    /// Types the lines. Folders of the page lie below that of the machine; what else stands for something is given.
+    /// Runs the shell lines, with absolute paths moved below the machine's folder. `instead` replaces placeholders.
     fn follow(&self, lines: &str, instead: &[(&str, &str)]) -> String {
-        let own = self.dir.path().display().to_string();
+        let root_dir = self.dir.path().display().to_string();
         let mut lines = lines.to_owned();
         for folder in ["/var/", "/mnt/"] {
-            lines = lines.replace(&format!("sqlite://{folder}"), &format!("sqlite://{own}{folder}"));
+            lines = lines.replace(&format!("sqlite://{folder}"), &format!("sqlite://{root_dir}{folder}"));
             lines = lines
-                .replace(&format!(" {folder}"), &format!(" {own}{folder}"))
-                .replace(&format!("\"{folder}"), &format!("\"{own}{folder}"));
-            lines = lines.replace(&format!("INTO '{folder}"), &format!("INTO '{own}{folder}"));
+                .replace(&format!(" {folder}"), &format!(" {root_dir}{folder}"))
+                .replace(&format!("\"{folder}"), &format!("\"{root_dir}{folder}"));
+            lines = lines.replace(&format!("INTO '{folder}"), &format!("INTO '{root_dir}{folder}"));
         }
-        for (said, meant) in instead {
-            assert!(lines.contains(said), "the page says `{said}` no more:\n{lines}");
-            lines = lines.replace(said, meant);
+        for (placeholder, value) in instead {
+            assert!(lines.contains(placeholder), "the page says `{placeholder}` no more:\n{lines}");
+            lines = lines.replace(placeholder, value);
         }
-        // As the tutorial of adapters says it.
+        // The adapter tutorial marks commands that must fail with this comment.
         let fails = |line: &str| match line.contains("# exit code 1") {
             true => format!("if {}; then exit 9; fi", line.split(" # ").next().unwrap_or_default()),
             false => line.to_owned(),
@@ -99,22 +99,22 @@ impl Machine {
         command.args(["240", "bash", "-c", &script]).env("MACHINE", self.dir.path()).env("HOME", home);
         command.env("PATH", format!("{program}:{}", std::env::var("PATH").unwrap())).env("CIVILHUB__HTTP__LISTEN", &self.listen);
         let output = command.output().unwrap();
-        let told = format!("{}\n{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert!(output.status.success(), "{told}");
-        told
+        let printed = format!("{}\n{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "{printed}");
+        printed
     }
 
-    /// Sums of the books.
+    /// The received, delivered, rejected and parked totals.
     fn books(&self) -> [i64; 4] {
         let books = program::books(&self.home().join("data"));
         ["received", "delivered", "rejected", "parked"].map(|column| books.values().map(|line| line[column]).sum())
     }
 
-    /// Waits for such sums in the store, which is closed again: the next job may replace it.
+    /// Waits until the totals fit. Closes the database afterwards, because the next job may replace it.
     async fn until(&self, what: &str, fit: impl Fn([i64; 4]) -> bool) {
-        let look = Look::in_folder(&self.home().join("data")).await;
+        let inspector = Look::in_folder(&self.home().join("data")).await;
         eventually(Duration::from_secs(60), what, async || {
-            let books = look.books().await;
+            let books = inspector.books().await;
             fit([
                 sum(&books, |line| line.received),
                 sum(&books, |line| line.delivered),
@@ -123,7 +123,7 @@ impl Machine {
             ])
         })
         .await;
-        look.close().await;
+        inspector.close().await;
     }
 
     async fn arrives(&self, expected: [i64; 4]) {
@@ -131,11 +131,11 @@ impl Machine {
         assert_eq!(self.books(), expected);
     }
 
-    /// Puts a sample into a place where the page finds it.
-    fn put(&self, sample: &str, place: &str) {
-        let place = self.dir.path().join(place);
-        fs::create_dir_all(place.parent().unwrap()).unwrap();
-        fs::copy(root().join(sample), place).unwrap();
+    /// Copies a sample to the path where the page expects it.
+    fn put(&self, sample: &str, target: &str) {
+        let target = self.dir.path().join(target);
+        fs::create_dir_all(target.parent().unwrap()).unwrap();
+        fs::copy(root().join(sample), target).unwrap();
     }
 }
 
@@ -161,7 +161,7 @@ async fn first_record(machine: Machine) -> Machine {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn from_the_program_to_the_first_record_and_its_table() {
+async fn install_guide_leads_to_the_first_record_in_the_lake() {
     let machine = first_record(Machine::installed()).await;
     let python = script("foreign.sh", &[]).await;
     let prints = |name: &str, expected: &str| {
@@ -169,9 +169,9 @@ async fn from_the_program_to_the_first_record_and_its_table() {
         assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", String::from_utf8_lossy(&output.stderr));
     };
     prints("lake", "(3, 3)\n");
-    // The second goes to the first with the third, and comes back alone.
+    // The second person absorbs the third, is merged into the first, and is then split off alone.
     let first = |sql: &str| format!("$(sqlite3 -cmd '.timeout 9000' data/hub.db '{sql}')");
-    let key = |place: u8| first(&format!("SELECT person_key FROM person WHERE seq = {place}"));
+    let key = |seq: u8| first(&format!("SELECT person_key FROM person WHERE seq = {seq}"));
     let record = first("SELECT reference_id FROM source_record s JOIN person p ON p.person_key = s.first_key WHERE seq = 2");
     let merge = |one, other| format!("civilhub identity merge {} {} --reason mistake\n", key(one), key(other));
     machine.follow(&(merge(2, 3) + &merge(1, 2)), &[]);
@@ -182,9 +182,9 @@ async fn from_the_program_to_the_first_record_and_its_table() {
     prints("citizens", "(3, 2)\n");
 }
 
-/// A key that came back by a split took all rows along that it had ever had, also those of a citizen who stayed.
+/// A key that a split revives must not take along the rows of a person who stays.
 #[tokio::test]
-async fn a_row_that_stays_behind_in_a_split_is_counted_where_it_stays() {
+async fn lake_query_assigns_rows_correctly_after_a_split() {
     let tables = r#"
         CREATE TABLE person AS FROM (VALUES ('merged', 'b', 'a', NULL, 20), ('split', 'a', 'a', '{"split_key":"b","events":["goes"]}', 30))
             t(op, subject, person_key, extra, sequence);
@@ -201,15 +201,15 @@ async fn a_row_that_stays_behind_in_a_split_is_counted_where_it_stays() {
     let old = format!("{tables}; ALTER TABLE records DROP row_taken_at");
     let output = Command::new(&python).args(["-c", program, &old, query]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected.replace("'a'", "'b'"), "{output:?}");
-    // A row that had waited beyond the split outweighed its back-fill, which has the key of today.
+    // A backfilled row has the current key, so it wins over a row that was delayed past the split.
     let again = format!("{tables}; INSERT INTO records VALUES ('later', 'a', to_timestamp(1))");
     let output = Command::new(&python).args(["-c", program, &again, query]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected.replace("'later', 'b'", "'later', 'a'"), "{output:?}");
 }
 
-/// The time at the source decided among versions of one sequence, where the router goes by their order; and a merge was a person.
+/// Versions with the same sequence are ordered by arrival, as in the router, not by source time. Merge rows are not persons.
 #[tokio::test]
-async fn the_latest_version_in_the_lake_is_that_of_the_router() {
+async fn lake_query_picks_the_same_latest_version_as_the_router() {
     let rows = "(SELECT 's' AS system, 0 AS n, CASE WHEN row_taken_at = 1 THEN 2 ELSE 1 END AS ingest_date, * FROM (VALUES \
                 ('changed', 'upsert', 5, 12, 1), ('changed', 'upsert', 5, 9, 2), \
                 ('deleted', 'upsert', 5, 12, 3), ('deleted', 'delete', 5, 9, 4), \
@@ -224,7 +224,7 @@ async fn the_latest_version_in_the_lake_is_that_of_the_router() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_did_not_arrive_is_found_and_goes_on() {
+async fn missing_record_guide_finds_and_delivers_the_record() {
     let machine = Machine::with_adapters(&["funeral", "marriage"]);
     let start = "sed -i 's/^# systems = .*/systems = [\"funeral\"]/' civilhub.toml\nsystemctl start civilhub";
     machine.follow(start, &[]);
@@ -233,13 +233,13 @@ async fn a_record_that_did_not_arrive_is_found_and_goes_on() {
     machine.arrives([3, 0, 0, 3]).await;
     let other = machine.follow("civilhub adapter read-now marriage", &[]);
     assert!(other.contains("`hub.systems` does not name `marriage`"), "{other}");
-    let told = machine.follow(&job("missing-record.md", "missing"), &[]);
-    assert!(told.contains("CH-5303") && told.contains("3 "), "{told}");
+    let output = machine.follow(&job("missing-record.md", "missing"), &[]);
+    assert!(output.contains("CH-5303") && output.contains("3 "), "{output}");
     machine.arrives([3, 3, 0, 0]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
+async fn restore_guide_rereads_everything_since_the_backup() {
     let machine = with_first_record().await;
     machine.follow(&job("backup.md", "backup"), &[]);
     machine.put("adapters/funeral/samples/hh.170704-quirks.dbf", "var/lib/civilhub/data/inbox/funeral/HH201708.DBF");
@@ -249,38 +249,38 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
             received >= 8 && delivered > 3 && received == delivered + rejected + parked
         })
         .await;
-    let whole = machine.books();
-    // The night after the store was lost, an empty one took the place of the only copy.
+    let expected = machine.books();
+    // A backup run after the database is lost must not overwrite the only good backup.
     machine.follow("cp /var/backups/hub.db kept.db", &[]);
     machine
         .follow(&format!("{}\ncmp kept.db /var/backups/hub.db", job("backup.md", "backup")), &[("data/hub.db", "data/lost.db")]);
-    let told = machine.follow(&job("backup.md", "restore"), &[]);
-    assert!(told.contains("would be paid twice") && told.contains("hold again"), "{told}");
-    assert!(told.contains(" 0 faults"), "{told}");
-    machine.arrives(whole).await;
+    let output = machine.follow(&job("backup.md", "restore"), &[]);
+    assert!(output.contains("would be paid twice") && output.contains("hold again"), "{output}");
+    assert!(output.contains(" 0 faults"), "{output}");
+    machine.arrives(expected).await;
 }
 
-/// The first released version had no `civilhub restored`. Without it the files since the copy were never read, and the books balanced.
+/// The first release had no `civilhub restored`, so the hub must notice a restore by itself and reread later files.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_is_put_back_without_the_command_is_taken_as_restored() {
+async fn restore_is_detected_without_the_restored_command() {
     let machine = with_first_record().await;
     machine.follow(&format!("systemctl stop civilhub\n{}", job("backup.md", "backup")), &[]);
     machine.put("adapters/funeral/samples/hh.170704-quirks.dbf", "var/lib/civilhub/data/inbox/funeral/HH201708.DBF");
     let once = || machine.follow("civilhub serve --once", &[]);
     assert!(!once().contains("CH-8008"));
-    let whole = machine.books();
-    assert!(whole[0] >= 8, "{whole:?}");
+    let expected = machine.books();
+    assert!(expected[0] >= 8, "{expected:?}");
     machine.follow("rm -f data/hub.db-wal data/hub.db-shm\ncp /var/backups/hub.db data/hub.db", &[]);
-    let told = once();
-    assert!(told.contains("CH-8008") && told.contains("What to repeat"), "{told}");
-    assert_eq!(machine.books(), whole);
+    let output = once();
+    assert!(output.contains("CH-8008") && output.contains("What to repeat"), "{output}");
+    assert_eq!(machine.books(), expected);
     assert!(!once().contains("CH-8008"), "not at each start");
 }
 
-/// The store of the first released version, in the place where the service has its own.
+/// Starts from a database of the first release, in the service's data folder.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
-    // That the positions of all its systems still hold is for the tests of `v1`.
+    // The `v1` tests check that the positions of all systems are still valid.
     let machine = Machine::with_adapters(&["funeral", "fund-payment"]);
     let fixture = root().join("tests/fixtures/v1/interrupted.tar.xz");
     let unpack = format!(
@@ -308,11 +308,11 @@ async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
     .await;
 }
 
-/// Every text of the store is looked at: nothing needs the old key any more.
+/// Scans every text column to check that nothing needs the old key any more.
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_are_changed_beside_a_hub_that_goes_on() {
+async fn keys_are_rotated_while_the_hub_runs() {
     let machine = with_first_record().await;
-    // A province that has everything in its store, under the same keys.
+    // Use the demo province, whose database has every kind of encrypted data.
     let data = machine.home().join("data");
     machine.follow("systemctl stop civilhub\nrm -r data", &[]);
     let copied = Command::new("cp").arg("-r").arg(crate::support::demo::demo()).arg(&data).status().unwrap();
@@ -321,12 +321,12 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     let old = Keys::load(&data.join("keys.toml")).unwrap();
     let before = machine.books();
     machine.follow("civilhub ledger root > roots.ndjson\ncp data/keys.toml old.toml", &[]);
-    let told = machine.follow(&job("keys.md", "keys"), &[]);
+    let output = machine.follow(&job("keys.md", "keys"), &[]);
     assert!(
         machine.follow("civilhub ledger verify --root roots.ndjson", &[]).contains(" 0 faults"),
         "a root from before is no forgery"
     );
-    assert!(told.contains(" 0 faults") && told.contains("sealed anew"), "{told}");
+    assert!(output.contains(" 0 faults") && output.contains("sealed anew"), "{output}");
     let new = Keys::load(&data.join("keys.toml")).unwrap();
     assert!(new.before.is_none() && new.aes != old.aes && new.hmac == old.hmac);
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
@@ -341,9 +341,9 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     for column in store.read(columns, &[]).await.unwrap() {
         let (table, name) = (column.text(0), column.text(1));
         for row in store.read(&format!("SELECT \"{name}\" FROM \"{table}\""), &[]).await.unwrap() {
-            for word in row.text(0).split(|c: char| !c.is_ascii_alphanumeric() && !"+/=".contains(c)) {
-                sealed += usize::from(reads.reseal(word, &PURPOSES).is_some());
-                left.extend(reseals.reseal(word, &PURPOSES).map(|_| format!("{table}.{name}")));
+            for token in row.text(0).split(|c: char| !c.is_ascii_alphanumeric() && !"+/=".contains(c)) {
+                sealed += usize::from(reads.reseal(token, &PURPOSES).is_some());
+                left.extend(reseals.reseal(token, &PURPOSES).map(|_| format!("{table}.{name}")));
             }
         }
     }
@@ -351,13 +351,13 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     assert!(left.is_empty() && sealed > 1_000, "{sealed} are sealed with the new key; with the old one: {left:?}");
     assert_eq!(machine.books(), before);
     machine.follow("civilhub keys rotate --finish && exit 1 || true", &[]);
-    // Both commands wrote over the file: copies of the store from before had no key any more.
-    let kept = std::fs::read_dir(&data)
+    // The old key file is kept, because earlier backups still need it.
+    let old_key_file = std::fs::read_dir(&data)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .find(|path| path.to_string_lossy().contains("until-"));
-    assert_eq!(Keys::load(&kept.unwrap()).unwrap().before.map(|before| before.aes), Some(reads.aes));
-    // A machine that has kept the old file signs nothing; and no change is finished on a store that no hub uses.
+    assert_eq!(Keys::load(&old_key_file.unwrap()).unwrap().before.map(|before| before.aes), Some(reads.aes));
+    // A machine with the old key file cannot sign anything. A rotation cannot be finished on a database that no hub uses.
     let refused = machine.follow("CIVILHUB__KEYS__FILE=old.toml civilhub adapter pause funeral --reason x 2>&1 || true", &[]);
     assert!(refused.contains("CH-5002"), "{refused}");
     let refused = machine.follow("CIVILHUB__KEYS__FILE=old.toml civilhub restored 2>&1 || true", &[]);
@@ -372,12 +372,12 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_bank_gets_its_file_and_its_key() {
+async fn new_bank_guide_installs_the_partner_file_and_key() {
     let machine = with_first_record().await;
     machine.follow("civilhub partner keygen --out bank-icbc.pem > bank-icbc.pub", &[]);
-    let told = machine.follow(&job("agreements.md", "bank"), &[]);
-    assert!(told.contains("bank-icbc/1"), "{told}");
-    // Its first request, when the running hub has taken up the file.
+    let output = machine.follow(&job("agreements.md", "bank"), &[]);
+    assert!(output.contains("bank-icbc/1"), "{output}");
+    // The bank's first request succeeds once the running hub has reloaded the file.
     let call = "until civilhub partner call GET http://$CIVILHUB__HTTP__LISTEN/v1/meta/allowed --key bank-icbc.pem --keyid bank-icbc/1; do sleep 0.5; done";
     assert!(machine.follow(call, &[]).contains("bank-icbc-query"));
 }
@@ -390,7 +390,7 @@ const SHELTER: [&str; 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_with_another_header_is_read_when_the_adapter_follows() {
+async fn file_with_a_changed_header_is_read_after_the_adapter_is_updated() {
     let machine = Machine::installed();
     fs::write(machine.home().join("first.csv"), SHELTER.join("\n")).unwrap();
     machine.follow(
@@ -405,13 +405,13 @@ async fn a_file_with_another_header_is_read_when_the_adapter_follows() {
     machine.arrives([1, 0, 1, 0]).await;
     let refused = machine.home().join("data/inbox/night-shelter/.quarantine/rz20170704.csv");
     eventually(Duration::from_secs(60), "the file is put away", async || refused.is_file()).await;
-    let told = machine.follow(&job("files.md", "header"), &[]);
-    assert!(told.contains("- column SFZH") && told.contains("+ column ZJHM"), "{told}");
+    let output = machine.follow(&job("files.md", "header"), &[]);
+    assert!(output.contains("- column SFZH") && output.contains("+ column ZJHM"), "{output}");
     machine.arrives([3, 3, 0, 0]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_table_of_mysql_becomes_an_adapter() {
+async fn table_guide_turns_a_mysql_table_into_an_adapter() {
     let (machine, url) = (Machine::installed(), MariaDb::database().await);
     let pool = sqlx::any::AnyPoolOptions::new().max_connections(1).connect(&url).await.unwrap();
     let rows = SHELTER[1..].iter().map(|row| format!("('{}')", row.replace(',', "','"))).collect::<Vec<_>>().join(", ");
@@ -425,6 +425,6 @@ async fn a_table_of_mysql_becomes_an_adapter() {
     {
         sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).execute(&pool).await.unwrap();
     }
-    let told = machine.follow(&job("tables.md", "table"), &[("mysql://reader:secret@10.1.2.3/shelter", &url)]);
-    assert!(told.contains("\"type\":\"person.upsert\"") && !told.contains("CH-3"), "{told}");
+    let output = machine.follow(&job("tables.md", "table"), &[("mysql://reader:secret@10.1.2.3/shelter", &url)]);
+    assert!(output.contains("\"type\":\"person.upsert\"") && !output.contains("CH-3"), "{output}");
 }

@@ -1,4 +1,5 @@
-//! The adapter kit as a developer uses it: every adapter of the repository against it, and a new one from an empty folder.
+//! The adapter tools from a developer's point of view: checking every shipped adapter, and creating a new one from an empty
+//! folder.
 
 use std::{fs, path::Path};
 
@@ -22,12 +23,12 @@ mod saved;
 mod spelled;
 mod walk;
 
-/// What is proven of an adapter beside its golden samples.
+/// The conformance checks that run in addition to the golden samples.
 const CHECKS: [&str; 5] = ["schema", "idempotence", "order", "bad-rows", "cases"];
 
-/// The commands for a whole folder, on a small one; `every` asks the same of every adapter.
+/// Runs the `--all` commands on a small folder. The module `every` checks all shipped adapters.
 #[test]
-fn the_adapters_of_a_folder_are_covered_clean_and_proven() {
+fn coverage_lint_and_test_pass_for_a_whole_folder() {
     let dir = room_of(&["assist-hall", "fund-payment"]);
     let json = |command: &str| -> Value {
         let done = program::command(&["adapter", command, "--all", "-o", "json"]).current_dir(dir.path()).output().unwrap();
@@ -47,25 +48,25 @@ fn the_adapters_of_a_folder_are_covered_clean_and_proven() {
     }
 }
 
-/// The program's own adapters are such: it said "0 failed" and nothing else, with the exit code 1.
+/// The adapters embedded in the binary have no samples, so users do run into this.
 #[test]
 fn an_adapter_without_samples_says_why_it_fails() {
     let dir = room_of(&["funeral"]);
     fs::remove_dir_all(dir.path().join("adapters/funeral/samples")).unwrap();
-    let (code, said) = run_in(dir.path(), &["adapter", "test", "funeral"]);
-    assert!(code == Some(1) && said.contains("CH-3557") && said.contains("1 failed"), "{said}");
+    let (code, output) = run_in(dir.path(), &["adapter", "test", "funeral"]);
+    assert!(code == Some(1) && output.contains("CH-3557") && output.contains("1 failed"), "{output}");
 }
 
 #[test]
 fn docs_have_lineage_and_catalogue() {
     let dir = room_of(&["funeral", "urban-dibao"]);
-    let (code, said) = run_in(dir.path(), &["adapter", "docs", "--out", "."]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = run_in(dir.path(), &["adapter", "docs", "--out", "."]);
+    assert_eq!(code, Some(0), "{output}");
     let page = fs::read_to_string(dir.path().join("urban-dibao.md")).unwrap();
     assert!(page.contains("| `MEMBERS[].ID_CARD` | `household/members/*/id_number` |") && page.contains("3 sensitive"), "{page}");
     let catalogue = fs::read_to_string(dir.path().join("README.md")).unwrap();
-    for word in ["`person/v1`", "[`funeral`](funeral.md)", "`bank-jlbank`"] {
-        assert!(catalogue.contains(word), "{word}");
+    for expected in ["`person/v1`", "[`funeral`](funeral.md)", "`bank-jlbank`"] {
+        assert!(catalogue.contains(expected), "{expected}");
     }
 }
 
@@ -84,7 +85,7 @@ fn room(adapter: &[(&str, &str)]) -> tempfile::TempDir {
     dir
 }
 
-/// The same with these adapters of the repository.
+/// A workspace with these shipped adapters.
 fn room_of(systems: &[&str]) -> tempfile::TempDir {
     let dir = room(&[]);
     for system in systems {
@@ -93,11 +94,11 @@ fn room_of(systems: &[&str]) -> tempfile::TempDir {
     dir
 }
 
-/// Runs the program in a folder: exit code, and everything it said.
+/// Runs the binary in a folder. Returns the exit code, and stdout followed by stderr.
 fn run_in(dir: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     let output = program::command(arguments).current_dir(dir).env("NO_COLOR", "1").output().unwrap();
-    let said = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    (output.status.code(), said)
+    let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    (output.status.code(), text)
 }
 
 const TOML: &str = r#"[system]
@@ -126,11 +127,11 @@ name = nfkc(.XM)
 const SAMPLE: &str = "BH,XM,SFZH\nR1,张三,220171197001010053\n";
 
 #[test]
-fn lint_names_the_place_and_the_nearest_name() {
+fn lint_reports_the_location_and_suggests_a_name() {
     let dir = room(&[("adapter.toml", TOML), ("rz.vrl", PROGRAM), ("samples/rz.a.csv", SAMPLE)]);
-    let (code, said) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
-    assert_eq!(code, Some(1), "{said}");
-    for word in [
+    let (code, output) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
+    assert_eq!(code, Some(1), "{output}");
+    for expected in [
         "CH-2003",
         "did you mean `encoding`?",
         "did you mean `person`?",
@@ -143,91 +144,93 @@ fn lint_names_the_place_and_the_nearest_name() {
         "README.md",
         "CH-3557",
     ] {
-        assert!(said.contains(word), "{word}\n{said}");
+        assert!(output.contains(expected), "{expected}\n{output}");
     }
-    // Whether a field is known can be told once the sample can be read.
+    // Unknown fields are detected only once the sample is readable.
     fs::write(dir.path().join("adapters/shelter/adapter.toml"), TOML.replace("encodng", "encoding")).unwrap();
     let (_, readable) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
     assert!(readable.contains("the program reads `.BHH`") && readable.contains("did you mean `BH`?"), "{readable}");
-    let (code, said) = run_in(dir.path(), &["adapter", "lint", "shelter", "-o", "json"]);
-    let faults: Value = serde_json::from_str(&said).unwrap();
+    let (code, output) = run_in(dir.path(), &["adapter", "lint", "shelter", "-o", "json"]);
+    let faults: Value = serde_json::from_str(&output).unwrap();
     let unknown = faults["faults"].as_array().unwrap().iter().find(|fault| fault["code"] == "CH-3550").unwrap();
     assert_eq!((code, &unknown["row"], &unknown["column"]), (Some(1), &Value::from(4), &Value::from("32")));
 }
 
 #[test]
-fn a_trimmed_column_is_not_mapped_and_a_misspelt_dataset_is_none() {
+fn trimming_is_not_coverage_and_a_misspelt_dataset_is_reported() {
     let toml = TOML.replace("encodng", "encoding").replace("\"persn\", ", "");
     let program = PROGRAM.replace(".BHH", ".BH").replace("\"person\"", "\"persons\"");
     let program = format!(". = map_values(.) -> |value| {{ strip_whitespace(to_string!(value)) }}\n{program}");
     let sample = "BH,XM,SFZH,ZZ\nR1,张三,220171197001010053,某路\n";
     let dir = room(&[("adapter.toml", &toml), ("rz.vrl", &program), ("samples/rz.a.csv", sample)]);
-    let (code, said) = run_in(dir.path(), &["adapter", "coverage", "shelter"]);
-    assert!(code == Some(1) && said.contains("ZZ") && !said.contains("SFZH"), "{said}");
-    let (_, said) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
-    assert!(said.contains("there is no dataset `persons`") && said.contains("did you mean `person`?"), "{said}");
+    let (code, output) = run_in(dir.path(), &["adapter", "coverage", "shelter"]);
+    assert!(code == Some(1) && output.contains("ZZ") && !output.contains("SFZH"), "{output}");
+    let (_, output) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
+    assert!(output.contains("there is no dataset `persons`") && output.contains("did you mean `person`?"), "{output}");
 }
 
-/// The draft took the first two columns, and nothing told that all receivers would read the name.
+/// All receivers see the key, so a name in it would leak.
 #[test]
-fn a_name_is_in_no_key_of_a_draft_and_is_told_of_in_any_other() {
+fn draft_keeps_names_out_of_keys_and_lint_warns_of_them() {
     let dir = room(&[]);
     let sample =
         "姓名,联系电话,性别,行政区划\n王芳,13805802577,女,220105\n李建国,13809299299,男,220105\n赵秀英,13807316408,女,220105\n";
     fs::write(dir.path().join("RY_201707.csv"), sample).unwrap();
     run_in(dir.path(), &["adapter", "new", "own", "--from", "RY_201707.csv", "--dataset", "person"]);
-    let (_, said) = run_in(dir.path(), &["adapter", "lint", "own"]);
-    assert!(!said.contains("CH-3565"), "{said}");
+    let (_, output) = run_in(dir.path(), &["adapter", "lint", "own"]);
+    assert!(!output.contains("CH-3565"), "{output}");
     let program = dir.path().join("adapters/own/ry.vrl");
     fs::write(&program, fs::read_to_string(&program).unwrap().replace("hmac(strip", "downcase(strip")).unwrap();
-    let (code, said) = run_in(dir.path(), &["check"]);
-    assert!(code == Some(0) && said.contains("the key of `person` holds `/name`"), "{said}");
-    let (_, said) = run_in(dir.path(), &["adapter", "lint", "own", "-o", "json"]);
-    let lint = serde_json::Deserializer::from_str(&said).into_iter::<serde_json::Value>().next().unwrap().unwrap();
-    assert_eq!(lint["warnings"][0]["code"], "CH-3565", "{said}");
-    assert!(!lint["faults"].to_string().contains("CH-3565"), "an adapter that passed would fail: {said}");
+    let (code, output) = run_in(dir.path(), &["check"]);
+    assert!(code == Some(0) && output.contains("the key of `person` holds `/name`"), "{output}");
+    let (_, output) = run_in(dir.path(), &["adapter", "lint", "own", "-o", "json"]);
+    let lint = serde_json::Deserializer::from_str(&output).into_iter::<serde_json::Value>().next().unwrap().unwrap();
+    assert_eq!(lint["warnings"][0]["code"], "CH-3565", "{output}");
+    assert!(!lint["faults"].to_string().contains("CH-3565"), "an adapter that passed would fail: {output}");
 }
 
 #[test]
-fn an_identity_number_in_a_reference_is_told() {
+fn lint_warns_of_an_id_number_in_a_reference() {
     let dir = room(&[]);
     fs::write(dir.path().join("ry.csv"), "姓名,身份证号\n郭建军,220171197001010053\n何秀兰,220171197211050029\n").unwrap();
     run_in(dir.path(), &["adapter", "new", "own", "--from", "ry.csv", "--dataset", "person"]);
-    let is_told = || run_in(dir.path(), &["adapter", "lint", "own"]).1.contains("CH-3565");
-    assert!(!is_told());
+    let warns = || run_in(dir.path(), &["adapter", "lint", "own"]).1.contains("CH-3565");
+    assert!(!warns());
     let program = dir.path().join("adapters/own/ry.vrl");
     fs::write(&program, fs::read_to_string(&program).unwrap().replace("slice!(hmac(key), 0, 16)", "key")).unwrap();
-    assert!(is_told());
+    assert!(warns());
 }
 
 #[test]
-fn a_field_that_may_be_left_out_is_no_drift() {
+fn missing_optional_field_is_not_drift() {
     program::expect(0, &["adapter", "infer", "hotline", "--input", "adapters/hotline/samples/event.received.json"]);
 }
 
 #[test]
-fn a_careless_mapping_does_not_pass() {
+fn careless_mapping_fails_the_conformance_checks() {
     let toml = TOML.replace("encodng", "encoding").replace("\"persn\", ", "");
     let careless = r#". = [{ "dataset": "person", "op": "upsert", "key": string(.BH) ?? "none", "division": "220171000000", "occurred_at": cn_time!(%today),
   "record": { "person_ref": "s:" + to_string!(%row), "id_type": "99", "id_number": string(.SFZH) ?? "00000", "name": nfkc(.XM), "sex": "1", "birth_date": "1970-01-01" } }]
 "#;
     let sample = format!("{SAMPLE}R2,李四,220171198502020022\n");
     let dir = room(&[("adapter.toml", &toml), ("rz.vrl", careless), ("samples/rz.a.csv", &sample)]);
-    let (code, said) = run_in(dir.path(), &["adapter", "test", "shelter", "--accept"]);
+    let (code, output) = run_in(dir.path(), &["adapter", "test", "shelter", "--accept"]);
     assert_eq!(code, Some(1));
-    for word in ["an identity number with a wrong check digit in `SFZH`", "a missing key in `BH`", "the rows in another order"] {
-        assert!(said.contains(word), "{word}\n{said}");
+    for expected in
+        ["an identity number with a wrong check digit in `SFZH`", "a missing key in `BH`", "the rows in another order"]
+    {
+        assert!(output.contains(expected), "{expected}\n{output}");
     }
 }
 
 #[test]
-fn nothing_of_a_real_file_lands_in_a_new_adapter() {
+fn new_adapter_contains_no_values_of_the_real_file() {
     let dir = room(&[]);
     let real = "BH,XM,SFZH,LXDH,ZZ,RZSJ\nRZ9001,司马相如,220171196512230010,13843119876,吉林省某市某路7号,2016-01-09 08:05:00\nRZ9002,诸葛孔明,220171195803120116,13843119877,吉林省某市某路9号,2016-02-10 09:05:00\n";
     fs::write(dir.path().join("rz.csv"), real).unwrap();
-    let (code, said) = run_in(dir.path(), &["adapter", "new", "shelter", "--from", "rz.csv", "--dataset", "person"]);
-    assert_eq!(code, Some(0), "{said}");
-    let mut texts = said;
+    let (code, output) = run_in(dir.path(), &["adapter", "new", "shelter", "--from", "rz.csv", "--dataset", "person"]);
+    assert_eq!(code, Some(0), "{output}");
+    let mut texts = output;
     for entry in files_below(&dir.path().join("adapters")) {
         texts.push_str(&String::from_utf8_lossy(&fs::read(entry).unwrap()));
     }
@@ -235,18 +238,18 @@ fn nothing_of_a_real_file_lands_in_a_new_adapter() {
         assert!(!texts.contains(value), "{value} was kept");
     }
     assert_eq!(run_in(dir.path(), &["adapter", "new", "shelter", "--from", "rz.csv"]).0, Some(1));
-    let (code, said) = run_in(dir.path(), &["adapter", "infer", "shelter", "--input", "rz.csv"]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = run_in(dir.path(), &["adapter", "infer", "shelter", "--input", "rz.csv"]);
+    assert_eq!(code, Some(0), "{output}");
     fs::write(dir.path().join("rz.csv"), real.replace(",LXDH,", ",SJHM,").replace(',', "\t")).unwrap();
-    let (code, said) = run_in(dir.path(), &["adapter", "infer", "shelter", "--input", "rz.csv"]);
+    let (code, output) = run_in(dir.path(), &["adapter", "infer", "shelter", "--input", "rz.csv"]);
     assert_eq!(code, Some(1));
     for line in ["- delimiter: ,", "- column LXDH: is there", "+ column SJHM: mobile numbers"] {
-        assert!(said.contains(line), "{line}\n{said}");
+        assert!(output.contains(line), "{line}\n{output}");
     }
 }
 
-/// Lists as offices save them: with a semicolon and decimal commas in GB18030, as "Unicode text", with titles and empty columns
-/// around them, as a workbook.
+/// Covers the ways offices save lists: GB18030 with semicolons, "Unicode text", with a title and empty columns, and as a
+/// workbook.
 #[test]
 fn a_first_draft_from_any_usual_file_passes_its_own_test() {
     let people = [("王建国", "220171197001010053"), ("李桂芝", "220171197211050029"), ("张秀英", "220171199008210137")];
@@ -273,15 +276,15 @@ fn a_first_draft_from_any_usual_file_passes_its_own_test() {
     for (at, (name, bytes)) in files.iter().enumerate() {
         let slug = format!("list-{at}");
         fs::write(dir.path().join(name), bytes).unwrap();
-        let (code, said) = run_in(dir.path(), &["adapter", "new", &slug, "--from", name]);
-        assert_eq!(code, Some(0), "{name}\n{said}");
+        let (code, output) = run_in(dir.path(), &["adapter", "new", &slug, "--from", name]);
+        assert_eq!(code, Some(0), "{name}\n{output}");
         for command in [
             &["adapter", "run", &slug, "--input", name][..],
             &["adapter", "test", &slug],
             &["adapter", "infer", &slug, "--input", name],
         ] {
-            let (code, said) = run_in(dir.path(), command);
-            assert_eq!(code, Some(0), "{name} {command:?}\n{said}");
+            let (code, output) = run_in(dir.path(), command);
+            assert_eq!(code, Some(0), "{name} {command:?}\n{output}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The lake target against real tables in a folder: exactly once at every step, types, growth, upkeep, other readers.
+//! The lake target on real tables in a folder: exactly-once writes, types, schema evolution, maintenance and other readers.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -34,12 +34,12 @@ mod readers;
 mod shares;
 mod years;
 
-/// A lake and a store in one folder, or a lake elsewhere.
+/// A database in a temporary folder, and a lake in the same folder or in an object store.
 struct Bench {
     folder: tempfile::TempDir,
-    /// Address and access of an object store.
+    /// The URL and credentials of an object store.
     elsewhere: Option<(String, HashMap<String, String>)>,
-    /// A database instead of the store in the folder, made at its first use.
+    /// A PostgreSQL database to use instead of SQLite, created on first use.
     postgres: Option<OnceCell<String>>,
 }
 
@@ -135,7 +135,7 @@ fn delivered(outcomes: &[Outcome]) -> usize {
     outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Delivered { .. })).count()
 }
 
-/// Stops after one step, and from then on for good, as a killed process does.
+/// Stops permanently after the given step, like a killed process.
 struct StopAfter(WriteStep, AtomicBool);
 
 impl StopAfter {
@@ -155,7 +155,7 @@ impl StepHook for StopAfter {
 }
 
 #[tokio::test]
-async fn one_row_per_delivery_whichever_step_was_the_last() {
+async fn one_row_per_delivery_after_a_crash_at_any_step() {
     steps_end_early(Bench::new).await;
 }
 
@@ -179,7 +179,7 @@ async fn steps_end_early(make: impl Fn() -> Bench) {
 }
 
 #[tokio::test]
-async fn another_writer_settles_what_the_first_left_open() {
+async fn another_writer_resolves_the_batch_of_a_crashed_one() {
     for step in WriteStep::ALL {
         let bench = Bench::new();
         let options = |writer: &str| LakeOptions { writer: writer.to_owned(), ..LakeOptions::default() };
@@ -187,7 +187,7 @@ async fn another_writer_settles_what_the_first_left_open() {
         let dying = bench.open(LakeOptions { watch: StopAfter::new(step), ..options("a") }).await;
         dying.deliver(&people(0..5)).await;
         assert_eq!(delivered(&other.deliver(&people(0..8)).await), 8, "after {step:?}");
-        // The first writer comes back to life under its own name.
+        // The first writer restarts under the same name.
         let again = bench.open(options("a")).await;
         assert_eq!(delivered(&again.deliver(&people(3..10)).await), 7, "after {step:?}");
         assert_eq!(bench.counts().await["person"], 10, "after {step:?}");
@@ -211,13 +211,13 @@ impl StepHook for Interloper {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_writer_that_was_taken_over_while_alive_does_not_write_twice() {
+async fn fenced_writer_that_is_still_alive_does_not_write_twice() {
     for step in [WriteStep::Claimed, WriteStep::FileWritten, WriteStep::Committed] {
         let bench = Bench::new();
-        let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
+        let (sender, mut paused) = tokio::sync::mpsc::unbounded_channel();
         let slow = LakeOptions { writer: "a".into(), watch: Arc::new(Interloper(step, sender)), ..LakeOptions::default() };
         let fast = bench.open(LakeOptions { writer: "b".into(), checkpoint_every: 1, ..LakeOptions::default() }).await;
-        // A cleaned log without a pointer is read anew for each batch: that was done after the claim, and passed the fence.
+        // A cleaned log without `_last_checkpoint` is reloaded for each batch. That reload must not bypass the fence.
         for number in 5..7 {
             fast.deliver(&people(number..number + 1)).await;
         }
@@ -230,14 +230,14 @@ async fn a_writer_that_was_taken_over_while_alive_does_not_write_twice() {
             let slow = Arc::clone(&slow);
             async move { slow.deliver(&people(0..5)).await }
         });
-        let done = asked.recv().await.unwrap();
+        let done = paused.recv().await.unwrap();
         if step == WriteStep::FileWritten {
-            // After new columns the commit was tried again on the newest state, and so passed the fence behind them.
+            // New columns make the commit retry on the latest version. The retry must not bypass the fence either.
             let wider = [LakeSchema::new("person", json!({ "properties": { "remark": { "type": "string" } } }))];
             LakeTarget::open(&bench.place().0, bench.store().await, &wider, LakeOptions::default()).await.unwrap();
         }
         assert_eq!(delivered(&fast.deliver(&people(0..5)).await), 5);
-        drop(asked);
+        drop(paused);
         done.send(()).unwrap();
         first.await.unwrap();
         assert_eq!(delivered(&slow.deliver(&people(0..5)).await), 5, "after {step:?}");
@@ -261,7 +261,7 @@ async fn duplicates_are_recognised_and_get_the_first_receipt() {
 }
 
 #[tokio::test]
-async fn one_bad_record_stops_only_itself() {
+async fn bad_record_does_not_fail_its_batch() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions::default()).await;
     let batch = [
@@ -286,7 +286,7 @@ async fn two_writers_share_a_table() {
     writers_meet(Bench::new()).await;
 }
 
-/// SQLite lets one write at a time: here two writers can claim a delivery at once.
+/// Unlike SQLite, PostgreSQL lets two writers claim a delivery concurrently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_row_per_delivery_on_postgresql_too() {
     steps_end_early(Bench::on_postgres).await;
@@ -317,7 +317,7 @@ async fn writers_meet(bench: Bench) {
 }
 
 #[tokio::test]
-async fn merging_keeps_every_row() {
+async fn compaction_keeps_every_row() {
     files_are_merged(Bench::new()).await;
 }
 
@@ -326,14 +326,14 @@ async fn files_are_merged(bench: Bench) {
     for round in 0..12 {
         target.deliver(&people(round * 5..round * 5 + 5)).await;
     }
-    let upkeep = target.maintain().await.unwrap();
-    let merged = &upkeep.compacted[0];
+    let maintenance = target.maintain().await.unwrap();
+    let merged = &maintenance.compacted[0];
     assert_eq!((merged.dataset.as_str(), merged.files, merged.rows), ("person", 12, 60));
     assert_eq!(merged.ingest_date, clock::iso_date(clock::today()));
-    assert_eq!(upkeep.checkpoints, ["person"]);
+    assert_eq!(maintenance.checkpoints, ["person"]);
     assert_eq!(bench.counts().await["person"], 60);
     assert_eq!(target.maintain().await.unwrap().compacted, [], "one file is not too many");
-    // Deliveries go on after it, duplicates are still known, and a fresh start reads the checkpoint.
+    // After compaction, deliveries continue, duplicates are still detected, and a restart reads the checkpoint.
     assert_eq!(delivered(&target.deliver(&people(55..65)).await), 10);
     assert_eq!(bench.counts().await["person"], 65);
     let again = bench.open(LakeOptions::default()).await;
@@ -343,7 +343,7 @@ async fn files_are_merged(bench: Bench) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn merges_and_deliveries_at_once_keep_every_row() {
+async fn concurrent_compaction_and_delivery_keep_every_row() {
     let bench = Bench::new();
     let open = |writer: &str| LakeOptions { writer: writer.to_owned(), small_files: 2, ..LakeOptions::default() };
     let first = Arc::new(bench.open(open("a")).await);
@@ -355,7 +355,7 @@ async fn merges_and_deliveries_at_once_keep_every_row() {
         let day = day.clone();
         tokio::spawn(async move {
             for _ in 0..6 {
-                // The slower of two merges gives way; that is no harm.
+                // The slower of two compactions fails, which is harmless.
                 let _ = target.compact("person", &day, 1 << 20).await;
             }
         })
@@ -370,7 +370,7 @@ async fn merges_and_deliveries_at_once_keep_every_row() {
 }
 
 #[tokio::test]
-async fn files_that_nobody_refers_to_are_removed() {
+async fn unreferenced_files_are_removed() {
     let bench = Bench::new();
     let options = || LakeOptions { file_retention: Duration::ZERO, sweep_every: Duration::ZERO, ..LakeOptions::default() };
     let dying = bench.open(LakeOptions { watch: StopAfter::new(WriteStep::FileWritten), ..options() }).await;
@@ -414,7 +414,7 @@ async fn a_table_grows_new_columns_and_refuses_new_types() {
 }
 
 #[tokio::test]
-async fn an_unusable_root_is_named() {
+async fn rejects_an_unusable_lake_url() {
     let bench = Bench::new();
     for root in ["nowhere://bucket/lake", "/proc/nothing/lake", "s3 ://x"] {
         let opened = LakeTarget::open(root, bench.store().await, &schemas(), LakeOptions::default()).await;
@@ -427,9 +427,9 @@ async fn a_lake_that_fails_is_unavailable_and_loses_nothing() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions::default()).await;
     let table = bench.root().join("person");
-    let aside = bench.root().join("aside");
+    let moved = bench.root().join("aside");
     target.deliver(&people(0..2)).await;
-    std::fs::rename(&table, &aside).unwrap();
+    std::fs::rename(&table, &moved).unwrap();
     std::fs::write(&table, "in the way").unwrap();
     let outcomes = target.deliver(&people(0..4)).await;
     assert_eq!(delivered(&outcomes), 0);
@@ -437,12 +437,13 @@ async fn a_lake_that_fails_is_unavailable_and_loses_nothing() {
         outcomes.iter().all(|outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == lake::UNREACHABLE))
     );
     std::fs::remove_file(&table).unwrap();
-    std::fs::rename(&aside, &table).unwrap();
+    std::fs::rename(&moved, &table).unwrap();
     assert_eq!(delivered(&target.deliver(&people(0..4)).await), 4);
     assert_eq!(bench.counts().await["person"], 4);
 }
 
-/// Folder for the process of [`kill_minus_nine_between_any_two_instructions`]; empty in a normal run.
+/// The environment variable that gives the child of [`sigkill_at_any_point_keeps_batches_atomic`] its folder. Unset in a normal
+/// run.
 const CHILD: &str = "CIVILHUB_LAKE_CHILD";
 
 #[tokio::test]
@@ -457,7 +458,7 @@ async fn child_of_the_kill_test() {
         if delivered(&target.deliver(&batch).await) != batch.len() {
             break;
         }
-        // Not before: on a busy machine the first batch may take longer than the child is let live.
+        // Report readiness only now, because on a busy machine the first batch may outlast the kill delay.
         if round == 0 {
             println!("ready");
         }
@@ -465,7 +466,7 @@ async fn child_of_the_kill_test() {
 }
 
 #[tokio::test]
-async fn kill_minus_nine_between_any_two_instructions() {
+async fn sigkill_at_any_point_keeps_batches_atomic() {
     let bench = Bench::new();
     for pause in [3_u64, 11, 17, 29, 41, 53] {
         let mut child = Command::new(std::env::current_exe().unwrap());
@@ -479,12 +480,12 @@ async fn kill_minus_nine_between_any_two_instructions() {
     }
     let target = bench.open(LakeOptions::default()).await;
     let written = bench.counts().await["person"];
-    let most = usize::try_from(written).unwrap();
-    assert!(most > 0, "the child wrote nothing before it was killed");
-    assert_eq!(most % 7, 0, "a batch is in the table whole or not at all");
-    // Everything again: what is there is recognised, what is not is written.
+    let rows = usize::try_from(written).unwrap();
+    assert!(rows > 0, "the child wrote nothing before it was killed");
+    assert_eq!(rows % 7, 0, "a batch is in the table whole or not at all");
+    // Deliver everything again. Existing rows are recognised and missing ones are written.
     let mut all = Vec::new();
-    for round in 0..most / 7 + 2 {
+    for round in 0..rows / 7 + 2 {
         all.extend(people(round * 7..round * 7 + 7));
     }
     assert_eq!(delivered(&target.deliver(&all).await), all.len());

@@ -1,4 +1,4 @@
-//! The hash chains, on both backends: what they keep, and what a verification finds.
+//! The ledger's hash chains on both backends: appending, and what verification detects.
 
 use std::sync::Arc;
 
@@ -114,7 +114,7 @@ async fn a_rollback_leaves_the_chain_whole(db: Db) {
     append(&store, &mut chain, &entries(2, 1500)).await.unwrap();
     let report = verified(&store).await;
     assert_eq!((report.rows, found(&report)), (1502, vec![]));
-    // A task that is dropped between commit and its note of it heals by itself.
+    // A writer that is cancelled mid-transaction recovers after one failed append.
     let mut tx = store.begin().await.unwrap();
     chain.append(&mut tx, &entries(1502, 1)).await.unwrap();
     drop(tx);
@@ -123,8 +123,8 @@ async fn a_rollback_leaves_the_chain_whole(db: Db) {
     assert_eq!((verified(&store).await.rows, found(&verified(&store).await)), (1503, vec![]));
 }
 
-/// The store went away during the first commit, so the end could not be read either. The chain went on behind rows that it never had,
-/// and was broken for good.
+/// The database fails during the first commit, so the head cannot be reloaded either. The chain must not continue after rows that
+/// were never stored.
 async fn a_chain_begins_at_its_first_row_after_an_outage(db: Db) {
     let store = db.open().await;
     let mut chain = Chain::open(&store, "c", key()).await.unwrap();
@@ -232,38 +232,39 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     append(&store, &mut chain, &entries(0, 600)).await.unwrap();
     let old = store.read("SELECT seq, hash, signature FROM ledger_head", &[]).await.unwrap();
     append(&store, &mut chain, &entries(600, 600)).await.unwrap();
-    let mut kept = Root::take(&store, &keys()).await.unwrap().0;
-    assert_eq!(kept.key, hex::encode(key().verifying_key().as_bytes()), "by it others check the signature");
+    let mut saved_root = Root::take(&store, &keys()).await.unwrap().0;
+    assert_eq!(saved_root.key, hex::encode(key().verifying_key().as_bytes()), "others verify the signature with this key");
     assert_eq!(
         found(&Report {
-            faults: store::ledger::root::compare(std::slice::from_ref(&kept), &store, &[key().verifying_key()]).await.unwrap(),
+            faults: store::ledger::root::compare(std::slice::from_ref(&saved_root), &store, &[key().verifying_key()])
+                .await
+                .unwrap(),
             ..Report::default()
         }),
         [""; 0]
     );
     store.write("DELETE FROM ledger WHERE seq > 600", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), ["CH-8102 c:600"], "the head lies beyond");
-    // The head goes back to one that was truly signed: the checkpoint at 1200 still lies beyond.
+    // Roll the head back to a genuinely signed one. The checkpoint at 1200 still reveals the cut.
     let args = [old[0].int(0).into(), old[0].text(1).into(), old[0].text(2).into()];
     store.write("UPDATE ledger_head SET seq = $1, hash = $2, signature = $3", &args).await.unwrap();
     assert_eq!(found(&verified(&store).await), ["CH-8102 c:600"]);
-    // With the checkpoint gone as well nothing in the store contradicts it: only what was kept elsewhere does.
+    // With the checkpoint gone too, only a root stored elsewhere reveals the cut.
     store.write("DELETE FROM ledger_checkpoint", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), [""; 0]);
     let against = async |root: &Root| Report {
         faults: store::ledger::root::compare(std::slice::from_ref(root), &store, &[key().verifying_key()]).await.unwrap(),
         ..Report::default()
     };
-    assert_eq!(found(&against(&kept).await), ["CH-8102 c:1200"]);
+    assert_eq!(found(&against(&saved_root).await), ["CH-8102 c:1200"]);
     store.write("DELETE FROM ledger", &[]).await.unwrap();
     store.write("DELETE FROM ledger_head", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), [""; 0]);
-    assert_eq!(found(&against(&kept).await), ["CH-8102 c:1200"], "a chain that was taken away whole");
-    kept.chains.clear();
-    assert_eq!(found(&against(&kept).await), ["CH-8103 :0"], "a root that was changed");
+    assert_eq!(found(&against(&saved_root).await), ["CH-8102 c:1200"], "a chain that was taken away whole");
+    saved_root.chains.clear();
+    assert_eq!(found(&against(&saved_root).await), ["CH-8103 :0"], "a root that was changed");
 }
 
-/// It gave "0 faults".
 async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
     let store = db.open().await;
     let write = async |name: &str, from: usize| {
@@ -290,12 +291,12 @@ async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
     write("router.1", 0).await;
     assert_eq!(after(&[]).await, "CH-8101 router.0:3", "neither a chain in its place nor a later root hides it");
     let all = ["DELETE FROM ledger", "DELETE FROM ledger_head", "DELETE FROM ledger_root"];
-    assert_eq!(after(&all).await, "CH-8102 deliver.bank:0", "its receipts tell");
+    assert_eq!(after(&all).await, "CH-8102 deliver.bank:0", "its receipts reveal the missing chain");
     store.write("DROP TABLE ledger_root", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), ["CH-8102 deliver.bank:0"], "in a store of data format 1 too");
 }
 
-/// Other rows, a root over their end and the true head back in its place gave "0 faults".
+/// Forged rows must be detected even if a valid root covers them and the genuine head is put back.
 async fn a_root_does_not_outvote_a_head(db: Db) {
     let store = db.open().await;
     good(&store).await;
@@ -312,7 +313,6 @@ async fn a_root_does_not_outvote_a_head(db: Db) {
     assert_eq!(found(&verified(&store).await), ["CH-8101 c:12"]);
 }
 
-/// The hub signed whatever stood in a head.
 async fn a_root_leaves_out_a_forged_head_and_no_other(db: Db) {
     let store = db.open().await;
     for (name, key) in [("forged", Arc::new(SigningKey::from_bytes(&[8; 32]))), ("true", key())] {
@@ -322,19 +322,19 @@ async fn a_root_leaves_out_a_forged_head_and_no_other(db: Db) {
         let faults = root::store_if_due(&store, &keys()).await.unwrap();
         assert_eq!(found(&Report { faults, ..Report::default() }), ["CH-8103 forged:3"]);
     }
-    let kept = store.read("SELECT root FROM ledger_root", &[]).await.unwrap();
-    let root: Root = serde_json::from_str(kept[0].str(0)).unwrap();
-    assert_eq!((kept.len(), root.chains.len(), root.chains[0].chain.as_str()), (1, 1, "true"));
+    let stored = store.read("SELECT root FROM ledger_root", &[]).await.unwrap();
+    let root: Root = serde_json::from_str(stored[0].str(0)).unwrap();
+    assert_eq!((stored.len(), root.chains.len(), root.chains[0].chain.as_str()), (1, 1, "true"));
 }
 
-/// One row, as into a chain that several processes write.
+/// Appends one row to a chain that several processes share.
 async fn noted(store: &Store, chain: &str, key: &Arc<SigningKey>) {
     let mut tx = store.begin().await.unwrap();
     append_shared(key, &mut tx, chain, &entries(0, 1)).await.unwrap();
     tx.commit().await.unwrap();
 }
 
-/// Its signature covered the forged rows: "0 faults".
+/// The next writer's signature must not make forged rows verify.
 async fn the_next_writer_does_not_vouch_for_a_forged_end(db: Db) {
     let store = db.open().await;
     let forger = Arc::new(SigningKey::from_bytes(&[8; 32]));
@@ -342,7 +342,7 @@ async fn the_next_writer_does_not_vouch_for_a_forged_end(db: Db) {
         append(&store, &mut Chain::open(&store, name, Arc::clone(&forger)).await.unwrap(), &entries(0, 3)).await.unwrap();
     }
     let mut own = Chain::open(&store, "own", key()).await.unwrap().packing(true);
-    // A try that is rolled back does not use up the doubt.
+    // An attempt that is rolled back must not clear the pending forgery marker.
     own.append(&mut store.draft(), &entries(3, 40)).await.unwrap();
     own.rolled_back();
     for _ in 0..2 {
@@ -355,7 +355,7 @@ async fn the_next_writer_does_not_vouch_for_a_forged_end(db: Db) {
         let mut faults = found(&report);
         faults.sort();
         assert_eq!((report.rows, faults.join(", ").as_str()), (84 + 6, "CH-8103 own:3, CH-8103 shared:3"));
-        // The forger comes back for what was kept of him.
+        // The forger then deletes the checkpoints that record the forged head.
         store.write("DELETE FROM ledger_checkpoint", &[]).await.unwrap();
     }
 }
@@ -370,14 +370,14 @@ async fn writers_with_old_and_new_keys_take_turns(db: Db) {
     let mut idle = Chain::open(&store, "c", Arc::clone(&new.ledger)).await.unwrap();
     assert_eq!(found(&verify::verify_by(&store, &new.signers()).await.unwrap()), [""; 0]);
     store::reseal::resign_ledger(&store, &new).await.unwrap();
-    // It has read its end before that was signed anew.
+    // This writer loaded its head before the head was re-signed.
     append(&store, &mut idle, &entries(12, 1)).await.unwrap();
     let only = new.ledger.verifying_key();
     assert_eq!(found(&verify::verify(&store, &only).await.unwrap()), [""; 0]);
     for signer in [&old, &new] {
         noted(&store, "shared", &signer.ledger).await;
     }
-    assert_eq!(found(&verify::verify(&store, &only).await.unwrap()), ["CH-8103 shared:9"], "the old key has had its time");
+    assert_eq!(found(&verify::verify(&store, &only).await.unwrap()), ["CH-8103 shared:9"], "the old key is no longer accepted");
 }
 
 async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {
@@ -427,7 +427,7 @@ async fn memory_does_not_grow_with_the_ledger() {
     let before = resident_mib();
     let report = verified(&store).await;
     assert_eq!((report.rows, found(&report)), (100_000, vec![]));
-    // Only nextest gives the test a process of its own; in one for all, the memory is that of the others.
+    // Only nextest runs each test in its own process. In a shared process, other tests affect the memory.
     let grown = resident_mib().saturating_sub(before);
     assert!(grown < 60 || std::env::var_os("NEXTEST").is_none(), "{grown} MiB");
 }

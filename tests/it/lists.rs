@@ -1,11 +1,11 @@
-//! Lists of the command line that have a limit which no option raises.
+//! CLI lists with a fixed limit that no option can raise.
 
 use base::config::keys::Keys;
 use store::Store;
 
 use crate::support::{program::expect, tables};
 
-/// Command, limit, table, and its row number `n`.
+/// The command, its limit, its table, and the SQL values of row `n`.
 const LISTS: [(&str, i64, &str, &str); 3] = [
     (
         "partner backfill bank --status",
@@ -27,9 +27,8 @@ const LISTS: [(&str, i64, &str, &str); 3] = [
     ),
 ];
 
-/// They ended without a word, and passed for whole.
 #[tokio::test]
-async fn a_list_that_reaches_its_limit_says_so_beside_its_json() {
+async fn truncated_list_warns_on_stderr() {
     let dir = tempfile::tempdir().unwrap();
     Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
@@ -42,8 +41,8 @@ async fn a_list_that_reaches_its_limit_says_so_beside_its_json() {
             let words: Vec<&str> = arguments.split(' ').chain(["-o", "json", "--data", dir.path().to_str().unwrap()]).collect();
             let done = expect(0, &words);
             let listed: Vec<serde_json::Value> = serde_json::from_str(&done.stdout).unwrap();
-            let is_told = done.stderr.contains(&format!("the list ends at {limit} and there may be more"));
-            assert_eq!((i64::try_from(listed.len()).unwrap(), is_told), (rows.min(limit), rows > limit), "{arguments}");
+            let is_warned = done.stderr.contains(&format!("the list ends at {limit} and there may be more"));
+            assert_eq!((i64::try_from(listed.len()).unwrap(), is_warned), (rows.min(limit), rows > limit), "{arguments}");
         }
     }
 }

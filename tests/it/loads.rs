@@ -1,4 +1,4 @@
-//! Full loads: what vanished is deleted when the file is whole and the drop is small; otherwise nothing is touched.
+//! Full loads: missing keys are deleted only if the file is complete and few keys are missing.
 
 mod damaged_keys;
 mod paused_uploads;
@@ -107,7 +107,7 @@ impl Cards {
         fs::write(folder.join(name), text).unwrap();
     }
 
-    /// Reads all files there are and comes to rest.
+    /// Polls until all files are read and the adapter is idle.
     async fn read(&self) {
         self.read_until(async |is_idle| is_idle).await;
     }
@@ -168,269 +168,270 @@ fn names<const N: usize>(names: [&str; N]) -> BTreeSet<String> {
 }
 
 async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
-    let cards_of = Cards::new(db).await;
-    cards_of.put("full20170601.csv", cards(0..20));
+    let system = Cards::new(db).await;
+    system.put("full20170601.csv", cards(0..20));
     // One is added, one deleted by a delta.
-    cards_of.put("delta20170602.csv", ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
-    cards_of.read().await;
-    assert_eq!(cards_of.deleted().await, names(["C00003"]));
-    // A second delta is newer than the full file that comes after it: its card is not in the file and stays.
-    cards_of.put("delta20170702.csv", ["C00200,100,A".to_owned()]);
-    cards_of.read().await;
-    // A card whose amount cannot be read is there all the same. Two are gone, and the one of the first delta.
+    system.put("delta20170602.csv", ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
+    system.read().await;
+    assert_eq!(system.deleted().await, names(["C00003"]));
+    // This delta is dated after the full file that arrives next, so its card stays although the file lacks it.
+    system.put("delta20170702.csv", ["C00200,100,A".to_owned()]);
+    system.read().await;
+    // A card with an invalid amount still counts as present. Two cards are missing, and so is the first delta's card.
     let mut rows = cards((0..20).filter(|number| ![3, 4, 5].contains(number)));
     rows[0] = "C00000,much,".to_owned();
-    cards_of.put("full20170701.csv", rows.clone());
-    cards_of.read().await;
-    assert_eq!(cards_of.deleted().await, names(["C00003", "C00004", "C00005", "C00100"]));
-    let load = &cards_of.loads("done").await[0];
+    system.put("full20170701.csv", rows.clone());
+    system.read().await;
+    assert_eq!(system.deleted().await, names(["C00003", "C00004", "C00005", "C00100"]));
+    let load = &system.loads("done").await[0];
     // Two records for each card.
     assert_eq!((load.known, load.vanished, load.deleted), (42, 6, 6));
-    let events = cards_of.events().await;
+    let events = system.events().await;
     let gone = events.iter().find(|event| event["type"] == "b.delete" && event["subject"] == "C00004").unwrap();
     assert_eq!((&gone["division"], &gone["time"]), (&"220105000000".into(), &"2017-07-01T00:00:00+08:00".into()));
     assert_eq!(gone["data"]["record"], serde_json::json!({ "card_no": "C00004", "ref": "card:C00004" }));
     let written = events.iter().find(|event| event["type"] == "b.upsert" && event["subject"] == "C00004").unwrap();
-    assert_eq!(gone["partitionkey"], written["partitionkey"], "a deletion keeps its turn behind what it deletes");
-    let received: i64 = books::books(&cards_of.store, None, 0).await.unwrap().iter().map(|line| line.received).sum();
-    assert_eq!(received, i64::try_from(events.len()).unwrap() + 1, "the books know the deletions, and the refused row");
+    assert_eq!(gone["partitionkey"], written["partitionkey"], "a deletion has the same partition key as the record it deletes");
+    let received: i64 = books::books(&system.store, None, 0).await.unwrap().iter().map(|line| line.received).sum();
+    assert_eq!(received, i64::try_from(events.len()).unwrap() + 1, "reconciliation counts the deletions and the rejected row");
     // Read again, nothing more comes.
-    cards_of.read().await;
-    assert_eq!(cards_of.events().await.len(), events.len());
-    // The bytes of an earlier file under the name of another day were passed over. Once more, or as a copy, they are a repeat.
+    system.read().await;
+    assert_eq!(system.events().await.len(), events.len());
+    // An earlier file's bytes under a new date are read. A second submission or a copy is a duplicate.
     for name in ["delta20170703.csv", "delta20170703.csv", "delta20170703 (1).csv", "delta_copy.csv"] {
-        cards_of.put(name, ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
-        cards_of.read().await;
-        assert_eq!(cards_of.events().await.len(), events.len() + 4);
+        system.put(name, ["C00100,100,A".to_owned(), "C00003,100,D".to_owned()]);
+        system.read().await;
+        assert_eq!(system.events().await.len(), events.len() + 4);
     }
-    // The last full file under a new day deleted the cards of the deltas since. Behind another full file it is news.
+    // The last full file under a new date is a duplicate, so it deletes no later delta's cards. After a different full file it
+    // is read again.
     for (name, rows, more) in [("0801", &rows, 0), ("0901", &cards(0..20), 44), ("0801", &rows, 0), ("1001", &rows, 38)] {
-        let before = cards_of.events().await.len();
-        cards_of.put(&format!("full2017{name}.csv"), rows.clone());
-        cards_of.read().await;
-        assert_eq!(cards_of.events().await.len() - before, more, "{name}");
+        let before = system.events().await.len();
+        system.put(&format!("full2017{name}.csv"), rows.clone());
+        system.read().await;
+        assert_eq!(system.events().await.len() - before, more, "{name}");
     }
 }
 
-/// All full files were read before any delta, so that a card of July's delta outlived August's full file. With one object for both
-/// the full file came last, and undid the delta of its day.
+/// Full and delta files are read in date order, whether they belong to two objects or one. On the same day the full file comes
+/// first.
 async fn a_backlog_is_read_by_its_days(db: Db) {
-    let mut cards_of = Cards::new(db).await;
+    let mut system = Cards::new(db).await;
     let (first, _) = ADAPTER.split_once("[[object]]\nname = \"DELTA\"").unwrap();
     let one = first.replace("full*.csv", "*.csv").replace("load = \"full\"", "full = \"full*\"").replace("CARD", "ONE");
     let three = format!(
         "{ADAPTER}[[object]]\nname = \"BACK\"\nprogram = \"card.vrl\"\nfiles = \"back*.csv\"\nformat = \"csv\"\n\
          encoding = \"UTF-8\"\nkey = [\"NO\"]\ndatasets = [\"a\", \"b\"]\n"
     );
-    cards_of.put("back20170802.csv", cards([9]));
+    system.put("back20170802.csv", cards([9]));
     for (text, year) in [(three, 2017), (one, 2018)] {
-        let adapter = cards_of.dir.path().join("card");
+        let adapter = system.dir.path().join("card");
         fs::write(adapter.join("adapter.toml"), text).unwrap();
-        cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
-        let before = cards_of.events().await.len();
-        cards_of.put(&format!("full{year}0701.csv"), cards(0..3));
-        cards_of.put(&format!("delta{year}0715.csv"), cards([7]));
-        cards_of.put(&format!("full{year}0801.csv"), cards(0..4));
-        cards_of.put(&format!("delta{year}0801.csv"), ["C00001,100,D".to_owned()]);
-        cards_of.read().await;
-        let events = cards_of.events().await;
-        let words = |card: &str| -> Vec<String> {
+        system.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+        let before = system.events().await.len();
+        system.put(&format!("full{year}0701.csv"), cards(0..3));
+        system.put(&format!("delta{year}0715.csv"), cards([7]));
+        system.put(&format!("full{year}0801.csv"), cards(0..4));
+        system.put(&format!("delta{year}0801.csv"), ["C00001,100,D".to_owned()]);
+        system.read().await;
+        let events = system.events().await;
+        let operations = |card: &str| -> Vec<String> {
             let of_card = events[before..].iter().filter(|event| event["subject"] == card);
             of_card.filter_map(|event| event["type"].as_str()?.strip_prefix("a.").map(str::to_owned)).collect()
         };
-        assert_eq!(words("C00007"), ["upsert", "delete"], "{year}");
-        assert_eq!(words("C00001"), ["upsert", "upsert", "delete"], "{year}");
+        assert_eq!(operations("C00007"), ["upsert", "delete"], "{year}");
+        assert_eq!(operations("C00001"), ["upsert", "upsert", "delete"], "{year}");
         assert_eq!(events.last().unwrap()["subject"] == "C00009", year == 2017, "a later object waits for both");
     }
 }
 
-/// A late delta brought a key that a later full file did not have, and a late full file superseded a later one that was held.
+/// A late delta must not add a key that a later full file lacks. A late full file must not supersede a later one that is held.
 async fn a_late_file_undoes_no_later_one(db: Db) {
-    let cards_of = Cards::new(db).await;
+    let system = Cards::new(db).await;
     let read = async |name: &str, rows: Vec<String>| {
-        cards_of.put(name, rows);
-        cards_of.read().await;
-        cards_of.loads("held").await
+        system.put(name, rows);
+        system.read().await;
+        system.loads("held").await
     };
     read("full20170601.csv", cards(0..20)).await;
     read("full20170701.csv", cards(1..20)).await;
     read("delta20170702.csv", cards([200])).await;
     assert!(read("delta20170615.csv", cards([0, 1, 100, 200])).await.is_empty());
-    assert_eq!(cards_of.deleted().await, names(["C00000", "C00100"]));
+    assert_eq!(system.deleted().await, names(["C00000", "C00100"]));
     // Too many for the limit of the full file.
     let held = read("delta20170616.csv", cards(300..310)).await;
     assert_eq!((held[0].known, held[0].vanished, held[0].max_drop), (60, 20, 250_000));
     let held = read("full20170801.csv", cards(10..20)).await;
     assert_eq!(read("full20170715.csv", cards(1..21)).await.iter().map(|load| &load.id).collect::<Vec<_>>(), [&held[0].id]);
-    assert!(held::release(&cards_of.store, &held[0], "the county left", Actor::unrecorded("test")).await.unwrap());
+    assert!(held::release(&system.store, &held[0], "the county left", Actor::unrecorded("test")).await.unwrap());
     let mut rows = cards(10..20);
     rows.push("C00400,much,".to_owned());
     read("full20170901.csv", rows).await;
-    assert_eq!(cards_of.deleted().await.len(), 2 + 9 + 1 + 10 + 1);
+    assert_eq!(system.deleted().await.len(), 2 + 9 + 1 + 10 + 1);
     // The later file has this card, in a row that was refused.
     assert_eq!(read("delta20170815.csv", cards([400])).await[0].unread, 1);
-    let events = cards_of.events().await;
+    let events = system.events().await;
     let occurrences: BTreeSet<&str> = events.iter().map(|event| event["occurrence"].as_str().unwrap()).collect();
-    assert_eq!(occurrences.len(), events.len(), "what is deleted twice counts twice, at the router too");
+    assert_eq!(occurrences.len(), events.len(), "a second deletion of a key has its own occurrence");
 }
 
-/// Cards were deleted for a number in the name of their file, and after a crash although the next full file had them.
+/// A number in a file name that only looks like an old date must not cause deletions.
 async fn a_name_alone_deletes_nothing(db: Db) {
-    let mut cards_of = Cards::new(db).await;
+    let mut system = Cards::new(db).await;
     // Each row has a day of its own.
-    let adapter = cards_of.dir.path().join("card");
+    let adapter = system.dir.path().join("card");
     fs::write(adapter.join("card.vrl"), PROGRAM.replace("to_string!(%file)", "to_string!(.OP)")).unwrap();
-    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    system.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
     let of = |day: &str, rows: Vec<String>| rows.into_iter().map(|row| row + day).collect::<Vec<_>>();
     let read = async |name: &str, rows: Vec<String>| {
-        cards_of.put(name, rows);
-        cards_of.read().await;
-        cards_of.deleted().await
+        system.put(name, rows);
+        system.read().await;
+        system.deleted().await
     };
     read("full20170701.csv", of("20170630", cards(0..20))).await;
     assert_eq!(read("delta_200105.csv", of("20170610", cards([20]))).await, names([]), "a counter");
     let rows = [of("20170610", cards([21])), of("20170705", cards([22]))].concat();
     assert_eq!(read("delta20170601-20170705.csv", rows).await, names([]), "the first of two days");
-    assert_eq!(read("full20160801.csv", of("20170731", cards(1..23))).await, names(["C00000"]), "a slip of the year");
-    // The process dies between the end of a late file and its deletions, and the next full file is read first.
+    assert_eq!(read("full20160801.csv", of("20170731", cards(1..23))).await, names(["C00000"]), "a mistyped year");
+    // The process dies after reading a late file but before its deletions, and the next full file is read first.
     read("delta20170615.csv", of("20170615", cards(30..40))).await;
-    cards_of.sql("UPDATE full_load SET state = 'ended' WHERE state = 'held'").await;
+    system.sql("UPDATE full_load SET state = 'ended' WHERE state = 'held'").await;
     let rows = [of("20170831", cards(1..23)), of("20170615", cards(30..40))].concat();
     assert_eq!(read("full20170901.csv", rows).await, names(["C00000"]));
-    // The rows of that file have days of their own. A card that came back with its old one stayed deleted for good.
+    // That file's rows have their own dates. A card that returned with its old date could never be restored.
     assert_eq!(read("delta20170820.csv", of("20170820", cards([50]))).await, names(["C00000"]));
-    // An old export under a new day, or one that has lost its end, lacks just the newest cards.
+    // An old export under a new date, or a truncated one, lacks exactly the newest cards.
     let list = of("20170930", cards((1..23).chain(30..40).chain([50])));
     read("full20171001.csv", list.clone()).await;
     read("full20171003.csv", [list.clone(), of("20171002", cards([60]))].concat()).await;
     assert_eq!(read("full20171005.csv", list).await, names(["C00000"]), "a later day");
-    assert!(cards_of.loads("held").await.is_empty());
+    assert!(system.loads("held").await.is_empty());
 }
 
 async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
-    let cards_of = Cards::new(db).await;
-    cards_of.put("full20170601.csv", cards(0..20));
-    cards_of.read().await;
-    cards_of.put("full20170701.csv", cards(10..20));
-    cards_of.read().await;
-    assert!(cards_of.deleted().await.is_empty());
-    let held = cards_of.loads("held").await;
+    let system = Cards::new(db).await;
+    system.put("full20170601.csv", cards(0..20));
+    system.read().await;
+    system.put("full20170701.csv", cards(10..20));
+    system.read().await;
+    assert!(system.deleted().await.is_empty());
+    let held = system.loads("held").await;
     assert_eq!((held[0].known, held[0].vanished), (40, 20));
-    let letters = dead::list(&cards_of.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
-    assert!(letters[0].faults.to_string().contains(&LOAD_HELD.to_string()), "{:?}", letters[0].faults);
-    // Upserts of the held file have gone on; the next complete file decides anew.
-    cards_of.put("full20170702.csv", cards(9..20));
-    cards_of.read().await;
-    assert_eq!(cards_of.loads("superseded").await.len(), 1);
-    let held = cards_of.loads("held").await;
+    let dead_letters = dead::list(&system.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
+    assert!(dead_letters[0].faults.to_string().contains(&LOAD_HELD.to_string()), "{:?}", dead_letters[0].faults);
+    // The held file's upserts were published. The next complete file supersedes it.
+    system.put("full20170702.csv", cards(9..20));
+    system.read().await;
+    assert_eq!(system.loads("superseded").await.len(), 1);
+    let held = system.loads("held").await;
     assert_eq!((held.len(), held[0].vanished), (1, 18));
     let keys = Keys::dry_run();
     let by = Actor::new("li", &keys);
-    assert!(!held::release(&cards_of.store, &cards_of.loads("superseded").await[0], "", by).await.unwrap());
-    // What a delta says after the file is not deleted by its release, even in a row that is refused.
-    cards_of.put("delta20170703.csv", ["C00000,100,A".to_owned(), "C00001,much,A".to_owned()]);
-    cards_of.read().await;
-    assert!(held::release(&cards_of.store, &held[0], "the county left", by).await.unwrap());
-    cards_of.read().await;
-    assert_eq!(cards_of.deleted().await.len(), 7);
-    assert!(cards_of.deleted().await.is_disjoint(&names(["C00000", "C00001"])));
-    // Dropped: what vanished stays.
-    cards_of.put("full20170801_13800001111.csv", cards(19..20));
-    cards_of.read().await;
-    let held = cards_of.loads("held").await;
-    assert!(held::give_up(&cards_of.store, &held[0], "broken, says 13800001111", by).await.unwrap());
-    let noted = cards_of.store.read("SELECT body FROM ledger WHERE kind = 'decided' ORDER BY seq", &[]).await.unwrap();
+    assert!(!held::release(&system.store, &system.loads("superseded").await[0], "", by).await.unwrap());
+    // A release does not delete keys that a later delta mentions, even in a rejected row.
+    system.put("delta20170703.csv", ["C00000,100,A".to_owned(), "C00001,much,A".to_owned()]);
+    system.read().await;
+    assert!(held::release(&system.store, &held[0], "the county left", by).await.unwrap());
+    system.read().await;
+    assert_eq!(system.deleted().await.len(), 7);
+    assert!(system.deleted().await.is_disjoint(&names(["C00000", "C00001"])));
+    // Dropping the load keeps the missing keys.
+    system.put("full20170801_13800001111.csv", cards(19..20));
+    system.read().await;
+    let held = system.loads("held").await;
+    assert!(held::give_up(&system.store, &held[0], "broken, says 13800001111", by).await.unwrap());
+    let noted = system.store.read("SELECT body FROM ledger WHERE kind = 'decided' ORDER BY seq", &[]).await.unwrap();
     assert!(noted.len() == 2 && noted[0].str(0).contains("load-release") && noted[1].str(0).contains("says ***"));
-    let dropped = cards_of.loads("dropped").await;
+    let dropped = system.loads("dropped").await;
     assert_eq!((dropped[0].file.as_str(), dropped[0].note.as_str()), ("full20170801_***.csv", "broken, says ***"));
-    cards_of.read().await;
-    assert_eq!(cards_of.deleted().await.len(), 7);
+    system.read().await;
+    assert_eq!(system.deleted().await.len(), 7);
 }
 
 async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {
-    let cards_of = Cards::new(db).await;
-    cards_of.put("full20170601.csv", cards(0..20));
-    cards_of.read().await;
+    let system = Cards::new(db).await;
+    system.put("full20170601.csv", cards(0..20));
+    system.read().await;
     // Refused whole for its header.
-    let folder = cards_of.inbox().join("card");
+    let folder = system.inbox().join("card");
     fs::write(folder.join("full20170602.csv"), "").unwrap();
-    cards_of.read().await;
+    system.read().await;
     assert!(folder.join(".quarantine").join("full20170602.csv").exists());
-    // One row nobody can read: it may be any of those that vanished.
+    // An unreadable row could be any of the missing keys.
     let mut rows = cards(1..20);
     rows.push("C00000,100,A,B".to_owned());
-    cards_of.put("full20170603.csv", rows);
-    cards_of.read().await;
-    let held = cards_of.loads("held").await;
+    system.put("full20170603.csv", rows);
+    system.read().await;
+    let held = system.loads("held").await;
     assert_eq!((held.len(), held[0].unread, held[0].vanished), (1, 1, 2));
     // A file without a single row is no reason to delete everybody.
-    cards_of.put("full20170604.csv", []);
-    cards_of.read().await;
-    assert!(cards_of.deleted().await.is_empty());
-    assert_eq!(cards_of.loads("held").await[0].vanished, 40);
-    // One whose rows are all refused has no day either: it counted as of today, and deleted the card of a later delta.
-    cards_of.put("delta20170606.csv", ["C00100,100,A".to_owned()]);
-    cards_of.read().await;
-    cards_of.put("full20170605.csv", cards(0..20).iter().map(|row| row.replace(",100,", ",much,")));
-    cards_of.read().await;
-    assert!(cards_of.deleted().await.is_empty());
-    assert_eq!(cards_of.loads("held").await[0].vanished, 2);
+    system.put("full20170604.csv", []);
+    system.read().await;
+    assert!(system.deleted().await.is_empty());
+    assert_eq!(system.loads("held").await[0].vanished, 40);
+    // A file whose rows are all rejected has no date. It must not count as today's and delete a later delta's card.
+    system.put("delta20170606.csv", ["C00100,100,A".to_owned()]);
+    system.read().await;
+    system.put("full20170605.csv", cards(0..20).iter().map(|row| row.replace(",100,", ",much,")));
+    system.read().await;
+    assert!(system.deleted().await.is_empty());
+    assert_eq!(system.loads("held").await[0].vanished, 2);
 }
 
 async fn deletions_that_are_made_again_are_the_same(db: Db) {
-    let cards_of = Cards::new(db).await;
-    cards_of.put("full20170601.csv", cards(0..20));
-    cards_of.read().await;
-    cards_of.sql("CREATE TABLE kept AS SELECT * FROM load_key").await;
-    cards_of.put("full20170701.csv", cards(2..20));
-    cards_of.read().await;
+    let system = Cards::new(db).await;
+    system.put("full20170601.csv", cards(0..20));
+    system.read().await;
+    system.sql("CREATE TABLE kept AS SELECT * FROM load_key").await;
+    system.put("full20170701.csv", cards(2..20));
+    system.read().await;
     let ids = async || {
-        let events = cards_of.events().await;
+        let events = system.events().await;
         let gone = events.iter().filter(|event| event["type"].as_str().unwrap().ends_with(".delete"));
         gone.map(|event| format!("{}/{}", event["id"], event["occurrence"])).collect::<Vec<_>>()
     };
     let first = ids().await;
     assert_eq!(first.len(), 4);
-    // As if the process had died between the bus and the store.
-    cards_of.sql("INSERT INTO load_key SELECT * FROM kept WHERE id NOT IN (SELECT id FROM load_key)").await;
-    cards_of.sql("UPDATE full_load SET state = 'deleting' WHERE file LIKE '%0701%'").await;
-    cards_of.read().await;
+    // Simulate a crash after publishing but before the database commit.
+    system.sql("INSERT INTO load_key SELECT * FROM kept WHERE id NOT IN (SELECT id FROM load_key)").await;
+    system.sql("UPDATE full_load SET state = 'deleting' WHERE file LIKE '%0701%'").await;
+    system.read().await;
     let again = ids().await;
     assert_eq!((again.len(), &again[first.len()..]), (2 * first.len(), &first[..]), "the same ids for the same keys");
 }
 
 async fn a_great_load_goes_in_batches(db: Db) {
-    let cards_of = Cards::new(db).await;
-    cards_of.put("full20170601.csv", cards(0..4000));
-    cards_of.read().await;
-    cards_of.put("full20170701.csv", cards(900..4000));
-    cards_of.read().await;
-    assert_eq!(cards_of.deleted().await.len(), 900);
-    let load = &cards_of.loads("done").await[0];
+    let system = Cards::new(db).await;
+    system.put("full20170601.csv", cards(0..4000));
+    system.read().await;
+    system.put("full20170701.csv", cards(900..4000));
+    system.read().await;
+    assert_eq!(system.deleted().await.len(), 900);
+    let load = &system.loads("done").await[0];
     assert_eq!((load.known, load.vanished, load.deleted), (8000, 1800, 1800));
 }
 
-/// A load was put on the bus whole, and whatever came later waited behind it.
+/// Otherwise later records would wait on the bus behind a whole load.
 async fn a_load_waits_for_the_routers_and_a_small_file_does_not(db: Db) {
-    let cards_of = Cards::new(db).await;
-    let on_the_bus = async || cards_of.bus.depth(&Queue::Records(0)).await.unwrap().ready;
-    cards_of.sql("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.1', 1000000, 0)").await;
-    cards_of.put("delta20170501.csv", cards(0..10));
-    cards_of.read().await;
+    let system = Cards::new(db).await;
+    let on_the_bus = async || system.bus.depth(&Queue::Records(0)).await.unwrap().ready;
+    system.sql("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.1', 1000000, 0)").await;
+    system.put("delta20170501.csv", cards(0..10));
+    system.read().await;
     assert_eq!(on_the_bus().await, 20);
-    cards_of.put("full20170601.csv", cards(0..2049));
+    system.put("full20170601.csv", cards(0..2049));
     let watch = async {
         eventually(Duration::from_secs(60), "the first batch is there", async || on_the_bus().await > 20).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert_eq!(on_the_bus().await, 20 + 2 * 2048);
     };
-    // No router ever comes, and the file is read all the same.
-    tokio::join!(cards_of.read(), watch);
+    // The file is eventually read even if no router ever catches up.
+    tokio::join!(system.read(), watch);
     assert_eq!(on_the_bus().await, 20 + 2 * 2049);
 }
 
 #[test]
-fn the_full_files_of_senior_allowance_are_known() {
+fn senior_allowance_declares_full_and_delta_loads() {
     let adapters = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters");
     let spec = AdapterSpec::load(&adapters.join("senior-allowance")).unwrap();
     let of =
@@ -440,8 +441,8 @@ fn the_full_files_of_senior_allowance_are_known() {
 }
 
 async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
-    let mut cards_of = Cards::new(db).await;
-    let (adapter, url) = (cards_of.dir.path().join("card"), format!("sqlite://{}/legacy.db", cards_of.dir.path().display()));
+    let mut system = Cards::new(db).await;
+    let (adapter, url) = (system.dir.path().join("card"), format!("sqlite://{}/legacy.db", system.dir.path().display()));
     let legacy = Store::open(&url).await.unwrap();
     for table in [
         "p20170703 AS SELECT 'A' AS NO, 1 AS JE, '2017-01-03' AS t, '' AS OP UNION SELECT 'B', 2, '2017-07-03', ''",
@@ -449,7 +450,7 @@ async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
     ] {
         legacy.write(&format!("CREATE TABLE {table}"), &[]).await.unwrap();
     }
-    // Rows between the two, so that the child's turn comes in another batch than its parent's.
+    // Add rows in between, so that the child's change falls into another batch than its parent's.
     let sql = "WITH RECURSIVE n (i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 1100) INSERT INTO p20170703 SELECT 'C' || i, 1, '2017-03-03', '' FROM n";
     legacy.write(sql, &[]).await.unwrap();
     let text = format!(
@@ -457,37 +458,37 @@ async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
          table = 'p20170703'\nkey = ['NO']\nwatermark = 't'\ndatasets = ['a', 'b']\ntouch = 'c.t'\nchildren = [{{ name = 'M', table = 'c', on = 'NO' }}]"
     );
     fs::write(adapter.join("adapter.toml"), text).unwrap();
-    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
-    cards_of.read().await;
-    let received: i64 = books::books(&cards_of.store, None, 0).await.unwrap().iter().map(|line| line.received).sum();
-    assert_eq!((cards_of.events().await.len(), received), (2 * 1103, 2 * 1102));
+    system.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    system.read().await;
+    let received: i64 = books::books(&system.store, None, 0).await.unwrap().iter().map(|line| line.received).sum();
+    assert_eq!((system.events().await.len(), received), (2 * 1103, 2 * 1102));
 }
 
-/// The bank's answers were read before the payments, which were old news then and reached nobody.
+/// If a bank's replies were read before the payments, the payments would be dropped as stale.
 async fn no_object_overtakes_one_at_which_store_or_folder_fails(db: Db) {
-    let mut cards_of = Cards::new(db).await;
-    let adapter = cards_of.dir.path().join("card");
+    let mut system = Cards::new(db).await;
+    let adapter = system.dir.path().join("card");
     fs::write(adapter.join("adapter.toml"), ADAPTER.replace("load = \"delta\"\nkeys = \"CARD\"\n", "")).unwrap();
-    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
-    cards_of.put("full20170601.csv", cards([1]));
-    cards_of.put("delta20170602.csv", cards([2]));
-    cards_of.sql("ALTER TABLE full_load RENAME TO away").await;
+    system.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    system.put("full20170601.csv", cards([1]));
+    system.put("delta20170602.csv", cards([2]));
+    system.sql("ALTER TABLE full_load RENAME TO away").await;
     let failed = "SELECT system FROM source_turn WHERE reason <> ''";
-    cards_of.read_until(async |_| !cards_of.store.read(failed, &[]).await.unwrap().is_empty()).await;
-    assert!(cards_of.events().await.is_empty());
-    cards_of.sql("ALTER TABLE away RENAME TO full_load").await;
-    cards_of.read().await;
-    assert_eq!(cards_of.events().await.len(), 4);
-    // A file that is refused cannot be put away.
-    let folder = cards_of.inbox().join("card");
+    system.read_until(async |_| !system.store.read(failed, &[]).await.unwrap().is_empty()).await;
+    assert!(system.events().await.is_empty());
+    system.sql("ALTER TABLE away RENAME TO full_load").await;
+    system.read().await;
+    assert_eq!(system.events().await.len(), 4);
+    // Make moving the rejected file to quarantine fail.
+    let folder = system.inbox().join("card");
     for name in [".quarantine", "full20170603.csv"] {
         fs::write(folder.join(name), "").unwrap();
     }
-    cards_of.put("delta20170604.csv", cards([3]));
-    cards_of.sql("DELETE FROM source_turn").await;
-    cards_of.read_until(async |_| !cards_of.store.read(failed, &[]).await.unwrap().is_empty()).await;
-    assert_eq!(cards_of.events().await.len(), 4);
+    system.put("delta20170604.csv", cards([3]));
+    system.sql("DELETE FROM source_turn").await;
+    system.read_until(async |_| !system.store.read(failed, &[]).await.unwrap().is_empty()).await;
+    assert_eq!(system.events().await.len(), 4);
     fs::remove_file(folder.join(".quarantine")).unwrap();
-    cards_of.read().await;
-    assert_eq!(cards_of.events().await.len(), 6);
+    system.read().await;
+    assert_eq!(system.events().await.len(), 6);
 }

@@ -1,4 +1,4 @@
-//! What operators ask of a running hub from another process, and what they change in its folders.
+//! Operator commands sent to a running hub from another process, and reloading of changed files.
 
 use std::{fs, time::Duration};
 
@@ -16,19 +16,22 @@ use crate::{
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/funeral/samples/hh.170703.dbf");
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_hub_hears_orders_and_takes_up_what_changes() {
+async fn running_hub_obeys_pause_and_resume_and_reloads_changes() {
     let dir = tempfile::tempdir().unwrap();
     let stub = serve(Router::new().route("/hook", post(|| async { "" }))).await + "/hook";
     let dibao = dir.path().join("none.db");
     let hub = HubFolder::write(Plan { dir: dir.path(), backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
-    // This source is left out, and holds up no change.
+    // This source is skipped for lack of its URL, which must not block reloads.
     let config = dir.path().join("civilhub.toml");
     fs::write(&config, fs::read_to_string(&config).unwrap().replace("URBAN_DIBAO_URL", "UNUSED")).unwrap();
     let running = hub.start(&["serve"]);
     hub.listen().await;
     assert_eq!(hub.log_lines("the source is left out"), 1);
-    let look = hub.look().await;
-    eventually(Duration::from_secs(15), "the console is told", async || look.left_out().await == ["urban-dibao"]).await;
+    let inspector = hub.look().await;
+    eventually(Duration::from_secs(15), "the console lists the skipped source", async || {
+        inspector.left_out().await == ["urban-dibao"]
+    })
+    .await;
     let run = async |arguments: &[&str]| {
         let output = hub.run(arguments).await;
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
@@ -59,21 +62,21 @@ async fn a_running_hub_hears_orders_and_takes_up_what_changes() {
     run(&["partner", "resume", "bigdata-platform"]).await;
     eventually(Duration::from_secs(15), "deliveries go on", async || waiting().await == 0).await;
 
-    // A program with a fault is not taken up, and one without is.
+    // A script with an error is not loaded, and a valid one is.
     let program = dir.path().join("adapters/funeral/hh.vrl");
     let good = fs::read_to_string(&program).unwrap();
     fs::write(&program, format!("{good}\nx = (")).unwrap();
-    eventually(Duration::from_secs(15), "the fault is told", async || hub.log_lines("the hub goes on with those it has") == 1)
+    eventually(Duration::from_secs(15), "the error is logged", async || hub.log_lines("the hub goes on with those it has") == 1)
         .await;
     fs::write(&program, format!("{good}\n# mended")).unwrap();
-    eventually(Duration::from_secs(15), "the change is taken up", async || hub.log_lines("partners are taken up") == 1).await;
+    eventually(Duration::from_secs(15), "the change is reloaded", async || hub.log_lines("partners are taken up") == 1).await;
     run(&["adapter", "read-now", "funeral"]).await;
     reads_again_at_sighup(&hub, running.id().unwrap()).await;
 }
 
-/// Each of them ended as if it had been heard. `funeral` is paused.
+/// Commands that would have no effect must say so. `funeral` is paused at this point.
 async fn tells_orders_that_nobody_hears(hub: &HubFolder) {
-    for (arguments, code, told) in [
+    for (arguments, code, expected) in [
         (["adapter", "pause", "funeral/"], 1, "CH-1011"),
         (["adapter", "resume", "funerl"], 1, "CH-1011"),
         (["partner", "pause", "./bigdata-platform"], 1, "CH-6601"),
@@ -81,16 +84,16 @@ async fn tells_orders_that_nobody_hears(hub: &HubFolder) {
         (["adapter", "read-now", "funeral"], 0, "is paused"),
     ] {
         let output = hub.run(&arguments).await;
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(code) && said.contains(told), "{arguments:?}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && stderr.contains(expected), "{arguments:?}: {stderr}");
     }
 }
 
-/// It killed the hub. Under `nohup` the hub ignores it, as this process does.
+/// SIGHUP reloads instead of killing the hub. Under `nohup` the hub inherits the ignored signal from this process.
 async fn reads_again_at_sighup(hub: &HubFolder, process: u32) {
     signal("-HUP", &process.to_string()).await;
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
-    let taken_up = if u64::from_str_radix(ignored.trim(), 16).unwrap() & 1 == 1 { 1 } else { 2 };
-    eventually(Duration::from_secs(60), "it reads again", async || hub.log_lines("partners are taken up") == taken_up).await;
+    let reloads = if u64::from_str_radix(ignored.trim(), 16).unwrap() & 1 == 1 { 1 } else { 2 };
+    eventually(Duration::from_secs(60), "it reads again", async || hub.log_lines("partners are taken up") == reloads).await;
 }

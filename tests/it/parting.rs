@@ -1,4 +1,4 @@
-//! When one person turns out to be two, or two to be one: claims, households, and what receivers keep.
+//! What merges and splits do to eligibility, households and the data that receivers hold.
 
 mod again;
 mod chance;
@@ -58,7 +58,7 @@ const NUMBERS: [&str; 2] = ["220171201001010108", "220171201001010124"];
 const HOMES: [&str; 3] = ["长春市双阳区鹿乡镇信家村3组250号", "白城市洮北区和平路123号", "四平市铁西区英雄大路9号"];
 const PHONES: [&str; 3] = ["13805802577", "13809299299", "13807316408"];
 
-/// A 王芳 in the register of a system, by her number, home and telephone.
+/// A person record of 王芳 with this ID number, address and phone.
 fn person(system: &'static str, reference: &str, [number, home, phone]: [&str; 3]) -> Word {
     let mut record = json!({"person_ref": reference, "id_type": if number.is_empty() { "99" } else { "01" }, "id_number": number,
         "name": "王芳", "sex": "2", "birth_date": "2010-01-01", "address": home, "mobile": phone});
@@ -66,7 +66,7 @@ fn person(system: &'static str, reference: &str, [number, home, phone]: [&str; 3
     (system, "person", record)
 }
 
-/// It says nothing new of her.
+/// A payment that adds no new information about her.
 fn payment(system: &'static str, reference: &str) -> Word {
     let record = json!({"payment_no": "P000001", "batch_no": "220171UD20170700", "purpose": "UD", "period": "201707",
         "payee_ref": reference, "payee_name": "王芳", "account_no": "6228480220171234564", "amount": "1.00", "status": "PLANNED"});
@@ -80,7 +80,7 @@ fn family(system: &'static str, members: &[(&str, &str, bool)]) -> Word {
     (system, "household", record)
 }
 
-/// The same word with other fields.
+/// The same record with these fields overridden.
 fn but((system, dataset, mut record): Word, fields: &Value) -> Word {
     record.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     (system, dataset, record)
@@ -113,7 +113,7 @@ async fn merge(town: &Town) -> String {
     town.desk.merge(&town.owner("a/m:1").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap().change
 }
 
-/// The father of the second gets dibao. Answers the events of household and case, and of a payment to her.
+/// Grants dibao to the second namesake's father. Returns the event IDs of the household, the case and a payment to her.
 async fn grant(town: &Town, covered: bool) -> Vec<String> {
     let home = family("b", &[("王建国", "m:2", true), ("王芳", "m:1", covered)]);
     town.say(vec![home, dibao(), payment("b", "m:1")]).await
@@ -137,7 +137,6 @@ async fn goes_back(db: Db, is_old: bool) {
     }
 }
 
-/// The namesake kept claim, household and payments.
 async fn a_claim_goes_back_with_its_household(db: Db) {
     goes_back(db, false).await;
 }
@@ -168,12 +167,12 @@ async fn two_who_live_alone_have_two_households_again(db: Db) {
         let home = household::of_person(&town.desk.store, &key).await.unwrap().remove(0);
         assert_eq!((home.head.as_str(), home.members.len(), home.systems.concat().as_str()), (key.as_str(), 1, system));
     }
-    // One person after all: she kept two households.
+    // Undoing the undo leaves one household again.
     town.desk.undo(&parted.change, "a mistake").await.unwrap();
     assert_eq!(town.texts(lived_in, &[]).await, before);
 }
 
-/// As if merges and splits had been made on a machine whose clock is slow.
+/// Backdates merges and splits, as if they were made on a machine whose clock is behind.
 async fn an_hour_behind(town: &Town) {
     town.desk.store.write("UPDATE identity_event SET at = at - 3600000", &[]).await.unwrap();
 }
@@ -190,20 +189,20 @@ async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "b/m:1")]).await;
 }
 
-/// It changed links without holding their facts, and so in another order than a router: each could wait for the other.
+/// A split must lock facts before links, like the router. Otherwise the two can deadlock.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_split_that_waits_for_a_fact_holds_no_link() {
+async fn split_waiting_for_a_fact_holds_no_link_lock() {
     let town = namesakes(Db::new(store::Backend::Postgres).await).await;
     let merged = merge(&town).await;
     grant(&town, true).await;
     let mut router = town.desk.store.begin().await.unwrap();
     router.execute("UPDATE fact SET due = 1", &[]).await.unwrap();
-    let goes_on = async {
+    let router_commits = async {
         crate::support::order::waiting(&town.desk.store, 1).await;
         router.execute("UPDATE fact_link SET gone = gone", &[]).await.unwrap();
         router.commit().await.unwrap();
     };
-    let (undone, ()) = tokio::join!(Box::pin(town.desk.undo(&merged, "namesakes")), Box::pin(goes_on));
+    let (undone, ()) = tokio::join!(Box::pin(town.desk.undo(&merged, "namesakes")), Box::pin(router_commits));
     undone.unwrap();
 }
 
@@ -212,7 +211,7 @@ async fn a_damaged_fact_keeps_no_other_from_its_person(db: Db) {
     let merged = merge(&town).await;
     let events = grant(&town, true).await;
     town.desk.store.write("UPDATE fact SET body = 'damaged', at = 1 WHERE dataset = 'household'", &[]).await.unwrap();
-    assert!(town.desk.undo(&merged, "namesakes").await.is_err(), "other keys may open it");
+    assert!(town.desk.undo(&merged, "namesakes").await.is_err(), "other keys may decrypt it");
     crate::support::process::runs_with(&town.desk.store, &Keys::dry_run()).await;
     town.desk.undo(&merged, "namesakes").await.unwrap();
     town.agrees(&[(&events[2], "b/m:1")]).await;
@@ -233,7 +232,7 @@ async fn what_cannot_be_followed_keeps_no_change_untold(db: Db) {
         town.texts("SELECT kind FROM identity_event WHERE published = 1 ORDER BY at", &[]).await,
         ["person.merged", "person.split"]
     );
-    // A whole page of them kept all later notes waiting for good.
+    // Even a full page of stuck entries must not block later ones.
     let store = &town.desk.store;
     let stuck = "INSERT INTO identity_late SELECT 'stuck', MAX(change), 0, MAX(person_key), '', 'follow' FROM identity_late";
     store.write(stuck, &[]).await.unwrap();
@@ -260,7 +259,7 @@ async fn a_merge_is_told_again_to_whoever_gets_the_retired_key_after_it(db: Db) 
     town.agrees(&[(&events[0], "a/m:1")]).await;
 }
 
-/// The receiver had the split first, then the merge, and skipped the second split as a repeat.
+/// If the split arrived before the merge, the receiver would skip the second split as a duplicate.
 async fn a_split_waits_for_the_merge_that_the_bus_refused(db: Db) {
     let town = namesakes(db).await;
     let events = town.say(vec![payment("b", "m:1")]).await;
@@ -274,9 +273,10 @@ async fn a_split_waits_for_the_merge_that_the_bus_refused(db: Db) {
     town.agrees(&[(&events[0], "b/m:1")]).await;
 }
 
-/// The record came before the merge, and was kept too late for the list of the split: the receiver had it under the other citizen.
+/// The record is routed before the merge but committed too late for the split's event list. The receiver must still end up with
+/// the right person.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_merge_that_is_taken_back_before_it_is_told_keeps_no_record() {
+async fn merge_undone_before_notification_misassigns_no_record() {
     let town = namesakes(Db::new(store::Backend::Postgres).await).await;
     town.say(vec![payment("b", "m:1")]).await;
     town.tell().await;
@@ -290,21 +290,21 @@ async fn a_merge_that_is_taken_back_before_it_is_told_keeps_no_record() {
     let queue = Queue::Deliver(town::RECEIVER.into());
     let has =
         async |messages| eventually(town::PATIENCE, "it is on its way", async || town.waiting(&queue).await == messages).await;
-    let tells = async {
+    let publishes = async {
         has(1).await;
         town.tell_once().await.unwrap();
     };
-    let lets_go = async {
+    let unlocks = async {
         let tx = held.await.unwrap();
         has(3).await;
         tx.commit().await.unwrap();
     };
     let routes = town.overtaken(vec![payment("b", "m:1")], hold_commits);
-    let (events, (), ()) = tokio::join!(Box::pin(routes), Box::pin(tells), Box::pin(lets_go));
+    let (events, (), ()) = tokio::join!(Box::pin(routes), Box::pin(publishes), Box::pin(unlocks));
     town.agrees(&[(&events[0], "b/m:1")]).await;
 }
 
-/// It runs beside this one during an upgrade, and knows no turns of changes.
+/// The released version runs alongside this one during an upgrade, and writes no revision numbers.
 async fn so_is_one_that_the_released_version_makes(db: Db) {
     let town = namesakes(db).await;
     let merged = async {
@@ -316,7 +316,7 @@ async fn so_is_one_that_the_released_version_makes(db: Db) {
     town.agrees(&[(&events[0], "a/m:1")]).await;
 }
 
-/// The second seems to be the first until the third comes. It was delivered as the first's, and nobody was told.
+/// The second record looks like the first person until the third arrives in the same batch.
 async fn a_record_that_its_own_batch_moves_has_the_last_key(db: Db) {
     let town = Town::new(db).await;
     let said = [("m:1", [NUMBERS[0], HOMES[0], PHONES[0]]), ("m:2", ["", "", PHONES[1]]), ("m:3", ["", HOMES[1], PHONES[1]])];
@@ -325,7 +325,7 @@ async fn a_record_that_its_own_batch_moves_has_the_last_key(db: Db) {
     town.agrees(&[(&events[0], "a/m:1"), (&events[1], "a/m:3")]).await;
 }
 
-/// Both had read the same end of the ledger, and the second was refused.
+/// Both read the same ledger head, and neither may fail for that.
 async fn two_decisions_at_once_are_both_made(db: Db) {
     let town = namesakes(db).await;
     town.say(vec![family("a", &[("李强", "m:2", true)]), family("b", &[("王建国", "m:2", true)])]).await;
@@ -354,14 +354,14 @@ async fn a_damaged_settlement_keeps_no_other_untold(db: Db) {
         window(&town).settle(&bill(visit)).await.unwrap();
     }
     town.desk.store.write("UPDATE settlement SET body = 'damaged' WHERE visit_no = 'v1'", &[]).await.unwrap();
-    // More than a page of them, of one moment.
+    // Add more than a page of damaged settlements with the same timestamp.
     let more = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
                 county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
                 SELECT value ->> 0, value ->> 0, '', '', 'v1', '', 0, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '', 0, '', '', 'damaged' FROM {rows}";
     town.desk.store.write(more, &[store::Arg::rows((0..600).map(|number| format!("S{number}")))]).await.unwrap();
-    let tell = || affairs::settlement::processing::publish::publish_batch(town.bus.as_ref(), &town.desk.store, &keys);
-    assert_eq!(tell().await.unwrap(), 1);
-    assert_eq!(tell().await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
+    let publish = || affairs::settlement::processing::publish::publish_batch(town.bus.as_ref(), &town.desk.store, &keys);
+    assert_eq!(publish().await.unwrap(), 1);
+    assert_eq!(publish().await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
     assert_eq!(town.texts("SELECT DISTINCT visit_no FROM settlement WHERE told = ''", &[]).await, ["v1"]);
 }
 
@@ -371,8 +371,8 @@ async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {
     grant(&town, true).await;
     let settle = async |visit| window.settle(&bill(visit)).await.unwrap().aid_pay;
     assert_eq!([settle(0).await, settle(1).await], ["600.00"; 2]);
-    let told = window.eligibility(NUMBERS[0], date!(2017 - 07 - 03)).await.unwrap();
-    assert_eq!(told.cap_left["outpatient_chronic"], "800.00");
+    let result = window.eligibility(NUMBERS[0], date!(2017 - 07 - 03)).await.unwrap();
+    assert_eq!(result.cap_left["outpatient_chronic"], "800.00");
     let mut paid = futures_util::future::join_all((2..6).map(&settle)).await;
     paid.sort();
     assert_eq!(paid, ["0.00", "0.00", "200.00", "600.00"]);
@@ -383,11 +383,11 @@ async fn two_numbers_of_one_citizen_have_one_cap(db: Db) {
 
 async fn an_opening_balance_follows_a_merge_and_its_undoing(db: Db) {
     let town = namesakes(db).await;
-    let (desk, mut balances) = (window(&town), Balances::new(2017));
+    let (service, mut balances) = (window(&town), Balances::new(2017));
     let file = format!("id_number,service,aid_paid,deductible_used\n{},outpatient_chronic,1900,0", NUMBERS[0]);
     assert_eq!(balances.add_file("balances.csv", &file), []);
-    desk.import_opening_balances(&balances).await.unwrap();
-    let aid_under_other_number = async || desk.quote(&bill_of(0, NUMBERS[1])).await.unwrap().aid_pay;
+    service.import_opening_balances(&balances).await.unwrap();
+    let aid_under_other_number = async || service.quote(&bill_of(0, NUMBERS[1])).await.unwrap().aid_pay;
     assert_eq!(aid_under_other_number().await, "600.00");
     let merged = merge(&town).await;
     assert_eq!(aid_under_other_number().await, "100.00");
@@ -395,7 +395,7 @@ async fn an_opening_balance_follows_a_merge_and_its_undoing(db: Db) {
     assert_eq!(aid_under_other_number().await, "600.00");
 }
 
-/// What a hospital is told of one visit under a number; the first time it is registered.
+/// Pre-settles the same visit under this number and returns the aid. Registers the hospital on first use.
 async fn presettled(town: &Town, number: &str) -> Value {
     let hospital = json!({"type": "HOSPITAL", "division_code": "220171001000", "designated": true, "status": "open", "contract_from": "2017-01-01"});
     let sql = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
@@ -404,12 +404,12 @@ async fn presettled(town: &Town, number: &str) -> Value {
     let caller = Caller { institution: "H1".to_owned(), partner: "hospitals".to_owned(), persons_per_day: None };
     let bill = json!({"visit_no": "v1", "id_number": number, "service": "outpatient_chronic", "admit_date": "2017-07-03",
         "total": "1000.00", "in_scope": "1000.00"});
-    let window = InstitutionApi::new(window(town), 0);
-    let answer = Box::pin(window.call(&caller, InstitutionCall::PreSettle, bill.as_object().unwrap())).await.unwrap();
-    answer["aid_pay"].clone()
+    let api = InstitutionApi::new(window(town), 0);
+    let response = Box::pin(api.call(&caller, InstitutionCall::PreSettle, bill.as_object().unwrap())).await.unwrap();
+    response["aid_pay"].clone()
 }
 
-/// Nobody holds such a number, so her cap began afresh under the other.
+/// Such a number has no holder in the index, but her cap must still carry over.
 async fn so_they_have_where_one_ends_in_zeros(db: Db) {
     const ZEROS: &str = "220171201001017000";
     let town = Town::new(db).await;

@@ -92,7 +92,7 @@ async fn side_with(name: Algorithm, text: &str, change: impl FnOnce(&mut Config)
     Side { dir, running, base, key: algorithm::secret(&secret).unwrap(), keyid: added.id() }
 }
 
-/// A request, ready to be sent or spoiled.
+/// A request that a test can modify before sending it.
 #[derive(Clone)]
 struct Call {
     method: &'static str,
@@ -106,13 +106,13 @@ impl Call {
         let client = crate::support::http::client();
         let method = reqwest::Method::from_bytes(self.method.as_bytes()).unwrap();
         let path = self.url.path().to_owned();
-        let answer = client.request(method, self.url).headers(self.headers).body(self.body.clone()).send().await.unwrap();
-        let (status, headers) = (answer.status().as_u16(), answer.headers().clone());
-        // A test may ask for a packed answer, to look at its headers.
-        let packed = headers.contains_key("content-encoding");
-        let text = String::from_utf8_lossy(&answer.bytes().await.unwrap()).into_owned();
+        let response = client.request(method, self.url).headers(self.headers).body(self.body.clone()).send().await.unwrap();
+        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        // A test may request a compressed response to check its headers.
+        let is_compressed = headers.contains_key("content-encoding");
+        let text = String::from_utf8_lossy(&response.bytes().await.unwrap()).into_owned();
         let value = serde_json::from_str(&text).unwrap_or(Value::String(text));
-        if !packed {
+        if !is_compressed {
             described::check(self.method, &path, &self.body, status, &value);
         }
         (status, value, headers)
@@ -149,11 +149,11 @@ impl Side {
     async fn publish(&self, number: &str) {
         let record = json!({ "payment_no": number, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707", "payee_name": "王建国",
             "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00", "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
-        let said = events::said("fund-payment", "assistance-payment", (number, 0), "2017-07-10T09:00:00+08:00", record);
-        events::publish(&self.running.hub, &Event { division: "220171000000".to_owned(), sequence: 1, ..said }).await;
+        let event = events::said("fund-payment", "assistance-payment", (number, 0), "2017-07-10T09:00:00+08:00", record);
+        events::publish(&self.running.hub, &Event { division: "220171000000".to_owned(), sequence: 1, ..event }).await;
     }
 
-    /// What was set aside, for whoever reads a failure.
+    /// The errors of all dead letters, for failure messages.
     async fn dead(&self) -> String {
         let rows = self.running.hub.store.read("SELECT code, faults FROM dead", &[]).await.unwrap();
         rows.iter().map(|row| row.text(1)).collect()

@@ -1,5 +1,5 @@
-//! Nothing that an operator sees tells who a citizen is: no identity number and no name in logs, metrics, errors, lists,
-//! pages and names of queues and files, and none in plain text in the store.
+//! No ID number or name appears in logs, metrics, errors, lists, pages, queue names or file names, or in plain text in the
+//! database.
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
@@ -24,16 +24,16 @@ use crate::support::{
 };
 
 const PERSONS: &str = "300";
-/// One for each kind of source, and the payments for the bank: what each of the others logs does not depend on the bus.
+/// One system per kind of source, plus the bank's payments. What the others log does not depend on the bus.
 const ON_RABBITMQ: &str = "funeral,fund-payment,urban-dibao,assist-hall,med-aid,disaster-report";
-/// Systems whose files are mapped once more.
+/// The systems whose files are also run through `adapter run`.
 const MAPPED: [&str; 3] = ["funeral", "senior-allowance", "fund-payment"];
-/// Files of each of them.
+/// The number of files per system.
 const EXPORTS: usize = 10;
-/// Letters of each code that are looked at one by one.
+/// The number of dead letters per code that are inspected individually.
 const SHOWN: usize = 3;
 
-/// A demo that stays up, with the most talkative log in this form.
+/// Starts a demo that stays up, with debug logging in this format.
 fn demo(data: &Path, format: &str, broker: Option<&Broker>) -> Running {
     let mut command = command(&["demo", "--persons", PERSONS, "--seed", "7", "--data", data.to_str().unwrap()]);
     command.envs([
@@ -54,13 +54,13 @@ async fn pages(url: &str) -> Vec<(String, String)> {
     let client = http::client();
     let mut texts = Vec::new();
     for path in ["/", "/v1/status", "/metrics", "/livez", "/readyz"] {
-        let answer = client.get(format!("{url}{path}")).send().await.unwrap();
-        texts.push((format!("GET {path}: {}", answer.status()), answer.text().await.unwrap()));
+        let response = client.get(format!("{url}{path}")).send().await.unwrap();
+        texts.push((format!("GET {path}: {}", response.status()), response.text().await.unwrap()));
     }
     texts
 }
 
-/// Answers to deliveries that are wrong in many ways, each full of a citizen.
+/// The responses to malformed pushes that are full of personal data.
 async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> {
     let bodies = [
         format!("{{\"{number}\":{{\"{name}\":\"\\ud800\"}}}}"),
@@ -81,13 +81,13 @@ async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> 
         let request = request
             .header("x-signature", hex::encode(mac.finalize().into_bytes()))
             .header("x-delivery-id", format!("{number}-{at}"));
-        let answer = request.body(body).send().await.unwrap();
-        std::assert_matches!(answer.status().as_u16(), 202 | 400, "the body was not read: {}", answer.status());
-        texts.push((format!("POST {at}: {}", answer.status()), answer.text().await.unwrap()));
+        let response = request.body(body).send().await.unwrap();
+        std::assert_matches!(response.status().as_u16(), 202 | 400, "the body was not read: {}", response.status());
+        texts.push((format!("POST {at}: {}", response.status()), response.text().await.unwrap()));
     }
     for path in [format!("/in/{number}/report"), format!("/in/disaster-report/{number}"), format!("/{name}")] {
-        let answer = http::client().post(format!("{url}{path}")).body(number.to_owned()).send().await.unwrap();
-        texts.push((format!("POST to a wrong address: {}", answer.status()), answer.text().await.unwrap()));
+        let response = http::client().post(format!("{url}{path}")).body(number.to_owned()).send().await.unwrap();
+        texts.push((format!("POST to a wrong address: {}", response.status()), response.text().await.unwrap()));
     }
     texts
 }
@@ -111,7 +111,7 @@ fn commands(data: &Path, number: &str) -> Vec<(String, String)> {
         vec!["schema", "list"],
         vec!["adapter", "list"],
         vec!["check"],
-        // Errors about something that does not exist do not repeat what was asked for.
+        // "Not found" errors must not echo their input.
         vec!["trace", number],
         vec!["dead", "show", number],
         vec!["adapter", "run", "fund-payment", "--input", "/no/such/file"],
@@ -126,15 +126,15 @@ fn commands(data: &Path, number: &str) -> Vec<(String, String)> {
         copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system), &adapters.join(system));
     }
     let show = |line: &Vec<&str>| {
-        let mut asked = command(&[line.as_slice(), &["--data", folder]].concat());
-        let done = program::Done::from(asked.env("CIVILHUB__PATHS__ADAPTERS", &adapters).output().unwrap());
-        // A command that is not understood, or prints nothing, would pass for one that names nobody.
+        let mut process = command(&[line.as_slice(), &["--data", folder]].concat());
+        let done = program::Done::from(process.env("CIVILHUB__PATHS__ADAPTERS", &adapters).output().unwrap());
+        // A command that fails to parse or prints nothing would pass the scan vacuously.
         let may_find_nothing = line[0] == "trace" || line.contains(&number) || line.contains(&"/no/such/file");
         assert!(matches!(done.code, Some(0 | 1)) && (may_find_nothing || !done.stdout.is_empty()), "{line:?}: {}", done.stderr);
         (line.join(" ").replace(number, "<number>"), format!("{}\n{}", done.stdout, done.stderr))
     };
     let mut texts: Vec<(String, String)> = lines.iter().map(show).collect();
-    // Mapping exported files: the events are the citizens' data, the faults must not be.
+    // When mapping exported files, the events contain personal data but the errors must not.
     let mut exports: Vec<PathBuf> = Vec::new();
     for system in MAPPED {
         let files = std::fs::read_dir(data.join("province").join(system)).unwrap().map(|entry| entry.unwrap().path());
@@ -158,7 +158,7 @@ async fn lists(broker: &Broker) -> Vec<(String, String)> {
     texts
 }
 
-/// Names of all files and folders of the hub, but for the versions of the lake's tables, which Delta Lake counts in twenty digits.
+/// The names of all the hub's files and folders. Delta Lake log entries are skipped, because their names have twenty digits.
 fn file_names(folder: &Path) -> String {
     let mut names = String::new();
     let mut folders = vec![folder.to_owned()];
@@ -179,13 +179,13 @@ fn file_names(folder: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_demo_shows_no_citizen() {
+async fn full_demo_exposes_no_personal_data() {
     Box::pin(shows_no_citizen("text", None)).await;
 }
 
-/// With the other form of the log, and with the names of queues and exchanges.
+/// Also covers the JSON log format and the names of queues and exchanges.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_demo_on_rabbitmq_shows_no_citizen() {
+async fn demo_on_rabbitmq_exposes_no_personal_data() {
     Box::pin(shows_no_citizen("json", Some(&Broker::private().await))).await;
 }
 
@@ -226,7 +226,7 @@ async fn shows_no_citizen(format: &str, broker: Option<&Broker>) {
     }
 }
 
-/// The store keeps numbers and names sealed. The embedded bus does not: it has bodies until its journal is rewritten.
+/// The database stores numbers and names encrypted. The embedded bus does not: it keeps bodies until its journal is compacted.
 fn at_rest(data: &Path, scan: &Scan) {
     let store = ["hub.db", "hub.db-wal"].map(|name| std::fs::read(data.join(name)).unwrap_or_default()).concat();
     assert!(store.len() > 100_000);

@@ -1,4 +1,4 @@
-//! Sources that are read again: what a mended program makes of them takes the place of what was refused or said before.
+//! Rereading sources: the output of a fixed mapping script replaces what was rejected or delivered before.
 
 mod away;
 mod kinds;
@@ -41,12 +41,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{road::Road, store::Db, support::eventually};
 
-/// One row at its source: number, time of change, amount, and what a faulty program does with it.
+/// A source row: number, change time, amount, and what the faulty script does with it.
 #[derive(Debug, Clone)]
 struct Said(&'static str, &'static str, &'static str, &'static str);
 
-/// Two are as they should be, one loses a field that the schema demands, one its remark, one is refused, and one that was refused
-/// has changed since.
+/// With the faulty script, two rows map correctly, one loses a required field, one gets a wrong amount, and two are rejected.
 const ROWS: [Said; 6] = [
     Said("P000001", "2017-07-03 09:00:01", "1.00", ""),
     Said("P000002", "2017-07-03 09:00:02", "2.00", ""),
@@ -67,18 +66,18 @@ const END: &str = r#"
 . = [{ "dataset": "allowance", "op": "upsert", "key": .NO, "division": "220105000000", "occurred_at": cn_time!(.T), "record": record }]
 "#;
 
-/// A road whose adapter reads a true source.
+/// A test pipeline whose adapter reads a real source.
 struct Place {
     road: Road,
-    /// What is between `[source]` and the end of its object.
+    /// The adapter file's text from `[source]` to the end of its object.
     source: String,
 }
 
 impl Place {
     async fn new(db: Db, source: &str) -> Self {
-        let place = Self { road: Road::new(db, &["bank"]).await, source: source.to_owned() };
-        place.program(FAULTY);
-        place
+        let fixture = Self { road: Road::new(db, &["bank"]).await, source: source.to_owned() };
+        fixture.program(FAULTY);
+        fixture
     }
 
     fn folder(&self) -> PathBuf {
@@ -94,7 +93,7 @@ impl Place {
         fs::write(self.folder().join("pay.vrl"), format!("{program}{END}")).unwrap();
     }
 
-    /// The mended program, for which a row of the kind `gone` is a deletion.
+    /// The fixed script, in which a row of kind `gone` is a deletion.
     fn program_with_deletions(&self) {
         let end = END.replace("\"upsert\"", "op");
         let program = format!("{MENDED}op = if .KIND == \"gone\" {{ \"delete\" }} else {{ \"upsert\" }}{end}");
@@ -114,25 +113,25 @@ impl Place {
         SourceContext { store: self.road.store.clone(), inbox, env: BTreeMap::new() }
     }
 
-    fn shared(&self, cancel: &CancellationToken, orders: ControlView) -> AdapterContext {
+    fn shared(&self, cancel: &CancellationToken, control: ControlView) -> AdapterContext {
         let bus: Arc<dyn Bus> = Arc::<bus::embedded::EmbeddedBus>::clone(&self.road.bus);
         AdapterContext {
             bus,
             store: self.road.store.clone(),
             keys: self.road.keys.clone(),
             cancel: cancel.clone(),
-            orders,
+            orders: control,
             hands: BatchLimiter::default(),
         }
     }
 
-    /// Reads all there is, again too where that is asked for, and lets it arrive.
+    /// Polls the source, runs any requested rereads, and waits for delivery.
     async fn run(&self) {
         self.read(Arc::<bus::embedded::EmbeddedBus>::clone(&self.road.bus)).await;
         self.road.settle().await;
     }
 
-    /// The same, and no router gets any of it: it lies on the bus that is answered.
+    /// Reads onto a separate bus that no router consumes, and returns that bus.
     async fn lose(&self) -> Arc<bus::embedded::EmbeddedBus> {
         let lost = bus::embedded::EmbeddedBus::open(&self.road.dir.path().join("lost")).unwrap();
         lost.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
@@ -140,15 +139,15 @@ impl Place {
         lost
     }
 
-    /// Reads up to a bus.
+    /// Reads the source and publishes to `bus`.
     async fn read(&self, bus: Arc<dyn Bus>) {
         let (cancel, spec) = (CancellationToken::new(), self.spec());
-        let (orders, watch) = ControlView::of(&self.road.store).await.unwrap();
+        let (control, watch) = ControlView::of(&self.road.store).await.unwrap();
         let watching = tokio::spawn(watch.run());
         let objects = source::open(&spec.slug, &spec.source, &options_of(&spec), &self.context()).unwrap();
         let idle = Arc::new(AtomicBool::new(false));
         let (again, every) = (Some(Again::new(self.context())), Duration::from_secs(3600));
-        let shared = AdapterContext { bus, ..self.shared(&cancel, orders) };
+        let shared = AdapterContext { bus, ..self.shared(&cancel, control) };
         let poller = Poller { objects, spec, shared, every, idle: Arc::clone(&idle), again };
         let running = tokio::spawn(poller.run());
         eventually(Duration::from_secs(30), "the source is read", async || idle.load(Ordering::Acquire)).await;
@@ -157,8 +156,8 @@ impl Place {
         watching.abort();
     }
 
-    async fn ask(&self, asked: Asked) -> Option<String> {
-        order::ask(&self.road.store, &self.road.keys, &self.spec(), &asked, "li").await.unwrap()
+    async fn ask(&self, request: Asked) -> Option<String> {
+        order::ask(&self.road.store, &self.road.keys, &self.spec(), &request, "li").await.unwrap()
     }
 
     async fn look(&self) -> Sight {
@@ -186,27 +185,27 @@ impl Place {
         letters.iter().filter(|letter| matches!(letter.state.as_str(), "rejected" | "parked")).count()
     }
 
-    /// The faulty program has run; now it is mended and the source read again. `whole` if the source still has all that it said.
-    async fn mend(&self, whole: bool) {
+    /// After a run of the faulty script, fixes it and rereads the source. `is_complete` says whether all rows can still be read.
+    async fn mend(&self, is_complete: bool) {
         assert_eq!(self.delivered(), "P000001 P000002 P000004");
         let before = self.road.books().await;
         assert_eq!((before.as_str(), self.letters().await), ("6 received, 3 delivered, 3 rejected", 3));
         self.program(MENDED);
-        if whole {
-            let sight = self.look().await;
-            assert_eq!((sight.rows, sight.changed, sight.refused, sight.missing), (6, 4, 0, 0), "{sight:?}");
-            assert_eq!(self.road.books().await, before, "a look changes nothing");
+        if is_complete {
+            let report = self.look().await;
+            assert_eq!((report.rows, report.changed, report.refused, report.missing), (6, 4, 0, 0), "{report:?}");
+            assert_eq!(self.road.books().await, before, "a dry run changes nothing");
         }
         assert!(self.ask(Asked::default()).await.is_some());
-        assert!(self.ask(Asked::default()).await.is_none(), "it is under way");
+        assert!(self.ask(Asked::default()).await.is_none(), "a reread is already pending");
         self.run().await;
-        let changed = if whole { "P000003 P000004 P000005 P000006" } else { "P000005 P000006" };
+        let changed = if is_complete { "P000003 P000004 P000005 P000006" } else { "P000005 P000006" };
         assert_eq!(self.delivered(), changed, "nobody gets what has not changed");
-        if whole {
+        if is_complete {
             assert_eq!(self.amounts(), "1.00 2.00 3.00 4.00 5.00 6.00");
             assert_eq!((self.road.books().await.as_str(), self.letters().await), ("7 received, 7 delivered", 0));
         }
-        // Said twice it does no harm.
+        // A second reread has no effect.
         assert!(self.ask(Asked::default()).await.is_some());
         self.run().await;
         assert_eq!(self.delivered(), "");

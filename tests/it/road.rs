@@ -1,4 +1,5 @@
-//! The road of a record in one process: a scripted source, the router, scripted receivers, on the embedded bus and both stores.
+//! The record pipeline in one process: a scripted source, the router and scripted receivers, on the embedded bus and both
+//! databases.
 
 mod ended;
 mod ends;
@@ -58,7 +59,7 @@ use crate::{store::Db, support::eventually};
 const PARTITIONS: u16 = 2;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A hub in pieces: the test says which of them run, and when.
+/// A hub whose stages the test runs one by one.
 pub struct Road {
     pub store: Store,
     pub bus: Arc<EmbeddedBus>,
@@ -76,7 +77,7 @@ impl Road {
     pub async fn new(db: Db, receivers: &[&'static str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/schemas");
-        let mut road = Self {
+        let mut pipeline = Self {
             store: db.open().await.with_archive(Arc::new(Folder(dir.path().join("archive")))),
             bus: EmbeddedBus::open(&dir.path().join("bus")).unwrap(),
             keys: Keys::dry_run(),
@@ -88,11 +89,11 @@ impl Road {
             dir,
             _db: db,
         };
-        road.agree(receivers).await;
-        road
+        pipeline.agree(receivers).await;
+        pipeline
     }
 
-    /// From now on these have agreements.
+    /// Gives these receivers an agreement.
     async fn agree(&mut self, receivers: &[&'static str]) {
         self.agree_on(receivers, "22").await;
     }
@@ -114,7 +115,7 @@ impl Road {
         self.bus.declare(&Topology { partitions: PARTITIONS, subscriptions }).await.unwrap();
     }
 
-    /// From now on the schema takes every text for an amount.
+    /// Changes the schema to accept any string as an amount.
     fn take_any_amount(&mut self) {
         let (from, to) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/schemas"), self.dir.path().join("schemas"));
         let schema = std::fs::read_to_string(from.join("allowance/v1.json")).unwrap();
@@ -128,13 +129,13 @@ impl Road {
         &self.receivers[name]
     }
 
-    /// Reads the source to its end. `said` is all that it says, from the beginning of the test.
-    async fn read(&self, said: &[Said]) {
-        self.read_on(self.bus.clone(), said).await;
+    /// Reads the source to its end. `lines` holds all its rows since the start of the test.
+    async fn read(&self, lines: &[Said]) {
+        self.read_on(self.bus.clone(), lines).await;
     }
 
-    /// The same on what stands for the bus.
-    async fn read_on(&self, bus: Arc<dyn Bus>, said: &[Said]) {
+    /// Like `read`, but publishes to the given bus.
+    async fn read_on(&self, bus: Arc<dyn Bus>, lines: &[Said]) {
         let cancel = CancellationToken::new();
         let shared = AdapterContext {
             bus,
@@ -145,7 +146,7 @@ impl Road {
             hands: BatchLimiter::default(),
         };
         let idle = Arc::new(AtomicBool::new(false));
-        let source: Box<dyn Source> = Box::new(Rows(rows(said)));
+        let source: Box<dyn Source> = Box::new(Rows(rows(lines)));
         let poller = Poller {
             objects: vec![("PAY".to_owned(), source)],
             spec: Arc::clone(&self.spec),
@@ -227,7 +228,7 @@ impl Road {
         self.route_on(self.bus.clone()).await;
     }
 
-    /// The same on what stands for the bus.
+    /// Like `route`, but on the given bus.
     async fn route_on(&self, bus: Arc<dyn Bus>) {
         let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
         self.spawn_router(&mut tasks, &cancel, bus);
@@ -245,23 +246,23 @@ impl Road {
         tasks.join_all().await;
     }
 
-    /// Runs everything but the source until nothing moves and no letter is on its way.
+    /// Runs the router and the lanes until the queues are empty and no replay is pending.
     pub async fn settle(&self) {
         let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
         self.spawn_router(&mut tasks, &cancel, self.bus.clone());
         self.spawn_lanes(&mut tasks, &cancel);
         let underway = "SELECT COUNT(*) FROM dead WHERE state IN ('replaying', 'underway')";
         eventually(PATIENCE, "everything is settled", async || {
-            let letters = self.store.read(underway, &[]).await.unwrap()[0].int(0);
-            letters == 0 && self.waiting(&[Self::records(), self.deliveries()].concat()).await == 0
+            let dead_letters = self.store.read(underway, &[]).await.unwrap()[0].int(0);
+            dead_letters == 0 && self.waiting(&[Self::records(), self.deliveries()].concat()).await == 0
         })
         .await;
         cancel.cancel();
         tasks.join_all().await;
     }
 
-    async fn run(&self, said: &[Said]) {
-        self.read(said).await;
+    async fn run(&self, lines: &[Said]) {
+        self.read(lines).await;
         self.settle().await;
     }
 }

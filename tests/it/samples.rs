@@ -1,5 +1,5 @@
-//! The samples of adapters that read workbooks and archives. They are binary files, so this is where they can be read and
-//! changed: with `WRITE_SAMPLES=1` the test writes them, without it compares what is in them.
+//! The source of the binary samples for adapters that read workbooks and archives. With `WRITE_SAMPLES=1` the test writes the
+//! files. Otherwise it compares their contents.
 
 use std::{
     collections::BTreeMap,
@@ -309,7 +309,7 @@ const fn field(name: &'static str, kind: u8, length: u8, decimals: u8) -> Field 
     Field { name, kind, length, decimals }
 }
 
-/// Rows of a county: eleven texts, the last one of the memo, and whether the row is deleted.
+/// Builds a county's DBF and memo file. Each row has eleven values, the last being the memo, and a deleted flag.
 fn county(rows: &[([&str; 11], bool)], code_page: CodePage) -> (Vec<u8>, Vec<u8>) {
     let (mut table, mut memos) = (Table::new(&TK), Memos::default());
     for (row, deleted) in rows {
@@ -384,7 +384,7 @@ fn tekun() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Names and contents; compressors of other versions pack otherwise.
+/// The names and contents of an archive's entries. The compressed bytes vary between library versions.
 fn parts(bytes: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).unwrap();
     let entries = (0..archive.len()).map(|index| {
@@ -397,13 +397,13 @@ fn parts(bytes: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
 }
 
 #[test]
-fn the_samples_are_what_is_written_here() {
+fn committed_samples_match_their_source() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for (name, bytes) in samples() {
         if env::var_os("WRITE_SAMPLES").is_some() {
             fs::write(root.join(&name), &bytes).unwrap();
         }
         let committed = fs::read(root.join(&name)).unwrap_or_else(|error| panic!("{name}: {error}; WRITE_SAMPLES=1 writes it"));
-        assert!(parts(&committed) == parts(&bytes), "{name} is another file; WRITE_SAMPLES=1 writes it anew");
+        assert!(parts(&committed) == parts(&bytes), "{name} differs from its source. Run with WRITE_SAMPLES=1 to rewrite it");
     }
 }

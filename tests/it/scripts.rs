@@ -1,11 +1,11 @@
-//! What a script or a timer goes by: a command that could not look must not end as one that found all well.
+//! Exit codes and warnings that scripts rely on. A command with a mistyped or empty argument must not look successful.
 
 use base::config::keys::Keys;
 use store::Store;
 
 use crate::support::{program::expect, script_with, tables};
 
-/// Arguments, exit code, and what standard error has. `DIR` is the folder of the hub, and `''` an empty argument.
+/// The arguments, the exit code and the expected text on stderr. `DIR` is the hub's folder, and `''` an empty argument.
 const CASES: &[(&str, i32, &str)] = &[
     ("dead show ''", 2, "<ID>"),
     ("dead list --id '' --system ''", 0, ""),
@@ -51,44 +51,44 @@ const CASES: &[(&str, i32, &str)] = &[
 ];
 
 #[tokio::test]
-async fn what_the_hub_does_not_know_is_told() {
+async fn unknown_or_empty_arguments_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
     Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
-    // Of a partner whose file is gone.
+    // A partner whose file was removed.
     let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
                VALUES ('b', 'removed', '', '', 'done', 0, 0, 0, 0, 0, 1, 1)";
     store.write(sql, &[]).await.unwrap();
     let sql =
         "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ('removed', 1, '', 1, 0, '')";
     store.write(sql, &[]).await.unwrap();
-    // Of a system whose folder is gone.
+    // A system whose folder was removed.
     let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
                refused, reason, asked_at, at) VALUES ('r', 'removed', 'o', 0, '', '', 0, 0, 'open', 'null', 0, 0, 0, 0, '', 1, 1)";
     store.write(sql, &[]).await.unwrap();
-    // Given up: no filter alone sends it.
+    // A discarded dead letter, which no filter alone can replay.
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                faults, body, at, note, place, settled_at) \
                VALUES ('l', 'discarded', 'route', '', 'k', 'e', 'o', 's', '2017-07-03', 'd', '', '[]', 'b', 1, '', 1, 1)";
     store.write(sql, &[]).await.unwrap();
     std::fs::create_dir(dir.path().join("broken")).unwrap();
     std::fs::write(dir.path().join("broken/hub.db"), "no database ".repeat(100)).unwrap();
-    for &(line, code, told) in CASES {
-        let words: Vec<String> = line.split(' ').map(|word| word.replace("''", "").replace("DIR", data)).collect();
-        let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
+    for &(line, code, expected) in CASES {
+        let arguments: Vec<String> = line.split(' ').map(|argument| argument.replace("''", "").replace("DIR", data)).collect();
+        let mut arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         if !line.contains("--data") {
-            words.extend(["--data", data]);
+            arguments.extend(["--data", data]);
         }
-        let done = expect(code, &words);
-        let is_told = if told.is_empty() { !done.stderr.contains("warning CH-1011") } else { done.stderr.contains(told) };
-        assert!(is_told, "{line}: {}", done.stderr);
+        let done = expect(code, &arguments);
+        let is_reported =
+            if expected.is_empty() { !done.stderr.contains("warning CH-1011") } else { done.stderr.contains(expected) };
+        assert!(is_reported, "{line}: {}", done.stderr);
     }
 }
 
-/// It removed the folder of `CIVILHUB_SERVERS` with whatever else was in it.
 #[tokio::test]
-async fn the_servers_take_only_their_own_files_with_them() {
+async fn servers_down_removes_only_its_own_files() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("rabbit")).unwrap();
     for name in ["env", "mine"] {
@@ -99,9 +99,9 @@ async fn the_servers_take_only_their_own_files_with_them() {
     assert_eq!(left, ["mine"]);
 }
 
-/// After a new start of the machine it printed the addresses of servers that were gone, and stopped whoever had their process ids.
+/// After a reboot, the script must not print stale addresses or kill processes that reuse the old IDs.
 #[tokio::test]
-async fn the_servers_of_an_earlier_boot_are_gone() {
+async fn servers_script_ignores_the_state_of_an_earlier_boot() {
     let dir = tempfile::tempdir().unwrap();
     let mut other = tokio::process::Command::new("sleep").arg("600").kill_on_drop(true).spawn().unwrap();
     for name in ["rabbit", "postgres", "mariadb"] {
@@ -112,19 +112,19 @@ async fn the_servers_of_an_earlier_boot_are_gone() {
         std::fs::write(dir.path().join(name), "earlier").unwrap();
     }
     let mut env = tokio::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers.sh"));
-    let told = env.arg("env").env("CIVILHUB_SERVERS", dir.path()).output().await.unwrap();
-    assert!(!told.status.success() && told.stdout.is_empty(), "{told:?}");
+    let output = env.arg("env").env("CIVILHUB_SERVERS", dir.path()).output().await.unwrap();
+    assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
     script_with("servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
     assert!(other.try_wait().unwrap().is_none());
 }
 
-/// `make package` ended with code 127 after its build: it runs the program in another folder too.
+/// `make package` also runs the binary from another folder.
 #[test]
-fn the_package_finds_a_program_whose_path_is_relative() {
-    let stand_ins = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/scripts/package.sh");
+fn package_script_accepts_a_relative_binary_path() {
+    let stub_script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/scripts/package.sh");
     for (target, program) in [("", ""), ("build/my target", ""), ("", "./program")] {
         let dir = tempfile::tempdir().unwrap();
-        let mut command = std::process::Command::new(stand_ins);
+        let mut command = std::process::Command::new(stub_script);
         let done = command.arg(dir.path()).env("CARGO_TARGET_DIR", target).env("CIVILHUB_BIN", program).output().unwrap();
         assert!(done.status.success(), "{target}{program}: {}", String::from_utf8_lossy(&done.stderr));
         let files = String::from_utf8(done.stdout).unwrap();

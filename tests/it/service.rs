@@ -1,4 +1,4 @@
-//! Community services over a running hub: platforms say what citizens ask, departments answer as partners do.
+//! Community services on a running hub. Platforms submit citizens' requests, and departments respond through the partner API.
 
 mod departments;
 mod held_up;
@@ -28,7 +28,7 @@ const STATISTICS: &str = "slug = \"statistics\"\nname = \"测试\"\n[transport]\
      dataset = \"welfare-entitlement\"\npurpose = \"statistics\"\nlegal_basis = \"test\"\nvalid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\n\
      divisions = [\"22\"]\nkey = [\"entitlement_no\"]\n[agreement.fields]\nentitlement_no = \"plain\"\n";
 
-/// A hub with the partner files of the repository, of which the test takes matters on by itself.
+/// A hub with the shipped partner files, whose matter worker the test steps by hand.
 struct World {
     dir: TempDir,
     url: String,
@@ -41,7 +41,7 @@ impl World {
         Self::with(url, |_, text| text).await
     }
 
-    /// `change` may give a partner file another form.
+    /// `change` can edit each partner file.
     async fn with(url: Option<String>, change: impl Fn(&str, String) -> String) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -70,7 +70,7 @@ impl World {
         Self { dir, url: url.unwrap_or_default(), hub, called }
     }
 
-    /// A platform says something of a request; hours count from a morning two days ago. Returns when the hub has noted it.
+    /// Publishes a version of a request and waits until the hub has stored it. Hours count from 08:00 two days ago.
     async fn say(&self, system: &str, number: &str, item: &str, (hour, status): (i64, &str), change: Value) {
         let start = clock::today().midnight().assume_offset(clock::CHINA) - time::Duration::days(2);
         let at = clock::rfc3339(start + time::Duration::hours(8 + hour));
@@ -89,43 +89,43 @@ impl World {
     }
 
     async fn publish(&self, system: &str, dataset: &str, (subject, sequence): (&str, i64), at: &str, record: Value) {
-        let said = events::said(system, dataset, (subject, sequence), at, record);
-        let event = Event { division: "220171001001".to_owned(), bookdate: "2017-07-10".to_owned(), ..said };
-        // The bus may bring it twice.
+        let base_event = events::said(system, dataset, (subject, sequence), at, record);
+        let event = Event { division: "220171001001".to_owned(), bookdate: "2017-07-10".to_owned(), ..base_event };
+        // The bus delivers at least once, so publish it twice.
         for _ in 0..2 {
             events::publish(&self.hub, &event).await;
         }
     }
 
-    /// Takes everything on until nothing is left.
+    /// Runs the worker until nothing is pending.
     async fn settle(&self) {
-        let desk = self.hub.services();
+        let services = self.hub.services();
         while worker::pending(&self.hub.store).await.unwrap() {
-            worker::step(self.hub.bus.as_ref(), &desk).await.unwrap();
+            worker::step(self.hub.bus.as_ref(), &services).await.unwrap();
         }
     }
 
-    async fn call(&self, who: &str, method: &'static str, path: &str, body: &Value, key: &str) -> (u16, Value) {
+    async fn call(&self, partner: &str, method: &'static str, path: &str, body: &Value, key: &str) -> (u16, Value) {
         let body = if method == "GET" { String::new() } else { body.to_string() };
-        self.called.call(who, method, path, &body, key).await
+        self.called.call(partner, method, path, &body, key).await
     }
 
-    async fn get(&self, who: &str, path: &str) -> (u16, Value) {
-        self.call(who, "GET", path, &Value::Null, "").await
+    async fn get(&self, partner: &str, path: &str) -> (u16, Value) {
+        self.call(partner, "GET", path, &Value::Null, "").await
     }
 
-    /// A step of a department; answers status and body.
-    async fn step(&self, who: &str, matter: &str, body: Value, key: &str) -> (u16, Value) {
-        let answer = self.call(who, "POST", &format!("/v1/matters/{matter}/steps"), &body, key).await;
+    /// Posts a department's step and returns the status and body.
+    async fn step(&self, partner: &str, matter: &str, body: Value, key: &str) -> (u16, Value) {
+        let response = self.call(partner, "POST", &format!("/v1/matters/{matter}/steps"), &body, key).await;
         self.settle().await;
-        answer
+        response
     }
 
-    /// Events in the mailbox of a partner, once there are so many.
-    async fn mail(&self, who: &str, count: usize) -> Vec<Value> {
+    /// Waits until a partner's mailbox has `count` events and returns them.
+    async fn mail(&self, partner: &str, count: usize) -> Vec<Value> {
         let mut events = Vec::new();
-        eventually(Duration::from_secs(20), &format!("{count} in the mailbox of {who}"), async || {
-            let (_, page) = self.get(who, "/v1/events").await;
+        eventually(Duration::from_secs(20), &format!("{count} in the mailbox of {partner}"), async || {
+            let (_, page) = self.get(partner, "/v1/events").await;
             events = page["events"].as_array().unwrap().iter().map(|one| one["event"].clone()).collect();
             events.len() >= count
         })
@@ -134,17 +134,17 @@ impl World {
         events
     }
 
-    /// The states that a platform was told of one request, in order.
-    async fn told(&self, who: &str, count: usize) -> Vec<String> {
+    /// The statuses that a partner was notified of, in order.
+    async fn told(&self, partner: &str, count: usize) -> Vec<String> {
         let text = |event: &Value| event["data"]["record"]["status"].as_str().unwrap_or("gone").to_owned();
-        self.mail(who, count).await.iter().map(text).collect()
+        self.mail(partner, count).await.iter().map(text).collect()
     }
 
     async fn matters(&self) -> Vec<affairs::community::matter::Matter> {
         list::list(&self.hub.store, &Filter { limit: 1000, ..Filter::default() }).await.unwrap()
     }
 
-    /// The program on the folder of this hub.
+    /// Runs the CLI against this hub's data folder.
     async fn program(&self, arguments: &[&str]) -> (Option<i32>, Value) {
         let mut command = crate::support::program::command(arguments);
         command.args(["-o", "json", "--data"]).arg(self.dir.path());
@@ -157,7 +157,8 @@ impl World {
         (output.status.code(), serde_json::from_slice(&output.stdout).unwrap_or(Value::String(error)))
     }
 
-    /// Chains hold, books balance, nothing was set aside, and no value stands in the ledger or beside sealed texts.
+    /// Asserts that the ledger verifies, nothing is open or dead-lettered, and no personal data is stored in plain text. Then
+    /// stops the hub.
     async fn end(self) {
         let store = &self.hub.store;
         let report = verify::verify(store, &self.hub.keys.ledger.verifying_key()).await.unwrap();

@@ -1,4 +1,4 @@
-//! The simulated exports, read back by small readers of their own and held against the truth.
+//! Reads the simulated exports back with independent readers and compares them with the ground truth.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail by panic")]
 
@@ -23,7 +23,7 @@ async fn export(seed: u64, persons: u64) -> (tempfile::TempDir, Summary) {
     (dir, summary)
 }
 
-/// What is rare needs many persons, and writing them costs more than reading: these readers share one export.
+/// Rare cases need a large population, which is slow to write, so these checks share one export.
 #[tokio::test]
 async fn a_province_of_twenty_thousand_reads_back() {
     let (dir, summary) = export(5, 20_000).await;
@@ -53,11 +53,11 @@ fn faults(dir: &Path, system: &str) -> Vec<HashMap<String, String>> {
     table(&dir.join("truth/faults.csv")).into_iter().filter(|row| row["system"] == system).collect()
 }
 
-/// GB 11643 check, written anew.
+/// An independent implementation of the GB 11643 check.
 fn valid(number: &str) -> bool {
-    let sum = number.bytes().enumerate().map(|(place, byte)| {
+    let sum = number.bytes().enumerate().map(|(index, byte)| {
         let digit = if byte == b'X' { 10 } else { u32::from(byte - b'0') };
-        digit * (2_u32.pow(17 - place as u32) % 11)
+        digit * (2_u32.pow(17 - index as u32) % 11)
     });
     number.len() == 18 && sum.sum::<u32>() % 11 == 1
 }

@@ -1,4 +1,4 @@
-//! One slow partner slows only itself: whole hub, two webhooks, one of them answering a byte in ten seconds.
+//! A slow partner must not slow another. A full hub delivers to two webhooks, one of which responds at one byte per ten seconds.
 
 #![allow(clippy::print_stdout, reason = "figures for whoever reads the output of the suite")]
 
@@ -23,13 +23,13 @@ use stub::{Mood, Stub};
 
 use crate::support::{events::said, eventually, once::without_second_try};
 
-/// Deliveries of one measurement, and how far they are apart: a steady stream below what the machine can do.
+/// The deliveries per measurement and their spacing: a steady stream below the machine's capacity.
 const RECORDS: usize = 400;
 const APART: Duration = Duration::from_millis(5);
-/// Measurements with and without the slow partner, in turn.
+/// The number of alternating measurements with and without the slow partner.
 const ROUNDS: usize = 5;
 const TRIES: usize = 3;
-/// The most by which the quick one's p99 may grow, and what the clock of a busy machine cannot tell apart.
+/// The allowed growth of the quick partner's p99, and the timing noise of a busy machine.
 const MOST: f64 = 1.2;
 const NOISE: Duration = Duration::from_millis(5);
 
@@ -78,7 +78,7 @@ async fn open(data: &Path, partners: &[(&str, &str)]) -> Arc<Hub> {
     Hub::open(config, None).await.unwrap()
 }
 
-/// Publishes a steady stream of payments; the moment of each by its number.
+/// Publishes a steady stream of payments and returns the time of each.
 async fn publish(hub: &Hub, first: usize, count: usize) -> Vec<Instant> {
     let mut moments = Vec::with_capacity(count);
     let mut tick = tokio::time::interval(APART);
@@ -136,10 +136,10 @@ impl Side {
 async fn a_slow_partner_slows_only_itself() {
     let slow = Stub::start(Mood::Trickle).await;
     let (mut alone, mut beside) = (Side::start(None).await, Side::start(Some(&slow)).await);
-    // Pools, caches and the store's pages: warm before the first figure.
+    // Warm up pools, caches and database pages before measuring.
     alone.measure().await;
     beside.measure().await;
-    // A machine that is busy with something else for a moment may spoil one comparison, not three.
+    // A briefly busy machine may spoil one comparison, but not three.
     let mut fair = false;
     for _ in 0..TRIES {
         fair = compare(&mut alone, &mut beside).await;
@@ -154,13 +154,13 @@ async fn a_slow_partner_slows_only_itself() {
     without_second_try(Box::pin(recovers(beside, &slow))).await;
 }
 
-/// Measures both in turn; whether the quick partner's p99 stays within bounds.
+/// Measures both alternately. Returns whether the quick partner's p99 stays within bounds.
 async fn compare(alone: &mut Side, beside: &mut Side) -> bool {
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
-        for (side, what, into) in [(&mut *alone, "alone", &mut without), (&mut *beside, "beside the slow one", &mut with)] {
-            let (p50, p99) = side.measure().await;
-            println!("round {round}: {what}: p50 {p50:?}, p99 {p99:?}");
+        for (fixture, label, into) in [(&mut *alone, "alone", &mut without), (&mut *beside, "beside the slow one", &mut with)] {
+            let (p50, p99) = fixture.measure().await;
+            println!("round {round}: {label}: p50 {p50:?}, p99 {p99:?}");
             into.push(p99);
         }
     }
@@ -172,23 +172,23 @@ async fn compare(alone: &mut Side, beside: &mut Side) -> bool {
     with <= without.mul_f64(MOST) + NOISE
 }
 
-/// When it becomes well it gets everything, in the order of each key.
-async fn recovers(side: Side, slow: &Stub) {
+/// Once the slow partner recovers, it gets everything in key order.
+async fn recovers(fixture: Side, slow: &Stub) {
     slow.set(Mood::Well);
-    let (next, quick) = (side.next, &side.quick);
+    let (next, quick) = (fixture.next, &fixture.quick);
     eventually(Duration::from_secs(180), "the slow partner has all", async || slow.arrivals() >= next).await;
     for number in 0..next {
         assert!(slow.arrived(&number_of(number)).is_some() && quick.arrived(&number_of(number)).is_some(), "{number}");
     }
     assert_eq!((slow.arrivals(), quick.arrivals()), (next, next));
     assert!(slow.keeps_order(64) && quick.keeps_order(64));
-    side.running.wait_until_drained().await;
-    let lines = books::books(&side.hub.store, None, 0).await.unwrap();
+    fixture.running.wait_until_drained().await;
+    let lines = books::books(&fixture.hub.store, None, 0).await.unwrap();
     assert!(
         matches!(&lines[..], [line] if line.gap == 0 && line.in_flight == 0 && line.delivered == i64::try_from(next).unwrap()),
         "{lines:?}"
     );
-    side.running.stop().await;
+    fixture.running.stop().await;
 }
 
 fn median(mut times: Vec<Duration>) -> Duration {

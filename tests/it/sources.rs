@@ -1,4 +1,4 @@
-//! Sources against real folders, databases and servers: what is read, what is read again after a crash, what is refused.
+//! Sources on real folders, databases and servers: what is read, what is read again after a crash, and what is rejected.
 
 use std::{
     collections::BTreeMap,
@@ -45,7 +45,7 @@ mod sql;
 mod tokens;
 mod unfinished;
 
-/// A store and an inbox of their own.
+/// A temporary database and inbox.
 pub struct Place {
     folder: TempDir,
     context: SourceContext,
@@ -75,7 +75,7 @@ impl Place {
     }
 }
 
-/// Reads on until nothing more waits, storing every position; the rows' data.
+/// Reads until nothing is left, committing each position. Returns the rows' data and the errors.
 async fn drain(source: &mut dyn Source, position: &mut Position) -> (Vec<Value>, Vec<Fault>) {
     let (mut rows, mut faults) = (Vec::new(), Vec::new());
     for _ in 0..1000 {
@@ -97,31 +97,31 @@ fn origins(batch: &Batch) -> Vec<String> {
 
 #[tokio::test]
 async fn wrong_options_of_all_objects_are_listed_at_once() {
-    let place = Place::new().await;
+    let fixture = Place::new().await;
     let object =
         |name: &str, options: &str| ObjectOptions { name: name.into(), key: Vec::new(), options: options.parse().unwrap() };
     let objects = [object("A", "files = '*.csv'\nformat = 'cvs'"), object("B", "files = '../x'\nformat = 'csv'\ndelimitr = ';'")];
-    let faults = source::open(&System::from("s"), &"kind = 'file'".parse().unwrap(), &objects, &place.context).err().unwrap();
+    let faults = source::open(&System::from("s"), &"kind = 'file'".parse().unwrap(), &objects, &fixture.context).err().unwrap();
     let texts: Vec<String> = faults.iter().map(ToString::to_string).collect();
     assert_eq!(faults.len(), 3, "{texts:?}");
     assert!(texts[0].contains("/object/A") && texts[0].contains("did you mean `csv`?"), "{texts:?}");
     assert!(texts.iter().any(|text| text.contains("did you mean `delimiter`?")), "{texts:?}");
-    let faults = place.open("kind = 'sqll'", "").err().unwrap();
+    let faults = fixture.open("kind = 'sqll'", "").err().unwrap();
     assert_eq!((faults[0].code, faults[0].hint.as_deref()), (source::UNKNOWN_KIND, Some("did you mean `sql`?")));
-    let faults = place.open("kind = 'sql'\nurl = '${HUB_TEST_NO_SUCH_URL}'", "").err().unwrap();
+    let faults = fixture.open("kind = 'sql'\nurl = '${HUB_TEST_NO_SUCH_URL}'", "").err().unwrap();
     assert_eq!(faults[0].code, source::secrets::SECRET_MISSING);
 }
 
 /// `civilhub check` opens every source without a runtime and without a network.
 #[test]
 fn options_are_checked_without_a_runtime() {
-    let place = tokio::runtime::Runtime::new().unwrap().block_on(Place::new());
+    let fixture = tokio::runtime::Runtime::new().unwrap().block_on(Place::new());
     let sql = "table = 't'\nkey = ['id']\nwatermark = 'w'";
     for url in ["sqlite:///no/such.db", "postgres://u:secret@127.0.0.1:1/x", "mysql://u@127.0.0.1:1/x"] {
-        assert!(place.open(&format!("kind = 'sql'\nurl = '{url}'"), sql).is_ok(), "{url}");
+        assert!(fixture.open(&format!("kind = 'sql'\nurl = '{url}'"), sql).is_ok(), "{url}");
     }
     let pull = "path = '/x'\nkey = ['id']\nupdated = 'u'";
-    assert!(place.open("kind = 'http_pull'\nbase = 'https://legacy.invalid'", pull).is_ok());
-    let faults = place.open("kind = 'sql'\nurl = 'oracle://u:secret@x'", sql).err().unwrap();
+    assert!(fixture.open("kind = 'http_pull'\nbase = 'https://legacy.invalid'", pull).is_ok());
+    let faults = fixture.open("kind = 'sql'\nurl = 'oracle://u:secret@x'", sql).err().unwrap();
     assert!(!faults[0].to_string().contains("secret"));
 }

@@ -1,4 +1,4 @@
-//! The store's own rules, each on both backends.
+//! Tests of the database layer, on both backends.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ mod setup;
 mod uncounted;
 mod years;
 
-/// One database that nobody else uses.
+/// A private database.
 pub(crate) struct Db {
     pub url: String,
     _dir: Option<TempDir>,
@@ -85,13 +85,13 @@ async fn count(store: &Store, sql: &str) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn migrations_may_be_repeated_and_raced() {
+async fn migrations_are_idempotent_and_safe_to_run_concurrently() {
     let dir = tempfile::tempdir().unwrap();
     race(Db { url: format!("sqlite://{}", dir.path().join("hub.db").display()), _dir: Some(dir) }).await;
     race(Db { url: Postgres::database().await, _dir: None }).await;
 }
 
-/// Over a database without tables.
+/// Runs concurrent migrations on an empty database.
 async fn race(db: Db) {
     let mut racers = tokio::task::JoinSet::new();
     for _ in 0..4 {
@@ -109,15 +109,15 @@ async fn race(db: Db) {
     assert_eq!(count(&store, "SELECT COUNT(*) FROM arrival").await, 0);
 }
 
-/// PostgreSQL gave them in any order, and so a list that was cut had other kinds than on SQLite.
+/// A truncated list must hold the same groups on PostgreSQL and SQLite.
 async fn kinds_of_failures_that_are_as_many_have_one_order(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                code, faults, body, at, note, place) SELECT value ->> 0, 'parked', 'deliver', value ->> 1, '', '', '', '', '', '', \
                'CH-5303', '[]', '', 0, '', 1 FROM {rows}";
     let receivers = "a b c d e f g h i z z".split(' ');
-    let letters = receivers.enumerate().map(|(id, receiver)| json!([id.to_string(), receiver]));
-    store.write(sql, &[rows(letters)]).await.unwrap();
+    let dead_letters = receivers.enumerate().map(|(id, receiver)| json!([id.to_string(), receiver]));
+    store.write(sql, &[rows(dead_letters)]).await.unwrap();
     for (limit, expected) in [(200, "zabcdefghi"), (4, "zabc")] {
         let groups = store::dead::groups(&store, "", limit).await.unwrap();
         assert_eq!(groups.iter().map(|group| group.subscription.as_str()).collect::<String>(), expected);
@@ -198,7 +198,7 @@ async fn writers_at_once_lose_no_count(db: Db) {
             for n in 0..25 {
                 let mut tx = store.begin().await.unwrap();
                 add(&mut tx, "o", "dispatched", (1, if writer % 2 == 0 { 1 } else { -1 })).await;
-                // Some change their mind.
+                // Roll some transactions back.
                 if n % 5 == 4 { drop(tx) } else { tx.commit().await.unwrap() }
             }
         });
@@ -243,7 +243,7 @@ async fn any_text_comes_back(db: Db) {
         let unfolded = store.read("SELECT value ->> 0 FROM {rows}", &[rows([json!([text])])]).await.unwrap();
         assert_eq!(unfolded[0].text(0), text, "inside rows");
     }
-    // U+0000 stops nobody: its neighbours arrive, and both backends keep the same in its place.
+    // U+0000 does not fail the batch. Both backends replace it with the same character.
     let batch = rows([json!(["a\0b"]), json!(["neighbour"]), json!(["\\\0"])]);
     let read = store.read("SELECT value ->> 0 FROM {rows}", &[batch]).await.unwrap();
     assert_eq!(read.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a\u{fffd}b", "neighbour", "\\\u{fffd}"]);
@@ -252,7 +252,7 @@ async fn any_text_comes_back(db: Db) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_there_is_unreachable_in_time() {
+async fn missing_or_silent_database_is_unreachable_within_the_timeout() {
     let started = Instant::now();
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = format!("postgres://hub@{}/hub", silent.local_addr().unwrap());
@@ -278,32 +278,32 @@ async fn an_unknown_database_is_unreachable() {
     std::assert_matches!(error, Error::Unreachable(_), "{error}");
 }
 
-/// Router, lanes and letters change the same records side by side; whatever they do, the sums are those of a count.
+/// Router, delivery lanes and dead-letter handling update the same records concurrently. The tally must equal a full count.
 async fn the_tally_is_the_count_of_all_records(db: Db) {
     let store = db.open().await;
     let mut workers = tokio::task::JoinSet::new();
     for worker in 0..6_i64 {
         let store = store.clone();
         workers.spawn(async move {
-            for turn in 0..30_i64 {
+            for round in 0..30_i64 {
                 let mut tx = store.begin().await.unwrap();
-                // In the order of their names, as everybody takes them.
+                // Lock the rows in key order, as the product does.
                 let row = |key: i64| {
-                    let (state, open) = [("dispatched", worker % 2), ("early", -(worker % 2)), ("rejected", 0)][usize::try_from((key + turn) % 3).unwrap()];
-                    json!([format!("o{key:03}"), state, open, if key % 4 == 0 { turn % 3 } else { 0 }])
+                    let (state, open) = [("dispatched", worker % 2), ("early", -(worker % 2)), ("rejected", 0)][usize::try_from((key + round) % 3).unwrap()];
+                    json!([format!("o{key:03}"), state, open, if key % 4 == 0 { round % 3 } else { 0 }])
                 };
-                let first = worker * 9 + turn * 7 % 40;
+                let first = worker * 9 + round * 7 % 40;
                 let rows: Vec<Value> = (first..first + 20).map(row).collect();
                 let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                            SELECT value ->> 0, 'tekun', '2017-07-03', value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) \
                            FROM {rows} WHERE true ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, \
                            open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked";
                 tx.execute(sql, &[Value::from(rows).to_string().into()]).await.unwrap();
-                if turn % 5 == worker % 5 {
+                if round % 5 == worker % 5 {
                     tx.execute("DELETE FROM arrival WHERE occurrence = $1", &[format!("o{:03}", first + 19).into()]).await.unwrap();
                 }
-                // What is taken back was never counted.
-                if turn % 4 != 0 {
+                // Rolled-back changes must not be counted.
+                if round % 4 != 0 {
                     tx.commit().await.unwrap();
                 }
             }
@@ -327,12 +327,12 @@ async fn the_tally_is_the_count_of_all_records(db: Db) {
     assert_eq!(read(tally).await, counted);
 }
 
-/// Keys of text, keys of numbers, and none; more rows than are looked at in one go.
+/// Covers tables with text keys, integer keys and no key, with more rows than one batch holds.
 async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
     let store = db.open().await;
     let old = Keys::dry_run();
     let new = old.next().unwrap();
-    let sealed = |name: &str, count: i64| rows((0..count).map(|at| json!([at, old.seal(format!("{name} {at}").as_bytes())])));
+    let encrypted = |name: &str, count: i64| rows((0..count).map(|at| json!([at, old.seal(format!("{name} {at}").as_bytes())])));
     for (sql, name) in [
         ("INSERT INTO latest (pack, records, body) SELECT CAST(value ->> 0 AS BIGINT), 1, value ->> 1 FROM {rows}", "latest"),
         (
@@ -346,14 +346,17 @@ async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
             "person_identifier",
         ),
     ] {
-        store.write(sql, &[sealed(name, 5_000)]).await.unwrap();
+        store.write(sql, &[encrypted(name, 5_000)]).await.unwrap();
     }
     let order = std::sync::Mutex::new(Vec::new());
-    let tell = |table: &str, _: u64| order.lock().unwrap().push(table.to_owned());
-    assert_eq!(reseal::reseal(&store, &new, &[], &tell).await.unwrap(), 15_000);
+    let progress = |table: &str, _: u64| order.lock().unwrap().push(table.to_owned());
+    assert_eq!(reseal::reseal(&store, &new, &[], &progress).await.unwrap(), 15_000);
     let order = order.into_inner().unwrap();
-    let turn = |name: &str| order.iter().position(|table| table == name).unwrap();
-    assert!(turn("verification_query") < turn("verification_earlier"), "an answer that is corrected meanwhile is copied there");
+    let index_of = |name: &str| order.iter().position(|table| table == name).unwrap();
+    assert!(
+        index_of("verification_query") < index_of("verification_earlier"),
+        "a result that is corrected meanwhile is copied to verification_earlier"
+    );
     let new = Keys { before: None, ..new };
     for (table, column, key) in
         [("latest", "body", "pack"), ("review_item", "evidence", "id"), ("person_identifier", "number", "number_hash")]
@@ -364,9 +367,9 @@ async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
     }
 }
 
-/// A merge gave the row another place on the disk. It kept its old seal, and the old key was thrown away.
+/// A concurrent merge moves the row on disk. It must still be re-encrypted before the old key is discarded.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_row_that_moves_meanwhile_is_sealed_anew() {
+async fn concurrently_updated_row_is_reencrypted() {
     let store = Db::new(Backend::Postgres).await.open().await;
     let old = Keys::dry_run();
     let new = old.next().unwrap();
@@ -375,16 +378,16 @@ async fn a_row_that_moves_meanwhile_is_sealed_anew() {
     store.write(sql, &[old.seal(b"the number of a person").into()]).await.unwrap();
     let mut merge = store.begin().await.unwrap();
     merge.execute("UPDATE person_identifier SET person_key = 'other'", &[]).await.unwrap();
-    let ends = async {
+    let commit = async {
         waiting(&store, 1).await;
         merge.commit().await.unwrap();
     };
-    let tell = |_: &str, _: u64| {};
-    let (sealed, ()) = tokio::join!(Box::pin(reseal::reseal(&store, &new, &[], &tell)), Box::pin(ends));
-    assert_eq!(sealed.unwrap(), 1);
+    let progress = |_: &str, _: u64| {};
+    let (reencrypted, ()) = tokio::join!(Box::pin(reseal::reseal(&store, &new, &[], &progress)), Box::pin(commit));
+    assert_eq!(reencrypted.unwrap(), 1);
 }
 
-/// PgBouncer before the server of the suite; it ends with the test.
+/// PgBouncer in front of the suite's PostgreSQL server. It is stopped on drop.
 pub(crate) struct Pooler {
     _dir: TempDir,
     _child: tokio::process::Child,
@@ -392,12 +395,13 @@ pub(crate) struct Pooler {
 
 impl Pooler {
     async fn start(server: &str, mode: &str) -> (Self, String) {
-        let own = format!("pool_mode = {mode}\ndefault_pool_size = 30\nignore_startup_parameters = extra_float_digits");
-        Self::with(server, &own).await
+        let extra_settings =
+            format!("pool_mode = {mode}\ndefault_pool_size = 30\nignore_startup_parameters = extra_float_digits");
+        Self::with(server, &extra_settings).await
     }
 
-    /// With these lines in its settings.
-    pub async fn with(server: &str, own: &str) -> (Self, String) {
+    /// Starts PgBouncer with these extra settings.
+    pub async fn with(server: &str, extra_settings: &str) -> (Self, String) {
         script("install.sh", &["pgbouncer"]).await;
         let dir = tempfile::tempdir().unwrap();
         let reserved = crate::support::reserved_port();
@@ -406,7 +410,7 @@ impl Pooler {
         let users = dir.path().join("users");
         let settings = format!(
             "[databases]\n{name} = host=127.0.0.1 port={host}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n\
-             auth_type = trust\nauth_file = {}\nunix_socket_dir =\n{own}\n",
+             auth_type = trust\nauth_file = {}\nunix_socket_dir =\n{extra_settings}\n",
             users.display()
         );
         std::fs::write(&users, "\"postgres\" \"\"\n").unwrap();
@@ -426,13 +430,13 @@ impl Pooler {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn behind_a_pooler_the_hub_works_or_says_what_to_change() {
+async fn session_pooling_works_and_transaction_pooling_is_explained() {
     let server = Postgres::database().await;
     let (_pooler, url) = Pooler::start(&server, "transaction").await;
     let error = async {
         let store = Store::open(&url).await?;
         store.migrate().await?;
-        // Connections are given to whoever comes: some statement meets another's.
+        // Clients share server connections, so prepared statements eventually collide.
         for _ in 0..50 {
             let reads = (0..8).map(|_| store.read("SELECT COUNT(*) FROM position", &[]));
             futures_util::future::try_join_all(reads).await?;
@@ -449,18 +453,18 @@ async fn behind_a_pooler_the_hub_works_or_says_what_to_change() {
     assert_eq!(store.read("SELECT attempts FROM attempt", &[]).await.unwrap()[0].int(0), 1);
 }
 
-/// PostgreSQL looks once a minute by itself. Until then a hub that was filled for the first time was planned for as if it were empty.
+/// Autovacuum runs only once a minute. Until then, queries on a newly filled hub would be planned for empty tables.
 #[tokio::test(flavor = "multi_thread")]
-async fn tables_that_grow_quickly_are_counted_soon() {
+async fn fast_growing_tables_are_analyzed_promptly() {
     let store = Db::new(Backend::Postgres).await.open().await;
-    let many = rows((0..5_000).map(|number| json!([format!("o{number}")])));
+    let batch = rows((0..5_000).map(|number| json!([format!("o{number}")])));
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, 1 FROM {rows}";
-    store.write(sql, &[many]).await.unwrap();
-    let known = "SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE relname = 'push_counted'";
-    // A server says with a delay what was written.
+    store.write(sql, &[batch]).await.unwrap();
+    let estimate = "SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE relname = 'push_counted'";
+    // PostgreSQL updates its write statistics with a delay.
     eventually(Duration::from_secs(20), "the table is counted", async || {
         hub::statistics::analyze_outgrown(&store).await.unwrap();
-        count(&store, known).await == 5_000
+        count(&store, estimate).await == 5_000
     })
     .await;
     eventually(Duration::from_secs(20), "once", async || hub::statistics::analyze_outgrown(&store).await.unwrap() == 0).await;

@@ -1,4 +1,4 @@
-//! Probes, metrics and trace contexts on a hub that runs.
+//! Probes, metrics and trace contexts of a running hub.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -25,7 +25,7 @@ use tokio::net::TcpListener;
 use web::api;
 
 const TOKEN: &str = "a-token-of-the-telemetry-test-that-is-long-enough";
-/// Stands in a source by mistake: must not be seen anywhere.
+/// An ID number that is wrongly used as a source name. It must not appear in any telemetry.
 const NUMBER: &str = "220171197001010053";
 
 /// A hub in a folder: no adapters, one partner with a mailbox.
@@ -36,7 +36,7 @@ async fn open(dir: &Path, partner: &str) -> Arc<Hub> {
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let platform = crate::support::partners::text("internet-plus.toml");
-    // As records come, not only of its own requests.
+    // Deliver all records, not only those of the partner's own requests.
     let platform = platform.replace("when = \"requested\"\n", "");
     let file = platform.replace("slug = \"internet-plus\"", &format!("slug = \"{partner}\""));
     assert!(file.contains(partner), "the partner file has changed its form");
@@ -60,8 +60,8 @@ async fn get(running: &RunningHub, path: &str) -> (u16, String) {
 
 async fn get_from(address: &str, path: &str) -> (u16, String) {
     let client = http::builder().timeout(Duration::from_secs(10)).build().unwrap();
-    let answer = client.get(format!("http://{address}{path}")).bearer_auth(TOKEN).send().await.unwrap();
-    (answer.status().as_u16(), answer.text().await.unwrap())
+    let response = client.get(format!("http://{address}{path}")).bearer_auth(TOKEN).send().await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
 }
 
 fn request(number: u32, source: &str) -> Event {
@@ -88,7 +88,7 @@ fn sample(metrics: &str, name: &str) -> f64 {
     metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).map_or(0.0, |value| value.parse().unwrap())
 }
 
-/// Asks until the metrics are as wanted.
+/// Polls the metrics until they satisfy `wanted`.
 async fn wait_for(running: &RunningHub, wanted: impl Fn(&str) -> bool) -> String {
     let until = Instant::now() + Duration::from_secs(30);
     loop {
@@ -97,18 +97,18 @@ async fn wait_for(running: &RunningHub, wanted: impl Fn(&str) -> bool) -> String
         if wanted(&metrics) {
             return metrics;
         }
-        assert!(Instant::now() < until, "the metrics do not come to what they should:\n{metrics}");
+        assert!(Instant::now() < until, "the metrics did not reach the expected values:\n{metrics}");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_can_be_followed_by_its_trace_and_is_counted_at_each_step() {
+async fn record_is_traced_and_counted_at_each_stage() {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), "telemetry-one").await;
     let running = RunningHub::start(&hub, Role::All).await.unwrap();
     let mut events = vec![request(1, "unheard-of"), request(2, "unheard-of")];
-    // It is refused, and counted as that.
+    // This event is rejected and counted as rejected.
     events.push(request(3, NUMBER));
     stamp(&mut events);
     let trace_id = Context::of(&events[0]).unwrap().trace_id().to_owned();
@@ -121,8 +121,8 @@ async fn a_record_can_be_followed_by_its_trace_and_is_counted_at_each_step() {
     let (status, body) = get(&running, "/v1/mailbox/telemetry-one/events").await;
     let body: Value = serde_json::from_str(&body).unwrap();
     assert_eq!((status, body["events"].as_array().map(Vec::len)), (200, Some(2)), "{body}");
-    for letter in body["events"].as_array().unwrap() {
-        let delivered = &letter["event"];
+    for entry in body["events"].as_array().unwrap() {
+        let delivered = &entry["event"];
         let span = &delivered["deliveryid"].as_str().unwrap()[..16];
         assert_eq!(delivered["traceparent"], format!("00-{trace_id}-{span}-00"));
     }
@@ -147,32 +147,32 @@ async fn a_record_can_be_followed_by_its_trace_and_is_counted_at_each_step() {
         assert!(sample(&metrics, name) > 0.0, "{name}");
     }
     assert!(metrics.contains("civilhub_circuit_state{subscription=\"telemetry-one\"} 0"));
-    // No number of a citizen, wherever it came from.
+    // No personal data appears in the metrics.
     assert!(!metrics.contains(NUMBER) && !metrics.contains("金哲洙"), "{metrics}");
     running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_oldest_message_grows_old_while_nobody_takes_it() {
+async fn oldest_message_age_grows_while_nothing_consumes() {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), "telemetry-age").await;
     let age = r#"civilhub_queue_oldest_seconds{queue="deliver.telemetry-age"}"#;
     let messages = r#"civilhub_queue_messages{queue="deliver.telemetry-age"}"#;
-    // A message in the queue of a receiver, and only the interface runs.
+    // A message waits in a receiver's queue while only the API role runs.
     let route = Route::Deliver("telemetry-age".into());
     hub.bus.publish(vec![Message { route, id: "m1".to_owned(), body: b"{}".as_slice().into() }]).await;
     let running = RunningHub::start(&hub, Role::Api).await.unwrap();
     wait_for(&running, |text| sample(text, age) >= 2.0 && sample(text, messages) == 1.0).await;
     running.stop().await;
     drop(hub);
-    // A hub that starts later still knows how long it has stood there.
+    // After a restart the hub still knows the age of the message.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let hub = open(folder.path(), "telemetry-age").await;
-    let again = Instant::now();
+    let restarted_at = Instant::now();
     let running = RunningHub::start(&hub, Role::Api).await.unwrap();
-    // More than this run has lasted, and than the gauge of the first one still shows.
-    wait_for(&running, |text| sample(text, age) >= (again.elapsed().as_secs_f64() + 2.5).max(5.0)).await;
-    // With a worker it goes: what is no delivery is parked, and the queue is empty.
+    // The age exceeds both this run's duration and the last gauge value of the first run.
+    wait_for(&running, |text| sample(text, age) >= (restarted_at.elapsed().as_secs_f64() + 2.5).max(5.0)).await;
+    // A delivery worker parks the invalid message, which empties the queue.
     let worker = RunningHub::start(&hub, Role::Deliver).await.unwrap();
     let parked = r#"civilhub_dead_letters_total{code="CH-6501",stage="deliver"}"#;
     wait_for(&running, |text| sample(text, messages) == 0.0 && sample(text, age) == 0.0 && sample(text, parked) >= 1.0).await;
@@ -181,7 +181,7 @@ async fn the_oldest_message_grows_old_while_nobody_takes_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_role_answers_its_probes() {
+async fn every_role_responds_to_probes() {
     for role in [Role::All, Role::Adapters, Role::Router, Role::Deliver, Role::Exchange, Role::Api] {
         let folder = tempfile::tempdir().unwrap();
         let hub = open(folder.path(), "telemetry-role").await;
@@ -196,20 +196,20 @@ async fn every_role_answers_its_probes() {
     }
 }
 
-/// It stayed ready, and confirmed into files that no start would read.
+/// A hub whose files were removed must not stay ready and confirm writes that no restart would read.
 async fn misses_its_files(running: &RunningHub, data: &Path) {
     std::fs::rename(data.join("bus"), data.join("aside")).unwrap();
     std::fs::remove_file(data.join("hub.db-wal")).unwrap();
-    // The probe goes by what was written lately.
+    // The probe relies on the results of recent writes.
     assert!(running.hub.bus.declare(&running.hub.topology()).await.is_err());
     assert!(running.hub.store.write("DELETE FROM astray", &[]).await.is_err());
-    let (status, said) = get(running, "/readyz").await;
-    assert!(status == 503 && said.contains("store: CH-8001") && said.contains("bus: CH-7008"), "{said}");
+    let (status, body) = get(running, "/readyz").await;
+    assert!(status == 503 && body.contains("store: CH-8001") && body.contains("bus: CH-7008"), "{body}");
 }
 
-/// Every process once read the whole index before it answered anything. A statement that cannot be read stands for millions.
+/// An unreadable statement simulates an index that takes long to load.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_router_reads_the_person_index_and_is_not_ready_before() {
+async fn only_routers_load_the_person_index_before_becoming_ready() {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), "telemetry-persons").await;
     hub.router().with_persons(vec![request(1, "internet-plus")]).await.unwrap();
@@ -234,7 +234,7 @@ async fn only_a_router_reads_the_person_index_and_is_not_ready_before() {
     all.stop().await;
 }
 
-/// A bus that neither answers nor refuses.
+/// A bus that never responds.
 struct Silent;
 
 #[async_trait]
@@ -266,20 +266,20 @@ async fn serve(hub: Hub) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hub_whose_bus_is_silent_lives_but_is_not_ready() {
+async fn hub_with_a_silent_bus_is_alive_but_not_ready() {
     let folder = tempfile::tempdir().unwrap();
     let mut hub = Arc::into_inner(open(folder.path(), "telemetry-silent").await).unwrap();
     hub.bus = Arc::new(Silent);
     let address = serve(hub).await;
-    let asked = Instant::now();
+    let started = Instant::now();
     let (ready, alive) = tokio::join!(get_from(&address, "/readyz"), get_from(&address, "/livez"));
     assert_eq!(ready, (503, "store: ready\nbus: no answer within 2 s\n".to_owned()));
-    assert!((Duration::from_secs(2)..Duration::from_secs(5)).contains(&asked.elapsed()), "{:?}", asked.elapsed());
+    assert!((Duration::from_secs(2)..Duration::from_secs(5)).contains(&started.elapsed()), "{:?}", started.elapsed());
     assert_eq!(alive.0, 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hub_whose_store_is_gone_lives_but_is_not_ready() {
+async fn hub_without_its_database_is_alive_but_not_ready() {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), "telemetry-storeless").await;
     hub.store.close().await;
@@ -287,22 +287,22 @@ async fn a_hub_whose_store_is_gone_lives_but_is_not_ready() {
     assert_eq!(get_from(&address, "/readyz").await, (503, "store: it refuses or cannot be reached\nbus: ready\n".to_owned()));
     assert_eq!(get_from(&address, "/livez").await.0, 200);
     let (status, metrics) = get_from(&address, "/metrics").await;
-    assert_eq!(status, 200, "metrics need no store");
+    assert_eq!(status, 200, "metrics do not need the database");
     assert!(metrics.contains("civilhub_dependency_up{dependency=\"store\"}"), "{metrics}");
 }
 
-/// It was shown as well until a write had waited for it in vain, unless somebody asked `/readyz`.
+/// The gauge must change without waiting for a failed write or a call to `/readyz`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_is_locked_is_soon_shown_as_away() {
+async fn locked_database_is_soon_reported_as_unavailable() {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), "telemetry-locked").await;
     let _lock = hub.store.begin().await.unwrap();
     tokio::spawn(hub::watch::Watch::new(&hub, "api").run(tokio_util::sync::CancellationToken::new()));
-    let away = async || base::telemetry::text().unwrap().contains("civilhub_dependency_up{dependency=\"store\"} 0");
-    crate::support::eventually(Duration::from_secs(18), "the store is shown as away", away).await;
+    let is_unavailable = async || base::telemetry::text().unwrap().contains("civilhub_dependency_up{dependency=\"store\"} 0");
+    crate::support::eventually(Duration::from_secs(18), "the database is reported as unavailable", is_unavailable).await;
 }
 
-/// `make soak` does it for an hour, and holds the growth of memory against a limit: here the hub is still warming up.
+/// `make soak` runs for an hour and also limits memory growth. Here the hub is still warming up.
 #[tokio::test]
 async fn a_short_soak_at_half_of_the_top_speed() {
     let limits = ["--minutes", "0.2", "--records", "5000", "--persons", "1000", "--most-growth", "1000", "-o", "json"];

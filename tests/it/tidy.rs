@@ -1,4 +1,4 @@
-//! What the source tree keeps to. Every exception has its reason.
+//! Rules for the source tree. Every exception states its reason.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,17 +12,17 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// All files below a folder whose names end so, with their text; there must be some.
-pub(crate) fn files(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
-    let found = list(folder, end);
-    assert!(!found.is_empty(), "{folder} has no *{end}");
+/// Returns the path and text of all files below a folder with this suffix. There must be at least one.
+pub(crate) fn files(folder: &str, suffix: &str) -> Vec<(PathBuf, String)> {
+    let found = list(folder, suffix);
+    assert!(!found.is_empty(), "{folder} has no *{suffix}");
     found
 }
 
-fn list(folder: &str, end: &str) -> Vec<(PathBuf, String)> {
+fn list(folder: &str, suffix: &str) -> Vec<(PathBuf, String)> {
     let files = crate::support::folders::files_below(&root().join(folder));
     let read = |path: PathBuf| (path.strip_prefix(root()).unwrap().to_owned(), fs::read_to_string(&path).unwrap());
-    files.into_iter().filter(|path| path.to_str().unwrap().ends_with(end)).map(read).collect()
+    files.into_iter().filter(|path| path.to_str().unwrap().ends_with(suffix)).map(read).collect()
 }
 
 /// The text without `#[cfg(test)] mod tests { … }` at its end and without comments.
@@ -67,28 +67,28 @@ fn names(text: &str, root: &str) -> BTreeSet<String> {
     names
 }
 
-/// The crates in `src`, each with those of them that it stands on.
+/// The crates in `src`, each with its dependencies among them.
 fn crates() -> BTreeMap<String, BTreeSet<String>> {
     let manifests = files("src", "Cargo.toml");
     let name = |path: &Path| path.parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
     let all: BTreeSet<String> = manifests.iter().map(|(path, _)| name(path)).collect();
-    let below = |text: &str| -> BTreeSet<String> {
+    let dependencies = |text: &str| -> BTreeSet<String> {
         let manifest: toml::Table = text.parse().unwrap();
         manifest["dependencies"].as_table().unwrap().keys().filter(|name| all.contains(*name)).cloned().collect()
     };
-    manifests.iter().map(|(path, text)| (name(path), below(text))).collect()
+    manifests.iter().map(|(path, text)| (name(path), dependencies(text))).collect()
 }
 
-/// Prints the graph with `--nocapture`. That it has no circle is cargo's own rule; its order is the one of the code map.
+/// Prints the dependency graph with `--nocapture`. Cargo already forbids cycles, so this checks the order in the code map.
 #[test]
-fn crates_stand_on_those_that_the_code_map_has_above_them() {
+fn crates_depend_only_on_those_above_them_in_the_code_map() {
     let map = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
-    let place =
+    let position =
         |name: &str| map.find(&format!("\n| `{name}` |")).unwrap_or_else(|| panic!("ARCHITECTURE.md has no row for `{name}`"));
-    for (name, below) in crates() {
-        println!("{name:>9} -> {}", below.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
-        for other in below {
-            assert!(place(&other) < place(&name), "`{other}` stands below `{name}` in the code map");
+    for (name, dependencies) in crates() {
+        println!("{name:>9} -> {}", dependencies.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
+        for other in dependencies {
+            assert!(position(&other) < position(&name), "`{other}` is listed below `{name}` in the code map");
         }
     }
 }
@@ -133,22 +133,27 @@ fn ingestion_routing_and_delivery_are_independent() {
 }
 
 #[test]
-fn the_reader_of_names_reads() {
+fn import_scanner_finds_top_level_names() {
     let text = "use crate::{\n    a::{b::{c, d}, e},\n    f,\n    g::h,\n};\nuse crate::i;\nfn x() { crate::j::k(); super::super::l::m(); super::n() }";
     assert_eq!(names(text, "super::super::").into_iter().collect::<Vec<_>>(), ["a", "f", "g", "i", "j", "l"]);
 }
 
-/// The image is built from what `.dockerignore` lets through, and pages that the program carries were not among it.
+/// `.dockerignore` must allow every file that the binary embeds.
 #[test]
-fn the_build_of_the_image_gets_what_the_program_carries() {
+fn docker_context_contains_all_embedded_files() {
     let ignore = fs::read_to_string(root().join(".dockerignore")).unwrap();
-    let given: Vec<PathBuf> =
+    let allowed: Vec<PathBuf> =
         ignore.lines().filter_map(|line| root().join(line.strip_prefix('!')?).canonicalize().ok()).collect();
     for (path, text) in files("src", ".rs").into_iter().filter(|(path, _)| !is_test(path)) {
         let text = code(&text);
         for rest in ["include_str!(\"", "include_bytes!(\""].into_iter().flat_map(|call| text.split(call).skip(1)) {
-            let carried = root().join(&path).with_file_name(rest.split('"').next().unwrap()).canonicalize().unwrap();
-            assert!(given.iter().any(|given| carried.starts_with(given)), "{} needs {}", path.display(), carried.display());
+            let embedded = root().join(&path).with_file_name(rest.split('"').next().unwrap()).canonicalize().unwrap();
+            assert!(
+                allowed.iter().any(|allowed| embedded.starts_with(allowed)),
+                "{} needs {}",
+                path.display(),
+                embedded.display()
+            );
         }
     }
 }
@@ -156,27 +161,27 @@ fn the_build_of_the_image_gets_what_the_program_carries() {
 #[test]
 fn every_code_is_unique_and_in_the_docs() {
     let docs = fs::read_to_string(root().join("docs/errors.md")).unwrap();
-    let mut places: BTreeMap<u16, Vec<String>> = BTreeMap::new();
+    let mut locations: BTreeMap<u16, Vec<String>> = BTreeMap::new();
     for (path, text) in files("src", ".rs").into_iter().filter(|(path, _)| !is_test(path)) {
         let text = code(&text);
         for part in text.split("Code::new(").skip(1) {
             if let Ok(number) = part.split(')').next().unwrap().replace('_', "").parse() {
-                places.entry(number).or_default().push(path.display().to_string());
+                locations.entry(number).or_default().push(path.display().to_string());
             }
         }
     }
-    assert!(places.len() > 50, "the codes are not found any more");
-    let twice: Vec<_> = places.iter().filter(|(_, places)| places.len() > 1).collect();
+    assert!(locations.len() > 50, "the codes are not found any more");
+    let twice: Vec<_> = locations.iter().filter(|(_, locations)| locations.len() > 1).collect();
     assert!(twice.is_empty(), "one number, two meanings: {twice:?}");
-    let missing: Vec<_> = places.iter().filter(|(number, _)| !docs.contains(&format!("### CH-{number:04} "))).collect();
+    let missing: Vec<_> = locations.iter().filter(|(number, _)| !docs.contains(&format!("### CH-{number:04} "))).collect();
     assert!(missing.is_empty(), "docs/errors.md has no entry for {missing:?}");
     let documented = docs.lines().filter_map(|line| line.strip_prefix("### CH-")?.split(' ').next()?.parse::<u16>().ok());
-    let stale: Vec<u16> = documented.filter(|number| !places.contains_key(number)).collect();
+    let stale: Vec<u16> = documented.filter(|number| !locations.contains_key(number)).collect();
     assert!(stale.is_empty(), "docs/errors.md describes codes that nothing raises: {stale:?}");
 }
 
 #[test]
-fn the_codes_of_followers_are_those_that_are_raised() {
+fn follower_codes_match_the_codes_that_are_raised() {
     use pipeline::{deliver, router};
     use store::dead::hold::FOLLOWERS;
     let raised =
@@ -188,7 +193,7 @@ fn the_codes_of_followers_are_those_that_are_raised() {
 fn only_the_command_line_prints() {
     let printing: Vec<_> = files("src", ".rs")
         .into_iter()
-        // The second scans the sources for the same words.
+        // The telemetry check scans the sources for the same macro names.
         .filter(|(path, _)| {
             !path.starts_with("src/cli") && path != "src/base/telemetry/tidy.rs" && !path.ends_with("build.rs") && !is_test(path)
         })
@@ -199,7 +204,7 @@ fn only_the_command_line_prints() {
 }
 
 #[test]
-fn migrations_are_numbered_and_no_number_comes_twice() {
+fn migration_numbers_are_unique_and_ascending() {
     let numbers: Vec<u32> = files("migrations", ".sql")
         .iter()
         .map(|(path, _)| path.file_name().unwrap().to_str().unwrap().split('_').next().unwrap().parse().unwrap())
@@ -235,7 +240,7 @@ fn every_schema_field_has_a_sensitivity() {
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
-/// Runs of 17 digits and a digit or X that have the form of an identity number and are not of the functional zone 220171.
+/// Finds strings that have the form of an ID number, except those of the functional zone 220171.
 fn identity_numbers(text: &str) -> Vec<&str> {
     let bytes = text.as_bytes();
     let part = |byte: &u8| byte.is_ascii_alphanumeric();
@@ -263,7 +268,7 @@ fn identity_numbers(text: &str) -> Vec<&str> {
 #[test]
 fn no_identity_numbers_outside_samples_and_tests() {
     assert_eq!(identity_numbers("a 11010519491231002X, 220171197001010053"), ["11010519491231002X"]);
-    // The worked example of GB 11643, which linking must know, and numbers that are wrong on purpose in its tests.
+    // Exempt: the example of GB 11643, which linking must recognise, and deliberately invalid numbers in its tests.
     let exempt = "src/people/identity/link";
     let mut found = Vec::new();
     for folder in ["src", "adapters", "config", "schemas", "docs", "migrations"] {

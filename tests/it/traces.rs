@@ -20,19 +20,19 @@ fn sample() -> std::path::PathBuf {
 
 /// The spans from a receipt back to the row.
 fn way_back<'a>(receipt: &'a Span, by_id: &BTreeMap<(&str, &str), &'a Span>) -> Vec<&'a Span> {
-    let mut way = vec![receipt];
-    while let Some(parent) = by_id.get(&(receipt.trace.as_str(), way[way.len() - 1].parent.as_str())) {
-        way.push(parent);
+    let mut chain = vec![receipt];
+    while let Some(parent) = by_id.get(&(receipt.trace.as_str(), chain[chain.len() - 1].parent.as_str())) {
+        chain.push(parent);
     }
-    way.reverse();
-    way
+    chain.reverse();
+    chain
 }
 
 fn by_id(spans: &[Span]) -> BTreeMap<(&str, &str), &Span> {
     spans.iter().map(|span| ((span.trace.as_str(), span.id.as_str()), span)).collect()
 }
 
-/// Whether there are receipts, and all spans before them: each process sends its own in its own time.
+/// Whether there are receipts and all their ancestor spans have arrived. Each process exports on its own schedule.
 fn is_whole(spans: &[Span]) -> bool {
     let by_id = by_id(spans);
     let receipts: Vec<&Span> = spans.iter().filter(|span| span.name == "receipt").collect();
@@ -59,7 +59,7 @@ async fn one_trace_spans_three_processes() {
     hub.hand_in("senior-allowance", &file);
     let processes = ["router", "deliver", "adapters"].map(|role| hub.start(&["serve", role]));
     let mut spans = Vec::new();
-    eventually(Duration::from_secs(60), "receipts are told of, with their way from the row", async || {
+    eventually(Duration::from_secs(60), "receipt spans arrive with all their ancestors", async || {
         spans = collector.spans();
         is_whole(&spans)
     })
@@ -67,20 +67,20 @@ async fn one_trace_spans_three_processes() {
 
     let by_id = by_id(&spans);
     for receipt in spans.iter().filter(|span| span.name == "receipt") {
-        let way = way_back(receipt, &by_id);
-        assert_eq!(way.iter().map(|span| span.name.as_str()).collect::<Vec<_>>(), ROAD, "{}", hub.log_tail());
-        assert!(way.iter().all(|span| span.trace == receipt.trace && span.start > 0 && span.end >= span.start));
-        let processes: BTreeSet<&str> = way.iter().map(|span| span.process["process.pid"].as_str()).collect();
+        let chain = way_back(receipt, &by_id);
+        assert_eq!(chain.iter().map(|span| span.name.as_str()).collect::<Vec<_>>(), ROAD, "{}", hub.log_tail());
+        assert!(chain.iter().all(|span| span.trace == receipt.trace && span.start > 0 && span.end >= span.start));
+        let processes: BTreeSet<&str> = chain.iter().map(|span| span.process["process.pid"].as_str()).collect();
         assert_eq!(processes.len(), 3);
-        let roles: Vec<&str> = way.iter().map(|span| span.process["civilhub.role"].as_str()).collect();
+        let roles: Vec<&str> = chain.iter().map(|span| span.process["civilhub.role"].as_str()).collect();
         assert_eq!(roles, ["adapters", "adapters", "adapters", "router", "deliver", "deliver"]);
-        assert_eq!(way[4].attributes["civilhub.subscription"], "bigdata-platform");
-        assert_eq!(way[2].attributes["civilhub.system"], "senior-allowance");
-        // The same record all the way, and the command that tells its life knows it.
-        assert_eq!(way[2].attributes["civilhub.event_id"], receipt.attributes["civilhub.event_id"]);
+        assert_eq!(chain[4].attributes["civilhub.subscription"], "bigdata-platform");
+        assert_eq!(chain[2].attributes["civilhub.system"], "senior-allowance");
+        // All spans are about the same record, and `civilhub trace` finds it.
+        assert_eq!(chain[2].attributes["civilhub.event_id"], receipt.attributes["civilhub.event_id"]);
     }
-    let known = &spans.iter().find(|span| span.name == "receipt").unwrap().attributes["civilhub.event_id"];
-    assert!(hub.json(&["trace", known, "-o", "json"]).await.as_array().is_some_and(|steps| !steps.is_empty()));
+    let event_id = &spans.iter().find(|span| span.name == "receipt").unwrap().attributes["civilhub.event_id"];
+    assert!(hub.json(&["trace", event_id, "-o", "json"]).await.as_array().is_some_and(|steps| !steps.is_empty()));
     nothing_personal(&spans);
     for mut process in processes {
         let _ = process.kill().await;

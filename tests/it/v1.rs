@@ -1,5 +1,5 @@
-//! What the first released version stored opens whole: a hub that was killed in the midst of a demo, with messages on its bus,
-//! open deliveries, a lake and dead letters. `tests/fixtures/v1` was written by commit 758169e; all people in it are invented.
+//! Data of the first release opens completely. The fixture is a hub that was killed during a demo, with messages on its bus, open
+//! deliveries, a lake and dead letters. Commit 758169e wrote `tests/fixtures/v1`. All people in it are invented.
 
 use std::{
     collections::HashMap,
@@ -23,24 +23,24 @@ fn unpacked(dir: &Path) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
+async fn killed_hub_of_the_first_release_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let data = unpacked(dir.path());
     let folder = data.to_str().unwrap();
     let before = program::run(&["books", "-o", "json", "--data", folder]);
-    assert!(before.stdout.contains("received"), "a store that nobody has migrated yet: {}{}", before.stdout, before.stderr);
-    // A lost key file was made anew, and looked like the right one from then on.
-    let (keys, away) = (data.join("keys.toml"), dir.path().join("keys.toml"));
-    std::fs::rename(&keys, &away).unwrap();
-    let refused = expect(1, &["serve", "--once", "--data", folder]).stderr;
-    assert!(refused.contains("CH-5002") && !keys.exists(), "{refused}");
-    // So it was where the store could not be asked.
+    assert!(before.stdout.contains("received"), "an unmigrated database: {}{}", before.stdout, before.stderr);
+    // A lost key file must not be replaced by a new one.
+    let (keys, moved_keys) = (data.join("keys.toml"), dir.path().join("keys.toml"));
+    std::fs::rename(&keys, &moved_keys).unwrap();
+    let stderr = expect(1, &["serve", "--once", "--data", folder]).stderr;
+    assert!(stderr.contains("CH-5002") && !keys.exists(), "{stderr}");
+    // Nor is a key file created when the database cannot be read.
     let damaged = dir.path().join("damaged");
     std::fs::create_dir(&damaged).unwrap();
     std::fs::write(damaged.join("hub.db"), [7_u8; 8_192]).unwrap();
-    let refused = expect(1, &["serve", "--once", "--data", damaged.to_str().unwrap()]).stderr;
-    assert!(refused.contains("CH-8002") && !damaged.join("keys.toml").exists(), "{refused}");
-    std::fs::rename(&away, &keys).unwrap();
+    let stderr = expect(1, &["serve", "--once", "--data", damaged.to_str().unwrap()]).stderr;
+    assert!(stderr.contains("CH-8002") && !damaged.join("keys.toml").exists(), "{stderr}");
+    std::fs::rename(&moved_keys, &keys).unwrap();
 
     expect(0, &["demo", "--persons", "400", "--seed", "7", "--once", "--data", folder]);
     let books = program::books(&data);
@@ -52,24 +52,27 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     let verified = expect(0, &["ledger", "verify", "--data", folder]).stdout;
     assert!(verified.contains(" 0 faults"), "{verified}");
     let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
-    assert!(!store.read("SELECT seq FROM ledger_root", &[]).await.unwrap().is_empty(), "the hub takes roots by itself");
+    assert!(
+        !store.read("SELECT seq FROM ledger_root", &[]).await.unwrap().is_empty(),
+        "the hub writes ledger roots automatically"
+    );
     store.close().await;
-    // The keys of that time open what was sealed with them.
-    let letters = program::json(&data, &["dead", "list", "-o", "json"]);
-    let id = letters[0]["id"].as_str().unwrap_or_else(|| panic!("{letters}"));
+    // The old keys decrypt the old data.
+    let dead_letters = program::json(&data, &["dead", "list", "-o", "json"]);
+    let id = dead_letters[0]["id"].as_str().unwrap_or_else(|| panic!("{dead_letters}"));
     expect(0, &["dead", "show", id, "--data", folder]);
 }
 
-/// It asked for the running processes before their table was there.
+/// The replay must migrate before it queries the table of running processes.
 #[test]
-fn a_replay_brings_the_tables_up_to_date() {
+fn replay_migrates_the_database_first() {
     let dir = tempfile::tempdir().unwrap();
     let data = unpacked(dir.path());
     expect(0, &["dead", "replay", "--id", "none", "--count", "0", "--reason", "x", "--data", data.to_str().unwrap()]);
 }
 
 #[tokio::test]
-async fn a_large_store_is_told_how_long_its_steps_take() {
+async fn migration_of_a_large_database_prints_a_time_estimate() {
     let dir = tempfile::tempdir().unwrap();
     let data = unpacked(dir.path());
     let plan = || expect(0, &["migrate", "plan", "--data", data.to_str().unwrap()]).stdout;
@@ -81,7 +84,7 @@ async fn a_large_store_is_told_how_long_its_steps_take() {
     ] {
         store.write(sql, &[]).await.unwrap();
     }
-    // A measurement took the steps before it refused the store.
+    // A benchmark must reject the database without migrating it.
     let url = format!("sqlite://{}", data.join("hub.db").display());
     assert!(expect(1, &["bench", "identity", "--records", "100", "--store", &url]).stderr.contains("CH-5002"));
     assert!(plan().contains("take some 180 s"), "{}", plan());
@@ -89,9 +92,9 @@ async fn a_large_store_is_told_how_long_its_steps_take() {
     assert!(!plan().contains("take some"));
 }
 
-/// With messages on its bus, open deliveries and dead letters: what was under way on SQLite ends on PostgreSQL.
+/// Messages, open deliveries and dead letters that were in flight on SQLite are completed on PostgreSQL.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
+async fn sqlite_hub_moves_to_postgresql_and_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let data = unpacked(dir.path());
     let (old, new) = (format!("sqlite://{}", data.join("hub.db").display()), Postgres::database().await);
@@ -102,7 +105,7 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     let missing = program::run(&["migrate", "--from", "sqlite:///no/such/hub.db", "--to", &new]);
     assert!(missing.code == Some(1) && missing.stderr.contains("CH-8001"), "{}", missing.stderr);
     assert!(missing.stderr.contains("there is no store at `/no/such/hub.db`"), "{}", missing.stderr);
-    // As a hub of the first version: it has the file open, and says nowhere that it lives.
+    // Simulate a hub of the first release, which has the file open but writes no heartbeat.
     let running = store::Store::open(&old).await.unwrap();
     running.read("SELECT system FROM handed_over LIMIT 1", &[]).await.unwrap();
     let early = expect(1, &["migrate", "--from", &old, "--to", &new]).stderr;
@@ -112,10 +115,10 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     assert!(moved.contains("the books are the same"), "{moved}");
     let forgotten = expect(1, &["books", "--data", data.to_str().unwrap()]).stderr;
     assert!(forgotten.contains("has moved to PostgreSQL"), "{forgotten}");
-    // Once the old file was cleared away, an empty one was made in its place.
+    // After the old file is removed, no empty database may be created in its place.
     std::fs::write(data.join("gone.db.moved"), "").unwrap();
     assert!(store::Store::open(&base::config::sqlite::url(&data.join("gone.db"))).await.is_err());
-    // As when the command is killed behind its commit: given again, it asked for another database.
+    // Simulate a command that was killed after its commit. Repeating it must succeed.
     std::fs::remove_file(data.join("hub.db.moved")).unwrap();
     assert_eq!(expect(0, &["migrate", "--from", &old, "--to", &new]).stdout, moved);
     std::fs::remove_file(data.join("hub.db.moved")).unwrap();

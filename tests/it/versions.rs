@@ -13,7 +13,7 @@ fn replace(file: &Path, old: &str, new: &str) {
 }
 
 #[test]
-fn commands_judge_an_adapter_by_the_version_that_it_names() {
+fn commands_check_an_adapter_against_its_declared_schema_version() {
     let temporary = tempfile::tempdir().unwrap();
     let (dir, root) = (temporary.path(), Path::new(env!("CARGO_MANIFEST_DIR")));
     for part in ["schemas/common", "schemas/donation", "adapters/relief-donation", "config/partners/charity-federation.toml"] {
@@ -31,7 +31,7 @@ fn commands_judge_an_adapter_by_the_version_that_it_names() {
         schema["required"].as_array_mut().unwrap().extend(is_required.then(|| json!(field)));
         fs::write(dir.join("schemas/donation/v2.json"), schema.to_string()).unwrap();
     };
-    // While no adapter writes it, a version may be as it likes.
+    // A version that no adapter writes need not be compatible.
     add("channel", true);
     run(0, &["check"]);
 
@@ -45,7 +45,7 @@ fn commands_judge_an_adapter_by_the_version_that_it_names() {
 
     replace(&adapter.join("adapter.toml"), "[\"donation\"]", "[\"donation/v2\"]");
     assert!(run(1, &["check"]).stderr.contains("CH-4009"));
-    // It would take the column of `amount`.
+    // Its lake column would collide with that of `amount`.
     add("Amount", false);
     assert!(run(1, &["check"]).stderr.contains("CH-6302"));
     add("channel", false);

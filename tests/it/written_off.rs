@@ -1,4 +1,4 @@
-//! `civilhub books write-off`, on a store whose source has counted records that no router got.
+//! `civilhub books write-off` on a database whose source has counted records that never reached a router.
 
 use base::config::keys::Keys;
 use store::{
@@ -17,11 +17,11 @@ async fn hand_over(store: &Store, records: i64) {
 }
 
 #[tokio::test]
-async fn a_gap_is_written_off_once_and_covers_no_other() {
+async fn gap_is_written_off_once_and_hides_no_later_gap() {
     let dir = tempfile::tempdir().unwrap();
     let keys = Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
-    let run = |code, words: &[&str]| expect(code, &[words, &["--data", dir.path().to_str().unwrap()]].concat());
+    let run = |code, arguments: &[&str]| expect(code, &[arguments, &["--data", dir.path().to_str().unwrap()]].concat());
     let write_off = |code, reason: &str| run(code, &["books", "write-off", "toy", "--date", DAY, "--by", "", "--reason", reason]);
     hand_over(&store, 5).await;
     assert!(!run(1, &["books"]).stdout.contains("lost"));
@@ -37,10 +37,10 @@ async fn a_gap_is_written_off_once_and_covers_no_other() {
     late_records_cover_no_loss(&store).await;
 }
 
-/// Three of the five came after all, and the next three that were lost made no gap.
+/// Three of the five records arrive after all. The next three lost records must still show as a gap.
 async fn late_records_cover_no_loss(store: &Store) {
     let mut late = LateArrivals::default();
-    let mut look = async || {
+    let mut lost_and_gap = async || {
         let lines = books(store, None, 0).await.unwrap();
         let seen = (lines[0].lost, lines[0].gap);
         late.reverse_write_offs(store, lines).await.unwrap();
@@ -51,15 +51,15 @@ async fn late_records_cover_no_loss(store: &Store) {
                    ON CONFLICT (bookdate, system, what) DO UPDATE SET records = tally.records + excluded.records";
         store.write(sql, &[DAY.into(), records.into()]).await.unwrap();
     };
-    // A batch that its source counts a moment after the router takes nothing back.
+    // A batch that its source counts just after the router does not reverse the write-off.
     arrive(4).await;
-    assert_eq!(look().await, (1, 0));
+    assert_eq!(lost_and_gap().await, (1, 0));
     hand_over(store, 4).await;
-    assert_eq!(look().await, (5, 0));
+    assert_eq!(lost_and_gap().await, (5, 0));
     arrive(3).await;
     for _ in 0..2 {
-        assert_eq!(look().await, (2, 0));
+        assert_eq!(lost_and_gap().await, (2, 0));
     }
     hand_over(store, 3).await;
-    assert_eq!(look().await, (2, 3));
+    assert_eq!(lost_and_gap().await, (2, 3));
 }

@@ -1,4 +1,4 @@
-//! Every rule fires on what a hub shows during the real fault, and none on what a healthy one shows.
+//! Each rule fires on the metrics of a hub with the real fault, and no rule fires on those of a healthy hub.
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Whether a series that begins so has at least this value.
+/// Whether any series with this prefix has at least the given value.
 async fn shows(address: &str, series: &str, least: f64) -> bool {
     scrape(address).await.iter().any(|(name, value)| name.starts_with(series) && *value >= least)
 }
@@ -37,18 +37,18 @@ fn edit(dir: &TempDir, file: &str, change: impl Fn(String) -> String) {
     let path = dir.path().join("hub").join(file);
     let text = fs::read_to_string(&path).unwrap();
     let changed = change(text.clone());
-    assert_ne!(text, changed, "{file} has changed its form");
+    assert_ne!(text, changed, "the edit no longer matches {file}");
     fs::write(path, changed).unwrap();
 }
 
-/// Lets files of [`cards`] be read.
+/// Configures the adapter to accept the files that [`cards`] writes.
 fn plain_cards(dir: &TempDir) {
     edit(dir, "adapters/senior-allowance/adapter.toml", |text| {
         text.replace("trailer = \"count-md5\"\n", "").replace("\"正常\" =", "A = \"active\"\n\"正常\" =")
     });
 }
 
-/// Cards of a full load.
+/// Submits a full load of `count` senior cards.
 fn cards(hub: &HubFolder, dir: &TempDir, name: &str, count: usize) {
     let mut text = "LNZH,XM,SFZH,CSRQ,HKDM,JTJE,YHKH,ZT\n".to_owned();
     for number in 0..count {
@@ -59,7 +59,7 @@ fn cards(hub: &HubFolder, dir: &TempDir, name: &str, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_told() {
+async fn alerts_fire_on_data_and_receiver_faults_but_not_on_a_healthy_hub() {
     script("install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let mut hub = hub(&dir, Backends::Embedded);
@@ -71,12 +71,12 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     story.look(&address).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     story.look(&address).await;
-    // The calendar runs out in a healthy hub too.
+    // The workday calendar expires in a healthy hub too.
     assert_eq!(&story.fired_in_a_day(None) - &names(["WorkdaysEnd"]), BTreeSet::new());
     drop(_healthy);
 
-    // A source that is away, records that nobody may have, records that no schema allows, a load that shrank, a receiver and a
-    // collector of traces that are away.
+    // Inject an unavailable source, records without an agreement, invalid records and a full load that shrank. The receiver and
+    // the trace collector are unavailable too.
     hub.set("CIVILHUB__HUB__SYSTEMS", "funeral,fund-payment,senior-allowance,urban-dibao");
     hub.set("CIVILHUB__TRACES__URL", "http://127.0.0.1:9");
     plain_cards(&dir);
@@ -120,9 +120,9 @@ async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_tol
     a_process_that_dies(&hub).await;
 }
 
-/// Only the turn of a system told of its held load: while it was paused, a restart ended the alert.
+/// The metric must be set even though a paused system is never polled.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_held_load_of_a_paused_system_is_told_after_a_restart() {
+async fn held_load_of_a_paused_system_is_reported_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let mut hub = hub(&dir, Backends::Embedded);
     hub.set("CIVILHUB__HUB__SYSTEMS", "senior-allowance");
@@ -134,15 +134,15 @@ async fn the_held_load_of_a_paused_system_is_told_after_a_restart() {
                 deleted, at, note) VALUES ('senior-allowance', 'GL_FULL', 'one', 'GL_FULL', '', 'held', 0, '', 0, 0, 9, 9, 0, 1, '')";
     store.write(held, &[]).await.unwrap();
     store.close().await;
-    let told = String::from_utf8(hub.run(&["doctor", "-o", "json"]).await.stdout).unwrap();
-    assert!(told.contains("CH-3510") && told.contains("`senior-allowance` has full loads whose deletions wait"), "{told}");
+    let report = String::from_utf8(hub.run(&["doctor", "-o", "json"]).await.stdout).unwrap();
+    assert!(report.contains("CH-3510") && report.contains("`senior-allowance` has full loads whose deletions wait"), "{report}");
     let _hub = hub.start(&["serve"]);
     until(&hub.listen().await, "civilhub_full_loads_held{system=\"senior-allowance\"}", 1.0).await;
 }
 
-/// Each of these stood in the log at most: a file of root's, rules that do not load, a mailbox that nobody fetches.
+/// Covers an unreadable file, supervision rules that do not load, and a mailbox that nobody fetches.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_fails_beside_the_flow_is_told() {
+async fn alerts_fire_on_background_failures() {
     script("install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let (program, rules) = (dir.path().join("unprivileged"), dir.path().join("rules"));
@@ -157,8 +157,8 @@ async fn what_fails_beside_the_flow_is_told() {
     assert!(hub.run(&["migrate"]).await.status.success());
     let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     store.write("INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('stub', 1, 0)", &[]).await.unwrap();
-    let lying = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('stub', 1, 'd', 2, '{}', $1)";
-    store.write(lying, &[(clock::millis() - 2 * clock::DAY_MS).into()]).await.unwrap();
+    let insert = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('stub', 1, 'd', 2, '{}', $1)";
+    store.write(insert, &[(clock::millis() - 2 * clock::DAY_MS).into()]).await.unwrap();
     store.close().await;
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
     fs::set_permissions(hub.data().join("inbox/funeral/HH170703.DBF"), PermissionsExt::from_mode(0o0)).unwrap();
@@ -171,9 +171,9 @@ async fn what_fails_beside_the_flow_is_told() {
     }
     until(&address, "civilhub_rows_read_total{system=\"funeral\"}", 1.0).await;
     until(&address, "civilhub_source_failures_total{system=\"funeral\"}", 1.0).await;
-    let told = names(["MailboxWaits", "UpkeepFails"]);
-    assert_eq!(story.fired_in_a_day(Some(&told)), told);
-    // A single run waited for the file for ever.
+    let expected = names(["MailboxWaits", "UpkeepFails"]);
+    assert_eq!(story.fired_in_a_day(Some(&expected)), expected);
+    // `serve --once` must fail instead of waiting for the file forever.
     running.kill().await.unwrap();
     assert!(hub.run(&["partner", "pause", "stub", "--reason", "it is away"]).await.status.success());
     let once = hub.run(&["serve", "--once"]).await;
@@ -181,13 +181,13 @@ async fn what_fails_beside_the_flow_is_told() {
     assert!(String::from_utf8_lossy(&once.stderr).contains("a file of `funeral` may not be read"), "{once:?}");
 }
 
-/// A hub that holds memory for nothing, beside one of another version.
+/// Runs a hub that leaks memory next to a hub of another version.
 #[cfg(feature = "faults")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
+async fn alerts_fire_on_a_memory_leak_and_on_mixed_versions() {
     script("install.sh", &["prometheus"]).await;
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    // Another version of the program is this one under another number.
+    // Fake another version by patching the version number in the binary.
     let version = env!("CARGO_PKG_VERSION");
     let change = format!("s/{}/{}/g", version.replace('.', "[.]"), version.replace(|c: char| c.is_ascii_digit(), "9"));
     let path = other.path().join("civilhub");
@@ -209,9 +209,10 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
     story.must_fire(&names(["Memory", "VersionsDiffer"]));
 }
 
-/// An agreement and a certificate with ten days left, records that no router got; then the same hub twenty years later.
+/// Runs a hub with unrouted records, and an agreement and a certificate that expire in ten days. Then runs it again twenty years
+/// later.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_runs_out_and_a_gap_in_the_books_are_told() {
+async fn alerts_fire_on_expiry_and_on_a_reconciliation_gap() {
     script("install.sh", &["prometheus", "libfaketime"]).await;
     let dir = tempfile::tempdir().unwrap();
     let mut hub = hub(&dir, Backends::Embedded);
@@ -231,14 +232,14 @@ async fn what_runs_out_and_a_gap_in_the_books_are_told() {
     store.close().await;
     beside_a_gap(&hub).await.must_fire(&names(["AgreementEnds", "BooksGap", "CertificateEnds"]));
 
-    // The notices that the program knows cannot be taken from it. The loader knows what `$LIB` is.
+    // The built-in holiday notices cannot be removed, so move the clock instead. The dynamic loader expands `$LIB`.
     hub.set("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1");
     hub.set("FAKETIME", "+7300d");
     hub.set("DONT_FAKE_MONOTONIC", "1");
     beside_a_gap(&hub).await.must_fire(&names(["CertificateExpires", "WorkdaysEnd"]));
 }
 
-/// Starts a hub whose books have a gap, until it shows the gap and its certificate; what it shows then.
+/// Starts a hub with a reconciliation gap, waits for the gap and certificate metrics, and returns two scrapes.
 async fn beside_a_gap(hub: &HubFolder) -> Story {
     let (mut process, address) = start_anew(hub).await;
     until(&address, "civilhub_books_gap_records", 1.0).await;
@@ -250,17 +251,17 @@ async fn beside_a_gap(hub: &HubFolder) -> Story {
     story
 }
 
-/// Starts the hub again; the process, and where it listens. That may be where the one before did.
+/// Starts the hub again. Returns the process and its listen address, which may equal the previous one.
 async fn start_anew(hub: &HubFolder) -> (tokio::process::Child, String) {
-    let before = hub.log_lines("the hub is ready");
+    let starts = hub.log_lines("the hub is ready");
     let process = hub.start(&["serve"]);
-    eventually(LIMIT, "it listens anew", async || hub.log_lines("the hub is ready") > before).await;
+    eventually(LIMIT, "the restarted hub is ready", async || hub.log_lines("the hub is ready") > starts).await;
     let address = hub.listen().await;
     until(&address, "civilhub_role_silent", 0.0).await;
     (process, address)
 }
 
-/// Restarts, too few descriptors, and records that a source has and the hub does not.
+/// Checks the alerts for restarts, file descriptor exhaustion and source records that are missing from the hub.
 async fn a_process_that_dies(hub: &HubFolder) {
     let mut story = Story::default();
     let mut process: Option<(tokio::process::Child, String)> = None;
@@ -270,7 +271,7 @@ async fn a_process_that_dies(hub: &HubFolder) {
         story.look(address).await;
     }
     story.must_fire(&names(["Restarts"]));
-    // Its descriptors are counted when it has opened what it keeps open.
+    // Wait until the process has opened its long-lived descriptors before counting them.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let (process, address) = process.unwrap();
     let id = process.id().unwrap().to_string();
@@ -284,14 +285,14 @@ async fn a_process_that_dies(hub: &HubFolder) {
     story.must_fire(&names(["Descriptors"]));
     drop(process);
 
-    // As after a restore of a store without its sources.
+    // Simulate restoring the database from an old backup.
     let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     for table in ["arrival", "fence", "dead"] {
         store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
     }
     store.close().await;
     let (_hub, address) = start_anew(hub).await;
-    // What a command finds beside a running hub was shown only after the next night or start.
+    // The result of a CLI audit must appear in the metrics of the running hub without a restart.
     until(&address, "civilhub_source_missing_records{system=\"funeral\"}", 0.0).await;
     assert_eq!(hub.run(&["adapter", "audit", "funeral"]).await.status.code(), Some(1));
     until(&address, "civilhub_source_missing_records{system=\"funeral\"}", 1.0).await;
@@ -302,7 +303,7 @@ async fn a_process_that_dies(hub: &HubFolder) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_and_a_database_that_fail_are_told() {
+async fn alerts_fire_on_broker_and_database_failures() {
     script("install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let (amqp, postgres) = (Broker::shared().await, Postgres::private().await);
@@ -324,7 +325,7 @@ async fn a_broker_and_a_database_that_fail_are_told() {
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
     until(&address, "civilhub_circuit_state{subscription=\"stub\"}", 2.0).await;
 
-    // The connection breaks while the partner's deliveries are in hand; then the broker takes messages and says nothing.
+    // Reset the connection while deliveries are in flight. Then let the broker accept messages without confirming them.
     let mut story = Story::default();
     story.look(&address).await;
     broker.reset();
@@ -351,7 +352,7 @@ async fn a_broker_and_a_database_that_fail_are_told() {
     database.set(Fault::None);
     story.must_fire(&names(["StoreSlow"]));
 
-    // Enough to be on the way when the database dies.
+    // Enough records that some are still in flight when the database dies.
     cards(&hub, &dir, "GL_full20170701.csv", 20_000);
     until(&address, "civilhub_records_routed_total{outcome=\"dispatched\",system=\"senior-allowance\"}", 1.0).await;
     let mut story = story.begun_anew();
@@ -362,23 +363,25 @@ async fn a_broker_and_a_database_that_fail_are_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn processes_that_are_gone_are_missed_by_the_others() {
+async fn surviving_processes_report_dead_roles() {
     script("install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let hub = hub(&dir, Backends::servers().await);
     let (adapters, router) = (hub.start(&["serve", "adapters"]), hub.start(&["serve", "router"]));
     hub.listen().await;
-    eventually(LIMIT, "both live", async || hub.log_lines("the hub is ready") == 2 && total(&hub.books().await, "gap") == 0)
-        .await;
+    eventually(LIMIT, "both processes are ready", async || {
+        hub.log_lines("the hub is ready") == 2 && total(&hub.books().await, "gap") == 0
+    })
+    .await;
     let last = hub.start(&["serve", "exchange"]);
-    eventually(LIMIT, "the third lives", async || hub.log_lines("the hub is ready") == 3).await;
+    eventually(LIMIT, "the third process is ready", async || hub.log_lines("the hub is ready") == 3).await;
     let address = hub.listen().await;
     until(&address, "civilhub_source_last_success", 1.0).await;
-    // Who dies takes nothing with him: what waits for the router is seen by all.
+    // Every process reports the router's backlog, so the metric survives the router.
     signal("-KILL", &router.id().unwrap().to_string()).await;
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
-    let look = hub.look().await;
-    eventually(LIMIT, "the file is read", async || look.books().await.iter().any(|line| line.received > 0)).await;
+    let inspector = hub.look().await;
+    eventually(LIMIT, "the file is read", async || inspector.books().await.iter().any(|line| line.received > 0)).await;
     signal("-KILL", &adapters.id().unwrap().to_string()).await;
     let mut story = Story::default();
     until(&address, "civilhub_role_silent_seconds{role=\"adapters\"}", 1.0).await;

@@ -1,5 +1,5 @@
-//! What a hub showed, told to Prometheus: a scrape a minute, and from then on as it went between the last two. So a real fault of
-//! some seconds lasts as long as a rule waits.
+//! Replays a hub's metrics to Prometheus, one scrape per minute, and extrapolates from the last two scrapes. A real fault of a
+//! few seconds thus lasts long enough for a rule to fire.
 
 use crate::support::http;
 use std::{
@@ -10,24 +10,24 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// Minutes at which is looked what fires.
+/// The minutes at which firing alerts are checked.
 const LOOKS: [usize; 6] = [8, 12, 18, 30, 75, 120];
-/// Later than the longest rule waits.
+/// Later than the longest `for` duration of any rule.
 const NEXT_DAY: usize = 1_460;
 
 type Samples = Vec<(String, f64)>;
 
-/// Times with what was shown: process, series and value.
+/// Timestamped scrapes. Each sample has an instance, a series and a value.
 #[derive(Default)]
 pub struct Story(Vec<(f64, Samples)>);
 
 impl Story {
-    /// One look at a hub; nothing where it does not answer.
+    /// Records one scrape. It is empty if the hub does not respond.
     pub async fn look(&mut self, address: &str) {
         self.look_at(&[address]).await;
     }
 
-    /// One look at several processes.
+    /// Records one scrape of several processes.
     pub async fn look_at(&mut self, addresses: &[&str]) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
         let mut samples = Samples::new();
@@ -37,25 +37,25 @@ impl Story {
         self.0.push((now, samples));
     }
 
-    /// Only the last look counts from here on, as the beginning of another story.
+    /// Starts a new timeline from the last scrape.
     pub fn begun_anew(&self) -> Self {
         Self(self.0.last().cloned().into_iter().collect())
     }
 
-    /// Fails unless these alerts fire within two hours: all but one rule wait no longer.
+    /// Asserts that these alerts fire within two hours. Only one rule waits longer.
     #[track_caller]
     pub fn must_fire(&self, alerts: &BTreeSet<String>) {
         assert_eq!(&self.fired_at(Some(alerts), &LOOKS, 1), alerts);
     }
 
-    /// All that ever fire, of every rule or `only` of some.
+    /// Returns the alerts that fire within a day, optionally limited to the rules in `only`.
     pub fn fired_in_a_day(&self, only: Option<&BTreeSet<String>>) -> BTreeSet<String> {
-        // After the first minutes the story goes on evenly, and each step costs promtool all rules.
+        // The series are linear after the first minutes, so a coarse step is enough and saves promtool time.
         &self.fired_at(only, &LOOKS, 1) | &self.fired_at(only, &[NEXT_DAY], 10)
     }
 
     /// The rules are evaluated every `step` minutes.
-    fn fired_at(&self, only: Option<&BTreeSet<String>>, looks: &[usize], step: usize) -> BTreeSet<String> {
+    fn fired_at(&self, only: Option<&BTreeSet<String>>, minutes: &[usize], step: usize) -> BTreeSet<String> {
         let dir = tempfile::tempdir().unwrap();
         let (rules, text) = (dir.path().join("rules.yaml"), rule_file(only));
         fs::write(&rules, &text).unwrap();
@@ -66,40 +66,40 @@ impl Story {
         );
         let shown: BTreeSet<&String> = self.0.iter().flat_map(|(_, samples)| samples).map(|(series, _)| series).collect();
         for series in shown {
-            let (instance, of_it) = series.split_once(' ').unwrap();
-            let (name, labels) = of_it.split_once('{').unwrap_or((of_it, "}"));
+            let (instance, metric) = series.split_once(' ').unwrap();
+            let (name, labels) = metric.split_once('{').unwrap_or((metric, "}"));
             if !text.contains(name) {
                 continue;
             }
             let comma = if labels == "}" { "" } else { "," };
-            let values = self.values(series, looks[looks.len() - 1] + 10);
+            let values = self.values(series, minutes[minutes.len() - 1] + 10);
             let _ = writeln!(
                 cases,
                 "      - series: '{name}{{instance=\"{instance}\",job=\"civilhub\"{comma}{labels}'\n        values: '{values}'"
             );
         }
         cases.push_str("    alert_rule_test:\n");
-        for (name, minute) in names.flat_map(|name| looks.iter().map(move |minute| (name, minute))) {
+        for (name, minute) in names.flat_map(|name| minutes.iter().map(move |minute| (name, minute))) {
             let _ = writeln!(cases, "      - {{eval_time: {minute}m, alertname: {name}, exp_alerts: []}}");
         }
         let file = dir.path().join("cases.yaml");
         fs::write(&file, cases).unwrap();
         // `GOGC` as in scripts/alerts.sh.
         let done = Command::new("promtool").env("GOGC", "400").args(["test", "rules"]).arg(&file).output().unwrap();
-        let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
-        assert!(said.contains("SUCCESS") || said.contains("alertname"), "{said}");
-        said.split("alertname: ").skip(1).map(|rest| rest.split(',').next().unwrap().to_owned()).collect()
+        let output = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+        assert!(output.contains("SUCCESS") || output.contains("alertname"), "{output}");
+        output.split("alertname: ").skip(1).map(|rest| rest.split(',').next().unwrap().to_owned()).collect()
     }
 
-    /// In the notation of promtool, up to the minute `until`.
+    /// Formats a series in promtool notation, up to minute `until`.
     fn values(&self, series: &str, until: usize) -> String {
         let of = |samples: &Samples| samples.iter().find(|(name, _)| name == series).map(|(_, value)| *value);
-        let is_moment = series.contains("_timestamp_seconds");
-        // There, time begins at 0: a moment is told by its age.
-        let told = |minute: usize, now: f64, value: f64| if is_moment { value - now + minute as f64 * 60.0 } else { value };
+        let is_timestamp = series.contains("_timestamp_seconds");
+        // In promtool, time starts at 0, so shift timestamps to preserve their age.
+        let rebase = |minute: usize, now: f64, value: f64| if is_timestamp { value - now + minute as f64 * 60.0 } else { value };
         let mut values = Vec::new();
         for (minute, (now, samples)) in self.0.iter().enumerate() {
-            values.push(of(samples).map_or_else(|| "_".to_owned(), |value| told(minute, *now, value).to_string()));
+            values.push(of(samples).map_or_else(|| "_".to_owned(), |value| rebase(minute, *now, value).to_string()));
         }
         let left = until - values.len();
         let [.., (before, earlier), (now, last)] = self.0.as_slice() else { return values.join(" ") };
@@ -108,8 +108,8 @@ impl Story {
         let waits = series.contains("_oldest_seconds") || series.contains("_silent_seconds");
         let counts = ["_total", "_bucket", "_count", "_sum"].iter().any(|end| series.split('{').next().unwrap().ends_with(end));
         let by_the_minute = match () {
-            // A clock: it goes on or stands.
-            () if waits || is_moment => {
+            // A time value either advances with the clock or stays constant.
+            () if waits || is_timestamp => {
                 if grown > 0.0 {
                     60.0
                 } else {
@@ -119,11 +119,11 @@ impl Story {
             () if counts => (grown / (now - before) * 60.0).max(0.0),
             () => 0.0,
         };
-        format!("{} {}+{by_the_minute}x{left}", values.join(" "), told(self.0.len() - 1, *now, value) + by_the_minute)
+        format!("{} {}+{by_the_minute}x{left}", values.join(" "), rebase(self.0.len() - 1, *now, value) + by_the_minute)
     }
 }
 
-/// The shipped rules, or `only` some of them: none reads what another gives, and each costs promtool time at every step.
+/// Returns the shipped rules, optionally limited to `only` to save promtool time. The rules are independent of each other.
 fn rule_file(only: Option<&BTreeSet<String>>) -> String {
     const BEGINS: &str = "- alert: ";
     let text = super::read("config/alerts/civilhub.rules.yaml");
@@ -135,8 +135,8 @@ fn rule_file(only: Option<&BTreeSet<String>>) -> String {
 
 /// The samples of a hub's metrics.
 pub async fn scrape(address: &str) -> Samples {
-    let Ok(answer) = http::get(format!("http://{address}/metrics")).await else { return Vec::new() };
-    let text = answer.text().await.unwrap();
+    let Ok(response) = http::get(format!("http://{address}/metrics")).await else { return Vec::new() };
+    let text = response.text().await.unwrap();
     let lines = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
     lines.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect()
 }

@@ -1,4 +1,4 @@
-//! An archive, or what the store says of it, that somebody has changed.
+//! Tampering with archive files or with their metadata in the database.
 
 use super::*;
 
@@ -24,10 +24,9 @@ async fn a_changed_and_a_missing_part_are_named(db: Db) {
     assert!(faults[1].contains("CH-8105") && faults[1].contains(&parts[1].file), "{faults:#?}");
     assert_eq!(report.rows, 2_499 + 10, "all others are verified");
     let error = trace::trace(&store, ids(5).0.as_str()).await.unwrap_err();
-    assert!(error.to_string().contains("CH-8105"), "silence would be a wrong answer: {error}");
+    assert!(error.to_string().contains("CH-8105"), "the trace must fail instead of omitting entries: {error}");
 }
 
-/// Both were verified without a fault, and the deliveries in them were not told any more.
 async fn a_part_that_is_cut_or_another_one_is_named(db: Db) {
     let (store, folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
@@ -43,7 +42,7 @@ async fn a_part_that_is_cut_or_another_one_is_named(db: Db) {
     }
 }
 
-/// Each would add a receiver to what a citizen is told, or take one away.
+/// Each change would add or remove a receiver in a citizen's disclosure report.
 async fn what_stands_beside_a_part_is_verified(db: Db) {
     let (store, _folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
@@ -65,7 +64,7 @@ async fn what_stands_beside_a_part_is_verified(db: Db) {
     }
 }
 
-/// With either a verification found nothing, while a trace missed the archive or a search showed its rows twice.
+/// Wrong bounds would make a trace miss the archive or a search return rows twice.
 async fn the_bounds_of_parts_are_verified(db: Db) {
     let (store, _folder) = with_a_past(&db).await;
     keep_400_days(&store).await.unwrap();
@@ -78,7 +77,7 @@ async fn the_bounds_of_parts_are_verified(db: Db) {
     }
 }
 
-/// No hash covers these columns, and a trace showed all lines of the pack as steps of that event.
+/// No hash covers these columns. A forged event ID would make a trace show the whole pack as steps of that event.
 async fn a_pack_speaks_of_no_event_itself(db: Db) {
     let (store, _folder) = with_a_past(&db).await;
     assert_eq!(store.write("UPDATE ledger SET event_id = 'e' WHERE kind = 'pack' AND seq = 128", &[]).await.unwrap(), 1);

@@ -1,4 +1,4 @@
-//! Officers who work on one appeal at the same time, and write Chinese.
+//! Concurrent decisions on an appeal, and length limits for Chinese text.
 
 use affairs::verification::{
     appeal::{self, AppealInput},
@@ -16,12 +16,12 @@ on_both! {
     a_reason_is_measured_in_characters
 }
 
-/// Requests that have their reports, since no bank has answered in time.
+/// Creates requests whose reports are final because no bank answered in time.
 pub(super) async fn reported(db: &Db, count: usize) -> (VerificationStore, Vec<String>) {
     let books = VerificationStore { store: db.open().await, ..Street::open().await.hub.books() };
     let mut numbers = Vec::new();
-    for (paper, ask) in (0..count).map(household) {
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+    for (consent, ask) in (0..count).map(household) {
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         request::begin(&books, &ask, "operator").await.unwrap();
         numbers.extend(ask.request_no);
     }
@@ -46,13 +46,13 @@ async fn of_two_decisions_at_once_one_holds(db: Db) {
 async fn a_reason_is_measured_in_characters(db: Db) {
     let (books, numbers) = reported(&db, 1).await;
     let by = "前郭尔罗斯蒙古族自治县民政局社会救助科经办人";
-    for (length, is_taken) in [(1001, false), (1000, true)] {
-        let asked = appeal::file_appeal(&books, &numbers[0], "ICBC", AppealInput { by, reason: &"销".repeat(length) }).await;
-        assert_eq!(asked.is_ok(), is_taken);
+    for (length, is_accepted) in [(1001, false), (1000, true)] {
+        let result = appeal::file_appeal(&books, &numbers[0], "ICBC", AppealInput { by, reason: &"销".repeat(length) }).await;
+        assert_eq!(result.is_ok(), is_accepted);
     }
 }
 
-/// It held the ledger and waited for a second connection, which those had who waited for the ledger.
+/// Waiting for a second connection while holding the ledger lock could deadlock the pool.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_decision_needs_one_connection() {
     let db = Db::new(store::Backend::Postgres).await;

@@ -1,4 +1,4 @@
-//! Kill -9 at any moment of an exchange: what was asked keeps its number, and every report is issued once.
+//! SIGKILL at any point of a verification: queries keep their numbers, and each report is issued once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,13 +25,13 @@ fn pass(banks: &Banks) -> Child {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_at_any_moment_nothing_is_asked_by_two_numbers_and_every_report_comes_once() {
+async fn kills_keep_query_numbers_stable_and_reports_unique() {
     let kills: usize = std::env::var("CIVILHUB_EXCHANGE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(8);
-    let street = Banks::open().await;
-    for manner in street.manners.values() {
-        manner.delay.store(15, std::sync::atomic::Ordering::Relaxed);
+    let banks = Banks::open().await;
+    for behaviour in banks.manners.values() {
+        behaviour.delay.store(15, std::sync::atomic::Ordering::Relaxed);
     }
-    let config = street.config();
+    let config = banks.config();
     std::fs::create_dir_all(&config.hub.data).unwrap();
     let store = Store::open(&format!("sqlite://{}/hub.db", config.hub.data.display())).await.unwrap();
     store.migrate().await.unwrap();
@@ -42,30 +42,30 @@ async fn killed_at_any_moment_nothing_is_asked_by_two_numbers_and_every_report_c
         roll: ProviderRegistry::new(&agreements),
     };
     let ask = async |place: usize| {
-        let (paper, mut ask) = household(place * 3);
-        // Two healthy persons for each: what the banks do with special numbers is another test's.
+        let (consent, mut ask) = household(place * 3);
+        // Keep only ordinary members. Another test covers the special ID numbers.
         ask.members.retain(|member| member.id_number.as_bytes()[14] != b'9');
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         request::begin(&books, &ask, "operator").await.unwrap();
     };
-    // How long a pass takes that is not killed.
+    // Measure how long an uninterrupted pass takes.
     ask(0).await;
     let began = Instant::now();
-    assert!(pass(&street).wait().unwrap().success());
-    let mut whole = began.elapsed();
+    assert!(pass(&banks).wait().unwrap().success());
+    let mut pass_time = began.elapsed();
     let (mut killed, mut requests) = (0, 1);
     while killed < kills {
-        assert!(requests <= 4 * kills, "{killed} of {requests} were killed under way");
+        assert!(requests <= 4 * kills, "only {killed} of {requests} passes were killed while running");
         ask(requests).await;
         requests += 1;
-        let mut child = pass(&street);
-        // From the first to the last step, in turns that do not follow one another.
+        let mut child = pass(&banks);
+        // Spread the kills over the whole pass, in shuffled order.
         let step = (killed * 7 + 3) % kills;
-        tokio::time::sleep(whole.mul_f64(0.25 + 0.75 * step as f64 / kills as f64)).await;
+        tokio::time::sleep(pass_time.mul_f64(0.25 + 0.75 * step as f64 / kills as f64)).await;
         match child.try_wait().unwrap() {
             None => killed += 1,
-            // The machine has more time for us now than it had for the first pass.
-            Some(_) => whole = whole.mul_f64(0.7),
+            // The pass finished early, so the machine is faster now than during the measurement.
+            Some(_) => pass_time = pass_time.mul_f64(0.7),
         }
         child.kill().unwrap();
         child.wait().unwrap();
@@ -73,17 +73,17 @@ async fn killed_at_any_moment_nothing_is_asked_by_two_numbers_and_every_report_c
     let open = "SELECT COUNT(*) FROM verification WHERE state <> 'REPORTED'";
     let deadline = Instant::now() + Duration::from_secs(240);
     while books.store.read(open, &[]).await.unwrap()[0].int(0) > 0 {
-        assert!(Instant::now() < deadline, "not all requests end");
-        let mut child = pass(&street);
+        assert!(Instant::now() < deadline, "some requests never finish");
+        let mut child = pass(&banks);
         tokio::task::block_in_place(|| child.wait()).unwrap();
     }
-    once(&books, &street, requests).await;
+    once(&books, &banks, requests).await;
 }
 
-async fn once(books: &VerificationStore, street: &Banks, requests: usize) {
+async fn once(books: &VerificationStore, sims: &Banks, requests: usize) {
     for bank in banks() {
         let mut numbers = BTreeMap::<String, BTreeSet<String>>::new();
-        for query in street.seen(&bank.code) {
+        for query in sims.seen(&bank.code) {
             let person = query["subject"]["id_number"].as_str().unwrap().to_owned();
             numbers.entry(person).or_default().insert(query["query_no"].as_str().unwrap().to_owned());
         }

@@ -1,4 +1,4 @@
-//! An answer of a bank that overlaps the hub's own work on its request, on PostgreSQL.
+//! Races between a bank's answer and the hub's own work on the same request, on PostgreSQL.
 
 use affairs::verification::{
     answer::{self, AnswerOutcome},
@@ -13,65 +13,64 @@ use store::Backend;
 use super::{appeals::reported, street::household};
 use crate::{store::Db, support::order::overlap};
 
-/// What one bank says of the first member of a household, and a statement that selects the query.
-async fn said(books: &VerificationStore, place: usize, balance: &str) -> (Value, String) {
+/// Returns a bank's answer about the first household member, and SQL that selects the query row.
+async fn said(books: &VerificationStore, index: usize, balance: &str) -> (Value, String) {
     let query =
-        format!("SELECT query_no FROM verification_query WHERE request_no = 'HD-{place}' AND provider = 'ICBC' AND member = 0");
+        format!("SELECT query_no FROM verification_query WHERE request_no = 'HD-{index}' AND provider = 'ICBC' AND member = 0");
     let number = books.store.read(&query, &[]).await.unwrap()[0].text(0);
-    let (_, ask) = household(place);
+    let (_, ask) = household(index);
     let account = json!({ "account_no": "6228650000001234567", "balance": balance, "wealth_value": "0" });
     (json!({ "query_no": number, "subject": ask.members[0], "outcome": "FOUND", "answers": [account] }), query)
 }
 
-/// The ledger said that the query was taken back, and the report had its accounts.
 async fn a_query_that_is_taken_back_takes_no_answer(books: &VerificationStore) {
-    let (paper, ask) = household(2);
-    authorisation::submit_synthetic(books, &paper).await.unwrap().unwrap();
+    let (consent, ask) = household(2);
+    authorisation::submit_synthetic(books, &consent).await.unwrap().unwrap();
     request::begin(books, &ask, "operator").await.unwrap();
     let (value, query) = said(books, 2, "1.00").await;
-    let revoke = Box::pin(authorisation::revoke(books, &paper.no, "li", "moved away"));
-    let (stood, taken) = overlap(&books.store, &query, revoke, Box::pin(answer::accept_answer(books, "ICBC", &value))).await;
-    assert!(stood.unwrap());
-    std::assert_matches!(taken.unwrap(), AnswerOutcome::Refused(_));
+    let revoke = Box::pin(authorisation::revoke(books, &consent.no, "li", "moved away"));
+    let (revoked, outcome) = overlap(&books.store, &query, revoke, Box::pin(answer::accept_answer(books, "ICBC", &value))).await;
+    assert!(revoked.unwrap());
+    std::assert_matches!(outcome.unwrap(), AnswerOutcome::Refused(_));
 }
 
-/// The accounts stayed in the store for good.
+/// Accounts stored after the purge would never be deleted.
 async fn a_request_that_is_closed_takes_no_answer(books: &VerificationStore) {
     let (value, query) = said(books, 1, "1.00").await;
     let destroy = Box::pin(report::purge_expired_details(books, clock::millis() + 2 * 86_400_000, 1));
-    let (closed, taken) = overlap(&books.store, &query, destroy, Box::pin(answer::accept_answer(books, "ICBC", &value))).await;
+    let (closed, outcome) = overlap(&books.store, &query, destroy, Box::pin(answer::accept_answer(books, "ICBC", &value))).await;
     assert!(closed.unwrap() > 0);
-    std::assert_matches!(taken.unwrap(), AnswerOutcome::Refused(_));
+    std::assert_matches!(outcome.unwrap(), AnswerOutcome::Refused(_));
 }
 
-/// The answer had its query and waited for the ledger, the other had the ledger and waited for the query: a deadlock.
+/// The answer and the purge must lock the query row and the ledger without deadlocking.
 async fn an_answer_that_comes_first_keeps_its_request_open(books: &VerificationStore) {
-    let (paper, ask) = household(3);
-    authorisation::submit_synthetic(books, &paper).await.unwrap().unwrap();
+    let (consent, ask) = household(3);
+    authorisation::submit_synthetic(books, &consent).await.unwrap().unwrap();
     request::begin(books, &ask, "operator").await.unwrap();
     assert_eq!(worker::housekeeping(books, &Agreements::default(), clock::millis() + 60 * 86_400_000).await.unwrap().reports, 1);
     let (value, query) = said(books, 3, "1.00").await;
     let destroy = Box::pin(report::purge_expired_details(books, clock::millis() + 2 * 86_400_000, 1));
-    let (taken, closed) = overlap(&books.store, &query, Box::pin(answer::accept_answer(books, "ICBC", &value)), destroy).await;
-    std::assert_matches!(taken.unwrap(), AnswerOutcome::New { .. });
+    let (outcome, closed) = overlap(&books.store, &query, Box::pin(answer::accept_answer(books, "ICBC", &value)), destroy).await;
+    std::assert_matches!(outcome.unwrap(), AnswerOutcome::New { .. });
     assert_eq!(closed.unwrap(), 0);
 }
 
-/// The next report had other figures and did not say why.
+/// The next report must explain why its figures changed.
 async fn a_correction_that_a_report_missed_is_named_in_the_next(books: &VerificationStore) {
     let (first, second) = (said(books, 0, "1.00").await.0, said(books, 0, "2.00").await.0);
     std::assert_matches!(answer::accept_answer(books, "ICBC", &first).await.unwrap(), AnswerOutcome::New { .. });
     let (issue, correct) = (Box::pin(report::issue_due(books)), Box::pin(answer::accept_answer(books, "ICBC", &second)));
-    let (issued, taken) = overlap(&books.store, "SELECT 1 FROM ledger_head", issue, correct).await;
+    let (issued, outcome) = overlap(&books.store, "SELECT 1 FROM ledger_head", issue, correct).await;
     assert_eq!(issued.unwrap(), 1);
-    std::assert_matches!(taken.unwrap(), AnswerOutcome::Corrected { .. });
+    std::assert_matches!(outcome.unwrap(), AnswerOutcome::Corrected { .. });
     assert_eq!(report::issue_due(books).await.unwrap(), 1);
     let newest = report::newest(books, "HD-0").await.unwrap().unwrap();
     assert_eq!(newest["corrections"], json!([{ "provider": "ICBC", "member": 0 }]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_is_judged_by_what_it_overlaps() {
+async fn answers_that_race_with_other_work_stay_consistent() {
     let db = Db::new(Backend::Postgres).await;
     let (books, _) = Box::pin(reported(&db, 2)).await;
     Box::pin(a_correction_that_a_report_missed_is_named_in_the_next(&books)).await;

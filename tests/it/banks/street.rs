@@ -29,16 +29,16 @@ pub struct Banks {
 impl Banks {
     pub async fn open() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let (mut manners, mut urls) = (BTreeMap::new(), BTreeMap::new());
+        let (mut behaviours, mut urls) = (BTreeMap::new(), BTreeMap::new());
         for bank in banks() {
-            let manner = Arc::new(BankBehaviour::default());
-            let speech = BankProtocol::of(&bank.transport);
-            let url = mock_banks::start(&dir.path().join("banks"), &bank.code, speech, Arc::clone(&manner)).await.unwrap();
+            let behaviour = Arc::new(BankBehaviour::default());
+            let protocol = BankProtocol::of(&bank.transport);
+            let url = mock_banks::start(&dir.path().join("banks"), &bank.code, protocol, Arc::clone(&behaviour)).await.unwrap();
             urls.insert(format!("BANK_{}_QUERY_URL", bank.code), url);
-            manners.insert(bank.code, manner);
+            behaviours.insert(bank.code, behaviour);
         }
         std::fs::create_dir_all(dir.path().join("adapters")).unwrap();
-        Self { dir, manners, urls }
+        Self { dir, manners: behaviours, urls }
     }
 
     pub fn config(&self) -> Config {
@@ -59,7 +59,7 @@ impl Banks {
         self.dir.path().join("banks")
     }
 
-    /// What arrived at a bank.
+    /// The queries that a bank received.
     pub fn seen(&self, code: &str) -> Vec<Value> {
         let text = std::fs::read_to_string(mock_banks::query_log_path(&self.folder(), code)).unwrap_or_default();
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -96,16 +96,16 @@ impl Street {
         worker::pass(&self.hub.books(), &self.hub.agreements, &self.providers, now).await.unwrap()
     }
 
-    /// Passes at one moment until nothing happens any more, and the banks with files have looked into their folders.
+    /// Runs passes at a fixed time until the hub is idle and the file-based banks have emptied their folders.
     pub async fn quiet(&self, now: i64) {
-        let mut still = 0;
-        while still < 5 {
+        let mut idle_passes = 0;
+        while idle_passes < 5 {
             let done = self.pass(now).await;
-            let waiting = self.manners.iter().any(|(code, manner)| {
-                !manner.down.load(Ordering::Relaxed) && (!self.out(code).is_empty() || !self.list(code, "in").is_empty())
+            let waiting = self.manners.iter().any(|(code, behaviour)| {
+                !behaviour.down.load(Ordering::Relaxed) && (!self.out(code).is_empty() || !self.list(code, "in").is_empty())
             });
             let idle = done == worker::PassSummary::default() && !waiting;
-            still = if idle { still + 1 } else { 0 };
+            idle_passes = if idle { idle_passes + 1 } else { 0 };
             if idle || done.sent == 0 {
                 tokio::time::sleep(Duration::from_millis(80)).await;
             }
@@ -133,27 +133,27 @@ impl Street {
         self.list(code, "out")
     }
 
-    /// The files that a bank took.
+    /// The files that a bank picked up.
     pub fn files(&self, code: &str) -> Vec<(String, Vec<u8>)> {
         let read = |name: String| (name.clone(), std::fs::read(self.banks().join(code).join("taken").join(name)).unwrap());
         self.list(code, "taken").into_iter().map(read).collect()
     }
 }
 
-/// A number of the functional zone: day of birth by the person's place, digits 15 to 17 as given, check digit computed.
-fn number(place: usize, digits: usize) -> String {
-    let day = time::Date::from_calendar_date(1930, time::Month::January, 1).unwrap() + time::Duration::days(place as i64);
+/// Builds a valid ID number. The birth date comes from `index`, and `digits` become digits 15 to 17.
+fn number(index: usize, digits: usize) -> String {
+    let day = time::Date::from_calendar_date(1930, time::Month::January, 1).unwrap() + time::Duration::days(index as i64);
     let body = format!("220171{:04}{:02}{:02}{digits:03}", day.year(), u8::from(day.month()), day.day());
     let sum: usize = body.bytes().enumerate().map(|(at, digit)| usize::from(digit - b'0') * (1_usize << (17 - at)) % 11).sum();
     format!("{body}{}", ["1", "0", "X", "9", "8", "7", "6", "5", "4", "3", "2"][sum % 11])
 }
 
-/// The persons of one household; every tenth person has a number that forces an outcome.
-pub fn household(place: usize) -> (Authorisation, Request) {
-    let persons = 1 + usize::from(place.is_multiple_of(3));
+/// The authorisation and request of one household. Some members have an ID number that forces a special outcome.
+pub fn household(index: usize) -> (Authorisation, Request) {
+    let persons = 1 + usize::from(index.is_multiple_of(3));
     let members: Vec<Value> = (0..persons)
         .map(|n| {
-            let person = place * 2 + n;
+            let person = index * 2 + n;
             let forced = [901, 902, 903, 904, 905, 907, 908, 909];
             let digits = if person % 10 == 7 || person % 10 == 2 { forced[person / 5 % 8] } else { 100 + person % 700 };
             json!({ "name": format!("测试{}", char::from_u32(0x4E00 + (person % 20_000) as u32).unwrap()), "id_type": "01", "id_number": number(person, digits) })
@@ -167,9 +167,9 @@ pub fn household(place: usize) -> (Authorisation, Request) {
             member
         })
         .collect();
-    let paper = json!({ "no": format!("SQ-{place}"), "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+    let consent = json!({ "no": format!("SQ-{index}"), "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
         "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab".repeat(32), "members": signed });
-    let ask = json!({ "request_no": format!("HD-{place}"), "authorisation": format!("SQ-{place}"), "purpose": "UD-NEW", "division": "220102000000",
-        "operator": "clerk 1", "as_of": "2017-06-30", "household": format!("HH-{place}"), "members": members, "standard_month": "480.00" });
-    (serde_json::from_value(paper).unwrap(), serde_json::from_value(ask).unwrap())
+    let ask = json!({ "request_no": format!("HD-{index}"), "authorisation": format!("SQ-{index}"), "purpose": "UD-NEW", "division": "220102000000",
+        "operator": "clerk 1", "as_of": "2017-06-30", "household": format!("HH-{index}"), "members": members, "standard_month": "480.00" });
+    (serde_json::from_value(consent).unwrap(), serde_json::from_value(ask).unwrap())
 }

@@ -1,4 +1,4 @@
-//! What the simulated banks say about everybody, computed from their rules, beside what the hub made of it.
+//! Computes the expected answers from the rules of the simulated banks, and compares them with the hub's reports.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use simulate::serve::mock_banks::{BankProtocol, balance, banks, is_mistaken};
 
 use super::street::{Street, household};
 
-/// JSON, away for an hour.
+/// JSON, down for an hour.
 pub const DOWN: &str = "CMB";
-/// XML, speaks of others.
+/// XML, answers about the wrong persons.
 pub const MISTAKEN: &str = "COMM";
 /// CSV, answers twice.
 pub const TWICE: &str = "CIB";
 /// CSV, sends half a file first.
 pub const HALF: &str = "HXB";
 
-/// State, code where there is no answer, currency and amount.
+/// The expected result of a query. `code` is set only if there is no answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Fate {
     state: &'static str,
@@ -27,13 +27,13 @@ struct Fate {
     money: Option<(&'static str, Decimal)>,
 }
 
-fn fate(bank: &str, speech: BankProtocol, number: &str) -> Fate {
-    let files = matches!(speech, BankProtocol::Csv | BankProtocol::Fixed);
+fn fate(bank: &str, protocol: BankProtocol, number: &str) -> Fate {
+    let files = matches!(protocol, BankProtocol::Csv | BankProtocol::Fixed);
     let none = |state, code| Fate { state, code, outcome: "", money: None };
     let answered = |outcome, money| Fate { state: "ANSWERED", code: "", outcome, money };
     let mistaken = bank == MISTAKEN && is_mistaken(number);
     match &number[14..17] {
-        // No answer: over a line the last fault was that the bank could not be reached, in files there was none.
+        // No answer. An online bank was last seen as unreachable, while a file-based bank has no error code.
         "905" | "909" if !files => none("EXPIRED", "CH-6713"),
         "907" if !files => none("REFUSED", "CH-6713"),
         "905" | "907" | "908" => none("EXPIRED", ""),
@@ -43,36 +43,36 @@ fn fate(bank: &str, speech: BankProtocol, number: &str) -> Fate {
         "901" => answered("NONE", None),
         "902" => answered("MISMATCH", None),
         "904" => answered("FOUND", Some(("USD", Decimal::from(100)))),
-        // It has corrected its answer: the second counts.
+        // The bank corrected its answer, so the second one counts.
         _ if bank == TWICE => answered("FOUND", Some(("CNY", Decimal::ONE))),
         _ => answered("FOUND", Some(("CNY", balance(bank, number).parse().unwrap()))),
     }
 }
 
-/// Every query, every report, and the table of outcomes.
+/// Checks every report and the number of queries per outcome.
 pub async fn compare(street: &Street, count: usize) {
     let books = street.hub.books();
     let (mut table, mut second) = (BTreeMap::<(String, String, String), i64>::new(), 0);
-    for place in 0..count {
-        let (_, ask) = household(place);
+    for index in 0..count {
+        let (_, ask) = household(index);
         let report =
-            report::newest(&books, &format!("HD-{place}")).await.unwrap().unwrap_or_else(|| panic!("HD-{place} has no report"));
+            report::newest(&books, &format!("HD-{index}")).await.unwrap().unwrap_or_else(|| panic!("HD-{index} has no report"));
         let (mut missing, mut sums) = (BTreeMap::<String, Vec<Value>>::new(), BTreeMap::<String, Decimal>::new());
         let (mut foreign, mut mismatch, mut total) = (Decimal::ZERO, false, Decimal::ZERO);
         for bank in banks() {
             for (member, person) in ask.members.iter().enumerate() {
-                let fate = fate(&bank.code, BankProtocol::of(&bank.transport), &person.id_number);
-                *table.entry((bank.code.clone(), fate.state.to_owned(), fate.outcome.to_owned())).or_default() += 1;
-                if fate.state != "ANSWERED" {
+                let expected = fate(&bank.code, BankProtocol::of(&bank.transport), &person.id_number);
+                *table.entry((bank.code.clone(), expected.state.to_owned(), expected.outcome.to_owned())).or_default() += 1;
+                if expected.state != "ANSWERED" {
                     missing
                         .entry(bank.code.clone())
                         .or_default()
-                        .push(json!({ "member": member, "state": fate.state, "code": fate.code }));
+                        .push(json!({ "member": member, "state": expected.state, "code": expected.code }));
                 }
-                mismatch |= fate.outcome == "MISMATCH";
+                mismatch |= expected.outcome == "MISMATCH";
                 let differs = balance(&bank.code, &person.id_number) != "1.00";
-                second += i64::from(bank.code == TWICE && fate.money.is_some() && differs);
-                match fate.money {
+                second += i64::from(bank.code == TWICE && expected.money.is_some() && differs);
+                match expected.money {
                     Some(("CNY", amount)) => {
                         *sums.entry(bank.code.clone()).or_default() += amount;
                         total += amount;
@@ -84,12 +84,12 @@ pub async fn compare(street: &Street, count: usize) {
         }
         let missing: Vec<Value> =
             missing.into_iter().map(|(provider, queries)| json!({ "provider": provider, "queries": queries })).collect();
-        assert_eq!(report["coverage"]["missing"], json!(missing), "HD-{place}");
+        assert_eq!(report["coverage"]["missing"], json!(missing), "HD-{index}");
         let found: Vec<Value> = sums
             .iter()
             .map(|(bank, sum)| json!({ "provider": bank, "deposit_total": format!("{sum:.2}"), "wealth_total": "0.00" }))
             .collect();
-        assert_eq!(report["by_bank"], json!(found), "HD-{place}");
+        assert_eq!(report["by_bank"], json!(found), "HD-{index}");
         assert_eq!(
             (&report["total"], report["foreign_currencies"] == json!(["USD"])),
             (&json!(format!("{total:.2}")), !foreign.is_zero())
@@ -106,12 +106,12 @@ pub async fn compare(street: &Street, count: usize) {
         };
         let result = if missing.is_empty() { so_far } else { "PARTIAL" };
         let so_far = (report["coverage"]["answered"] != 0).then_some(so_far);
-        assert_eq!((&report["result"], &report["result_of_answers"]), (&json!(result), &json!(so_far)), "HD-{place}");
+        assert_eq!((&report["result"], &report["result_of_answers"]), (&json!(result), &json!(so_far)), "HD-{index}");
     }
     let sql = "SELECT provider, state, outcome, COUNT(*) FROM verification_query GROUP BY provider, state, outcome";
     let rows = street.hub.store.read(sql, &[]).await.unwrap();
-    let kept: BTreeMap<_, i64> = rows.iter().map(|row| ((row.text(0), row.text(1), row.text(2)), row.int(3))).collect();
-    assert_eq!(kept, table, "the table of outcomes");
+    let stored: BTreeMap<_, i64> = rows.iter().map(|row| ((row.text(0), row.text(1), row.text(2)), row.int(3))).collect();
+    assert_eq!(stored, table, "the table of outcomes");
     let corrected =
         "SELECT COUNT(*) FROM ledger WHERE chain = 'exchange' AND kind = 'answered' AND body LIKE '%\"corrects\":true%'";
     assert_eq!(street.number(corrected, &[]).await, second, "each second answer that differs is one row");

@@ -1,5 +1,5 @@
-//! Answers that are none, by JSON, SOAP, files and SFTP: none of them counts as "no money", the bank hears which field is wrong, and a
-//! right answer ends it.
+//! Invalid answers over JSON, SOAP, files and SFTP. None counts as "no assets". The bank learns which field is invalid, and a
+//! valid answer completes the query.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +27,7 @@ use crate::support::{eventually, sshd::Sshd};
 /// Currency and balance.
 type Account = (&'static str, &'static str);
 
-/// Outcome, the account if there is one, and the place that is refused.
+/// The outcome, the optional account, and the JSON pointer of the rejected field.
 const WRONG: [(&str, Option<Account>, &str); 5] = [
     ("FOUND", None, "/answers"),
     ("NONE", Some(("CNY", "99000.00")), "/answers"),
@@ -41,7 +41,7 @@ fn person(n: usize) -> String {
     household(n).1.members[0].id_number.clone()
 }
 
-/// A bank that is called. To a refusal it says the right thing: nobody has an account.
+/// An online bank. After a rejection it sends a valid answer: the person has no account.
 struct Called {
     soap: bool,
     subjects: Mutex<BTreeMap<String, Value>>,
@@ -105,7 +105,7 @@ async fn answer(State(bank): State<Arc<Called>>, body: String) -> String {
     bank.write(number, &value["subject"], outcome, account)
 }
 
-/// The files of a bank that ends in this.
+/// The files in a bank's `out` folder with this suffix.
 fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder.join("out")).into_iter().flatten().flatten().map(|entry| entry.path());
     entries.filter(|path| path.to_str().unwrap().ends_with(ending)).collect()
@@ -119,7 +119,7 @@ fn details(form: LineFormat, layout: line::Layout, path: &Path) -> (BatchFileNam
     (name, rows)
 }
 
-/// Answers a request file: in the wrong ways, or that there is nobody.
+/// Answers a request file, with the invalid answers or with "no account".
 fn respond(folder: &Path, form: LineFormat, wrong: bool) {
     let (name, queries) = details(form, line::QUERY, &files(folder, ".REQ")[0]);
     let answer = |query: &Vec<String>| {
@@ -136,7 +136,7 @@ fn respond(folder: &Path, form: LineFormat, wrong: bool) {
     std::fs::rename(&part, folder.join("in").join(format!("{}.{}", name.stem(), if wrong { "RSP" } else { "rsp" }))).unwrap();
 }
 
-/// A hub with four banks: one for each way.
+/// A hub with four banks, one per transport.
 async fn street(sshd: &Sshd, soap: &str, json: &str) -> Street {
     let dir = tempfile::tempdir().unwrap();
     let (partners, disk) = (dir.path().join("partners"), dir.path().join("CITIC"));
@@ -180,32 +180,32 @@ async fn street(sshd: &Sshd, soap: &str, json: &str) -> Street {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_answer_is_no_answer_in_any_transport() {
+async fn invalid_answers_are_rejected_on_every_transport() {
     let sshd = Sshd::start().await;
     let ((json, json_url), (soap, soap_url)) = (Called::start(false).await, Called::start(true).await);
-    let street = street(&sshd, &soap_url, &json_url).await;
-    let books = street.hub.books();
+    let setup = street(&sshd, &soap_url, &json_url).await;
+    let books = setup.hub.books();
     for n in 0..WRONG.len() {
-        let (paper, mut ask) = household(n);
+        let (consent, mut ask) = household(n);
         ask.members.truncate(1);
         ask.providers = ["ICBC", "ABC", "CITIC", "PSBC"].map(str::to_owned).to_vec();
-        authorisation::submit_synthetic(&books, &paper).await.unwrap().unwrap();
+        authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         request::begin(&books, &ask, "operator").await.unwrap();
     }
     let start = clock::millis();
-    street.pass(start).await;
+    setup.pass(start).await;
     let open = "SELECT COUNT(*) FROM verification_query WHERE state = 'ACKED' AND fault = 'CH-6711'";
-    assert_eq!(street.number(open, &[]).await, 2 * WRONG.len() as i64, "both that are called may still answer");
-    let folders = [(street.sims.dir.path().join("CITIC"), LineFormat::Csv), (sshd.files().join("PSBC"), LineFormat::Fixed)];
+    assert_eq!(setup.number(open, &[]).await, 2 * WRONG.len() as i64, "both online banks may still answer");
+    let folders = [(setup.sims.dir.path().join("CITIC"), LineFormat::Csv), (sshd.files().join("PSBC"), LineFormat::Fixed)];
     for (folder, form) in &folders {
         eventually(Duration::from_secs(10), "the queries are there", async || {
-            street.pass(start).await;
+            setup.pass(start).await;
             !files(folder, ".REQ").is_empty()
         })
         .await;
         respond(folder, *form, true);
-        eventually(Duration::from_secs(10), "the bank is told", async || {
-            street.pass(start).await;
+        eventually(Duration::from_secs(10), "the bank gets an error file", async || {
+            setup.pass(start).await;
             !files(folder, ".ERR").is_empty()
         })
         .await;
@@ -215,20 +215,24 @@ async fn a_wrong_answer_is_no_answer_in_any_transport() {
         assert_eq!(fields, ["answers", "answers", "balance", "balance", "currency"], "{errors:?}");
         assert!(errors.iter().all(|error| error[1] == "CH-6711"));
     }
-    assert_eq!(street.number("SELECT COUNT(*) FROM verification_report", &[]).await, 0, "nobody has no money yet");
+    assert_eq!(
+        setup.number("SELECT COUNT(*) FROM verification_report", &[]).await,
+        0,
+        "an invalid answer must not produce a report"
+    );
     for bank in [&json, &soap] {
-        let mut told = bank.told.lock().unwrap().clone();
-        told.sort_unstable();
+        let mut rejections = bank.told.lock().unwrap().clone();
+        rejections.sort_unstable();
         let mut expected = WRONG.map(|(.., pointer)| pointer);
         expected.sort_unstable();
-        assert_eq!(told, expected, "each once");
+        assert_eq!(rejections, expected, "each once");
     }
     for (folder, form) in &folders {
         respond(folder, *form, false);
     }
     eventually(Duration::from_secs(10), "all have answered", async || {
-        street.pass(start).await;
-        street.number("SELECT COUNT(*) FROM verification_report", &[]).await == WRONG.len() as i64
+        setup.pass(start).await;
+        setup.number("SELECT COUNT(*) FROM verification_report", &[]).await == WRONG.len() as i64
     })
     .await;
     for n in 0..WRONG.len() {

@@ -1,4 +1,4 @@
-//! The embedded bus and the death of its process.
+//! Crash recovery of the embedded bus.
 
 use std::{io::Read as _, process::Stdio, time::Duration};
 
@@ -6,11 +6,11 @@ use bus::{Bus as _, Depth, Settle, embedded::EmbeddedBus};
 
 use super::{deliveries, ids, lake_queue, publish_all, receive, settle_as, topology};
 
-/// Set for the child that is to be killed: the folder of its bus.
+/// The environment variable that gives the child process its bus folder.
 const FOLDER: &str = "CIVILHUB_TEST_CRASH_FOLDER";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dropped_bus_opens_again_with_everything() {
+async fn reopened_bus_keeps_all_unacked_messages() {
     let dir = tempfile::tempdir().unwrap();
     {
         let bus = EmbeddedBus::open(dir.path()).unwrap();
@@ -80,11 +80,14 @@ async fn a_killed_process_loses_nothing() {
     }
     assert_eq!(received.len(), stored, "the count is exact after a crash");
     let present: std::collections::BTreeSet<usize> = received.iter().map(|message| message.id.parse().unwrap()).collect();
-    // Every fourth batch the first half of what was handed out was acked: those, and only those, may be missing.
+    // After every fourth batch the child acked five of ten received messages. Only those may be missing.
     let missing: Vec<usize> = (0..confirmed).filter(|number| !present.contains(number)).collect();
     assert!(missing.len() <= confirmed / 8 + 10, "{} of {confirmed} are missing", missing.len());
     assert!(missing.iter().all(|number| number % 10 < 5), "{missing:?}");
     let out_before = received.iter().filter(|message| message.id.parse::<usize>().unwrap() < confirmed / 4);
-    assert!(out_before.filter(|message| !message.redelivered).count() == 0, "what was out is flagged");
+    assert!(
+        out_before.filter(|message| !message.redelivered).count() == 0,
+        "previously delivered messages are flagged as redelivered"
+    );
     bus.close().await;
 }

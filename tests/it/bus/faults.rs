@@ -1,5 +1,5 @@
-//! A broker that dies, freezes, runs out of memory or loses a binding, with traffic on it all the time.
-//! Nothing that was confirmed is lost, and everything flows again by itself.
+//! The broker dies, freezes, runs out of memory or loses a binding under constant traffic. No confirmed message is lost, and
+//! traffic resumes automatically.
 
 use std::{
     collections::BTreeSet,
@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::{deliveries, lake_queue, options, publish_all, records, settle_as, topology};
 use crate::support::{broker::Broker, eventually, once::without_second_try};
 
-/// A broker that is well again must carry messages within this time.
+/// Traffic must resume within this time after the broker recovers.
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// A publisher and a consumer that never give up.
@@ -61,7 +61,7 @@ impl Traffic {
         without_second_try(eventually(RECOVERY, "all that was confirmed has arrived", all_seen)).await;
         self.stop.cancel();
         for task in self.tasks {
-            // The publisher is aborted; a panic of either is a fault.
+            // The publisher was aborted. A panic in either task fails the test.
             if let Err(ended) = task.await {
                 assert!(ended.is_cancelled(), "{ended}");
             }
@@ -113,14 +113,14 @@ async fn connect(broker: &Broker) -> Arc<RabbitBus> {
     RabbitBus::connect(options(broker.url())).await.unwrap()
 }
 
-/// One broker for all, since its start costs more than they do. The alarm is first: it counts the broker's connections.
+/// The scenarios share one broker because it is slow to start. The alarm runs first because it counts connections.
 #[tokio::test(flavor = "multi_thread")]
 async fn traffic_outlasts_an_alarm_a_kill_and_a_freeze() {
     let broker = Broker::private().await;
     Box::pin(a_memory_alarm_stops_publishers_and_no_one_else(&broker)).await;
     Box::pin(a_killed_broker_comes_back_with_everything(&broker)).await;
     Box::pin(a_frozen_broker_holds_nobody_for_ever(&broker)).await;
-    // Last: it leaves the broker impatient.
+    // This runs last because it leaves a short consumer timeout on the broker.
     Box::pin(a_consumer_that_held_a_message_too_long_is_told_so(&broker)).await;
 }
 
@@ -159,7 +159,7 @@ async fn a_memory_alarm_stops_publishers_and_no_one_else(broker: &Broker) {
         list.sort();
         list
     };
-    // A broker takes connections before it takes commands.
+    // A broker accepts connections before it accepts `rabbitmqctl` commands.
     broker.ctl(&["await_startup"]).await;
     let before = connections().await;
     assert!(before.len() >= 2, "{before:?}");
@@ -179,31 +179,31 @@ async fn a_memory_alarm_stops_publishers_and_no_one_else(broker: &Broker) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_binding_is_reported_and_put_back() {
+async fn lost_binding_is_reported_and_restored() {
     let url = Broker::shared().await;
     let options = options(&url);
     let prefix = options.prefix.clone();
     let bus = RabbitBus::connect(options).await.unwrap();
     bus.declare(&topology()).await.unwrap();
     let connection = lapin::Connection::connect(&url, lapin::ConnectionProperties::default()).await.unwrap();
-    let vandal = connection.create_channel().await.unwrap();
+    let channel = connection.create_channel().await.unwrap();
 
     let (queue, exchange) = (format!("{prefix}deliver.lake"), format!("{prefix}deliver"));
-    vandal.queue_unbind(queue.into(), exchange.into(), "lake".into(), FieldTable::default()).await.unwrap();
+    channel.queue_unbind(queue.into(), exchange.into(), "lake".into(), FieldTable::default()).await.unwrap();
     assert_eq!(bus.publish(deliveries(0..2)).await, [Confirm::Returned, Confirm::Returned]);
     eventually(RECOVERY, "the binding is back", async || bus.publish(deliveries(0..1)).await == [Confirm::Stored]).await;
 
     let (from, to) = (format!("{prefix}records"), format!("{prefix}partitions"));
     let unbind = lapin::options::ExchangeUnbindOptions::default();
-    vandal.exchange_unbind(to.into(), from.into(), "#".into(), unbind, FieldTable::default()).await.unwrap();
+    channel.exchange_unbind(to.into(), from.into(), "#".into(), unbind, FieldTable::default()).await.unwrap();
     assert_eq!(bus.publish(records("case:1", 0..1)).await, [Confirm::Returned]);
     eventually(RECOVERY, "the binding is back", async || bus.publish(records("case:1", 0..1)).await == [Confirm::Stored]).await;
     bus.close().await;
 }
 
-/// A hub for trials on the broker of the real one got its records, and sent them to its own partners.
+/// A test hub that shares the production broker must not consume production records.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_queues_of_another_hub_are_taken_only_when_they_are_not_in_use() {
+async fn queues_of_another_hub_can_be_claimed_only_when_unused() {
     let bus = RabbitBus::connect(options(&Broker::shared().await)).await.unwrap();
     let refused = async |owner: &str| bus.claim(owner, &topology()).await.err().map(|fault| fault.code);
     assert_eq!(refused("given-up").await, None);
@@ -215,27 +215,27 @@ async fn the_queues_of_another_hub_are_taken_only_when_they_are_not_in_use() {
     let mut consumer = bus.consume(&lake_queue(), 10).await.unwrap();
     let taken = consumer.next(1, RECOVERY).await.unwrap();
     consumer.settle(&[(taken[0].tag, Settle::Ack)]).await.unwrap();
-    assert_eq!(refused("trial").await, Some(bus::FOREIGN), "it is empty, and read");
+    assert_eq!(refused("trial").await, Some(bus::FOREIGN), "the queue is empty but has a consumer");
     bus.close().await;
 }
 
-/// Half of each batch has a queue and half has none, and several batches are on their way at once.
+/// Half of each batch is unroutable, and several batches are in flight at once.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_returned_is_told_from_its_neighbours() {
+async fn returned_messages_are_never_reported_as_stored() {
     let url = Broker::shared().await;
     let options = options(&url);
     let prefix = options.prefix.clone();
     let bus = RabbitBus::connect(options).await.unwrap();
     bus.declare(&topology()).await.unwrap();
     let connection = lapin::Connection::connect(&url, lapin::ConnectionProperties::default()).await.unwrap();
-    let vandal = connection.create_channel().await.unwrap();
+    let channel = connection.create_channel().await.unwrap();
     let (mut stored, mut returned) = (BTreeSet::new(), 0);
     for round in 0..10_u32 {
         let (queue, exchange) = (format!("{prefix}deliver.lake"), format!("{prefix}deliver"));
-        vandal.queue_unbind(queue.into(), exchange.into(), "lake".into(), FieldTable::default()).await.unwrap();
-        let publish = async |turn: u32| {
-            let first = (round * 4 + turn) * 50;
-            let pairs = records(&format!("case:{turn}"), first..first + 50).into_iter().zip(deliveries(first..first + 50));
+        channel.queue_unbind(queue.into(), exchange.into(), "lake".into(), FieldTable::default()).await.unwrap();
+        let publish = async |index: u32| {
+            let first = (round * 4 + index) * 50;
+            let pairs = records(&format!("case:{index}"), first..first + 50).into_iter().zip(deliveries(first..first + 50));
             let batch: Vec<_> = pairs.flat_map(|(record, delivery)| [record, delivery]).collect();
             let ids: Vec<String> = batch.iter().map(|message| message.id.clone()).collect();
             (ids, bus.publish(batch).await)
@@ -250,17 +250,17 @@ async fn what_is_returned_is_told_from_its_neighbours() {
         eventually(RECOVERY, "the binding is back", bound).await;
     }
     assert!(returned > 100, "nothing was returned");
-    let mut there = BTreeSet::new();
+    let mut queued = BTreeSet::new();
     let mut consumer = bus.consume(&lake_queue(), 1_000).await.unwrap();
     loop {
         let received = consumer.next(1_000, Duration::from_secs(1)).await.unwrap();
         if received.is_empty() {
             break;
         }
-        there.extend(received.iter().map(|message| message.id.clone()));
+        queued.extend(received.iter().map(|message| message.id.clone()));
         consumer.settle(&settle_as(&received, Settle::Ack)).await.unwrap();
     }
-    let lost: Vec<_> = stored.difference(&there).collect();
+    let lost: Vec<_> = stored.difference(&queued).collect();
     assert!(lost.is_empty(), "{} of {} confirmed messages are in no queue", lost.len(), stored.len());
     bus.close().await;
 }
@@ -275,7 +275,7 @@ async fn wrong_credentials_are_refused_without_showing_them() {
     assert!(matches!(&error, bus::Error::Refused(_)) && !error.to_string().contains("s3cr3t"), "{error}");
 }
 
-/// The log said only that the bus was not reachable.
+/// The error must give the broker's reason, not only say that the bus is unreachable.
 async fn a_consumer_that_held_a_message_too_long_is_told_so(broker: &Broker) {
     let short = "application:set_env(rabbit, consumer_timeout, 2000), application:set_env(rabbit, channel_tick_interval, 500).";
     broker.ctl(&["eval", short]).await;
@@ -283,11 +283,11 @@ async fn a_consumer_that_held_a_message_too_long_is_told_so(broker: &Broker) {
     bus.declare(&topology()).await.unwrap();
     publish_all(bus.as_ref(), deliveries(0..1)).await;
     let mut consumer = bus.consume(&lake_queue(), 10).await.unwrap();
-    let (began, mut said) = (Instant::now(), String::new());
-    while !said.contains("timed out") {
-        assert!(began.elapsed() < RECOVERY, "the broker's words were not told: {said}");
+    let (began, mut message) = (Instant::now(), String::new());
+    while !message.contains("timed out") {
+        assert!(began.elapsed() < RECOVERY, "the error lacks the broker's reason: {message}");
         tokio::time::sleep(Duration::from_millis(100)).await;
-        said = consumer.next(10, Duration::ZERO).await.err().map(|error| error.to_string()).unwrap_or_default();
+        message = consumer.next(10, Duration::ZERO).await.err().map(|error| error.to_string()).unwrap_or_default();
     }
     bus.close().await;
 }

@@ -1,4 +1,4 @@
-//! The network between the hub and the broker: resets, silence, slowness.
+//! Network faults between the hub and the broker: resets, black holes and latency.
 
 use std::{
     future::poll_fn,
@@ -51,7 +51,7 @@ async fn a_silent_network_is_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_network_only_slows() {
+async fn traffic_continues_on_a_slow_network() {
     let (proxy, url) = behind_proxy().await;
     let traffic = Traffic::start(RabbitBus::connect(options(&url)).await.unwrap()).await;
     proxy.set(Fault::Latency(Duration::from_millis(50)));
@@ -62,15 +62,15 @@ async fn a_slow_network_only_slows() {
     traffic.finish().await;
 }
 
-/// On one connection a report of a flood stood behind every batch of a load that had left before it.
+/// An urgent message, such as a flood report, must not wait behind the batches of a bulk load.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_small_batch_passes_a_load() {
+async fn small_batch_overtakes_a_bulk_load() {
     let (proxy, url) = behind_proxy().await;
     let options = RabbitOptions { confirm_timeout: Duration::from_secs(60), ..options(&url) };
     let prefix = options.prefix.clone();
     let bus = RabbitBus::connect(options).await.unwrap();
     bus.declare(&topology()).await.unwrap();
-    // Two channels are opened now: later the small batch might get its own sooner than the load, and leave first.
+    // Open two channels first. Otherwise the small batch could win just by getting its channel sooner.
     tokio::join!(publish_all(&*bus, deliveries(0..1)), publish_all(&*bus, deliveries(1..2)));
     proxy.set(Fault::Trickle(200_000));
     let takes = async |numbers| {
@@ -90,44 +90,44 @@ async fn a_small_batch_passes_a_load() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_away_or_silent_is_passed_by() {
+async fn fails_over_from_a_down_or_unresponsive_node() {
     let ((first, url), (second, _)) = (behind_proxy().await, behind_proxy().await);
     let reserved = crate::support::reserved_port();
-    let away = reserved.local_addr().unwrap();
-    let door = first.address().to_string();
-    let nodes = url.replace(&door, &format!("{away},{door},{}", second.address()));
+    let down = reserved.local_addr().unwrap();
+    let first_address = first.address().to_string();
+    let nodes = url.replace(&first_address, &format!("{down},{first_address},{}", second.address()));
     let traffic = Traffic::start(RabbitBus::connect(options(&nodes)).await.unwrap()).await;
-    // Its connections stay open and it would even be dialled again: only the other one helps.
+    // The first node still accepts and keeps connections, so only a switch to the second node helps.
     first.set(Fault::Blackhole);
     traffic.flows().await;
     traffic.finish().await;
 }
 
-/// A queue has one active consumer. One that the broker makes when nobody waits for it any longer would be that one for good.
+/// A queue has a single active consumer. A consumer whose creation was cancelled must not keep that role.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_consumer_that_came_too_late_does_not_keep_the_queue() {
+async fn cancelled_consume_call_does_not_block_the_queue() {
     let (proxy, url) = behind_proxy().await;
     let options = options(&url);
     let prefix = options.prefix.clone();
     let bus = RabbitBus::connect(options).await.unwrap();
     bus.declare(&topology()).await.unwrap();
-    // No answer is there before it is waited for.
+    // The latency makes each broker response a separate await point.
     proxy.set(Fault::Latency(Duration::from_millis(20)));
-    let (queue, mut patience) = (lake_queue(), 0);
-    while gives_up_after(patience, bus.consume(&queue, 10)).await {
+    let (queue, mut wakeups) = (lake_queue(), 0);
+    while gives_up_after(wakeups, bus.consume(&queue, 10)).await {
         let mut next = bus.consume(&queue, 10).await.unwrap();
-        publish_all(&*bus, deliveries(patience..patience + 1)).await;
+        publish_all(&*bus, deliveries(wakeups..wakeups + 1)).await;
         let received = receive(&mut *next, 1).await;
-        assert_eq!(received.len(), 1, "the consumer that was given up after {patience} answers has the queue");
+        assert_eq!(received.len(), 1, "the consumer that was cancelled after {wakeups} responses still holds the queue");
         next.settle(&[(received[0].tag, Settle::Ack)]).await.unwrap();
-        patience += 1;
+        wakeups += 1;
     }
-    assert!(patience >= 3, "a channel, its prefetch and the consumer are three answers, not {patience}");
+    assert!(wakeups >= 3, "opening the channel, setting prefetch and consuming take three responses, not {wakeups}");
     bus.close().await;
     remove_queues(&url, &prefix).await;
 }
 
-/// Drops `work` where it waits again after it was woken so many times; false when it came to its end before.
+/// Drops `work` after it has been woken `times` times. Returns false if it finished first.
 async fn gives_up_after(mut times: u32, work: impl Future) -> bool {
     let mut work = std::pin::pin!(work);
     poll_fn(|context| match (work.as_mut().poll(context), times) {

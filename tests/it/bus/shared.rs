@@ -1,4 +1,4 @@
-//! What both backends promise.
+//! The contract that both backends must meet.
 
 use base::envelope::SubscriptionId;
 use bus::{Bus, Confirm, Depth, Message, Queue, Route, Settle, Topology};
@@ -54,7 +54,7 @@ async fn a_confirmed_message_arrives_with_its_id(bus: &dyn Bus) {
     assert!(received.iter().all(|message| message.body.len() == 1_024 && !message.redelivered));
     depth_becomes(bus, &lake_queue(), Depth { ready: 0, unsettled: 3 }).await;
     consumer.settle(&settle_as(&received, Settle::Ack)).await.unwrap();
-    // Twice is once.
+    // A repeated ack has no effect.
     consumer.settle(&settle_as(&received, Settle::Ack)).await.unwrap();
     assert!(consumer.next(10, SHORT).await.unwrap().is_empty());
     depth_becomes(bus, &lake_queue(), Depth::default()).await;
@@ -63,7 +63,7 @@ async fn a_confirmed_message_arrives_with_its_id(bus: &dyn Bus) {
 async fn a_message_without_a_queue_is_returned(bus: &dyn Bus) {
     let nobody = SubscriptionId::from("nobody");
     let mut batch = deliveries(0..2);
-    // An id of its own: what comes back is known by its id.
+    // Use a unique ID, because returned messages are matched by ID.
     batch.insert(1, Message { route: Route::Deliver(nobody.clone()), id: "nobody".to_owned(), ..batch[0].clone() });
     assert_eq!(bus.publish(batch).await, [Confirm::Stored, Confirm::Returned, Confirm::Stored]);
     assert_eq!(bus.depth(&Queue::Deliver(nobody.clone())).await.unwrap(), Depth::default());
@@ -76,7 +76,7 @@ async fn a_requeued_message_comes_first_and_is_flagged(bus: &dyn Bus) {
     publish_all(bus, deliveries(0..10)).await;
     let mut consumer = bus.consume(&lake_queue(), 8).await.unwrap();
     let received = receive(&mut *consumer, 4).await;
-    // Out of order on purpose: each goes back to its own place.
+    // Settle out of order on purpose. Each requeued message returns to its original position.
     let verdicts = [
         (received[2].tag, Settle::Requeue),
         (received[0].tag, Settle::Ack),
@@ -107,12 +107,12 @@ async fn a_dropped_consumer_gives_back_what_it_held(bus: &dyn Bus) {
     let received = receive(&mut *first, 4).await;
     first.settle(&settle_as(&received[..1], Settle::Ack)).await.unwrap();
     drop(first);
-    // The broker hears of the end a moment later: a consumer that came before would get younger messages first.
+    // The broker notices the drop a moment later. An earlier consumer would get newer messages first.
     depth_becomes(bus, &lake_queue(), Depth { ready: 5, unsettled: 0 }).await;
     let mut second = bus.consume(&lake_queue(), 10).await.unwrap();
     let again = receive(&mut *second, 5).await;
     assert_eq!(ids(&again), ["1", "2", "3", "4", "5"]);
-    // What a backend had sent ahead may be flagged as well; what it never sent is not.
+    // Prefetched messages may be flagged too. A message that was never sent is not.
     assert!(again[..3].iter().all(|message| message.redelivered) && !again[4].redelivered);
 }
 
@@ -186,8 +186,8 @@ async fn a_dead_letter_leaves_its_queue(bus: &dyn Bus) {
     consumer.settle(&verdicts).await.unwrap();
     depth_becomes(bus, &Queue::Dead, Depth { ready: 1, unsettled: 0 }).await;
     depth_becomes(bus, &lake_queue(), Depth::default()).await;
-    let mut graveyard = bus.consume(&Queue::Dead, 10).await.unwrap();
-    let dead = receive(&mut *graveyard, 1).await;
+    let mut dead_consumer = bus.consume(&Queue::Dead, 10).await.unwrap();
+    let dead = receive(&mut *dead_consumer, 1).await;
     assert_eq!(ids(&dead), ["1"]);
     assert_eq!(dead[0].body, received[1].body);
 }

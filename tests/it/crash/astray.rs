@@ -1,4 +1,4 @@
-//! A bus that loses what it held: what a receiver is still to get is found in the store.
+//! When the bus loses messages, pending deliveries are recovered from the database.
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
@@ -12,10 +12,10 @@ use crate::support::{
     signal,
 };
 
-/// What is in no queue is looked for when it has been missing for forty seconds.
+/// The hub resends a delivery once it has been missing from the queues for forty seconds.
 const FOUND: Duration = Duration::from_secs(150);
 
-/// Takes away what waits for the stub.
+/// Destroys the messages that are queued for the stub.
 async fn lose(hub: &HubFolder) {
     match hub.backends() {
         Backends::Embedded => fs::remove_dir_all(hub.data().join("bus")).unwrap(),
@@ -64,7 +64,7 @@ async fn ledger(hub: &HubFolder) -> Vec<Value> {
     export.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// Afterwards a merge waits for the stub too. Lost, it became a dead letter, and the receiver kept the retired key.
+/// Queues a merge notification for the stub too. It must be resent, or the receiver would keep the retired key.
 async fn merge_two(hub: &HubFolder) {
     let lines = ledger(hub).await;
     let received = lines.iter().filter(|line| line["kind"] == "received");
@@ -77,7 +77,7 @@ async fn merge_two(hub: &HubFolder) {
     .await;
 }
 
-/// Every record has passed the router and is in the lake: one that has not is in no table, and would be lost with the bus.
+/// Whether every record is routed and in the lake. An unrouted record is in no table and would be lost with the bus.
 async fn only_the_stub_is_left(hub: &HubFolder) -> bool {
     let lines = ledger(hub).await;
     let in_lake = i64::try_from(lines.iter().filter(|line| line["kind"] == "delivered").count()).unwrap();
@@ -85,30 +85,30 @@ async fn only_the_stub_is_left(hub: &HubFolder) -> bool {
     in_lake > 0 && total(&books, "in_flight") == in_lake && total(&books, "gap") == 0
 }
 
-/// They were sent as they were found, the newest first.
+/// Asserts that deliveries were resent in their original order.
 async fn went_in_order(hub: &HubFolder) {
     let lines = ledger(hub).await;
     let events = |chain: &str| -> Vec<&Value> {
         lines.iter().filter(|line| line["chain"] == chain).map(|line| &line["event_id"]).collect()
     };
-    let again = events("astray");
+    let resent = events("astray");
     let mut longest = 0_usize;
-    // Which record lies in which partition depends on the keys of the hub.
+    // A record's partition depends on the hub's keys.
     for partition in ["router.0", "router.1"] {
-        let came: Vec<&Value> = events(partition).into_iter().filter(|event| again.contains(event)).collect();
-        let went: Vec<&Value> = again.iter().copied().filter(|event| came.contains(event)).collect();
-        assert_eq!(went, came);
-        longest = longest.max(came.len());
+        let routed: Vec<&Value> = events(partition).into_iter().filter(|event| resent.contains(event)).collect();
+        let sent: Vec<&Value> = resent.iter().copied().filter(|event| routed.contains(event)).collect();
+        assert_eq!(sent, routed);
+        longest = longest.max(routed.len());
     }
     assert!(longest > 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_folder_of_the_embedded_bus_costs_no_delivery() {
+async fn losing_the_embedded_bus_folder_loses_no_delivery() {
     deliveries_are_found(Backends::Embedded).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_purged_queue_costs_no_delivery() {
+async fn purging_a_queue_loses_no_delivery() {
     deliveries_are_found(Backends::servers().await).await;
 }

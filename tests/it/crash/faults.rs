@@ -1,5 +1,5 @@
-//! Servers that die, freeze, starve or lose a binding under a running hub: nothing is lost, and after the fault the
-//! records flow again by themselves.
+//! Servers die, freeze, run out of memory or lose a binding under a running hub. Nothing is lost, and records flow again
+//! automatically.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -20,21 +20,21 @@ use crate::support::{
     program, signal, unique,
 };
 
-/// After a fault records must flow within this time, without a hand.
+/// After a fault, records must flow again within this time without intervention.
 const RECOVERY: Duration = Duration::from_secs(30);
-/// No fault has happened yet, and the hub makes all its tables.
+/// Timeout for the first start, when the hub creates all its tables.
 const FIRST_START: Duration = Duration::from_secs(120);
 const PERSONS: u64 = 800;
-/// So many files are left for [`Scene::flows`] when the load ends.
+/// The number of files kept back for [`LoadedHub::flows`] when the load ends.
 const RESERVE: usize = 20;
-/// No more files come in while so many are on their way to the stub: else the time to recover would be that of the backlog.
+/// The feeder pauses while this many files are in flight. Otherwise the backlog would dominate the recovery time.
 const UNDER_WAY: usize = 20;
 /// A payroll file comes in this often.
 const PACE: Duration = Duration::from_millis(300);
 
 type Files = Arc<Mutex<VecDeque<PathBuf>>>;
 
-/// A running hub into which files come all the time.
+/// A running hub that is fed files continuously.
 pub(super) struct Scene {
     _province: Arc<Province>,
     stub: Stub,
@@ -51,7 +51,7 @@ impl Scene {
         Self::of(Arc::clone(province), RECOVERY, amqp, postgres).await
     }
 
-    /// In a province of so many persons: the more there are, the longer records flow.
+    /// Uses a new province of `persons` persons. More persons keep the load going longer.
     pub(super) async fn with(persons: u64, limit: Duration, amqp: &str, postgres: String) -> Self {
         Box::pin(Self::of(Arc::new(Province::write(persons).await), limit, amqp, postgres)).await
     }
@@ -61,20 +61,20 @@ impl Scene {
         let prefix = format!("{}.", unique("hub"));
         let backends = Backends::Servers { amqp: amqp.to_owned(), prefix, postgres };
         let mut hub = hub(&province, &unique("hub"), backends, &stub, 0).with_program(program::optimised());
-        // The other two get no file here, and every start would compile their programs.
+        // The other two systems get no files here, and each start would compile their mapping scripts.
         hub.set("CIVILHUB__HUB__SYSTEMS", "fund-payment,urban-dibao");
-        // The file whose header lies has no records.
+        // Skip the file with the deliberately wrong header, which yields no records.
         let files = province.files("fund-payment", "PAY").into_iter().filter(|file| !name(file).ends_with("99.txt"));
         let files: Files = Arc::new(Mutex::new(files.collect()));
         let feeder = tokio::spawn(feed(hub.clone(), stub.clone(), Arc::clone(&files)));
         let child = hub.start(&["serve", "all"]);
-        let mut scene = Self { _province: province, stub, hub, child, files, feeder, limit: FIRST_START };
-        scene.flows("the start").await;
-        scene.limit = limit;
-        scene
+        let mut fixture = Self { _province: province, stub, hub, child, files, feeder, limit: FIRST_START };
+        fixture.flows("the start").await;
+        fixture.limit = limit;
+        fixture
     }
 
-    /// Hands in one more file and waits until the partner has its records, and the lake as many as the partner had then.
+    /// Submits one more file. Waits until the partner has its records and the lake has caught up with the partner.
     pub(super) async fn flows(&self, after: &str) {
         let file = self.files.lock().unwrap().pop_front().expect("more files");
         let batch = batch(&file);
@@ -85,7 +85,7 @@ impl Scene {
         let both = async {
             eventually(self.limit, &what, async || self.stub.has_subject(&batch)).await;
             let stub = started.elapsed();
-            // To wait for more would be to wait for ever when the load has ended and the lake was as quick.
+            // Waiting for more rows would hang if the load has ended and the lake has already caught up.
             let effects = self.stub.seen().effects as u64;
             eventually(self.limit, "the lake has them too", async || self.rows().await >= effects).await;
             (stub, started.elapsed())
@@ -105,7 +105,7 @@ impl Scene {
         counts.map_or(0, |counts| counts.iter().map(|(_, rows)| rows).sum())
     }
 
-    /// Ends the hub in order, lets another one do the rest, and looks at everything.
+    /// Stops the hub gracefully, drains the rest with a new one, and checks all counts.
     pub(super) async fn finish(mut self) {
         self.feeder.abort();
         assert!(self.child.try_wait().unwrap().is_none(), "the hub has died: {}", self.hub.log_tail());
@@ -117,31 +117,31 @@ impl Scene {
     }
 }
 
-/// The batch of a payroll file, with which the subjects of its records begin.
+/// The batch number of a payroll file, which is the prefix of its records' subjects.
 fn batch(file: &Path) -> String {
     name(file).replace("PAY", "").replace(".txt", "")
 }
 
 async fn feed(hub: HubFolder, stub: Stub, files: Files) {
-    let mut under_way: Vec<String> = Vec::new();
+    let mut in_flight: Vec<String> = Vec::new();
     loop {
-        under_way.retain(|batch| !stub.has_subject(batch));
-        if under_way.len() < UNDER_WAY {
+        in_flight.retain(|batch| !stub.has_subject(batch));
+        if in_flight.len() < UNDER_WAY {
             let next = {
                 let mut files = files.lock().unwrap();
                 if files.len() > RESERVE { files.pop_front() } else { None }
             };
             let Some(file) = next else { return };
-            under_way.push(batch(&file));
+            in_flight.push(batch(&file));
             hub.hand_in("fund-payment", &file);
         }
         sleep(PACE).await;
     }
 }
 
-/// One broker and one province for all, since both are dear to make; each fault meets a hub of its own.
+/// The scenarios share a broker and a province, which are slow to create. Each gets its own hub.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hub_survives_what_happens_to_its_broker() {
+async fn hub_survives_broker_failures() {
     let broker = Broker::private().await;
     let province = Arc::new(Province::write(PERSONS).await);
     Box::pin(a_hub_survives_its_broker_being_killed(&broker, &province)).await;
@@ -151,76 +151,79 @@ async fn a_hub_survives_what_happens_to_its_broker() {
 }
 
 async fn a_hub_survives_its_broker_being_killed(broker: &Broker, province: &Arc<Province>) {
-    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
     sleep(Duration::from_secs(3)).await;
     broker.kill().await;
     sleep(Duration::from_secs(2)).await;
     broker.start().await;
-    scene.flows("a broker that was killed").await;
-    scene.finish().await;
+    fixture.flows("a broker that was killed").await;
+    fixture.finish().await;
 }
 
 async fn a_hub_survives_its_broker_being_frozen(broker: &Broker, province: &Arc<Province>) {
-    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     broker.freeze().await;
     sleep(Duration::from_secs(if long { 60 } else { 15 })).await;
     broker.thaw().await;
-    scene.flows("a broker that was frozen").await;
-    scene.finish().await;
+    fixture.flows("a broker that was frozen").await;
+    fixture.finish().await;
 }
 
 async fn a_hub_survives_a_memory_alarm(broker: &Broker, province: &Arc<Province>) {
-    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
     broker.alarm(true).await;
     sleep(Duration::from_secs(8)).await;
     broker.alarm(false).await;
-    scene.flows("a memory alarm").await;
-    scene.finish().await;
+    fixture.flows("a memory alarm").await;
+    fixture.finish().await;
 }
 
 async fn a_hub_puts_lost_bindings_back(broker: &Broker, province: &Arc<Province>) {
-    let scene = Scene::start(province, broker.url(), Postgres::for_store().await).await;
-    let Backends::Servers { prefix, .. } = scene.hub.backends().clone() else { unreachable!("this scene has servers") };
+    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let Backends::Servers { prefix, .. } = fixture.hub.backends().clone() else { unreachable!("this scene has servers") };
     let connection = Connection::connect(broker.url(), ConnectionProperties::default()).await.unwrap();
-    let vandal = connection.create_channel().await.unwrap();
+    let channel = connection.create_channel().await.unwrap();
     let named = |what: &str| format!("{prefix}{what}");
 
     for subscription in ["stub", "bigdata-platform"] {
         let queue = named(&format!("deliver.{subscription}"));
-        vandal.queue_unbind(queue.into(), named("deliver").into(), subscription.into(), FieldTable::default()).await.unwrap();
-        scene.flows(&format!("deliver.{subscription} was unbound")).await;
+        channel.queue_unbind(queue.into(), named("deliver").into(), subscription.into(), FieldTable::default()).await.unwrap();
+        fixture.flows(&format!("deliver.{subscription} was unbound")).await;
     }
     let all = ExchangeUnbindOptions::default();
-    vandal
+    channel
         .exchange_unbind(named("partitions").into(), named("records").into(), "#".into(), all, FieldTable::default())
         .await
         .unwrap();
-    scene.flows("the partitions were unbound").await;
+    fixture.flows("the partitions were unbound").await;
 
-    // One partition without its binding: the others get its keys, and nothing is returned that would tell.
+    // If one partition loses its binding, the others get its keys, so no returned message reveals the problem.
     let bound = async || {
         let bindings = broker.ctl(&["list_bindings", "source_name", "destination_name", "routing_key"]).await;
         bindings.lines().any(|line| line == format!("{prefix}partitions\t{prefix}records.0\t10"))
     };
-    // That it is gone cannot be looked at: on a busy machine the hub is quicker than `rabbitmqctl`. So it is seen to be there before.
+    // On a busy machine the hub rebinds before `rabbitmqctl` can see the gap. So only check that the binding exists beforehand.
     eventually(RECOVERY, "records.0 is bound", bound).await;
-    vandal.queue_unbind(named("records.0").into(), named("partitions").into(), "10".into(), FieldTable::default()).await.unwrap();
+    channel
+        .queue_unbind(named("records.0").into(), named("partitions").into(), "10".into(), FieldTable::default())
+        .await
+        .unwrap();
     let started = Instant::now();
-    scene.flows("records.0 was unbound").await;
+    fixture.flows("records.0 was unbound").await;
     eventually(RECOVERY, "records.0 is bound again", bound).await;
     println!("records.0 is bound again after {:?}", started.elapsed());
-    scene.finish().await;
+    fixture.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_its_database_being_killed() {
     let (broker, database) = (Broker::shared().await, Postgres::private().await);
-    let scene = Scene::with(PERSONS, RECOVERY, &broker, database.url().to_owned()).await;
+    let fixture = Scene::with(PERSONS, RECOVERY, &broker, database.url().to_owned()).await;
     database.kill().await;
     sleep(Duration::from_secs(8)).await;
     database.start().await;
-    scene.flows("a database that was killed").await;
-    scene.finish().await;
+    fixture.flows("a database that was killed").await;
+    fixture.finish().await;
 }

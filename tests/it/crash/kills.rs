@@ -1,4 +1,4 @@
-//! Killed with -9 at random moments while records flow: the same effects as without a kill, each exactly once.
+//! SIGKILL at random moments while records flow. The effects equal those of an undisturbed run, each exactly once.
 
 use std::time::{Duration, Instant};
 
@@ -7,21 +7,21 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use super::{Province, Stub, all_is_well, drain, hub, province::HandIn};
 use crate::support::hub::{Backends, Books, HubFolder, total};
 
-/// Kills of the short form.
+/// The default number of kills.
 const KILLS: usize = 6;
-/// Persons and the least number of records for each kill.
+/// Persons, and the minimum number of records, per kill.
 const PERSONS: u64 = 120;
 const RECORDS: i64 = 200;
 /// Deliveries a second to the stub: slow enough that the flow outlasts the kills.
 const RATE: u32 = 250;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_at_random_on_the_embedded_bus() {
+async fn random_kills_keep_effects_exactly_once_on_the_embedded_bus() {
     killed_at_random(Backends::Embedded).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_at_random_on_servers() {
+async fn random_kills_keep_effects_exactly_once_on_servers() {
     killed_at_random(Backends::servers().await).await;
 }
 
@@ -53,17 +53,17 @@ async fn killed_at_random(backends: Backends) {
     drain(&undisturbed).await;
     println!("undisturbed: {:?}, {:?}", started.elapsed(), other.seen());
     let reference = all_is_well(&undisturbed, &other).await;
-    assert_eq!(stub.events(), other.events(), "other events than without kills");
-    // What the index tells of keys depends on the order of arrival.
+    assert_eq!(stub.events(), other.events(), "the events differ from those of the undisturbed run");
+    // The person index's own events depend on arrival order.
     let of_sources = |books: Books| books.into_iter().filter(|(system, _)| system != "person-index").collect::<Books>();
-    assert_eq!(of_sources(books), of_sources(reference), "other books than without kills");
+    assert_eq!(of_sources(books), of_sources(reference), "the reconciliation differs from that of the undisturbed run");
 }
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
-/// Starts the hub and kills it, while files come in; gives the number of kills.
+/// Starts and kills the hub repeatedly while files arrive. Returns the number of kills.
 async fn kill_often(hub: &HubFolder, files: &mut HandIn, stub: &Stub, wanted: usize) -> usize {
     let seed = number("CIVILHUB_SEED").unwrap_or_else(rand::random);
     println!("CIVILHUB_SEED={seed}");
@@ -71,7 +71,7 @@ async fn kill_often(hub: &HubFolder, files: &mut HandIn, stub: &Stub, wanted: us
     let portion = files.left() / wanted + 1;
     let (mut kills, mut ends) = (0, 0);
     while kills < wanted {
-        // More starts than attempts, with the partner away: no record of its queue may be taken for the culprit.
+        // Keep the partner down for more starts than the attempt limit. No queued record may be mistaken for a poison message.
         stub.set_away((wanted / 10..wanted * 6 / 10).contains(&kills));
         let mut child = hub.start(&["serve", "all", "--once"]);
         // One in five dies while it starts, the others in mid-flow.

@@ -1,4 +1,4 @@
-//! A record that kills the process is found, and set aside with those behind it; everything else is delivered.
+//! A poison record that kills the process is parked, along with later records of its key. Everything else is delivered.
 
 use super::{Province, Stub, all_is_well, drain, hub, province::HandIn};
 use serde_json::Value;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::support::hub::{Backends, HubFolder, total};
 
 const PERSONS: u64 = 400;
-/// Starts after which the hub must stay up: two attempts die, the third is tried in a child.
+/// The hub must stay up within this many starts. Two attempts crash it, and the third runs in a child process.
 const STARTS: usize = 4;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -29,7 +29,7 @@ async fn a_fatal_record_is_parked(backends: Backends) {
     let first: Value = serde_json::from_str(String::from_utf8_lossy(&events.stdout).lines().next().unwrap()).unwrap();
     let victim = first["subject"].as_str().unwrap().to_owned();
     hub.set("CIVILHUB_FAULT_ABORT", &format!("{victim}#{}", first["sequence"].as_i64().unwrap()));
-    // Beside an adapter that somebody is still writing, the child that tries suspects did not start.
+    // An unfinished adapter must not stop the child process that probes suspect records.
     let draft = hub.data().with_file_name("adapters").join("draft");
     std::fs::create_dir(&draft).unwrap();
     std::fs::write(draft.join("adapter.toml"), "[system]").unwrap();
@@ -63,7 +63,7 @@ async fn a_fatal_record_is_parked(backends: Backends) {
     assert!(stub.subjects().contains(&victim), "{books:#?}");
 }
 
-/// Starts the hub again and again, as a service manager does; gives the number of deaths.
+/// Restarts the hub as a service manager would. Returns the number of crashes.
 async fn start_until_it_stays(hub: &HubFolder) -> usize {
     for deaths in 0..STARTS {
         let mut child = hub.start(&["serve", "all", "--once"]);

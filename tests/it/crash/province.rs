@@ -1,4 +1,4 @@
-//! The input: a simulated province whose files are handed to a hub bit by bit, and what must have become of it.
+//! Test input: a simulated province whose files are submitted to a hub gradually, and readers for the results.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -27,14 +27,14 @@ pub struct Province {
 impl Province {
     pub async fn write(persons: u64) -> Self {
         let mut dir = tempfile::tempdir().unwrap();
-        // To look at afterwards.
+        // Keep the files for debugging.
         dir.disable_cleanup(std::env::var_os("CIVILHUB_KEEP").is_some());
         let options = simulate::Options { persons, seed: SEED, out: dir.path().join("province"), today: date!(2017 - 07 - 15) };
         simulate::write(&options, &|_| ()).await.unwrap();
         Self { dir }
     }
 
-    /// Room for hubs, beside the province.
+    /// The folder in which to create hubs, next to the province.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
@@ -57,8 +57,8 @@ pub fn name(path: &Path) -> String {
     path.file_name().unwrap().to_string_lossy().into_owned()
 }
 
-/// Hands in the files of a province, each kind in the order of its names. What a bank answers, and what changed since a
-/// full export, comes after the hub is done with what it speaks of: the systems themselves write them later.
+/// Submits a province's files, each kind in name order. Bank replies and delta files wait until the hub has archived the files
+/// they refer to, because real systems write them later.
 pub struct HandIn {
     first: VecDeque<(&'static str, PathBuf)>,
     later: VecDeque<(&'static str, PathBuf)>,
@@ -84,7 +84,7 @@ impl HandIn {
         self.first.len() + self.later.len()
     }
 
-    /// Hands in up to `count` files; fewer when the rest has to wait.
+    /// Submits up to `count` files, or fewer if the rest must wait.
     pub fn step(&mut self, hub: &HubFolder, count: usize) {
         for _ in 0..count {
             self.waits_for.retain(|(system, name)| !hub.has_put_away(system, name));
@@ -97,7 +97,7 @@ impl HandIn {
         }
     }
 
-    /// Hands in everything at once: for a hub that reads its objects in order, undisturbed.
+    /// Submits everything at once, for an undisturbed hub that reads its objects in order.
     pub fn all(mut self, hub: &HubFolder) {
         for (system, file) in self.first.drain(..).chain(self.later.drain(..)) {
             hub.hand_in(system, &file);
@@ -113,7 +113,7 @@ fn spread<T>(list: &mut Vec<T>, more: Vec<T>) {
     }
 }
 
-/// Delivery ids in the data files of the lake, per dataset; every row counts.
+/// The delivery IDs in the lake's data files by dataset, including duplicates.
 pub async fn rows_of_lake(lake: &Path) -> BTreeMap<String, Vec<String>> {
     let mut rows = BTreeMap::new();
     for folder in fs::read_dir(lake).unwrap().flatten().map(|entry| entry.path()).filter(|path| path.join("_delta_log").is_dir())

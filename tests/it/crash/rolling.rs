@@ -1,9 +1,8 @@
-//! Every role is replaced while records flow: no record is lost, nothing happens twice, and a partner that fetches all the time
-//! sees no error. As on Kubernetes: the successor of a role that may run twice is ready before the old process is asked to
-//! stop, and gets the requests from then on; of the others the old one ends first.
+//! Replaces every role while records flow. Nothing is lost or duplicated, and a partner that polls continuously sees no error. As
+//! on Kubernetes, a replicable role's new process is ready and takes the traffic before the old one stops. For the other roles
+//! the old process stops first.
 //!
-//! Once in the suite; `make rolling` replaces every role ten times. With `make upgrade` the first processes are those of an earlier
-//! version.
+//! The suite replaces each role once, and `make rolling` ten times. `make upgrade` starts from an earlier version.
 
 use std::{
     collections::BTreeSet,
@@ -26,12 +25,12 @@ use crate::support::{
     signal,
 };
 
-/// Enough for a load that lasts until every role is replaced.
+/// Enough persons to keep the load going until every role is replaced.
 fn persons() -> u64 {
     if rounds() > 1 { 1_500 } else { 600 }
 }
 
-/// Roles of which two may run, and roles of which one ends before the next begins.
+/// Roles that may run twice, and roles whose old process must stop first.
 const SIDE_BY_SIDE: [&str; 4] = ["api", "router", "router", "exchange"];
 const ONE_BY_ONE: [&str; 2] = ["deliver", "adapters"];
 const STARTED: Duration = Duration::from_secs(60);
@@ -48,20 +47,20 @@ struct Process {
 }
 
 impl Process {
-    /// Starts a role and waits until it says that it is ready.
+    /// Starts a role and waits until it is ready.
     async fn start(hub: &HubFolder, role: &'static str) -> Self {
         let reserved = crate::support::reserved_port();
         let address = reserved.local_addr().unwrap().to_string();
-        let mut own = hub.clone();
-        own.set("CIVILHUB__HTTP__LISTEN", &address);
-        let child = own.start(&["serve", role]);
+        let mut instance = hub.clone();
+        instance.set("CIVILHUB__HTTP__LISTEN", &address);
+        let child = instance.start(&["serve", role]);
         let url = format!("http://{address}/readyz");
-        let ready = async || http::get(&url).await.is_ok_and(|answer| answer.status() == 200);
+        let ready = async || http::get(&url).await.is_ok_and(|response| response.status() == 200);
         eventually(STARTED, &format!("{role} is ready"), ready).await;
         Self { role, address, child }
     }
 
-    /// Asks it to stop: it ends well, and its log says that it has drained.
+    /// Sends SIGTERM, and asserts that the process drains and exits successfully.
     async fn stop(mut self, hub: &HubFolder) {
         let before = hub.log_lines("the hub has drained");
         signal("-TERM", &self.child.id().unwrap().to_string()).await;
@@ -70,53 +69,53 @@ impl Process {
     }
 }
 
-/// A partner that fetches its mailbox all the time from wherever it is led.
+/// A partner that polls its mailbox continuously at a switchable address.
 struct Partner {
     door: Arc<Mutex<String>>,
-    /// Ids of what it has, each once.
+    /// The delivery IDs received so far.
     has: Arc<Mutex<BTreeSet<String>>>,
     errors: Arc<Mutex<Vec<String>>>,
-    /// Pages that were asked for and acknowledged.
+    /// The number of completed fetches.
     fetches: Arc<AtomicUsize>,
     task: JoinHandle<()>,
 }
 
 impl Partner {
     fn begin(address: &str) -> Self {
-        let door = Arc::new(Mutex::new(address.to_owned()));
-        let has: Arc<Mutex<BTreeSet<String>>> = Arc::default();
+        let endpoint = Arc::new(Mutex::new(address.to_owned()));
+        let received: Arc<Mutex<BTreeSet<String>>> = Arc::default();
         let errors: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (to, kept, wrong) = (Arc::clone(&door), Arc::clone(&has), Arc::clone(&errors));
+        let (task_endpoint, task_received, task_errors) = (Arc::clone(&endpoint), Arc::clone(&received), Arc::clone(&errors));
         let fetches = Arc::<AtomicUsize>::default();
         let count = Arc::clone(&fetches);
         let task = tokio::spawn(async move {
             let mut cursor = 0;
             loop {
-                let address = to.lock().unwrap().clone();
+                let address = task_endpoint.lock().unwrap().clone();
                 match fetch(&address, cursor).await {
                     Ok((ids, next)) => {
                         for id in ids {
-                            if !kept.lock().unwrap().insert(id.clone()) {
-                                wrong.lock().unwrap().push(format!("{id} came twice"));
+                            if !task_received.lock().unwrap().insert(id.clone()) {
+                                task_errors.lock().unwrap().push(format!("{id} came twice"));
                             }
                         }
                         cursor = next;
                     }
-                    Err(error) => wrong.lock().unwrap().push(error),
+                    Err(error) => task_errors.lock().unwrap().push(error),
                 }
                 count.fetch_add(1, Ordering::Relaxed);
                 sleep(Duration::from_millis(20)).await;
             }
         });
-        Self { door, has, errors, fetches, task }
+        Self { door: endpoint, has: received, errors, fetches, task }
     }
 
-    /// Leads it to another address, as a service does; returns when no request goes to the old one any more.
+    /// Switches to another address, as a Kubernetes Service does. Returns once no request goes to the old one.
     async fn lead_to(&self, address: &str) {
         address.clone_into(&mut self.door.lock().unwrap());
         let before = self.fetches.load(Ordering::Relaxed);
-        let turned = async || self.fetches.load(Ordering::Relaxed) >= before + 2;
-        eventually(STARTED, "the partner asks the new process", turned).await;
+        let has_switched = async || self.fetches.load(Ordering::Relaxed) >= before + 2;
+        eventually(STARTED, "the partner asks the new process", has_switched).await;
     }
 }
 
@@ -126,7 +125,7 @@ impl Drop for Partner {
     }
 }
 
-/// One page and its acknowledgement: delivery ids, and where to go on.
+/// Fetches and acknowledges one page. Returns the delivery IDs and the next cursor.
 async fn fetch(address: &str, cursor: i64) -> Result<(Vec<String>, i64), String> {
     let client = http::builder().timeout(Duration::from_secs(30)).build().unwrap();
     let base = format!("http://{address}/v1/mailbox/box");
@@ -179,17 +178,17 @@ async fn every_role_is_replaced_under_load() {
         files.step(&hub, portion);
         let migrated = hub.run(&["migrate"]).await;
         assert!(migrated.status.success(), "{}", String::from_utf8_lossy(&migrated.stderr));
-        // Under the new tables, the old processes go on.
+        // The old processes keep working after the migration.
         files.step(&hub, portion);
         sleep(Duration::from_secs(5)).await;
     }
     let roles = SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE);
-    let turns = (0..rounds()).flat_map(|_| roles.clone());
-    for role in turns {
+    let replacements = (0..rounds()).flat_map(|_| roles.clone());
+    for role in replacements {
         let began = Instant::now();
         files.step(&hub, portion);
-        let place = processes.iter().position(|process| process.role == role).unwrap();
-        let old = processes.remove(place);
+        let index = processes.iter().position(|process| process.role == role).unwrap();
+        let old = processes.remove(index);
         if ONE_BY_ONE.contains(&role) {
             old.stop(&hub).await;
             processes.push(Process::start(&hub, role).await);
@@ -206,15 +205,15 @@ async fn every_role_is_replaced_under_load() {
         files.step(&hub, usize::MAX);
         sleep(Duration::from_millis(200)).await;
     }
-    let look = hub.look().await;
+    let inspector = hub.look().await;
     let all = async || {
-        let books = look.books().await;
+        let books = inspector.books().await;
         sum(&books, |line| line.received) > 0 && sum(&books, |line| line.in_flight) == 0 && sum(&books, |line| line.gap) == 0
     };
     eventually(Duration::from_secs(90), "everything is delivered", all).await;
     let expected = async || {
-        let has = partner.has.lock().unwrap().len();
-        i64::try_from(has).unwrap() == sum(&look.books().await, |line| line.delivered)
+        let received = partner.has.lock().unwrap().len();
+        i64::try_from(received).unwrap() == sum(&inspector.books().await, |line| line.delivered)
     };
     eventually(STARTED, "the partner has everything", expected).await;
     assert_eq!(*partner.errors.lock().unwrap(), Vec::<String>::new(), "errors at the partner");

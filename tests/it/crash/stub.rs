@@ -1,4 +1,4 @@
-//! The stub partner: takes every webhook, counts requests and effects, and remembers what each id carried.
+//! The stub partner. It accepts every webhook, counts requests and effects, and remembers the body of each ID.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -27,7 +27,7 @@ struct Book {
     disordered: Vec<String>,
 }
 
-/// What a stub has seen.
+/// A stub's request and effect counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seen {
     pub requests: usize,
@@ -52,14 +52,14 @@ impl Stub {
         stub
     }
 
-    /// Whether it answers 503 to everything.
-    pub fn set_away(&self, away: bool) {
-        self.away.store(away, Ordering::Relaxed);
+    /// While set, the stub answers every request with 503.
+    pub fn set_away(&self, unavailable: bool) {
+        self.away.store(unavailable, Ordering::Relaxed);
     }
 
     pub fn seen(&self) -> Seen {
-        let book = self.book.lock().unwrap();
-        Seen { requests: book.requests, effects: book.effects.len() }
+        let state = self.book.lock().unwrap();
+        Seen { requests: state.requests, effects: state.effects.len() }
     }
 
     /// Ids of the events that had an effect.
@@ -67,10 +67,10 @@ impl Stub {
         self.book.lock().unwrap().events.clone()
     }
 
-    /// Some subject that had an effect and starts with `prefix`.
+    /// Whether any applied event has a subject that starts with `prefix`.
     pub fn has_subject(&self, prefix: &str) -> bool {
-        let book = self.book.lock().unwrap();
-        book.subjects.range(prefix.to_owned()..).next().is_some_and(|subject| subject.starts_with(prefix))
+        let state = self.book.lock().unwrap();
+        state.subjects.range(prefix.to_owned()..).next().is_some_and(|subject| subject.starts_with(prefix))
     }
 
     /// Subjects that had an effect.
@@ -78,11 +78,11 @@ impl Stub {
         self.book.lock().unwrap().subjects.clone()
     }
 
-    /// One id always had one body, and the first effects of each object came in order.
+    /// Asserts that each ID always had the same body, and that each object's effects came in order.
     pub fn check(&self) {
-        let book = self.book.lock().unwrap();
-        assert!(book.differing.is_empty(), "{} ids came with two bodies, e.g. {}", book.differing.len(), book.differing[0]);
-        assert!(book.disordered.is_empty(), "{} effects came late, e.g. {}", book.disordered.len(), book.disordered[0]);
+        let state = self.book.lock().unwrap();
+        assert!(state.differing.is_empty(), "{} ids came with two bodies, e.g. {}", state.differing.len(), state.differing[0]);
+        assert!(state.disordered.is_empty(), "{} effects came late, e.g. {}", state.disordered.len(), state.disordered[0]);
     }
 }
 
@@ -94,26 +94,26 @@ async fn receive(State(stub): State<Stub>, headers: HeaderMap, body: Bytes) -> S
     let Ok(event) = serde_json::from_slice::<Value>(&body) else { return StatusCode::BAD_REQUEST };
     let text = |name: &str| event[name].as_str().unwrap_or_default().to_owned();
     let digest: [u8; 32] = Sha256::digest(&body).into();
-    let mut book = stub.book.lock().unwrap();
-    book.requests += 1;
-    match book.effects.get(id) {
-        Some(before) if *before != digest => book.differing.push(id.to_owned()),
+    let mut state = stub.book.lock().unwrap();
+    state.requests += 1;
+    match state.effects.get(id) {
+        Some(previous) if *previous != digest => state.differing.push(id.to_owned()),
         Some(_) => {}
         None => {
-            book.effects.insert(id.to_owned(), digest);
-            // When two keys turn out to be one depends on the order of arrival, and so does who is told.
+            state.effects.insert(id.to_owned(), digest);
+            // Merge notifications depend on arrival order, so they are not comparable between runs.
             if text("source") != "/systems/person-index" {
-                book.events.insert(text("id"));
+                state.events.insert(text("id"));
             }
             // The subject of a payment is a pseudonym, so tests find a payment by its number.
-            book.subjects.insert(event["data"]["record"]["payment_no"].as_str().map_or_else(|| text("subject"), str::to_owned));
+            state.subjects.insert(event["data"]["record"]["payment_no"].as_str().map_or_else(|| text("subject"), str::to_owned));
             let object = format!("{} {} {}", text("source"), text("dataschema"), text("subject"));
             let sequence = event["sequence"].as_i64().or_else(|| event["sequence"].as_str()?.parse().ok()).unwrap_or_default();
-            let newest = book.newest.get(&object).copied().unwrap_or(i64::MIN);
+            let newest = state.newest.get(&object).copied().unwrap_or(i64::MIN);
             if sequence < newest {
-                book.disordered.push(id.to_owned());
+                state.disordered.push(id.to_owned());
             }
-            book.newest.insert(object, sequence.max(newest));
+            state.newest.insert(object, sequence.max(newest));
         }
     }
     StatusCode::NO_CONTENT

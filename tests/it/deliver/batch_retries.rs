@@ -50,7 +50,7 @@ async fn start_until_a_batch_fails(backends: &Backends, reply: Reply) -> (Script
     (hub, running)
 }
 
-/// The probe after a failure used to carry one event of the batch, and the rest followed under a third id.
+/// The probe after a failure must carry the whole batch under the same ID.
 #[tokio::test]
 async fn a_failed_batch_is_retried_unchanged() {
     let (hub, mut running) = start_until_a_batch_fails(&Backends::Embedded, Some((504, ""))).await;

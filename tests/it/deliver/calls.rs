@@ -1,4 +1,4 @@
-//! Webhooks called one by one or together: signed, in order within a key, each with one effect, whatever the receiver does.
+//! Single and batched webhook calls are signed, ordered within a key, and applied once, however the receiver behaves.
 
 use std::{
     collections::BTreeMap,
@@ -44,9 +44,9 @@ async fn deliveries_are_signed_and_in_order_within_a_key() {
     assert!((2..=8).contains(&receiver.most_running()), "keys side by side, {} at once", receiver.most_running());
 }
 
-/// After a pause a merge went beside the records before it: those that arrived later kept the retired key at the partner.
+/// If a merge overtook earlier records, they would bring the retired key back at the partner.
 #[tokio::test]
-async fn a_change_of_person_keys_neither_overtakes_nor_is_overtaken() {
+async fn person_key_changes_are_delivered_in_strict_order() {
     let (receiver, target) = partner(Mood::Slow(Duration::from_millis(50))).await;
     let mut batch = deliveries(4, 4);
     for change in &mut batch[1..3] {
@@ -59,7 +59,7 @@ async fn a_change_of_person_keys_neither_overtakes_nor_is_overtaken() {
 }
 
 #[tokio::test]
-async fn a_wrong_key_is_the_endpoints_trouble_and_parks_nothing() {
+async fn wrong_signing_key_is_retried_and_parks_nothing() {
     let (receiver, _) = partner(Mood::Ok).await;
     let mut settings = settings(&receiver.url);
     settings.secrets = vec![SecretString::from("whsk_AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
@@ -69,10 +69,10 @@ async fn a_wrong_key_is_the_endpoints_trouble_and_parks_nothing() {
 }
 
 #[tokio::test]
-async fn while_keys_change_both_old_and_new_receivers_are_content() {
+async fn old_and_new_receivers_both_verify_during_key_rotation() {
     let new = [SecretString::from("whsk_AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
-    for knows in [verifier(), verifier_of(&new)] {
-        let receiver = Receiver::start(Mood::Ok, knows).await;
+    for receiver_verifier in [verifier(), verifier_of(&new)] {
+        let receiver = Receiver::start(Mood::Ok, receiver_verifier).await;
         let mut settings = settings(&receiver.url);
         settings.secrets.insert(0, new[0].clone());
         assert_eq!(delivered(&Webhook::new(&settings).unwrap().deliver(&deliveries(3, 1)).await), 3);
@@ -80,7 +80,7 @@ async fn while_keys_change_both_old_and_new_receivers_are_content() {
 }
 
 #[tokio::test]
-async fn a_refused_delivery_holds_its_own_key_only() {
+async fn rejected_delivery_blocks_only_its_own_key() {
     let (receiver, target) = partner(Mood::Refuse(vec!["P0002".to_owned()])).await;
     let outcomes = target.deliver(&deliveries(12, 4)).await;
     for (number, outcome) in outcomes.iter().enumerate() {
@@ -96,9 +96,9 @@ async fn a_refused_delivery_holds_its_own_key_only() {
 }
 
 #[tokio::test]
-async fn what_concerns_the_receiver_stops_the_batch_at_once() {
+async fn receiver_failure_stops_the_batch_immediately() {
     let elsewhere = Receiver::start(Mood::Ok, verifier()).await;
-    for (mood, expected) in [
+    for (behaviour, expected) in [
         (Mood::Busy(7), response::BUSY),
         (Mood::Status(503), response::BUSY),
         (Mood::Status(500), response::SERVER_ERROR),
@@ -110,19 +110,19 @@ async fn what_concerns_the_receiver_stops_the_batch_at_once() {
         (Mood::CloseMidAnswer, egress::BROKEN_ANSWER),
         (Mood::HangUp, egress::BROKEN_ANSWER),
     ] {
-        let (receiver, target) = partner(mood.clone()).await;
+        let (receiver, target) = partner(behaviour.clone()).await;
         let start = Instant::now();
         let outcomes = target.deliver(&deliveries(100, 1)).await;
-        assert!(start.elapsed() < Duration::from_secs(4), "{mood:?} took {:?}", start.elapsed());
-        assert_eq!(unavailable(&outcomes, expected), 100, "{mood:?}: {:?}", outcomes[0]);
-        assert_eq!(receiver.calls(), 1, "{mood:?}: nothing is sent after the first failure");
-        let Outcome::Unavailable { retry_after, .. } = &outcomes[99] else { panic!("{mood:?}") };
-        assert_eq!(*retry_after, matches!(mood, Mood::Busy(_)).then(|| Duration::from_secs(7)));
+        assert!(start.elapsed() < Duration::from_secs(4), "{behaviour:?} took {:?}", start.elapsed());
+        assert_eq!(unavailable(&outcomes, expected), 100, "{behaviour:?}: {:?}", outcomes[0]);
+        assert_eq!(receiver.calls(), 1, "{behaviour:?}: nothing is sent after the first failure");
+        let Outcome::Unavailable { retry_after, .. } = &outcomes[99] else { panic!("{behaviour:?}") };
+        assert_eq!(*retry_after, matches!(behaviour, Mood::Busy(_)).then(|| Duration::from_secs(7)));
     }
 }
 
 #[tokio::test]
-async fn nobody_listening_is_unavailable() {
+async fn connection_refused_is_retryable() {
     let reserved = crate::support::reserved_port();
     let url = format!("http://{}/", reserved.local_addr().unwrap());
     let outcomes = Webhook::new(&settings(&url)).unwrap().deliver(&deliveries(3, 3)).await;
@@ -130,7 +130,7 @@ async fn nobody_listening_is_unavailable() {
 }
 
 #[tokio::test]
-async fn a_huge_answer_is_not_read() {
+async fn huge_response_body_is_not_read() {
     let (receiver, target) = partner(Mood::Huge(4 << 30)).await;
     let start = Instant::now();
     assert_eq!(delivered(&target.deliver(&deliveries(2, 1)).await), 2);
@@ -139,7 +139,7 @@ async fn a_huge_answer_is_not_read() {
 }
 
 #[tokio::test]
-async fn a_repeat_after_a_lost_answer_has_one_effect() {
+async fn retry_after_a_lost_response_has_one_effect() {
     let (receiver, target) = partner(Mood::First(1, Box::new(Mood::CloseMidAnswer))).await;
     let batch = deliveries(1, 1);
     assert_eq!(code(&target.deliver(&batch).await[0]), Some(egress::BROKEN_ANSWER));
@@ -149,7 +149,7 @@ async fn a_repeat_after_a_lost_answer_has_one_effect() {
 }
 
 #[tokio::test]
-async fn events_may_travel_together_and_a_bad_one_is_taken_out() {
+async fn rejected_event_is_isolated_from_its_batch() {
     let receiver = Receiver::start(Mood::Refuse(vec!["P0003".to_owned()]), verifier()).await;
     let target = Webhook::new(&Settings { batch: 5, ..settings(&receiver.url) }).unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -175,7 +175,7 @@ async fn events_may_travel_together_and_a_bad_one_is_taken_out() {
 }
 
 #[test]
-fn a_webhook_with_several_faults_tells_them_all() {
+fn invalid_webhook_settings_report_all_errors() {
     let mut settings = settings("https://user@127.1/");
     settings.secrets = vec![SecretString::from("nonsense!")];
     settings.ca_file = Some("/nonexistent".into());

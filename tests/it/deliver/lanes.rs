@@ -1,4 +1,4 @@
-//! The lane of a partner: its circuit, its rate, and that it slows no other.
+//! A partner's lane: circuit breaker, rate limit, and isolation from other lanes.
 
 use std::{
     num::NonZeroU32,
@@ -24,7 +24,7 @@ fn lane_settings() -> lane::Settings {
 #[tokio::test]
 async fn an_open_circuit_sends_nothing() {
     let (receiver, target) = partner(Mood::Status(500)).await;
-    // No machine stands still for so long.
+    // Long enough that the circuit stays open on any machine.
     let pauses = CircuitBackoff { first: Duration::from_secs(3600), most: Duration::from_secs(3600) };
     let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane::Settings { pauses, ..lane_settings() });
     let batch = deliveries(20, 20);
@@ -35,7 +35,7 @@ async fn an_open_circuit_sends_nothing() {
 }
 
 #[tokio::test]
-async fn the_circuit_opens_probes_with_one_and_closes() {
+async fn circuit_opens_sends_one_probe_and_closes() {
     let (receiver, target) = partner(Mood::Status(500)).await;
     let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane_settings());
     let batch = deliveries(20, 20);
@@ -55,7 +55,7 @@ async fn the_circuit_opens_probes_with_one_and_closes() {
 }
 
 #[tokio::test]
-async fn the_lane_keeps_to_the_rate_and_holds_keys_across_chunks() {
+async fn lane_obeys_the_rate_limit_and_holds_keys_across_chunks() {
     let (receiver, target) = partner(Mood::Refuse(vec!["P0000".to_owned()])).await;
     let rate_per_second = NonZeroU32::new(10);
     let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane::Settings { rate_per_second, ..lane_settings() });

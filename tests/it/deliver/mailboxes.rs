@@ -35,7 +35,7 @@ async fn stores() -> Vec<(Store, Option<tempfile::TempDir>)> {
     stores
 }
 
-/// A partner that no earlier run on the same server knows, and deliveries of its own.
+/// Returns a unique partner name and `count` deliveries for it, so that runs on a shared server do not collide.
 fn fresh(count: usize) -> (String, Vec<Delivery>) {
     let partner = format!("p{:016x}", rand::random::<u64>());
     let mut batch = deliveries(count, 7);
@@ -52,7 +52,7 @@ async fn a_mailbox_gives_each_delivery_one_cursor() {
         let (partner, batch) = fresh(10);
         let target = Mailbox::new(boxes(&store), partner.as_str(), 1_000);
         assert_eq!(target.deliver(&batch[..6]).await[5], Outcome::Delivered { receipt: "cursor 6".to_owned() });
-        // The second try of some, twice in one batch, together with new ones.
+        // A batch that mixes retries, an internal duplicate and new deliveries.
         let mut again = batch[3..].to_vec();
         again.push(batch[9].clone());
         let cursors: Vec<Outcome> = target.deliver(&again).await;
@@ -86,7 +86,7 @@ async fn an_acknowledged_delivery_does_not_come_back() {
         assert_eq!(bodies[0].text(0), "", "what is acknowledged is not kept");
         let sealed =
             store.read("SELECT body FROM mailbox WHERE partner = $1 AND cursor = 5", &[partner.as_str().into()]).await.unwrap();
-        assert!(!sealed[0].text(0).contains("payment_no") && sealed[0].text(0).len() > 100, "what waits is sealed");
+        assert!(!sealed[0].text(0).contains("payment_no") && sealed[0].text(0).len() > 100, "pending entries are encrypted");
         let count = async || {
             let sql = "SELECT COUNT(*) FROM mailbox WHERE partner = $1";
             store.read(sql, &[partner.as_str().into()]).await.unwrap()[0].int(0)
@@ -107,18 +107,18 @@ async fn bodies(store: &Store, partner: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_large_batch_lies_in_packs_and_is_fetched_as_it_came() {
+async fn large_batch_is_stored_in_packs_and_read_back_unchanged() {
     for (store, _dir) in stores().await {
         let ((partner, mut batch), boxes) = (fresh(200), boxes(&store));
-        // The one that would hold the first pack is there already.
+        // The delivery that would hold the first pack is already in the mailbox.
         boxes.append(&partner, &batch[63..64], 1_000).await.unwrap().unwrap();
         boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();
         batch[..64].rotate_right(1);
         assert!(bodies(&store, &partner).await.concat().len() * 2 < 200 * batch[0].event.to_bytes().len());
         for wanted in batch.chunks(23) {
-            let letters = boxes.read(&partner, 0, 23).await.unwrap().letters;
-            assert!(letters.iter().map(|letter| letter.body.as_bytes()).eq(wanted.iter().map(|one| one.event.to_bytes())));
-            boxes.acknowledge(&partner, letters.last().unwrap().cursor).await.unwrap();
+            let entries = boxes.read(&partner, 0, 23).await.unwrap().letters;
+            assert!(entries.iter().map(|letter| letter.body.as_bytes()).eq(wanted.iter().map(|one| one.event.to_bytes())));
+            boxes.acknowledge(&partner, entries.last().unwrap().cursor).await.unwrap();
             let ids: Vec<&str> = batch.iter().map(|delivery| delivery.id.as_str()).collect();
             let left = DeliveryTable::Mailbox.read(&store, &Keys::dry_run(), &ids).await.unwrap();
             assert_eq!(i64::try_from(left.len()).unwrap(), boxes.waiting(&partner).await.unwrap());
@@ -128,7 +128,7 @@ async fn a_large_batch_lies_in_packs_and_is_fetched_as_it_came() {
 }
 
 #[tokio::test]
-async fn a_hub_of_the_released_version_writes_what_that_version_reads() {
+async fn legacy_id_scheme_writes_entries_that_the_released_version_reads() {
     for (store, _dir) in stores().await {
         let ((partner, batch), keys) = (fresh(70), Keys { ids: IdScheme::Hashed, ..Keys::dry_run() });
         Mailboxes::new(store.clone(), keys.clone()).append(&partner, &batch, 1_000).await.unwrap().unwrap();
@@ -137,9 +137,9 @@ async fn a_hub_of_the_released_version_writes_what_that_version_reads() {
     }
 }
 
-/// A process that had not got the new keys yet showed such deliveries as empty, and the partner acknowledged them.
+/// A process without the new keys must fail. Otherwise the partner would acknowledge empty deliveries.
 #[tokio::test]
-async fn what_cannot_be_opened_is_not_handed_out_as_empty() {
+async fn undecryptable_entries_are_an_error_not_empty() {
     for (store, _dir) in stores().await {
         let ((partner, batch), newer) = (fresh(2), Mailboxes::new(store.clone(), Keys::dry_run().next().unwrap()));
         newer.append(&partner, &batch, 1_000).await.unwrap().unwrap();
@@ -149,7 +149,7 @@ async fn what_cannot_be_opened_is_not_handed_out_as_empty() {
 }
 
 #[tokio::test]
-async fn a_full_mailbox_takes_nothing_and_loses_nothing() {
+async fn full_mailbox_defers_deliveries_until_there_is_room() {
     for (store, _dir) in stores().await {
         let (partner, batch) = fresh(8);
         let target = Mailbox::new(boxes(&store), partner.as_str(), 5);
@@ -164,14 +164,14 @@ async fn a_full_mailbox_takes_nothing_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn two_writers_leave_no_gap() {
+async fn concurrent_writers_leave_no_cursor_gap() {
     for (store, _dir) in stores().await {
         let (partner, batch) = fresh(200);
         let partner: Arc<str> = partner.into();
         let mut writers = Vec::new();
         for writer in 0..4 {
             let (boxes, partner) = (boxes(&store), Arc::clone(&partner));
-            // Overlapping ranges: half of what a writer brings is brought by another one as well.
+            // The ranges overlap, so half of each writer's deliveries are also appended by another.
             let mine: Vec<Delivery> = batch.iter().skip(writer * 40).take(80).cloned().collect();
             writers.push(tokio::spawn(async move {
                 for chunk in mine.chunks(10) {
@@ -179,15 +179,15 @@ async fn two_writers_leave_no_gap() {
                 }
             }));
         }
-        // A reader that follows meanwhile must never step over a cursor.
+        // A concurrent reader must never skip a cursor.
         let boxes = boxes(&store);
         let mut after = 0;
         let start = Instant::now();
         while after < 200 {
             assert!(start.elapsed() < Duration::from_secs(30), "{:?}: stuck after cursor {after}", store.backend());
-            for letter in boxes.read(&partner, after, 50).await.unwrap().letters {
-                assert_eq!(letter.cursor, after + 1, "{:?}", store.backend());
-                after = letter.cursor;
+            for entry in boxes.read(&partner, after, 50).await.unwrap().letters {
+                assert_eq!(entry.cursor, after + 1, "{:?}", store.backend());
+                after = entry.cursor;
             }
         }
         for writer in writers {
@@ -201,7 +201,7 @@ async fn two_writers_leave_no_gap() {
 async fn a_page_is_bounded_in_bytes() {
     for (store, _dir) in stores().await {
         if store.backend() == Backend::Postgres {
-            continue; // the same statement; 12 MB once are enough
+            continue; // The SQL is the same, so skip the second 12 MB run.
         }
         let (partner, mut batch) = fresh(12);
         for delivery in &mut batch {
@@ -215,16 +215,16 @@ async fn a_page_is_bounded_in_bytes() {
     }
 }
 
-/// The cursors since the copy were given to other deliveries, which a partner that went on behind its last one never saw.
+/// A partner that resumes from its last cursor would miss deliveries that reuse earlier cursors.
 #[tokio::test]
-async fn after_a_restore_no_cursor_and_no_number_of_a_file_is_given_out_again() {
+async fn cursors_and_file_numbers_are_not_reused_after_a_restore() {
     for backend in [Backend::Sqlite, Backend::Postgres] {
         let db = crate::store::Db::new(backend).await;
         let (store, (partner, batch), (new, other)) = (db.open().await, fresh(5), fresh(1));
         let boxes = boxes(&store);
         boxes.append(&partner, &batch[..3], 9).await.unwrap();
         boxes.acknowledge(&partner, 1).await.unwrap();
-        // The partners have come as far as 7 meanwhile.
+        // The partners reached cursor 7 after the backup was taken.
         for _ in 0..2 {
             assert_eq!(store::restored::record_restore(&store).await.unwrap(), 2);
         }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::program::{expect, json};
 
-/// A seed with which a case of each of the ten rules is planted. Payments are drawn by the month, and in some months a small
-/// province has none to another's account.
+/// Finds a seed that plants a case for each of the ten rules. Payments depend on the month, and a small province sometimes has
+/// none to a third party's account.
 pub fn seed_with_every_rule(persons: &str) -> String {
     let has_all = |seed: &String| {
         let dir = tempfile::tempdir().unwrap();
@@ -28,7 +28,7 @@ pub fn each_rule_finds_what_was_planted_and_nothing_else(data: &Path) {
         assert!(score["planted"].as_u64().unwrap() > 0, "{score}");
         assert!(score["precision"].as_f64().unwrap() >= 0.99 && score["recall"].as_f64().unwrap() >= 0.99, "{score}");
     }
-    // A rule over what is stored finds what the rules found while records arrived.
+    // A backtest over stored data finds the same cases as live evaluation.
     let tested = json(data, &["supervise", "backtest", "--rule", "config/rules/R1.toml", "-o", "json"]);
     assert_eq!(tested["hits"].as_u64().unwrap() as usize, alerts.iter().filter(|alert| alert["rule"] == "R1").count());
 }

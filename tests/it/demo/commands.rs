@@ -1,4 +1,4 @@
-//! Every reading command on the folder that a demo left.
+//! Runs every read-only command on the folder that a demo left.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +30,7 @@ fn letters(data: &Path) {
     assert!(unknown.stderr.contains("CH-1004"), "{}", unknown.stderr);
 }
 
-/// An event, its delivery, its occurrence: each leads to the same life.
+/// An event ID and its delivery ID lead to the same trace.
 fn traces(data: &Path) {
     let export = expect(0, &["ledger", "export", "--data", data.to_str().unwrap()]).stdout;
     let rows = || export.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -38,10 +38,10 @@ fn traces(data: &Path) {
     let ids = [&bank["event_id"], &bank["body"]["delivery"]];
     for id in ids {
         let steps = json(data, &["trace", id.as_str().unwrap(), "-o", "json"]);
-        let said: Vec<&str> = steps.as_array().unwrap().iter().map(|step| step["what"].as_str().unwrap()).collect();
+        let kinds: Vec<&str> = steps.as_array().unwrap().iter().map(|step| step["what"].as_str().unwrap()).collect();
         let receivers = steps[0]["detail"]["to"].as_array().unwrap().len();
-        assert!(receivers >= 2 && said[0] == "received", "{steps}");
-        assert_eq!(said[1..], vec!["delivered"; receivers], "{steps}");
+        assert!(receivers >= 2 && kinds[0] == "received", "{steps}");
+        assert_eq!(kinds[1..], vec!["delivered"; receivers], "{steps}");
     }
     assert!(expect(0, &["trace", ids[0].as_str().unwrap(), "--data", data.to_str().unwrap()]).stdout.contains("delivered"));
 }

@@ -1,4 +1,4 @@
-//! The lake as another program reads it, against what the books say was delivered.
+//! Reads the lake with an independent reader and compares it with the delivered counts.
 
 use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
 
@@ -7,7 +7,7 @@ use store::{
     ledger::{Kind, page},
 };
 
-/// Rows of every table equal the deliveries that the ledger proves, table by table and in all.
+/// Asserts that the row counts match the deliveries in the ledger, per table and in total.
 pub async fn agrees(data: &Path) {
     let proven = proven(data).await;
     let hub: BTreeMap<String, u64> = lake::counts(data.join("lake").to_str().unwrap(), &Default::default())
@@ -21,7 +21,7 @@ pub async fn agrees(data: &Path) {
     println!("lake: {tables:?}");
     assert_eq!(tables, proven, "rows of the tables against the receipts in the ledger");
     assert_eq!(tables, hub);
-    // What departments and platforms are told of matters is made of records that the lake has.
+    // Service request notifications are derived from other records and do not go to the lake.
     let mut books = super::program::books(data);
     books.remove(affairs::community::SYSTEM);
     let delivered: i64 = books.values().map(|line| line["delivered"]).sum();

@@ -1,4 +1,4 @@
-//! What the hub refused against what the simulator planted: recall and precision.
+//! Compares the hub's rejections with the faults that the simulator planted, as recall and precision.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -18,7 +18,7 @@ struct Planted {
     outcome: String,
 }
 
-/// A rejected letter with its body opened.
+/// A rejected dead letter with its decrypted body.
 #[derive(Debug)]
 struct Refused {
     system: String,
@@ -27,7 +27,7 @@ struct Refused {
     body: Value,
 }
 
-/// Holds dead letters and books against the truth.
+/// Compares the dead letters and reconciliation counts with the simulator's ground truth.
 pub async fn judge(data: &Path, books: &BTreeMap<String, BTreeMap<String, i64>>) {
     let truth = data.join("province/truth");
     let mut reader = csv::Reader::from_path(truth.join("faults.csv")).unwrap();
@@ -35,36 +35,39 @@ pub async fn judge(data: &Path, books: &BTreeMap<String, BTreeMap<String, i64>>)
         reader.deserialize().map(Result::unwrap).filter(|line: &Planted| line.outcome == "rejected").collect();
     let refused = letters(data).await;
 
-    let missed: Vec<&Planted> = planted.iter().filter(|planted| !refused.iter().any(|letter| same(planted, letter))).collect();
-    let innocent: Vec<_> = refused.iter().filter(|letter| !planted.iter().any(|planted| same(planted, letter))).collect();
+    let missed: Vec<&Planted> =
+        planted.iter().filter(|planted| !refused.iter().any(|dead_letter| same(planted, dead_letter))).collect();
+    let false_positives: Vec<_> =
+        refused.iter().filter(|dead_letter| !planted.iter().any(|planted| same(planted, dead_letter))).collect();
     let share = |wrong: usize, all: usize| 100.0 * (all - wrong) as f64 / all as f64;
     println!(
         "planted {}, refused {}: recall {:.2} %, precision {:.2} %",
         planted.len(),
         refused.len(),
         share(missed.len(), planted.len()),
-        share(innocent.len(), refused.len())
+        share(false_positives.len(), refused.len())
     );
     assert!(missed.is_empty(), "planted and not found: {missed:#?}");
     assert!(
-        innocent.is_empty(),
-        "refused for nothing: {:#?}",
-        innocent.iter().map(|letter| (&letter.system, &letter.object, &letter.fault)).collect::<Vec<_>>()
+        false_positives.is_empty(),
+        "rejected without a planted fault: {:#?}",
+        false_positives.iter().map(|letter| (&letter.system, &letter.object, &letter.fault)).collect::<Vec<_>>()
     );
     let kinds: std::collections::BTreeSet<&str> = planted.iter().map(|planted| planted.kind.as_str()).collect();
-    // Who is born, married and paid depends on the day, and with it which faults there is room for.
+    // The simulated events, and so the possible kinds of fault, depend on today's date.
     assert!(kinds.len() >= 5, "a poor sample of faults: {kinds:?}");
 
     let summary: Value = serde_json::from_slice(&std::fs::read(truth.join("summary.json")).unwrap()).unwrap();
-    for (system, said) in summary["systems"].as_object().unwrap() {
-        let number = |name: &str| said[name].as_i64().unwrap();
+    for (system, expected) in summary["systems"].as_object().unwrap() {
+        let number = |name: &str| expected[name].as_i64().unwrap();
         let line = &books[system];
         assert_eq!(
             line["rejected"],
             number("rejected") + number("rejected_files"),
-            "{system}: one letter for a row or a whole file"
+            "{system}: one dead letter per rejected row or file"
         );
-        // A webhook sent again under its own id is answered and goes no further; a page that shows a row twice is read once.
+        // HTTP sources drop duplicates before the router counts them: a resent webhook by its ID, a repeated row within its
+        // poll.
         let seen_before = ["http_push", "http_pull"].contains(&kind(system).as_str());
         assert!(seen_before || line["duplicate"] >= number("duplicates"), "{system}: {line:?}");
         assert_eq!(line["superseded"], number("superseded"), "{system}: {line:?}");
@@ -92,30 +95,30 @@ async fn letters(data: &Path) -> Vec<Refused> {
         .collect()
 }
 
-/// The letter is about the planted fault: by file and row, or by the key of the row.
-fn same(planted: &Planted, letter: &Refused) -> bool {
-    if planted.system != letter.system {
+/// Whether the dead letter matches the planted fault, by file and row or by the row's key.
+fn same(planted: &Planted, dead_letter: &Refused) -> bool {
+    if planted.system != dead_letter.system {
         return false;
     }
-    let file = letter.fault["file"].as_str() == Some(&planted.file);
+    let file = dead_letter.fault["file"].as_str() == Some(&planted.file);
     if planted.key.is_empty() {
-        return file && letter.body.is_null();
+        return file && dead_letter.body.is_null();
     }
-    let row = planted.row.is_some() && letter.fault["row"].as_u64() == planted.row;
-    let object = letter.object.eq_ignore_ascii_case(&planted.object) || letter.body.pointer("/data/record").is_some();
-    (file && row) || (object && keys(&letter.body).contains(&planted.key))
+    let row = planted.row.is_some() && dead_letter.fault["row"].as_u64() == planted.row;
+    let object = dead_letter.object.eq_ignore_ascii_case(&planted.object) || dead_letter.body.pointer("/data/record").is_some();
+    (file && row) || (object && keys(&dead_letter.body).contains(&planted.key))
 }
 
-/// Texts of a row or record that may be its key, its own level only.
+/// The top-level values of a row or record that could be its key.
 fn keys(body: &Value) -> Vec<String> {
     let row = body.pointer("/data/record").unwrap_or(body);
     let text = |name: &str| row[name].as_str().map_or_else(|| row[name].to_string(), str::to_owned);
-    let own = row.as_object().into_iter().flatten().filter_map(|(_, value)| match value {
+    let values = row.as_object().into_iter().flatten().filter_map(|(_, value)| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
         _ => None,
     });
-    let mut keys: Vec<String> = own.collect();
+    let mut keys: Vec<String> = values.collect();
     keys.push(format!("{}-{}-{}", text("eventNo"), text("divisionCode"), text("seq")));
     keys.push(format!("{}{}{}", text("hospitalId"), text("visitNo"), text("seq")));
     keys

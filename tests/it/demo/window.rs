@@ -1,4 +1,4 @@
-//! The settlement window against the simulator's persons. It told women whose numbers end in 000 that nobody is known by them.
+//! Checks the settlement eligibility lookup for the simulator's persons, including those whose ID number ends in 000.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,12 +12,12 @@ use store::Store;
 
 use super::program::expect;
 
-/// What the simulator plants in place of a good number. Beside these only a row that is refused makes nobody known.
+/// The defects that the simulator plants in ID numbers. Any other row identifies its person unless it is rejected.
 const SPOILED: [&str; 4] = ["no_number", "masked_number", "wrong_check_digit", "number_left_out"];
 
 type Line = BTreeMap<String, String>;
 
-/// Whoever has a good row with the own number is found by it, under the own name, and is nobody else.
+/// Asserts that every person with a valid row is found by ID number, under the right name, as a distinct person.
 pub async fn knows_everybody(data: &Path) {
     let persons = table(data, "persons.csv");
     let names = numbered(&persons, &table(data, "faults.csv"));
@@ -37,30 +37,30 @@ pub async fn knows_everybody(data: &Path) {
         if let Some(shown) = answer["name"].as_str().filter(|_| !misspelt.contains(number)) {
             assert_eq!(shown, mask(name), "{number} {name}");
         }
-        let key = index.by_number(number).await.unwrap().unwrap_or_else(|| panic!("no officer finds {number} {name}"));
+        let key = index.by_number(number).await.unwrap().unwrap_or_else(|| panic!("the index does not find {number} {name}"));
         let key = index.current(&key).await.unwrap();
-        assert_eq!(found.insert(key, number), None, "one person with {number} {name}");
+        assert_eq!(found.insert(key, number), None, "{number} {name} was merged with another person");
     }
     store.close().await;
 }
 
-/// True names by number, of those whose number stands whole in a row that is not refused.
+/// Maps ID numbers to true names, for persons whose number is intact in an accepted row.
 fn numbered(persons: &[Line], faults: &[Line]) -> BTreeMap<String, String> {
     let row = |line: &Line| (line["system"].clone(), line["key"].clone());
     let refused: BTreeSet<_> = faults.iter().filter(|line| line["outcome"] == "rejected").map(row).collect();
-    let is_spoiled = |line: &Line| line["as_recorded"].split(';').any(|word| SPOILED.contains(&word));
+    let is_spoiled = |line: &Line| line["as_recorded"].split(';').any(|defect| SPOILED.contains(&defect));
     let good = persons.iter().filter(|line| !is_spoiled(line) && !refused.contains(&row(line)));
     good.map(|line| (line["number"].clone(), line["name"].clone())).collect()
 }
 
-/// What the window says today of each number, in their order.
+/// Today's eligibility answer for each ID number, in order.
 fn ask(data: &Path, names: &BTreeMap<String, String>) -> Vec<Value> {
     let today = clock::iso_date(clock::today());
-    let asked: Vec<Value> =
+    let requests: Vec<Value> =
         names.keys().map(|number| json!({ "op": "checkEligibility", "id_number": number, "date": today })).collect();
     let folder = tempfile::tempdir().unwrap();
     let input = folder.path().join("asked.json");
-    std::fs::write(&input, Value::Array(asked).to_string()).unwrap();
+    std::fs::write(&input, Value::Array(requests).to_string()).unwrap();
     let done = expect(0, &["settle", "run", "--input", input.to_str().unwrap(), "--data", data.to_str().unwrap()]);
     done.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["answer"].clone()).collect()
 }

@@ -1,4 +1,4 @@
-//! Servers at which the doctor knocks.
+//! Mock partner servers for the doctor to probe.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -16,7 +16,7 @@ use tokio_rustls::{
     },
 };
 
-/// A partner over plain HTTP whose clock is so many seconds ahead.
+/// A plain HTTP partner whose clock is `ahead` seconds fast.
 pub async fn http(ahead: i64) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -1,4 +1,4 @@
-//! Servers that let the hub in, and do not let it do all that it needs.
+//! Servers that accept the hub's login but deny permissions or resources that it needs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,7 +25,7 @@ async fn run(url: &str, sql: String) {
     pool.close().await;
 }
 
-/// A new database, a role that may do nothing in it, and a site with that role.
+/// Creates a database, a role without privileges in it, and a site that uses that role.
 async fn stranger() -> (String, String, Site) {
     let (url, role) = (Postgres::database().await, unique("hub"));
     run(&url, format!("CREATE ROLE {role} LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC")).await;
@@ -34,16 +34,15 @@ async fn stranger() -> (String, String, Site) {
     (url, role, site)
 }
 
-/// Status and message of what is found about the settings of the database.
+/// The status and message of each finding about database settings.
 async fn told(site: &Site) -> String {
     let (_, findings, _) = site.doctor(&["--pre"]).await;
     let found = findings.iter().filter(|finding| finding["code"] == "CH-8210");
     found.map(|finding| format!("{} {}", finding["status"], finding["message"])).collect::<Vec<_>>().join("\n")
 }
 
-/// Each of these was said to be well, and no hub could work there.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_user_of_the_database_may_not_do_is_found() {
+async fn reports_missing_database_privileges() {
     let (url, role, site) = stranger().await;
     let fails_with = |text: String, words: &str| assert!(text.starts_with("\"fail\"") && text.contains(words), "{words}: {text}");
     fails_with(told(&site).await, "may make tables");
@@ -53,19 +52,19 @@ async fn what_the_user_of_the_database_may_not_do_is_found() {
     run(&url, format!("GRANT ALL ON ALL TABLES IN SCHEMA public TO {role}; CREATE TABLE of_others (id BIGINT)")).await;
     assert_eq!(told(&site).await, "");
     run(&url, format!("REVOKE UPDATE, DELETE ON ledger FROM {role}")).await;
-    assert_eq!(told(&site).await, "", "a ledger that only grows is no fault");
+    assert_eq!(told(&site).await, "", "an append-only ledger table is allowed");
     run(&url, format!("ALTER ROLE {role} SET default_transaction_read_only = on")).await;
     fails_with(told(&site).await, "takes no writes");
 }
 
-/// With ten connections a hub routed nothing, and all was said to be well; with none left the network was blamed.
+/// A connection limit that is too low stalls routing. An exhausted limit must not be reported as a network error.
 #[tokio::test(flavor = "multi_thread")]
 async fn too_few_connections_are_found() {
     let (url, role, mut site) = stranger().await;
     run(&url, format!("GRANT CREATE ON SCHEMA public TO {role}; ALTER ROLE {role} CONNECTION LIMIT 23")).await;
     let text = told(&site).await;
     assert!(text.starts_with("\"warn\"") && text.contains("23 connections"), "{text}");
-    // It follows the address, in the same section.
+    // This line lands after the URL, in the same section.
     site.add("connections = 12\n");
     assert_eq!(told(&site).await, "");
     let store = Store::open(&url.replacen("postgres@", &format!("{role}@"), 1)).await.unwrap();
@@ -76,7 +75,7 @@ async fn too_few_connections_are_found() {
             .await
             .unwrap();
     }
-    // They live however long the doctor takes.
+    // Keep the heartbeats valid however long the doctor takes.
     tx.execute("UPDATE process SET seen_at = seen_at + 600000", &[]).await.unwrap();
     tx.commit().await.unwrap();
     let text = told(&site).await;
@@ -86,7 +85,7 @@ async fn too_few_connections_are_found() {
     assert!(trouble.to_string().contains("no connection left"), "{trouble}");
 }
 
-/// A server before 16 has no such setting, and a later one takes it only at its start: a function in front of its own tells it.
+/// PostgreSQL has this setting only from version 16, and only at startup. Fake it by shadowing `current_setting`.
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_that_are_reserved_for_others_do_not_count() {
     let (url, role) = (Postgres::database().await, unique("hub"));
@@ -94,33 +93,32 @@ async fn connections_that_are_reserved_for_others_do_not_count() {
         SELECT CASE $1 WHEN 'reserved_connections' THEN (pg_catalog.current_setting('max_connections')::int \
         - pg_catalog.current_setting('superuser_reserved_connections')::int - 5)::text ELSE pg_catalog.current_setting($1, $2) END $$";
     run(&url, format!("CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET search_path = public, pg_catalog; {all_but_five}")).await;
-    let own = url.replacen("postgres@", &format!("{role}@"), 1);
-    let rights = health::inspect(&own, Duration::from_secs(30)).await.unwrap().rights.unwrap();
+    let role_url = url.replacen("postgres@", &format!("{role}@"), 1);
+    let rights = health::inspect(&role_url, Duration::from_secs(30)).await.unwrap().rights.unwrap();
     assert!(rights.too_few_connections(1, 5).is_none() && rights.too_few_connections(1, 6).is_some(), "{rights:?}");
 }
 
-/// The question for the limit of connections, or for the settings, failed, and with it every start.
+/// The hub must start even if it may not query connection limits or settings.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_may_hide_its_roles_databases_and_settings() {
+async fn starts_without_access_to_the_system_catalogs() {
     let (url, role) = (Postgres::database().await, unique("hub"));
     let hide = "REVOKE SELECT ON pg_roles, pg_database, pg_settings FROM PUBLIC";
     run(&url, format!("CREATE ROLE {role} LOGIN; GRANT CREATE ON SCHEMA public TO {role}; {hide}")).await;
-    let own = url.replacen("postgres@", &format!("{role}@"), 1);
-    Store::open(&own).await.unwrap().migrate().await.unwrap();
-    let rights = health::inspect(&own, Duration::from_secs(30)).await.unwrap().rights.unwrap();
+    let role_url = url.replacen("postgres@", &format!("{role}@"), 1);
+    Store::open(&role_url).await.unwrap().migrate().await.unwrap();
+    let rights = health::inspect(&role_url, Duration::from_secs(30)).await.unwrap().rights.unwrap();
     assert!(rights.missing_permission(true).is_none() && rights.too_few_connections(1, 24).is_none(), "{rights:?}");
 }
 
-/// The doctor finds a fault of the database with this code and cure.
-async fn is_named(site: &Site, code: &str, cure: &str) {
+/// Asserts that the doctor reports a database failure with this code and hint.
+async fn is_named(site: &Site, code: &str, hint: &str) {
     let (_, findings, text) = site.doctor(&["--pre"]).await;
     let mut failed = findings.iter().filter(|finding| finding["category"] == "database" && finding["status"] == "fail");
-    assert!(failed.any(|finding| finding["code"] == code && finding["hint"].as_str().unwrap().contains(cure)), "{cure}: {text}");
+    assert!(failed.any(|finding| finding["code"] == code && finding["hint"].as_str().unwrap().contains(hint)), "{hint}: {text}");
 }
 
-/// The right to make tables was blamed, and the disk.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_who_may_not_connect_is_told_so() {
+async fn reports_a_missing_connect_privilege() {
     let (url, role, site) = stranger().await;
     run(&url, format!("REVOKE CONNECT ON DATABASE \"{}\" FROM PUBLIC", url.rsplit_once('/').unwrap().1)).await;
     is_named(&site, "CH-8210", "GRANT CONNECT").await;
@@ -128,13 +126,12 @@ async fn a_user_who_may_not_connect_is_told_so() {
     assert!(error.fault().to_string().contains("no right to connect"), "{error}");
 }
 
-/// All was said to be well, or the network was blamed, or the right to make tables.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pooler_that_is_set_wrongly_is_named() {
+async fn reports_a_misconfigured_connection_pooler() {
     let (server, mut site) = (Postgres::database().await, Site::new().await);
-    // With one connection to the server, everybody meets the statements of those before.
-    let own = "pool_mode = transaction\ndefault_pool_size = 1\nignore_startup_parameters = extra_float_digits";
-    let (_by_transaction, url) = Pooler::with(&server, own).await;
+    // With one server connection, each client sees the prepared statements of the previous ones.
+    let settings = "pool_mode = transaction\ndefault_pool_size = 1\nignore_startup_parameters = extra_float_digits";
+    let (_by_transaction, url) = Pooler::with(&server, settings).await;
     site.store(&url);
     is_named(&site, "CH-8006", "pool_mode = session").await;
 
@@ -144,12 +141,11 @@ async fn a_pooler_that_is_set_wrongly_is_named() {
     assert_eq!(Store::open(&url).await.err().unwrap().fault().code, store::POOLED);
 }
 
-/// Only the right to declare was tried, and only a message of six bytes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or_read_are_found() {
+async fn reports_broker_limits_and_missing_permissions() {
     let (broker, mut site) = (Broker::private().await, Site::new().await);
     site.broker(broker.url());
-    // Where the broker keeps it depends on its version.
+    // Where the broker stores this limit depends on its version.
     let small = "application:set_env(rabbit, max_message_size, 1000), persistent_term:put(max_message_size, 1000).";
     broker.ctl(&["eval", small]).await;
     let (code, findings, text) = site.doctor(&[]).await;
@@ -168,7 +164,7 @@ async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or
     }
 }
 
-/// Of a broker that takes 1,000 bytes.
+/// Expects a broker with a message size limit of 1,000 bytes.
 async fn the_bus_names_the_limits(broker: &Broker) {
     let options = RabbitOptions { prefix: "limits.".to_owned(), ..RabbitOptions::new(broker.url()) };
     let bus = MeteredBus::new(RabbitBus::connect(options).await.unwrap(), Arc::default());
@@ -177,7 +173,7 @@ async fn the_bus_names_the_limits(broker: &Broker) {
         |size: usize| Message { route: Route::Deliver("bank".into()), id: size.to_string(), body: vec![0_u8; size].into() };
     assert_eq!(bus.publish(vec![message(1001), message(1)]).await, [Confirm::TooLarge { limit: 1000 }, Confirm::Closed]);
     assert_eq!(bus.publish(vec![message(1000)]).await, [Confirm::Stored]);
-    // Memory or disk were blamed.
+    // A full queue must not be reported as a memory or disk alarm.
     broker.ctl(&["set_policy", "short", "^limits", r#"{"max-length":1}"#]).await;
     eventually(Duration::from_secs(30), "the queue is full", async || bus.publish(vec![message(1)]).await == [Confirm::Nacked])
         .await;
@@ -186,7 +182,7 @@ async fn the_bus_names_the_limits(broker: &Broker) {
     bus.close().await;
 }
 
-/// The broker was called fine while one partner's queue held up all others.
+/// One partner's full queue can stall all others, so the doctor must report it.
 async fn a_full_queue_is_told(site: &Site) {
     let store = Store::open(&format!("sqlite://{}", site.data().join("hub.db").display())).await.unwrap();
     let mut tx = store.begin().await.unwrap();
@@ -196,7 +192,7 @@ async fn a_full_queue_is_told(site: &Site) {
             .unwrap();
         process::report_rejecting_queues(&mut tx, id, queues).await.unwrap();
     }
-    // However long the doctor takes to start.
+    // Keep the live heartbeat valid however long the doctor takes to start.
     tx.execute("UPDATE process SET seen_at = CASE id WHEN 'lives' THEN seen_at + 600000 ELSE 1 END", &[]).await.unwrap();
     tx.commit().await.unwrap();
     let (code, findings, text) = site.doctor(&[]).await;

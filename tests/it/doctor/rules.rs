@@ -1,4 +1,4 @@
-//! Alerts of a rule that has no file any more.
+//! Open alerts of a rule whose file was removed.
 
 use serde_json::Value;
 
@@ -8,7 +8,6 @@ const ALERTS: &str = "WITH a (id, rule) AS (VALUES ('a', 'old'), ('b', 'old'), (
      INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \
      evidence, amount, at, changed_at, reason) SELECT id, rule, 'high', '', 'open', '', '', '', '', '', '', '', '[]', 0, 1, 1, '' FROM a";
 
-/// They stayed open for ever, and nothing told of them.
 pub async fn a_removed_one_is_told_until_it_is_retired(site: &mut Site) {
     site.sql(ALERTS);
     for (rule, reason) in [("R1", "repealed"), ("illegal-step", "repealed"), ("olt", "repealed"), ("old", " ")] {
@@ -16,8 +15,8 @@ pub async fn a_removed_one_is_told_until_it_is_retired(site: &mut Site) {
         assert!(refused.code == Some(1) && refused.stderr.contains("CH-7307"), "{rule}: {}", refused.stderr);
     }
     let (code, findings, text) = site.doctor(&[]).await;
-    let told: Vec<&Value> = findings.iter().filter(|finding| finding["code"] == "CH-7307").collect();
-    assert!(code == Some(0) && told.len() == 1 && text.contains("`old` has 2 open alerts"), "{text}");
+    let warnings: Vec<&Value> = findings.iter().filter(|finding| finding["code"] == "CH-7307").collect();
+    assert!(code == Some(0) && warnings.len() == 1 && text.contains("`old` has 2 open alerts"), "{text}");
     let listed = site.supervise(&["list"]).await.stderr;
     assert!(listed.contains("CH-7307 rule `old` has 2 open alerts"), "{listed}");
 

@@ -1,11 +1,11 @@
-//! The doctor at Debian's SFTP server.
+//! The doctor against Debian's SFTP server.
 
 use std::fs;
 
 use super::site::{Site, fails};
 use crate::support::sshd::Sshd;
 
-/// Lets the source `funeral`, and the queries of the bank, go through the folder of a server.
+/// Routes the `funeral` source and the bank's queries through a folder on the SFTP server.
 fn connect(site: &mut Site, source: &str) {
     let adapter = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/funeral/adapter.toml"));
     let adapter = adapter.replace("kind = \"file\"", &format!("kind = \"file\"\n{source}"));
@@ -14,10 +14,9 @@ fn connect(site: &mut Site, source: &str) {
     site.replace_in_partner("url = \"${BANK_JLBANK_QUERY_URL}\"\nformat = \"json\"", &format!("{query}\nformat = \"csv\""));
 }
 
-/// It opened the port of a source and nothing of a partner: all was well with any key, account and folder.
 #[tokio::test(flavor = "multi_thread")]
-async fn host_key_login_and_folders_of_sources_and_partners_are_tried() {
-    let (server, stranger) = (Sshd::start().await, Sshd::start().await);
+async fn checks_sftp_host_key_login_and_folders() {
+    let (server, other_server) = (Sshd::start().await, Sshd::start().await);
     for folder in ["in", "out"] {
         fs::create_dir(server.files().join(folder)).unwrap();
     }
@@ -27,19 +26,19 @@ async fn host_key_login_and_folders_of_sources_and_partners_are_tried() {
     for (source, expected, times) in [
         (server.source(), "lets the hub in", 0),
         (server.source_with(&server.other_key(), &server.files()), "another host key", 2),
-        (server.source().replace(&key_of(&server), &key_of(&stranger)), "does not let the hub in", 2),
+        (server.source().replace(&key_of(&server), &key_of(&other_server)), "does not let the hub in", 2),
         (server.source_with(&host_key, &server.files().join("nowhere")), "no such file or folder", 2),
         (server.source_with(&host_key, &server.files().join("in")), "/in/out`", 1),
     ] {
         let mut site = Site::new().await;
         connect(&mut site, &source);
         let (code, findings, text) = site.doctor(&[]).await;
-        let says = |status: &str, finding: &&serde_json::Value| {
+        let is_match = |status: &str, finding: &&serde_json::Value| {
             let message = finding["message"].as_str().unwrap();
             finding["status"] == status && message.contains(" at 127.0.0.1:") && message.contains(expected)
         };
-        let told = findings.iter().filter(|finding| says(if times == 0 { "ok" } else { "fail" }, finding)).count();
-        assert_eq!((code, told), if times == 0 { (Some(0), 2) } else { (Some(1), times) }, "{expected}: {text}");
+        let matching = findings.iter().filter(|finding| is_match(if times == 0 { "ok" } else { "fail" }, finding)).count();
+        assert_eq!((code, matching), if times == 0 { (Some(0), 2) } else { (Some(1), times) }, "{expected}: {text}");
         assert!(fails(&findings).iter().all(|code| code.starts_with("CH-352")), "{text}");
         assert!(!site.data().join("inbox/funeral/HH201707.DBF").exists());
     }

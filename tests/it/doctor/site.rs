@@ -1,4 +1,4 @@
-//! A small hub that is sound until a test spoils it.
+//! A small hub set-up that is healthy until a test breaks it.
 
 use std::{
     fs,
@@ -24,10 +24,10 @@ const PARTNER: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/config/
 
 pub struct Site {
     dir: TempDir,
-    /// Another data folder than the own one.
+    /// Overrides the site's data folder.
     pub data: Option<PathBuf>,
     pub schemas: PathBuf,
-    /// How many files the program may open.
+    /// The open file limit for the process.
     pub files: u32,
     bus: String,
     store: String,
@@ -45,7 +45,7 @@ impl Site {
         for system in ["funeral", "urban-dibao"] {
             copy(&root().join("adapters").join(system), &dir.path().join("adapters").join(system));
         }
-        // No row is mapped here, and to compile the real programs would be most of every visit of the doctor.
+        // No rows are mapped here, and compiling the real scripts would dominate each doctor run.
         for file in files_below(&dir.path().join("adapters")) {
             if file.extension().is_some_and(|ending| ending == "vrl") {
                 fs::write(file, ". = []\n").unwrap();
@@ -102,7 +102,7 @@ impl Site {
         fs::set_permissions(self.path(part), fs::Permissions::from_mode(mode)).unwrap();
     }
 
-    /// More of the configuration.
+    /// Appends text to the configuration file.
     pub fn add(&mut self, text: &str) {
         self.extra.push_str(text);
     }
@@ -132,7 +132,7 @@ impl Site {
         self.partner = self.partner.replace(from, to);
     }
 
-    /// Another program listens where the hub would.
+    /// Occupies the hub's listen address.
     pub fn take_address(&mut self) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         self.listen = listener.local_addr().unwrap().to_string();
@@ -140,14 +140,14 @@ impl Site {
         self.listener = Some(listener);
     }
 
-    /// As a running hub does.
+    /// Holds the bus lock, as a running hub does.
     pub fn hold_lock(&mut self) {
         let lock = fs::File::open(self.data().join("bus/lock")).unwrap();
         lock.try_lock().unwrap();
         self.lock = Some(lock);
     }
 
-    /// Changes the store.
+    /// Runs SQL on the hub's database.
     pub fn sql(&mut self, sql: &'static str) {
         let url = format!("sqlite://{}", self.data().join("hub.db").display());
         tokio::task::block_in_place(|| {
@@ -184,7 +184,7 @@ impl Site {
     fn command(&self, name: &str, arguments: &[&str]) -> Command {
         let config = self.write();
         let mut command = Command::new("sh");
-        // The soft limit would be a fault of every site, if the program did not raise it.
+        // The low soft limit checks that the binary raises it. Otherwise every site would fail.
         command
             .arg("-c")
             .arg(format!("ulimit -n {} && ulimit -Sn 256 && exec \"$@\"", self.files))
@@ -195,14 +195,14 @@ impl Site {
         command
     }
 
-    /// Exit code, findings, and the whole answer.
+    /// Returns the exit code, the findings and the full output.
     pub async fn doctor(&self, arguments: &[&str]) -> (Option<i32>, Vec<Value>, String) {
         let output = self.command("doctor", &[arguments, &["-o", "json"]].concat()).output().await.unwrap();
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let mut findings: Vec<Value> = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}{errors}"));
         assert!(!errors.contains("geheim"), "a password is shown: {errors}");
-        // Each November the next year's workdays are missed, whatever the site is like.
+        // From each November, every site warns that next year's workdays are missing.
         findings.retain(|finding| finding["code"] != "CH-8296");
         (output.status.code(), findings, text)
     }
@@ -216,14 +216,14 @@ impl Site {
         self.command("supervise", arguments).output().await.unwrap().into()
     }
 
-    /// What a hub says that cannot start.
+    /// The error output of a hub that cannot start.
     pub async fn refused_start(&self) -> String {
         let output = self.command("serve", &[]).output().await.unwrap();
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 }
 
-/// The codes of what fails.
+/// The codes of the failed findings.
 pub fn fails(findings: &[Value]) -> Vec<&str> {
     let mut codes: Vec<&str> =
         findings.iter().filter(|finding| finding["status"] == "fail").map(|finding| finding["code"].as_str().unwrap()).collect();

@@ -1,6 +1,6 @@
 //! A small mutator: the same seed gives the same inputs.
 
-/// Numbers around which programs break.
+/// Boundary values that often expose bugs.
 const EDGES: [u64; 8] = [0, 1, 0x7f, 0xff, 0x7fff, 0xffff, 0x7fff_ffff, 0xffff_ffff];
 
 pub struct Mutator {
@@ -10,8 +10,8 @@ pub struct Mutator {
 }
 
 impl Mutator {
-    pub fn new(seed: u64, words: &'static [&'static str], most: usize) -> Self {
-        Self { state: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1, words, most }
+    pub fn new(seed: u64, words: &'static [&'static str], max_len: usize) -> Self {
+        Self { state: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1, words, most: max_len }
     }
 
     /// xorshift64*.
@@ -69,14 +69,14 @@ impl Mutator {
         }
     }
 
-    /// A piece of the input once more, elsewhere.
+    /// Inserts a copy of a slice of the input at `at`.
     fn copy(&mut self, bytes: &mut Vec<u8>, at: usize) {
         let start = self.below(bytes.len() + 1);
         let piece = bytes[start..(start + 1 + self.below(64)).min(bytes.len()).max(start)].to_vec();
         bytes.splice(at..at, piece);
     }
 
-    /// An edge in one, two or four bytes, either way round.
+    /// Writes a boundary value of one, two or four bytes, in either byte order.
     fn edge(&mut self, bytes: &mut [u8], at: usize) {
         let (edge, width, big) = (EDGES[self.below(EDGES.len())], 1 << self.below(3), self.below(2) == 1);
         let mut number = edge.to_le_bytes()[..width].to_vec();
@@ -88,7 +88,7 @@ impl Mutator {
         }
     }
 
-    /// Another digit in place of the next one.
+    /// Replaces the next digit with a random one.
     fn digit(&mut self, bytes: &mut [u8], at: usize) {
         let digit = b'0' + u8::try_from(self.below(10)).unwrap();
         if let Some(byte) = bytes.iter_mut().skip(at).find(|byte| byte.is_ascii_digit()) {
@@ -109,7 +109,7 @@ impl Mutator {
         bytes.extend_from_slice(&other[self.below(other.len() + 1)..]);
     }
 
-    /// A piece many times over: depth, length, number.
+    /// Repeats a slice many times to stress depth, length and count limits.
     fn repeat(&mut self, bytes: &mut Vec<u8>, at: usize) {
         let piece = bytes[at..(at + 1 + self.below(8)).min(bytes.len()).max(at)].to_vec();
         let times = 1 << self.below(11);

@@ -1,4 +1,4 @@
-//! Seeds from what the project has anyway: the samples of the adapters and the examples of the schemas.
+//! Builds fuzz seeds from the adapters' samples and the schemas' examples.
 
 use std::{fs, io::Read, path::Path, sync::LazyLock};
 
@@ -37,7 +37,7 @@ fn specs() -> &'static [AdapterSpec] {
     &SPECS
 }
 
-/// Samples of each object with the object's name in front, for each target that reads such bytes.
+/// Calls `each` for every sample file, with its adapter and object.
 fn each_sample(mut each: impl FnMut(&AdapterSpec, &ObjectSpec, &Path)) {
     for spec in specs() {
         let mut files: Vec<_> = fs::read_dir(spec.dir.join("samples")).unwrap().map(|file| file.unwrap().path()).collect();
@@ -95,7 +95,7 @@ fn old_workbooks() -> [(String, Vec<u8>); 3] {
     })
 }
 
-/// A table with its memos from every archive of such.
+/// A DBF table with its memo file from each sample archive that has both.
 fn with_memos() -> Vec<(String, Vec<u8>)> {
     let mut seeds = Vec::new();
     each_sample(|spec, object, path| {
@@ -137,7 +137,7 @@ fn examples() -> Vec<(String, Vec<u8>)> {
     seeds
 }
 
-/// The rows of all samples, as programs see them.
+/// The rows of all samples, as mapping scripts see them.
 fn rows() -> Vec<(String, Vec<u8>)> {
     let mut seeds = Vec::new();
     each_sample(|spec, object, path| {
@@ -151,7 +151,7 @@ fn rows() -> Vec<(String, Vec<u8>)> {
     seeds
 }
 
-/// Each function of programs with values that mean something to one of them.
+/// Pairs each mapping function with values that are meaningful to at least one function.
 fn values() -> Vec<(String, Vec<u8>)> {
     let texts = [
         "220171197001010053",
@@ -177,7 +177,7 @@ fn values() -> Vec<(String, Vec<u8>)> {
     names.iter().flat_map(each).map(|text| (text.clone(), text.into_bytes())).collect()
 }
 
-/// The programs of all adapters.
+/// The mapping scripts of all adapters.
 fn programs() -> Vec<(String, Vec<u8>)> {
     let of = |object: &ObjectSpec| (object.program.display().to_string(), fs::read(&object.program).unwrap());
     specs().iter().flat_map(|spec| spec.objects.iter().map(of).collect::<Vec<_>>()).collect()

@@ -1,4 +1,4 @@
-//! `tekun`: archives of tables with memos, whose names, headers and lengths may say anything.
+//! `tekun`: ZIP archives of DBF tables and memo files, with invalid names, headers and lengths.
 
 use std::io::Cursor;
 
@@ -31,7 +31,7 @@ const FIELDS: [Field; 11] = [
     field("XZDM", b'C', 9),
     field("BZ", b'M', 10),
 ];
-/// A case and a person.
+/// Each row yields a case and a person.
 const PER_ROW: i64 = 2;
 
 const fn field(name: &'static str, kind: u8, length: u8) -> Field {
@@ -44,7 +44,8 @@ fn id(serial: &str) -> String {
     format!("{digits}{}", simulate::numbers::resident_check(&digits))
 }
 
-/// A table of rows with township, amount and memo block each, and one memo. The amount is the serial of the person, too.
+/// Builds a table from (township, amount, memo block) rows, and a memo file with one memo. The amount doubles as the person's
+/// serial number.
 fn table(rows: &[(&str, &str, &str)]) -> (Vec<u8>, Vec<u8>) {
     let (mut table, mut memos) = (Table::new(&FIELDS), Memos::default());
     let first = memos.push("由侄子照料");
@@ -80,7 +81,7 @@ async fn memos(hub: &mut Hub) {
     hub.hand_in(SYSTEM, "TK201701.ZIP", &pack(&[("TK220171.DBF", &dbf), ("TK220171.FPT", &fpt)]));
     hub.comes(SYSTEM, file, &expected, before + PER_ROW).await;
 
-    // One county is cut off, the other is whole.
+    // One county's table is truncated, and the other is intact.
     let (good, good_memos) = table(&[("220171001", "530", "first")]);
     let before = hub.delivered(SYSTEM).await;
     let bytes = pack(&[
@@ -140,7 +141,7 @@ async fn sizes(hub: &mut Hub) {
     checksum[directory + 16] ^= 0xff;
     let cases: [(&str, Vec<u8>, Expected); 6] = [
         ("TK201713.ZIP", bomb, (inflate::LIMIT, None, None)),
-        // Inflating ends where the header says, and what came so far has another checksum.
+        // Decompression stops at the declared size, so the checksum does not match.
         ("TK201714.ZIP", lying, (inflate::BROKEN, None, None)),
         ("TK201715.ZIP", count, (inflate::LIMIT, None, None)),
         ("TK201716.ZIP", checksum, (inflate::BROKEN, None, None)),

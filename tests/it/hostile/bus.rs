@@ -1,4 +1,5 @@
-//! Bytes that are no event, published straight to a partition of the bus: a coded dead letter, and neighbours delivered.
+//! Publishes invalid messages directly to a bus partition. Each becomes a dead letter with a code, and the valid messages between
+//! them are delivered.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
@@ -36,7 +37,7 @@ fn event(number: usize) -> Event {
 
 /// An event with one attribute changed.
 fn with(name: &str, value: Value) -> Vec<u8> {
-    // Each has ids of its own: the same occurrence again would be a repeat, and no dead letter.
+    // Give each event its own IDs. A repeated occurrence would count as a duplicate instead of a dead letter.
     let mut event = serde_json::to_value(event(1_000 + name.len())).unwrap();
     event[name] = value;
     event.to_string().into_bytes()
@@ -75,7 +76,7 @@ fn hostile() -> Vec<Vec<u8>> {
         with("data", json!(number)),
         with("subject", json!("s".repeat(3_000))),
         with("partitionkey", json!("p".repeat(3_000))),
-        // Valid by its schema, it went to the receivers of another dataset.
+        // The record is valid for its schema, but the event type names another dataset.
         Event { kind: "donation.upsert".to_owned(), ..event(997) }.to_bytes(),
         without("id"),
         without("data"),
@@ -106,7 +107,7 @@ async fn suffers(kind: BusKind, url: &str) {
     let mut running = Some(RunningHub::start(&hub, Role::All).await.unwrap());
     let bodies = hostile();
     let mut batch = Vec::new();
-    // All of one partition key: good and bad stand side by side in one batch.
+    // Use one partition key, so that valid and invalid messages share a batch.
     for (number, body) in bodies.iter().enumerate() {
         batch.push((event(number).id.to_string(), Bytes::from(event(number).to_bytes())));
         batch.push((format!("hostile-{number}"), Bytes::from(body.clone())));
@@ -120,18 +121,18 @@ async fn suffers(kind: BusKind, url: &str) {
     let letters = || dead::list(&hub.store, &filter);
     let delivered = async || books::books(&hub.store, None, 0).await.unwrap().iter().map(|line| line.delivered).sum::<i64>();
     let good = i64::try_from(bodies.len()).unwrap();
-    eventually(Duration::from_secs(60), "the neighbours arrive, the others are set aside", async || {
+    eventually(Duration::from_secs(60), "valid messages are delivered and invalid ones dead-lettered", async || {
         let now = (delivered().await, letters().await.unwrap().len());
         println!("of {good}: delivered and set aside {now:?}");
         now == (good, bodies.len())
     })
     .await;
-    for letter in letters().await.unwrap() {
-        let shown = serde_json::to_string(&letter).unwrap();
-        assert_eq!(letter.code, NOT_AN_EVENT.to_string(), "{shown}");
-        assert_eq!((letter.state.as_str(), letter.stage.as_str()), ("rejected", "route"), "{shown}");
+    for dead_letter in letters().await.unwrap() {
+        let shown = serde_json::to_string(&dead_letter).unwrap();
+        assert_eq!(dead_letter.code, NOT_AN_EVENT.to_string(), "{shown}");
+        assert_eq!((dead_letter.state.as_str(), dead_letter.stage.as_str()), ("rejected", "route"), "{shown}");
         assert!(!shown.contains("王建国") && !shown.contains("220171197001010053"), "{shown}");
-        let body = dead::masked_body(&hub.store, &hub.keys, &letter.id, &[]).await.unwrap().to_string();
+        let body = dead::masked_body(&hub.store, &hub.keys, &dead_letter.id, &[]).await.unwrap().to_string();
         assert!(!body.contains("王建国") && !body.contains("220171197001010053"), "{body}");
     }
     let lines = books::books(&hub.store, None, 0).await.unwrap();
@@ -141,11 +142,11 @@ async fn suffers(kind: BusKind, url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bytes_that_are_no_event_are_set_aside_on_the_embedded_bus() {
+async fn invalid_messages_are_dead_lettered_on_the_embedded_bus() {
     suffers(BusKind::Embedded, "").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bytes_that_are_no_event_are_set_aside_on_rabbitmq() {
+async fn invalid_messages_are_dead_lettered_on_rabbitmq() {
     suffers(BusKind::Rabbitmq, &Broker::shared().await).await;
 }

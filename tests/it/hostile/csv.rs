@@ -1,4 +1,4 @@
-//! `senior-allowance`: CSV in GB18030 with a control line.
+//! `senior-allowance`: CSV in GB18030 with a trailer line.
 
 use std::{
     fs,
@@ -25,12 +25,12 @@ fn gb(text: &str) -> Vec<u8> {
     GB18030.encode(text).0.into_owned()
 }
 
-/// A good row; every card number is another record.
+/// A valid row. Each card number yields a distinct record.
 fn row(card: u32) -> Vec<u8> {
     gb(&format!("LN{card:012},王建国,=\"220171197001010053\",19700101,220171001001,100.0,'6217990220171234560,正常"))
 }
 
-/// Header, lines and an honest control line for `count` rows.
+/// Builds a file with a header, the lines, and a trailer with `count` and the correct digest.
 fn file(lines: &[Vec<u8>], count: usize) -> Vec<u8> {
     let mut bytes = gb(&format!("{HEADER}\r\n"));
     for line in lines {
@@ -54,13 +54,13 @@ pub async fn all(hub: &mut Hub) {
     half_written(hub).await;
     rows(hub).await;
     files(hub).await;
-    // Links and pipes lie where they were put, and nobody has read them.
+    // Symlinks, pipes and hidden files are left in place and unread.
     for name in ["GL_full_link.csv", "GL_full_pipe.csv", "..GL_full.csv"] {
         assert!(fs::symlink_metadata(hub.inbox(SYSTEM).join(name)).is_ok(), "{name}");
     }
 }
 
-/// What must not be opened at all.
+/// Creates inbox entries that the hub must never open.
 fn stays_out(hub: &Hub) {
     let inbox = hub.inbox(SYSTEM);
     fs::write(hub.path("secret.csv"), file(&[row(900)], 1)).unwrap();
@@ -77,7 +77,7 @@ async fn half_written(hub: &mut Hub) {
     let whole = file(&[row(1), row(2)], 2);
     let (mut before, mut stalled) = (Instant::now(), false);
     let mut growing = fs::File::create(hub.inbox(SYSTEM).join("GL_full_slow.csv")).unwrap();
-    // Longer in all than from one look of the hub to the next, in steps far below the settling time.
+    // The write takes longer than one poll interval, with pauses far below the settling time.
     for part in whole.chunks(whole.len() / 100) {
         let began = Instant::now();
         growing.write_all(part).unwrap();
@@ -87,7 +87,7 @@ async fn half_written(hub: &mut Hub) {
     }
     drop(growing);
     if stalled {
-        // The machine held the sender up, so the hub may rightly have refused half a file: it is sent again.
+        // The machine stalled the sender, so the hub may correctly have rejected half a file. Send it again.
         hub.hand_in(SYSTEM, "GL_full_slow.csv", &whole);
         eventually(LIMIT, "the whole file is read", async || hub.delivered(SYSTEM).await == 2 * PER_ROW).await;
     } else {
@@ -154,16 +154,16 @@ async fn files(hub: &mut Hub) {
         hub.quarantines(SYSTEM, name).await;
         assert!(hub.inbox(SYSTEM).join(".quarantine").join(format!("{name}.fault.json")).is_file(), "{name}");
     }
-    // The log had no word of them.
+    // Files that are rejected as a whole are logged.
     let log = fs::read_to_string(hub.path("hub.log")).unwrap();
     assert!(log.lines().any(|line| line.contains("refused whole") && line.contains(&decode::ENCODING.to_string())));
-    // Moved back by hand, a refused file is refused again, and still counts once.
+    // A rejected file that is moved back by hand is rejected again but counted once.
     let name = "GL_full_count.csv";
     fs::rename(hub.inbox(SYSTEM).join(".quarantine").join(name), hub.inbox(SYSTEM).join(name)).unwrap();
     hub.takes(SYSTEM, "GL_full_good.csv", &file(&[row(40)], 1), &[], PER_ROW).await;
     hub.quarantines(SYSTEM, name).await;
     assert_eq!(hub.letters(SYSTEM).await.iter().filter(|letter| letter["faults"][0]["file"] == name).count(), 1);
-    // A sender that names its file after a citizen.
+    // An ID number in a file name is masked.
     hub.hand_in(SYSTEM, "GL_full_220171197001010053.csv", b"x");
     let delivered = hub.delivered(SYSTEM).await;
     hub.comes(SYSTEM, "GL_full_***.csv", &[(csv::COLUMNS, Some(1), Some("LNZH"))], delivered).await;

@@ -1,4 +1,4 @@
-//! `funeral`: DBF tables in GBK, whose headers may say anything.
+//! `funeral`: DBF tables in GBK, with invalid headers and records.
 
 use adapter::decode::{self, dbf};
 use base::domain::{date::DATE, resident_id::RESIDENT_ID};
@@ -21,7 +21,7 @@ const FIELDS: [Field; 11] = [
     Field { name: "JM", kind: b'C', length: 1, decimals: 0 },
     Field { name: "JBR", kind: b'C', length: 1, decimals: 0 },
 ];
-/// The first byte of the first record; each record has 77.
+/// The offset of the first record. Each record has 77 bytes.
 const BODY: usize = 32 + 32 * FIELDS.len() + 1;
 const RECORD: usize = 77;
 const NAME: usize = 13;
@@ -39,7 +39,7 @@ fn table(hub: &Hub, first: u32, count: u32) -> Vec<u8> {
     std::fs::read(path).unwrap()
 }
 
-/// Writes bytes over a place of one record, counted from 1.
+/// Overwrites bytes at offset `at` of a record. Records are numbered from 1.
 fn patch(bytes: &mut [u8], record: usize, at: usize, with: &[u8]) {
     let from = BODY + (record - 1) * RECORD + at;
     bytes[from..from + with.len()].copy_from_slice(with);

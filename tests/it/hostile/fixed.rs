@@ -8,7 +8,7 @@ use super::hub::{Expected, Hub};
 
 const SYSTEM: &str = "fund-payment";
 
-/// A detail with a name of raw bytes and an amount of raw text.
+/// A detail record with a raw name and a raw amount.
 fn detail(serial: u32, name: &[u8], amount: &str) -> Vec<u8> {
     let mut record = format!("D{serial:08}").into_bytes();
     record.extend(name.iter().take(30));
@@ -56,7 +56,7 @@ async fn records(hub: &mut Hub) {
         detail(8, b"A", "999999999999"),
         good(9),
     ];
-    // Unreadable amounts count as nothing in the sum; the cut record has none.
+    // Unreadable amounts add nothing to the sum, and the truncated record has no amount.
     let sum = 48_000 * 5 + 999_999_999_999;
     let expected: [Expected; 6] = [
         (decode::NUL, Some(3), Some("HM")),

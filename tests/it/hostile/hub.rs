@@ -21,14 +21,14 @@ use crate::support::{
 };
 
 pub const PUSH_SECRET: &str = "hostile-push-secret-of-thirty-two";
-/// Time for anything to come out at the other end.
+/// Timeout for an input to be delivered or dead-lettered.
 pub const LIMIT: Duration = Duration::from_secs(60);
 /// A file that has not changed for so long is read.
 pub const SETTLE: Duration = Duration::from_millis(400);
-/// By then a small file is found, has settled and is read.
+/// Long enough for a small file to be found, settle and be read.
 const TURN: Duration = Duration::from_secs(3);
 
-/// A fault as it must be in the dead letters: code, row, column or pointer.
+/// An expected dead-letter error: its code, row, and column or pointer.
 pub type Expected = (Code, Option<u64>, Option<&'static str>);
 
 pub struct Hub {
@@ -41,7 +41,7 @@ pub struct Hub {
 }
 
 impl Hub {
-    /// With the adapter of one system.
+    /// Starts a hub with the adapter of one system.
     pub async fn start(system: &str) -> Self {
         let (folder, began) = (tempfile::tempdir().unwrap(), clock::today());
         let at = |name: &str| folder.path().join(name);
@@ -78,8 +78,8 @@ impl Hub {
         }
         let mut running = Running::start(command, &at("hub.log"));
         let listen = running.wait_for("listen=", Duration::from_secs(60));
-        let look = Look::in_folder(&at("data")).await;
-        Self { url: format!("http://{listen}"), folder, running, look, server, began }
+        let inspector = Look::in_folder(&at("data")).await;
+        Self { url: format!("http://{listen}"), folder, running, look: inspector, server, began }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -96,25 +96,25 @@ impl Hub {
         path
     }
 
-    /// Puts a file into a drop folder the way a careful sender does.
+    /// Puts a file into a drop folder atomically.
     pub fn hand_in(&self, system: &str, name: &str, bytes: &[u8]) {
         let folder = self.inbox(system);
         fs::write(folder.join(format!(".{name}.tmp")), bytes).unwrap();
         fs::rename(folder.join(format!(".{name}.tmp")), folder.join(name)).unwrap();
     }
 
-    /// Waits until a refused file is put away: that comes after its dead letter.
+    /// Waits until a rejected file is in quarantine, which happens after its dead letter is written.
     pub async fn quarantines(&self, system: &str, name: &str) {
         let path = self.inbox(system).join(".quarantine").join(name);
         eventually(LIMIT, &format!("{name} is in quarantine"), async || path.is_file()).await;
     }
 
-    /// What a file of a source must lead to: exactly these faults in the dead letters, and so many records delivered.
+    /// Submits a file, and asserts that it causes exactly these dead-letter errors and `delivered` deliveries.
     pub async fn takes(&mut self, system: &str, name: &str, bytes: &[u8], expected: &[Expected], delivered: i64) {
         let before = self.delivered(system).await;
         let started = Instant::now();
         self.hand_in(system, name, bytes);
-        // There is little to see while the file waits for its turn.
+        // Avoid querying the database while the file waits to be picked up.
         let file = self.inbox(system).join(name);
         while file.exists() && started.elapsed() < TURN {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -127,12 +127,12 @@ impl Hub {
         );
     }
 
-    /// Waits for the faults of one file, table or address, and for the number of records of the system delivered in all.
+    /// Waits for the expected errors of one file, table or URL, and for the system's total delivered count.
     pub async fn comes(&mut self, system: &str, file: &str, expected: &[Expected], delivered: i64) {
         let started = Instant::now();
         loop {
             assert!(self.running.is_alive(), "the hub died of {file}: {}", self.running.log());
-            let asked = Instant::now();
+            let polled_at = Instant::now();
             let (faults, now) = (self.faults(system, file).await, self.delivered(system).await);
             let missing: Vec<_> = expected.iter().filter(|wanted| !faults.iter().any(|fault| fits(fault, wanted))).collect();
             if missing.is_empty() && faults.len() == expected.len() && now == delivered {
@@ -143,16 +143,16 @@ impl Hub {
                 "{system} {file}: missing {missing:?}, {now} of {delivered} delivered, faults {faults:#?}\n{}",
                 last_lines(&self.running.log())
             );
-            rest_after(asked).await;
+            rest_after(polled_at).await;
         }
     }
 
-    /// Faults in the dead letters of a system whose place is this file; of several faults of one row the first.
+    /// The first error of each dead letter that refers to this file.
     async fn faults(&self, system: &str, file: &str) -> Vec<Value> {
         let of = self.letters(system).await.into_iter();
         let first = of.filter_map(|letter| letter["faults"].as_array()?.first().cloned());
         let mut faults: Vec<Value> = first.filter(|fault| fault["file"].as_str().is_some_and(|name| name == file)).collect();
-        // A page that cannot be read is told again on each day.
+        // An unreadable page is reported again each day.
         if file.contains("?page=") && clock::today() != self.began {
             let mut codes = HashSet::new();
             faults.retain(|fault| codes.insert(fault["code"].to_string()));
@@ -172,7 +172,7 @@ impl Hub {
         self.running.high_water_mib()
     }
 
-    /// No list and no log line has a number or a name of the input.
+    /// Asserts that no dead-letter list or log line contains an ID number or name from the input.
     pub fn names_no_citizen(&self) {
         let lists = [["dead", "list", "--limit", "100000", "--data"], ["dead", "list", "-o", "json", "--data"]];
         let mut texts: Vec<String> =
@@ -184,7 +184,7 @@ impl Hub {
         }
     }
 
-    /// Books without a gap, a sound ledger, a clean stop; and the commands print what was waited for in the store.
+    /// Asserts that reconciliation has no gap, the ledger verifies, the hub stops cleanly and the CLI agrees with the database.
     pub async fn ends_well(self) {
         let (data, started) = (self.data(), Instant::now());
         while self.look.books().await.iter().any(|line| line.gap != 0 || line.in_flight != 0)
@@ -204,11 +204,11 @@ impl Hub {
     }
 }
 
-fn fits(fault: &Value, (code, row, place): &Expected) -> bool {
+fn fits(fault: &Value, (code, row, location): &Expected) -> bool {
     let text = |name: &str| fault[name].as_str().unwrap_or_default();
     text("code") == code.to_string()
         && row.is_none_or(|row| fault["row"] == row)
-        && place.is_none_or(|place| text("column") == place || text("pointer") == place)
+        && location.is_none_or(|location| text("column") == location || text("pointer") == location)
         && !text("message").is_empty()
 }
 
@@ -224,7 +224,7 @@ fn eager_adapter(system: &str, folder: &Path) {
         let name = file.file_name().unwrap();
         if name == "adapter.toml" {
             let eager = |line: &str| match line.split_once(" = ") {
-                // Every attack is a small file of its own: full loads would be held, and are tested in `loads`.
+                // Each case is its own small file, so a full load would be held. Full loads are tested in `loads`.
                 Some(("load" | "keys" | "max_drop", _)) => String::new(),
                 Some(("every", _)) => "every = \"1s\"".to_owned(),
                 Some(("kind", "\"file\"")) => format!("{line}\nsettle = \"{}ms\"", SETTLE.as_millis()),

@@ -1,4 +1,4 @@
-//! A legacy server that is polled, and shows whatever pages it is given.
+//! A mock legacy server that returns whatever pages the test sets.
 
 use std::{
     sync::{Arc, Mutex},
@@ -10,7 +10,7 @@ use base::error::Code;
 
 use super::hub::{Expected, Hub};
 
-/// As in the private module of the client.
+/// A copy of the client's private constant.
 pub const ANSWER_TOO_LARGE: Code = Code::new(2081);
 
 pub type Pages = Arc<Mutex<Vec<Vec<u8>>>>;
@@ -31,7 +31,7 @@ impl Server {
     }
 }
 
-/// Shows pages and waits for what they must lead to; the dead letters of `shown` are those of all cases so far.
+/// Serves the pages and waits for the outcome. `shown` lists the dead letters of all cases so far.
 pub async fn takes(hub: &mut Hub, system: &str, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
     let (before, started) = (hub.delivered(system).await, Instant::now());
     let bytes: usize = pages.iter().map(Vec::len).sum();

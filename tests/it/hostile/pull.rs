@@ -1,4 +1,4 @@
-//! `assist-hall`: pages of a server that answers with anything.
+//! `assist-hall`: malformed pages from a polled JSON API.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ fn list(rows: &[String]) -> Vec<u8> {
     format!("{{\"code\":0,\"total\":{},\"data\":[{}]}}", rows.len(), rows.join(",")).into_bytes()
 }
 
-/// A good row with something put into its object.
+/// A valid row with `extra` added to its object.
 fn with(number: u32, extra: &str) -> String {
     format!(
         "{{\"acceptNo\":\"JZ{number:020}\",\"itemCode\":\"01001\",\"windowCode\":\"220171001001\",\"applicant\":{{\"name\":\"王建国\",\"idCard\":\"220171197001010053\"}},\
@@ -66,7 +66,7 @@ fn of_rows() -> Vec<Expected> {
     ]
 }
 
-/// Records that JSON cannot tell, in the midst of good ones.
+/// Records that cannot be represented safely, among valid ones.
 async fn rows(hub: &mut Hub) {
     let rows = [
         good(1),
@@ -84,7 +84,7 @@ async fn rows(hub: &mut Hub) {
     takes(hub, SYSTEM, vec![list(&rows)], (ROWS, &of_rows()), 3).await;
 }
 
-/// Pages that are no JSON at all. Each time the page after it is read all the same.
+/// Pages that are invalid as a whole. The following page is still read each time.
 async fn pages(hub: &mut Hub) {
     let long = |text: &str, bytes: usize| text.repeat(bytes / text.len());
     let cases: [(Vec<u8>, Expected); 8] = [
@@ -97,9 +97,9 @@ async fn pages(hub: &mut Hub) {
         (format!("{{\"data\":[{}{{}}]}}", long("{\"a\":0},", 8_000_000)).into_bytes(), (json::TOO_LARGE, Some(1), None)),
         (long("x", 50_000_000).into_bytes(), (ANSWER_TOO_LARGE, None, None)),
     ];
-    let mut told = Vec::new();
+    let mut expected_errors = Vec::new();
     for (number, (bytes, expected)) in (100..).zip(cases) {
-        told.push(expected);
-        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &told), 1).await;
+        expected_errors.push(expected);
+        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &expected_errors), 1).await;
     }
 }

@@ -1,4 +1,4 @@
-//! `disaster-report`: signed bodies of a sender that has gone mad, and bytes of one that never was a sender.
+//! `disaster-report`: malformed bodies with valid signatures, and malformed HTTP requests.
 
 use std::time::{Duration, Instant};
 
@@ -35,15 +35,15 @@ fn sign(timestamp: &str, body: &[u8]) -> String {
     hex::encode(mac.finalize().into_bytes())
 }
 
-/// Status and body of the answer to a well-signed delivery.
+/// Sends a correctly signed request and returns the response's status and body.
 async fn push(hub: &Hub, id: &str, body: Vec<u8>) -> (u16, Value) {
     let timestamp = clock::now().unix_timestamp().to_string();
     let request = http::client().post(format!("{}{PATH}", hub.url)).timeout(Duration::from_secs(30));
     let request =
         request.header("x-signature", sign(&timestamp, &body)).header("x-timestamp", timestamp).header("x-delivery-id", id);
-    let answer = request.body(body).send().await.unwrap();
-    let status = answer.status().as_u16();
-    (status, serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or_default())
+    let response = request.body(body).send().await.unwrap();
+    let status = response.status().as_u16();
+    (status, serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or_default())
 }
 
 pub async fn all(hub: &mut Hub) {
@@ -55,7 +55,7 @@ pub async fn all(hub: &mut Hub) {
     hub.comes(SYSTEM, "none", &[], 3 + 24 + 1).await;
 }
 
-/// Bodies that are told what is wrong with them, and the report after each of them is taken.
+/// Each invalid body gets a specific error, and valid reports are still accepted afterwards.
 async fn answered(hub: &mut Hub) {
     let nested = |count: usize| report(1, &format!(",\"A03\":{}", "[".repeat(count))).into_bytes();
     let cases: [(&str, Vec<u8>, u16, Code, &str); 11] = [
@@ -71,18 +71,18 @@ async fn answered(hub: &mut Hub) {
         ("large", http::too_long(report(1, "").into_bytes()), 413, json::TOO_LARGE, ""),
         ("rows", format!("[{}{{}}]", "{},".repeat(2_000)).into_bytes(), 413, http_push::TOO_MANY_ROWS, ""),
     ];
-    for (name, body, expected, code, place) in cases {
+    for (name, body, expected, code, location) in cases {
         let (started, length) = (Instant::now(), body.len());
-        let (status, answer) = push(hub, name, body).await;
-        assert_eq!((status, answer["code"].as_str()), (expected, Some(code.to_string().as_str())), "{name}: {answer}");
-        assert!(place.is_empty() || answer["faults"][0][place].is_string(), "{name}: {answer}");
-        assert!(!answer.to_string().contains("王建国"));
+        let (status, response) = push(hub, name, body).await;
+        assert_eq!((status, response["code"].as_str()), (expected, Some(code.to_string().as_str())), "{name}: {response}");
+        assert!(location.is_empty() || response["faults"][0][location].is_string(), "{name}: {response}");
+        assert!(!response.to_string().contains("王建国"));
         println!("{SYSTEM:16} {name:28} {length:>9} bytes {:>5} ms  {status} {code}", started.elapsed().as_millis());
     }
-    // What is JSON but no report is taken, and refused by the schema with its place; a number beyond 2^53 is kept exactly.
+    // Valid JSON is accepted and then checked against the schema. An integer beyond 2^53 is kept exactly.
     for (seq, more) in [(2, ",\"A03\":\"many\""), (3, ",\"A03\":9007199254740993"), (4, ""), (5, "")] {
-        let (status, answer) = push(hub, &format!("seq {seq}"), report(seq, more).into_bytes()).await;
-        assert_eq!(status, 202, "{answer}");
+        let (status, response) = push(hub, &format!("seq {seq}"), report(seq, more).into_bytes()).await;
+        assert_eq!(status, 202, "{response}");
     }
     eventually(LIMIT, "three are delivered and one is refused", async || {
         !hub.letters(SYSTEM).await.is_empty() && hub.delivered(SYSTEM).await == 3
@@ -98,7 +98,7 @@ async fn answered(hub: &mut Hub) {
     );
 }
 
-/// Headers that lie about the body, and things that are no request.
+/// Headers that misdescribe the body, and bytes that are not HTTP.
 async fn liars(hub: &Hub) {
     let head = |length: &str| format!("POST {PATH} HTTP/1.1\r\nhost: hub\r\n{length}\r\n");
     let requests: [(Vec<u8>, bool); 6] = [
@@ -116,17 +116,17 @@ async fn liars(hub: &Hub) {
             drop(stream);
             continue;
         }
-        let mut answer = Vec::new();
-        let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut answer)).await;
-        assert!(read.is_ok(), "a liar is told so or hung up on");
-        assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 4"), "{}", String::from_utf8_lossy(&answer));
+        let mut response = Vec::new();
+        let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut response)).await;
+        assert!(read.is_ok(), "a malformed request gets an error or is disconnected");
+        assert!(response.is_empty() || response.starts_with(b"HTTP/1.1 4"), "{}", String::from_utf8_lossy(&response));
     }
     let body = report(1, "").into_bytes();
     let request = http::client().post(format!("{}{PATH}", hub.url)).header("x-signature", "00").header("x-timestamp", "1");
     assert_eq!(request.body(body).send().await.unwrap().status().as_u16(), 401);
 }
 
-/// Senders that come all at once with as much as one may send: they take turns, memory stays.
+/// Many concurrent maximum-size requests are queued, so memory stays bounded.
 async fn many_at_once(hub: &Hub) {
     let mut senders = tokio::task::JoinSet::new();
     for seq in 0..24_u32 {

@@ -1,4 +1,4 @@
-//! `child-adoption`: answers of a SOAP service that tries everything XML can do.
+//! `child-adoption`: malformed and abusive XML from a SOAP service.
 
 use adapter::{
     decode::{self, jsonfile, xml},
@@ -49,7 +49,7 @@ fn list(rows: &[String]) -> Vec<u8> {
     envelope("queryChild", &document(&rows.concat()))
 }
 
-/// A good row with something put into it.
+/// A valid row with `extra` added.
 fn with(number: u32, extra: &str) -> String {
     format!(
         "<row><registerNo>ET{number:08}</registerNo><adopteeName>孙小阳</adopteeName><adopteeIdCard>220171200909090027</adopteeIdCard>\
@@ -65,12 +65,12 @@ fn good(number: u32) -> String {
 }
 
 pub async fn all(hub: &mut Hub) {
-    let told = rows(hub).await;
+    let row_errors = rows(hub).await;
     pages(hub).await;
-    takes(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &told), 1).await;
+    takes(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &row_errors), 1).await;
 }
 
-/// Rows that cannot be taken, in the midst of good ones.
+/// Invalid rows among valid ones.
 async fn rows(hub: &mut Hub) -> Vec<Expected> {
     let attributes: String = (0..80_000).map(|n| format!(" a{n}='1'")).collect();
     let hostile: Vec<(String, Expected)> = vec![
@@ -94,7 +94,7 @@ async fn rows(hub: &mut Hub) -> Vec<Expected> {
     expected
 }
 
-/// Answers that cannot be taken at all. Each time the page after it is read all the same.
+/// Responses that are invalid as a whole. The following page is still read each time.
 async fn pages(hub: &mut Hub) {
     let inside = |text: &str| envelope("queryChild", text);
     let laughs: String = (1..10).map(|n| format!("<!ENTITY l{n} '{}'>", format!("&l{};", n - 1).repeat(10))).collect();
@@ -110,12 +110,12 @@ async fn pages(hub: &mut Hub) {
         (b"<s:Envelope xmlns:s='x'><s:Body/></s:Envelope>".to_vec(), (soap::SHAPE, None, None)),
         (vec![b'x'; 50_000_000], (ANSWER_TOO_LARGE, None, None)),
     ];
-    let mut told: Vec<Expected> = Vec::new();
+    let mut expected_errors: Vec<Expected> = Vec::new();
     for (number, (bytes, expected)) in (60..).zip(cases) {
-        // The same code on the same day is the same letter.
-        if !told.iter().any(|(code, ..)| *code == expected.0) {
-            told.push(expected);
+        // The same code on the same day yields only one dead letter.
+        if !expected_errors.iter().any(|(code, ..)| *code == expected.0) {
+            expected_errors.push(expected);
         }
-        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &told), 1).await;
+        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &expected_errors), 1).await;
     }
 }

@@ -1,4 +1,4 @@
-//! `urban-dibao`: rows of a database that keeps what no record may hold.
+//! `urban-dibao`: database rows with values that no record may contain.
 
 use std::{path::Path, time::Instant};
 
@@ -17,8 +17,8 @@ async fn connect(path: &Path) -> SqliteConnection {
     SqliteConnectOptions::new().filename(path).create_if_missing(true).connect().await.unwrap()
 }
 
-/// Three tables and one family with a payment, both without MOD_TIME: a row without watermark is never read. They are
-/// there before the hub, which looks for such rows at its first read and then once a day.
+/// Creates three tables and one family with a payment. Both rows lack MOD_TIME, so polling never reads them. They must exist
+/// before the hub starts, because it checks for such rows on its first read and then daily.
 pub async fn create(path: &Path) {
     let mut connection = connect(path).await;
     sqlx::raw_sql(TABLES).execute(&mut connection).await.unwrap();
@@ -54,7 +54,7 @@ pub async fn all(hub: &mut Hub) {
     ];
     let started = Instant::now();
     let mut connection = connect(&hub.path("dibao.sqlite")).await;
-    // One statement after the other: the hub reads in between.
+    // Insert the rows separately, so that the hub can read in between.
     for row in &rows {
         sqlx::raw_sql(sqlx::AssertSqlSafe(row.clone())).execute(&mut connection).await.unwrap();
     }

@@ -1,4 +1,4 @@
-//! `smart-community`: a vendor that posts XML, and others that sign in its name.
+//! `smart-community`: malformed XML from a vendor, and a vendor that signs with another's secret.
 
 use adapter::{
     decode::{self, xml},
@@ -17,7 +17,7 @@ const SYSTEM: &str = "smart-community";
 
 async fn push(hub: &Hub, vendor: &str, id: &str, body: Vec<u8>) -> (u16, Value) {
     let timestamp = clock::now().unix_timestamp().to_string();
-    // The variables of the tests give each vendor the common secret with its name behind it.
+    // In these tests, each vendor's secret is the common secret followed by its name.
     let mut mac = Hmac::<Sha256>::new_from_slice(format!("{PUSH_SECRET}-chuanying").as_bytes()).unwrap();
     mac.update(format!("{timestamp}.").as_bytes());
     mac.update(&body);
@@ -27,9 +27,9 @@ async fn push(hub: &Hub, vendor: &str, id: &str, body: Vec<u8>) -> (u16, Value) 
     for names in [["X-CY-Sign", "X-CY-Time", "X-CY-Id"], ["X-Signature", "X-Timestamp", "X-Delivery-Id"]] {
         request = request.header(names[0], &signature).header(names[1], &timestamp).header(names[2], id);
     }
-    let answer = request.send().await.unwrap();
-    let status = answer.status().as_u16();
-    (status, serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or_default())
+    let response = request.send().await.unwrap();
+    let status = response.status().as_u16();
+    (status, serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or_default())
 }
 
 fn gbk(events: &str) -> Vec<u8> {
@@ -50,7 +50,7 @@ pub async fn all(hub: &mut Hub) {
     hub.comes(SYSTEM, "none", &[], 1).await;
 }
 
-/// Bodies that are told what is wrong with them; nothing of them goes on.
+/// Each invalid body gets a specific error, and none of its content is published.
 async fn answered(hub: &mut Hub) {
     let attributes: String = (0..80_000).map(|n| format!(" a{n}=''")).collect();
     let utf8 = gbk("").len();
@@ -74,7 +74,7 @@ async fn answered(hub: &mut Hub) {
         assert_eq!((status, problem["code"].as_str()), (expected, Some(code.to_string().as_str())), "{number}: {problem}");
         assert!(started.elapsed().as_secs() < 5, "{number} took {:?}", started.elapsed());
     }
-    // A secret opens one door.
+    // One vendor's secret is not valid for another vendor's endpoint.
     let (status, problem) = push(hub, "dongzhan", "other", b"{}".to_vec()).await;
     assert_eq!((status, problem["code"].as_str()), (401, Some("CH-2091")));
 }

@@ -1,4 +1,4 @@
-//! `rural-welfare`: workbooks of counties, which are archives of XML, and may be made to inflate, to allocate and to loop.
+//! `rural-welfare`: damaged county workbooks, and workbooks built to exhaust memory or time.
 
 use std::io::{Cursor, Write};
 
@@ -119,7 +119,7 @@ async fn damaged(hub: &mut Hub) {
     lying[directory + 24..directory + 28].copy_from_slice(&7_u32.to_le_bytes());
     let one = bytes(&[Sheet::new("别的", &[], &CENTRES)]).unwrap();
     let columns = bytes(&["中心", "入住"].map(|name| Sheet::new(name, &[], &["名称", "乡镇"]))).unwrap();
-    // Whichever object sees a file first refuses it.
+    // The first object that reads a file rejects it, so damage both sheets.
     let both = |sheet: &[u8]| raw(sheet, &[("xl/worksheets/sheet2.xml", sheet)]);
     let cases: [(&str, Vec<u8>, Expected); 8] = [
         ("FW_220171_201711.xlsx", whole[..whole.len() / 2].to_vec(), (inflate::BROKEN, None, None)),

@@ -1,5 +1,5 @@
-//! One table of cases for both forms of the index: a whole file, and records that come to a running hub one after the other.
-//! `tests/fixtures/same_person.json` says of each few records who is one person, and whether a human hears of it.
+//! One table of cases for both matching modes: a whole file, and records that reach a running hub one by one.
+//! `tests/fixtures/same_person.json` says which records are the same person, and whether a review task is opened.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,7 +29,7 @@ struct Case {
     about: String,
     records: BTreeMap<String, BTreeMap<String, String>>,
     persons: BTreeSet<BTreeSet<String>>,
-    /// Whether there must be a question about two of them, or none; nothing, when either is fine.
+    /// Whether a review task must exist or must not. `None` allows both.
     asked: Option<bool>,
 }
 
@@ -38,13 +38,13 @@ fn cases() -> Vec<Case> {
     serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-/// Who a record was found to speak of, by the id of the record; and pairs of persons about whom a human is asked.
+/// The person of each record ID, and the pairs of persons that have a review task.
 struct Found {
     persons: BTreeMap<String, String>,
     asked: BTreeSet<(String, String)>,
 }
 
-/// Every case that came out otherwise.
+/// Describes every case whose result differs from the table.
 fn wrong(cases: &[Case], found: &Found) -> String {
     let mut wrong = String::new();
     for (number, case) in cases.iter().enumerate() {
@@ -53,7 +53,7 @@ fn wrong(cases: &[Case], found: &Found) -> String {
         for record in case.records.keys() {
             persons.entry(person(record)).or_default().insert(record.clone());
         }
-        let is_asked = persons.keys().any(|one| {
+        let has_review = persons.keys().any(|one| {
             let pair = |other: &Option<&String>| Some(((*one)?.clone(), (*other)?.clone()));
             persons.keys().filter_map(pair).any(|pair| pair.0 != pair.1 && found.asked.contains(&pair))
         });
@@ -62,8 +62,8 @@ fn wrong(cases: &[Case], found: &Found) -> String {
             writeln!(wrong, "{}: nobody has {lost:?}", case.about).unwrap();
         } else if persons.values().cloned().collect::<BTreeSet<_>>() != case.persons {
             writeln!(wrong, "{}: {:?}", case.about, persons.values()).unwrap();
-        } else if case.asked.is_some_and(|asked| asked != is_asked) {
-            writeln!(wrong, "{}: asked: {is_asked}", case.about).unwrap();
+        } else if case.asked.is_some_and(|asked| asked != has_review) {
+            writeln!(wrong, "{}: asked: {has_review}", case.about).unwrap();
         }
     }
     wrong
@@ -74,7 +74,7 @@ fn both((one, other): (String, String)) -> [(String, String); 2] {
 }
 
 #[test]
-fn a_whole_file_is_linked_by_the_table() {
+fn batch_matching_agrees_with_the_case_table() {
     let (rules, cases) = (Rules::built_in().unwrap(), cases());
     assert!(cases.len() > 80);
     let of = |(number, case): (usize, &Case)| {
@@ -96,12 +96,12 @@ fn a_whole_file_is_linked_by_the_table() {
     }
 }
 
-/// What the store says of records whose reference is `case:` and the id.
+/// Reads the results for records whose reference starts with `case:`.
 async fn found(store: &Store) -> Found {
     let records = store.read("SELECT reference, person_key FROM source_record", &[]).await.unwrap();
     let records = records.iter().filter_map(|row| Some((row.text(0).strip_prefix("case:")?.to_owned(), row.text(1))));
-    let asked = store.read("SELECT person_key, other_key FROM review_item", &[]).await.unwrap();
-    Found { persons: records.collect(), asked: asked.iter().map(|row| (row.text(0), row.text(1))).flat_map(both).collect() }
+    let reviews = store.read("SELECT person_key, other_key FROM review_item", &[]).await.unwrap();
+    Found { persons: records.collect(), asked: reviews.iter().map(|row| (row.text(0), row.text(1))).flat_map(both).collect() }
 }
 
 fn query(number: usize, id: &str, record: &BTreeMap<String, String>) -> PersonQuery {
@@ -129,7 +129,7 @@ pub(super) async fn records_that_come_one_by_one_are_linked_by_the_table(databas
     assert_eq!(wrong(&cases, &found(&database.open().await).await), "");
 }
 
-/// Partitions take the records of a file in any order: each order of up to four records, or as many orders of more.
+/// Partitions can reorder a file's records. This tries 24 orders, which is all of them for up to four records.
 #[tokio::test]
 async fn the_table_holds_in_any_order_of_arrival() {
     let cases = cases();
@@ -150,7 +150,7 @@ async fn the_table_holds_in_any_order_of_arrival() {
 }
 
 #[tokio::test]
-async fn a_brother_who_is_known_keeps_his_name_from_the_others_number() {
+async fn known_person_is_not_linked_by_his_brothers_number() {
     let mut cases: Vec<Case> = serde_json::from_str(include_str!("../../fixtures/same_person_whole.json")).unwrap();
     cases.retain(|case| case.about == "the name of one brother under the other's old number");
     let database = Database::sqlite();
@@ -161,7 +161,7 @@ async fn a_brother_who_is_known_keeps_his_name_from_the_others_number() {
     assert_eq!(wrong(&cases, &found(&database.open().await).await), "");
 }
 
-/// The files of a system that tells of people and nothing else.
+/// A file adapter that produces only person records.
 const ADAPTER: &str = r#"
 [system]
 slug = "cases"
@@ -204,13 +204,13 @@ fn lines(cases: &[Case], field: &str) -> String {
     lines
 }
 
-/// Three acts of grooms with one name and birthday; the first and the last showed the same passport.
+/// Three marriages whose grooms share a name and birthday. The first and last have the same passport.
 const MARRIAGES: &str = "CREATE TABLE HYDJ (DJID, YWLX DEFAULT 'IA', ZSBH, NFXM DEFAULT 'KIM MINJUN', NFSFZH, \
     NFCSRQ DEFAULT '1985-03-17', VFXM DEFAULT 'ANNA PETROVA', VFSFZH, DJRQ DEFAULT '2017-06-08', DJJG DEFAULT '22017101', \
     CZSJ TEXT DEFAULT '2017-06-08 10:15:42', ZXBZ); \
     INSERT INTO HYDJ (DJID, NFSFZH) VALUES (1, 'M31415926'), (2, 'M27182818'), (3, '护照 M31415926')";
 
-/// Gives the hub in `folder` the shipped adapter `marriage` and these acts.
+/// Adds the shipped `marriage` adapter and these marriages to the hub in `folder`.
 async fn add_marriages(hub: &mut HubFolder, folder: &Path) {
     for part in ["adapters/marriage", "schemas/marriage-registration"] {
         copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(part), &folder.join(part));
@@ -222,9 +222,9 @@ async fn add_marriages(hub: &mut HubFolder, folder: &Path) {
     hub.set("MARRIAGE_URL", &format!("sqlite://{}", file.display()));
 }
 
-/// The same through the program: adapter, bus, router. And through a shipped adapter, which once left passports out.
+/// Runs the cases end to end, and checks that the shipped `marriage` adapter passes passports on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_hub_links_by_the_table() {
+async fn running_hub_agrees_with_the_case_table() {
     let dir = tempfile::tempdir().unwrap();
     let (folder, dibao) = (dir.path().join("hub"), dir.path().join("none.sqlite"));
     let stub = "http://127.0.0.1:9/".to_owned();
@@ -235,7 +235,7 @@ async fn a_running_hub_links_by_the_table() {
     fs::write(folder.join("adapters/cases/p.vrl"), PROGRAM).unwrap();
     add_marriages(&mut hub, &folder).await;
     hub.set("CIVILHUB__HUB__SYSTEMS", "cases,marriage");
-    // The dataset asks for a birthday, and a month is none.
+    // The dataset requires a full birth date, so skip cases with only a month.
     let has_day = |record: &BTreeMap<String, String>| record.get("birth_date").is_some_and(|born| born.len() > "1980-03".len());
     let cases: Vec<Case> = cases().into_iter().filter(|case| case.records.values().all(has_day)).collect();
     assert!(cases.len() > 20);
@@ -251,7 +251,7 @@ async fn a_running_hub_links_by_the_table() {
     assert!(grooms.len() == 3 && grooms[0] != grooms[1] && grooms[0] == grooms[2], "{grooms:?}");
 }
 
-/// What the command makes of a file with the cases.
+/// Runs `identity match` on a file with the cases.
 fn matched(cases: &[Case], options: &[&str]) -> Found {
     let dir = tempfile::tempdir().unwrap();
     let [input, output, review] = ["input", "output", "review"].map(|name| dir.path().join(name).display().to_string());
@@ -260,16 +260,16 @@ fn matched(cases: &[Case], options: &[&str]) -> Found {
     let persons: BTreeMap<String, String> = csv::Reader::from_path(output).unwrap().deserialize().map(Result::unwrap).collect();
     assert!(persons.iter().all(|(record, cluster)| cluster <= record && persons[cluster] == *cluster), "named by the least id");
     let sides = |line: &str| {
-        let question: serde_json::Value = serde_json::from_str(line).unwrap();
-        assert!(question["why"].is_string() && question["fields"][0]["bits"].is_number(), "{line}");
-        ["records", "other"].map(|side| persons[question[side][0].as_str().unwrap()].clone()).into()
+        let review_task: serde_json::Value = serde_json::from_str(line).unwrap();
+        assert!(review_task["why"].is_string() && review_task["fields"][0]["bits"].is_number(), "{line}");
+        ["records", "other"].map(|side| persons[review_task[side][0].as_str().unwrap()].clone()).into()
     };
-    let asked = fs::read_to_string(review).unwrap().lines().map(sides).flat_map(both).collect();
-    Found { persons, asked }
+    let reviews = fs::read_to_string(review).unwrap().lines().map(sides).flat_map(both).collect();
+    Found { persons, asked: reviews }
 }
 
 #[test]
-fn the_command_links_by_the_table_in_both_ways() {
+fn match_command_agrees_with_the_case_table_in_both_modes() {
     let cases = cases();
     for options in [&[][..], &["--one-by-one"]] {
         assert_eq!(wrong(&cases, &matched(&cases, options)), "", "{options:?}");
@@ -277,16 +277,16 @@ fn the_command_links_by_the_table_in_both_ways() {
 }
 
 #[test]
-fn fields_that_a_hub_does_not_compare_are_refused_one_by_one() {
+fn one_by_one_mode_rejects_fields_that_a_hub_does_not_compare() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, "{\"given_name\": \"ann\", \"surname\": \"lee\", \"postcode\": \"2600\"}\n").unwrap();
     let done = program::run(&["identity", "match", "--input", file.path().to_str().unwrap(), "--output", "-", "--one-by-one"]);
     assert!(done.stderr.contains("CH-5403") && done.stdout.is_empty(), "{}", done.stderr);
 }
 
-/// One by one these depend on who comes first, or have a birthday that no dataset takes.
+/// In streaming mode these cases depend on arrival order, or have a birthday that no dataset accepts.
 #[test]
-fn what_only_a_whole_file_shows() {
+fn batch_matching_solves_the_whole_file_cases() {
     let cases: Vec<Case> = serde_json::from_str(include_str!("../../fixtures/same_person_whole.json")).unwrap();
     assert_eq!(wrong(&cases, &matched(&cases, &[])), "");
 }

@@ -1,4 +1,4 @@
-//! What comes by chance: mentions in which much agrees, in any order, and humans who merge and split.
+//! Property tests: similar mentions in random order, and random manual merges and splits.
 
 use base::envelope::PersonKey;
 use people::{
@@ -15,31 +15,31 @@ use super::{
     linking::{AWAY, HOME, NUMBERS, invariants, partition, said, strangers, with_two_strong_numbers},
 };
 
-/// Merges in any order, undone in the other: the same components under the same keys.
-async fn merge_then_split(desk: &StewardshipService, pairs: &[(usize, usize)]) {
-    let keys = strangers(desk).await;
-    let mut before = vec![partition(&desk.store).await];
+/// Merges the pairs, then splits them in reverse order. Each split must restore the earlier persons and keys.
+async fn merge_then_split(service: &StewardshipService, pairs: &[(usize, usize)]) {
+    let keys = strangers(service).await;
+    let mut before = vec![partition(&service.store).await];
     let mut undo: Vec<(PersonKey, Vec<String>)> = Vec::new();
     for (one, other) in pairs {
         let (one, other) = (&keys[one % keys.len()], &keys[other % keys.len()]);
-        let (one, other) = (desk.index.current(one).await.unwrap(), desk.index.current(other).await.unwrap());
+        let (one, other) = (service.index.current(one).await.unwrap(), service.index.current(other).await.unwrap());
         if one == other {
             continue;
         }
-        let merged = desk.merge(&one, &other, "trial", true).await.unwrap();
+        let merged = service.merge(&one, &other, "trial", true).await.unwrap();
         let records = before.last().unwrap().iter().filter(|(_, key)| *key == merged.retired_key.as_str());
         undo.push((merged.person_key, records.map(|(record, _)| record.clone()).collect()));
-        before.push(partition(&desk.store).await);
-        invariants(&desk.store).await;
+        before.push(partition(&service.store).await);
+        invariants(&service.store).await;
     }
     before.pop();
     while let Some((key, records)) = undo.pop() {
-        desk.split(&key, &records, "trial is over").await.unwrap();
-        assert_eq!(partition(&desk.store).await, before.pop().unwrap());
-        invariants(&desk.store).await;
+        service.split(&key, &records, "trial is over").await.unwrap();
+        assert_eq!(partition(&service.store).await, before.pop().unwrap());
+        invariants(&service.store).await;
     }
-    assert_eq!(with_two_strong_numbers(&desk.store).await, 0);
-    assert_eq!(count(&desk.store, "person_redirect").await, 0);
+    assert_eq!(with_two_strong_numbers(&service.store).await, 0);
+    assert_eq!(count(&service.store, "person_redirect").await, 0);
 }
 
 #[test]
@@ -68,8 +68,8 @@ fn merge_then_split_gives_the_same_components() {
 
 type Mention = (&'static str, &'static str, &'static str, &'static str, &'static str, &'static str, usize);
 
-/// Mentions of a few persons, in which much agrees by chance.
-fn mentions(most: usize) -> impl Strategy<Value = Vec<Mention>> {
+/// Random mentions drawn from small pools, so that many fields agree by chance.
+fn mentions(max_count: usize) -> impl Strategy<Value = Vec<Mention>> {
     let pick = |texts: &'static [&'static str]| prop::sample::select(texts.to_vec());
     let fields = (
         pick(&["张国强", "张国樯", "张强", "刘梓敏", "刘欣敏", "王芳", "", "Zhang Qiang", "王?"]),
@@ -80,7 +80,7 @@ fn mentions(most: usize) -> impl Strategy<Value = Vec<Mention>> {
         pick(&["14005802577", "14009299299", ""]),
         0_usize..12,
     );
-    prop::collection::vec(fields, 1..most)
+    prop::collection::vec(fields, 1..max_count)
 }
 
 fn query_of((name, number, birth, sex, address, phone, reference): &Mention) -> PersonQuery {
@@ -88,7 +88,7 @@ fn query_of((name, number, birth, sex, address, phone, reference): &Mention) -> 
 }
 
 #[test]
-fn whatever_comes_numbers_and_links_are_single() {
+fn random_mentions_keep_numbers_and_links_unique() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let mut runner = TestRunner::new(Config { cases: 24, failure_persistence: None, ..Config::default() });
     let ran = runner.run(&mentions(40), |queries| {
@@ -112,17 +112,17 @@ fn whatever_comes_numbers_and_links_are_single() {
     ran.unwrap();
 }
 
-/// One router for everything, or three by turns, of which one starts anew for each batch: what they decide is the same.
+/// One router decides the same as three that alternate, one of which restarts for each batch.
 ///
-/// Each record speaks once: of a record that changed its word a router remembers until its next start under which keys the
-/// old word stood. It compares in another order then, and greedy merging is not free of order.
+/// Each record has only one version. A router keeps the blocking keys of earlier versions until it restarts. That changes its
+/// comparison order, and greedy merging depends on order.
 #[test]
-fn routers_that_take_turns_decide_as_one() {
+fn alternating_routers_decide_like_a_single_one() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let run = |cases: u32, server: Option<String>| {
         let mut runner = TestRunner::new(Config { cases, failure_persistence: None, ..Config::default() });
         let ran = runner.run(&mentions(60), |mentions| {
-            let once = mentions.iter().enumerate().map(|(place, &(a, b, c, d, e, f, _))| query_of(&(a, b, c, d, e, f, place)));
+            let once = mentions.iter().enumerate().map(|(index, &(a, b, c, d, e, f, _))| query_of(&(a, b, c, d, e, f, index)));
             let queries: Vec<PersonQuery> = once.collect();
             runtime.block_on(async {
                 let database = async || match &server {
@@ -131,9 +131,9 @@ fn routers_that_take_turns_decide_as_one() {
                 };
                 let (alone, together) = (database().await, database().await);
                 let (one, routers) = (alone.index().await, [together.index().await, together.index().await]);
-                for (turn, batch) in queries.chunks(5).enumerate() {
+                for (batch_index, batch) in queries.chunks(5).enumerate() {
                     one.resolve(batch).await.unwrap();
-                    match routers.get(turn % 3) {
+                    match routers.get(batch_index % 3) {
                         Some(router) => router.resolve(batch).await.unwrap(),
                         None => together.index().await.resolve(batch).await.unwrap(),
                     };

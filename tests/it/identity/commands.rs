@@ -1,4 +1,4 @@
-//! What commands leave in the ledger: who saw persons in plain, and who decided.
+//! What CLI commands write to the ledger: who viewed unmasked data, and who made a decision.
 
 use base::{config::keys::Keys, envelope::object_of};
 use people::identity::{IdentityKeys, StoreIndex, review::ReviewTask};
@@ -25,7 +25,7 @@ const RECEIVED: &str = r#"INSERT INTO ledger (chain, seq, at, kind, event_id, sy
 const DELETED: &str = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, 2, 'delete:', '')";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
+async fn ledger_names_the_user_and_root_skips_a_forged_head() {
     let dir = tempfile::tempdir().unwrap();
     let keys = Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
@@ -35,19 +35,19 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     let ReviewTask { id: review, event_id, .. } = index.reviews(Some("open"), None, 10).await.unwrap().remove(0);
     store.write(LIST, &[keys.seal(b"[{}]").into()]).await.unwrap();
     store.write(DEAD, &[]).await.unwrap();
-    let run = |code: i32, words: &[&str]| {
-        let done = Done::from(command(words).arg("--data").arg(dir.path()).env("SUDO_USER", "li").output().unwrap());
-        assert_eq!(done.code, Some(code), "{words:?}: {}", done.stderr);
+    let run = |code: i32, arguments: &[&str]| {
+        let done = Done::from(command(arguments).arg("--data").arg(dir.path()).env("SUDO_USER", "li").output().unwrap());
+        assert_eq!(done.code, Some(code), "{arguments:?}: {}", done.stderr);
         done
     };
     let texts = async |sql: &str| store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>();
 
-    let looks: [(&[&str], &str); 3] = [
+    let views: [(&[&str], &str); 3] = [
         (&["citizen", person.as_str()], "--plain"),
         (&["identity", "review", "show", review.as_str()], "--plain"),
         (&["disaster", "ledger", "r", "--reason", "audit"], "--full"),
     ];
-    for (masked, plain) in looks {
+    for (masked, plain) in views {
         run(0, masked);
         run(0, &[masked, &[plain]].concat());
     }
@@ -55,7 +55,7 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     assert_eq!(seen, ["li citizen", "li review", "li review", "li lists"]);
 
     assert!(run(1, &["identity", "review", "reject", review.as_str(), "--reason", " "]).stderr.contains("CH-5010"));
-    // Its source has deleted the record that raised the question: the answer is taken, and the warning stays out of what scripts read.
+    // The source deleted the record behind the review task. The decision is accepted, with a warning on stderr only.
     store.write(RECEIVED, &[event_id.as_str().into()]).await.unwrap();
     store.write(DELETED, &[object_of(&event_id, "/systems/b", "person/v1", "1").into()]).await.unwrap();
     let done = run(0, &["identity", "review", "accept", review.as_str(), "--reason", "she moved"]);
@@ -66,13 +66,13 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     run(0, &["dead", "discard", "--id", "d", "--count", "1", "--reason", ""]);
     let reasons = texts("SELECT body ->> 'reason' FROM ledger WHERE chain = 'operator' ORDER BY seq").await;
     assert_eq!(reasons, ["li: she moved", "li: of no use", "li: "]);
-    // The command named nobody, and left the number for everybody who sees the figures.
+    // The ledger names the user, and the ID number is removed from the stored reason.
     store.write(REPORT, &[]).await.unwrap();
     run(0, &["disaster", "return", "r", "--by", "220171", "--reason", &format!("{} counts twice", NUMBERS[0])]);
     let sql = "SELECT (body ->> 'by') || (body ->> 'reason') FROM ledger WHERE body ->> 'decision' = 'disaster-return'";
     assert_eq!(texts(sql).await, ["li"]);
-    let kept = texts("SELECT reason FROM disaster_report UNION SELECT reason FROM disaster_act WHERE act = 'return'").await;
-    assert!(kept.len() == 1 && kept[0].ends_with("counts twice") && !kept[0].contains(NUMBERS[0]), "{kept:?}");
+    let stored = texts("SELECT reason FROM disaster_report UNION SELECT reason FROM disaster_act WHERE act = 'return'").await;
+    assert!(stored.len() == 1 && stored[0].ends_with("counts twice") && !stored[0].contains(NUMBERS[0]), "{stored:?}");
 
     assert!(run(0, &["ledger", "root"]).stdout.contains("console"));
     store.write("UPDATE ledger_head SET signature = '00' WHERE chain = 'console'", &[]).await.unwrap();

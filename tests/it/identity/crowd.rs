@@ -1,4 +1,4 @@
-//! One person with very many different records, as a clerk is who enters her own name and number for all who come.
+//! One person with thousands of different records, as when a clerk enters her own name and number for every applicant.
 
 use std::time::Instant;
 
@@ -14,9 +14,9 @@ fn at(street: &str, n: usize) -> PersonQuery {
     said("a", &n.to_string(), ["王大山", NUMBERS[0], "", "", &format!("长春市南关区{street}{n}号"), ""])
 }
 
-/// For each that changed all the others were summed up again: 8,000 took thirty seconds.
+/// Updating a record must not take time proportional to the person's number of records.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_of_a_crowd_change_as_quickly_as_they_came() {
+async fn updating_many_records_of_one_person_is_not_quadratic() {
     let database = Database::sqlite();
     let (index, mut took, mut keys) = (database.index().await, Vec::new(), Vec::new());
     for street in ["民康路", "平泉路"] {

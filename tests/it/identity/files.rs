@@ -1,11 +1,11 @@
-//! `identity match` reads tables too, and writes over nothing that it reads or has just written.
+//! `identity match` also reads tables, and never overwrites its inputs or its other outputs.
 
 use std::{io::Write, process::Stdio};
 
 use crate::support::program::{Done, command};
 
 #[test]
-fn no_result_is_written_over_the_file_behind_standard_input() {
+fn refuses_to_overwrite_the_file_on_stdin() {
     let (file, record) = (tempfile::NamedTempFile::new().unwrap(), r#"{"record_id":"1","name":"赵强"}"#);
     std::fs::write(file.path(), record).unwrap();
     let mut linking = command(&["identity", "match", "--input", "-", "--output"]);
@@ -14,9 +14,8 @@ fn no_result_is_written_over_the_file_behind_standard_input() {
     assert_eq!(std::fs::read_to_string(file.path()).unwrap(), record);
 }
 
-/// A model that was fitted to a whole register became a list of clusters.
 #[test]
-fn no_result_is_written_over_the_rules_or_the_model() {
+fn refuses_to_overwrite_the_rules_or_the_model() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("in"), r#"{"record_id":"1","name":"赵强"}"#).unwrap();
     let (rules, model) = (include_str!("../../../config/identity.toml"), include_str!("../../../config/identity-model.toml"));
@@ -35,16 +34,15 @@ fn no_result_is_written_over_the_rules_or_the_model() {
     }
 }
 
-/// The questions took the place of the result, and the command ended with 0.
 #[test]
-fn no_result_is_written_over_another() {
+fn refuses_two_outputs_with_the_same_path() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("in"), r#"{"record_id":"1","name":"赵强"}"#).unwrap();
     for (output, review, is_refused) in [
         ("a", "./a", true),
         ("a", "a.explain.ndjson", true),
         ("a", "b", false),
-        // Now they are there.
+        // Repeat the first case now that the files exist.
         ("a", "./a", true),
         ("-", "-", false),
     ] {
@@ -54,7 +52,7 @@ fn no_result_is_written_over_another() {
     }
 }
 
-/// Links what comes through a pipe.
+/// Runs `identity match` with this input on stdin.
 fn linked(input: &[u8]) -> Done {
     let mut linking = command(&["identity", "match", "--input", "-", "--output", "-"]);
     let mut child = linking.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -75,7 +73,7 @@ c,annika,lindqvist,19700203,5304218,2600
 ";
 
 #[test]
-fn a_table_gives_the_clusters_of_its_records() {
+fn table_input_gives_the_same_clusters_as_json() {
     let clusters = "record_id,cluster_id\na,a\nb,b\nc,a\n";
     for (table, model) in [(REGISTER, "model people-"), (IN_AN_ALPHABET, "model letters-")] {
         let (header, rows) = table.split_once('\n').unwrap();

@@ -1,6 +1,6 @@
-//! Killed with -9 while records are linked: the index ends as if nobody had disturbed it.
+//! SIGKILL while records are linked. The index must end up equal to that of an undisturbed run.
 //!
-//! `CIVILHUB_KILLS=200` for more kills, `CIVILHUB_SEED=…` for the kill times of an earlier run.
+//! Set `CIVILHUB_KILLS=200` for more kills, and `CIVILHUB_SEED=…` to repeat the kill times of an earlier run.
 
 use std::{process::Stdio, time::Duration};
 
@@ -10,7 +10,7 @@ use tokio::process::{Child, Command};
 
 use super::Database;
 
-/// Tables that must be equal, without moments and ciphers.
+/// The table contents that must be equal, leaving out timestamps and ciphertext.
 const CONTENTS: [&str; 7] = [
     "SELECT person_key || ' ' || state || ' ' || CAST(seq AS TEXT) FROM person ORDER BY 1",
     "SELECT reference_id || ' ' || person_key || ' ' || said_id || ' ' || remarks || ' ' || first_key || ' ' || evidence FROM source_record ORDER BY 1",

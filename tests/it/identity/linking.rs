@@ -1,4 +1,4 @@
-//! Evidence, reviews, merges and splits over a real store.
+//! Matching, reviews, merges and splits on a real database.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +26,7 @@ pub(super) const HOME: &str = "长春市双阳区鹿乡镇信家村3组250号";
 pub(super) const AWAY: &str = "白城市洮北区和平路123号";
 pub(super) const NUMBERS: [&str; 3] = ["220171197001010053", "220171201001010108", "220171201001010124"];
 
-/// Name, number, birth date, sex, address, phone.
+/// Builds a query from name, ID number, birth date, sex, address and phone.
 pub(super) fn said(system: &str, reference: &str, [name, number, birth, sex, address, phone]: [&str; 6]) -> PersonQuery {
     let filled = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     PersonQuery {
@@ -52,7 +52,7 @@ fn key_of(answer: &Resolution) -> PersonKey {
     answer.key.clone()
 }
 
-/// What must hold whatever happened.
+/// Asserts the invariants of the person index.
 pub(super) async fn invariants(store: &Store) {
     let none = [
         ("person_redirect r JOIN person_redirect s ON s.old_key = r.new_key", "a redirect leads to a redirect"),
@@ -68,10 +68,13 @@ pub(super) async fn invariants(store: &Store) {
             "two holders",
         ),
         ("(SELECT reference_id FROM source_record GROUP BY reference_id HAVING COUNT(*) > 1) AS twice", "two active links"),
-        ("person WHERE turn > (SELECT turn FROM identity_turn WHERE name = 'index')", "a turn that nobody took"),
+        (
+            "person WHERE turn > (SELECT turn FROM identity_turn WHERE name = 'index')",
+            "a person has a revision ahead of the index",
+        ),
     ];
-    for (what, why) in none {
-        assert_eq!(count(store, what).await, 0, "{why}");
+    for (from_clause, violation) in none {
+        assert_eq!(count(store, from_clause).await, 0, "{violation}");
     }
 }
 
@@ -80,7 +83,7 @@ pub(super) async fn with_two_strong_numbers(store: &Store) -> i64 {
     count(store, sql).await
 }
 
-/// Record to person.
+/// Maps each record to its person.
 pub(super) async fn partition(store: &Store) -> BTreeMap<String, String> {
     let rows = store.read("SELECT reference_id, person_key FROM source_record", &[]).await.unwrap();
     rows.iter().map(|row| (row.text(0), row.text(1))).collect()
@@ -89,15 +92,15 @@ pub(super) async fn partition(store: &Store) -> BTreeMap<String, String> {
 pub(super) async fn evidence_links_asks_or_parts(database: &Database) {
     let index = database.index().await;
     let first = one(&index, said("a", "1", ["张国强", NUMBERS[0], "1970-01-01", "1", HOME, "14005802577"])).await;
-    // Another index: everything must come from the store.
+    // Use a new index, so that everything must come from the database.
     let index = database.index().await;
     let wild = one(&index, said("b", "1", ["张?强", "", "1970-01-01", "1", HOME, ""])).await;
     assert_eq!(wild.key, first.key);
     std::assert_matches!(&wild.evidence, Evidence::Match { tenths, model } if *tenths >= 180 && !model.is_empty(), "{wild:?}");
     let lunar = one(&index, said("c", "1", ["張國強", "", "1969-11-24", "", HOME, "+86 140-0580-2577"])).await;
     assert_eq!(lunar.key, first.key);
-    let slip = one(&index, said("d", "1", ["张国强", "220171197001010052", "1970-01-01", "", "", ""])).await;
-    assert_eq!((key_of(&slip), rules(&slip)), (key_of(&first), vec!["number-bad"]));
+    let typo = one(&index, said("d", "1", ["张国强", "220171197001010052", "1970-01-01", "", "", ""])).await;
+    assert_eq!((key_of(&typo), rules(&typo)), (key_of(&first), vec!["number-bad"]));
     let namesake = one(&index, said("e", "1", ["张国强", "", "1970-01-01", "1", AWAY, "14009299299"])).await;
     assert_ne!(namesake.key, first.key);
     assert_eq!(rules(&namesake), ["uncertain-match"]);
@@ -136,10 +139,10 @@ pub(super) async fn two_routers_make_a_new_citizen_once(database: &Database) {
             .map(|(router, index)| {
                 let (index, barrier) = (Arc::clone(index), Arc::clone(&barrier));
                 tokio::spawn(async move {
-                    let of = |(place, name): (usize, &&str)| {
-                        let birth = format!("19{}-{:02}-{:02}", 50 + round, place + 1, round + 1);
-                        let phone = format!("1400580{round:02}{place:02}");
-                        said(&format!("s{router}"), &format!("{round}-{place}"), [name, "", &birth, "1", HOME, &phone])
+                    let of = |(ordinal, name): (usize, &&str)| {
+                        let birth = format!("19{}-{:02}-{:02}", 50 + round, ordinal + 1, round + 1);
+                        let phone = format!("1400580{round:02}{ordinal:02}");
+                        said(&format!("s{router}"), &format!("{round}-{ordinal}"), [name, "", &birth, "1", HOME, &phone])
                     };
                     let batch: Vec<_> = names.iter().enumerate().map(of).collect();
                     barrier.wait().await;
@@ -161,83 +164,83 @@ pub(super) async fn two_routers_make_a_new_citizen_once(database: &Database) {
     invariants(&store).await;
 }
 
-async fn two_who_may_be_one(desk: &StewardshipService) -> (PersonKey, PersonKey, String) {
-    let first = one(&desk.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
-    let second = one(&desk.index, said("b", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"])).await.key;
-    let reviews = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+async fn two_who_may_be_one(service: &StewardshipService) -> (PersonKey, PersonKey, String) {
+    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
+    let second = one(&service.index, said("b", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"])).await.key;
+    let reviews = service.index.reviews(Some("open"), None, 10).await.unwrap();
     assert_eq!(reviews.len(), 1);
     (first, second, reviews[0].id.clone())
 }
 
 pub(super) async fn an_accepted_review_joins(database: &Database) {
-    let desk = database.desk().await;
-    let (first, second, id) = two_who_may_be_one(&desk).await;
-    let sides = desk.index.review(&id).await.unwrap();
+    let service = database.desk().await;
+    let (first, second, id) = two_who_may_be_one(&service).await;
+    let sides = service.index.review(&id).await.unwrap();
     assert_eq!((sides.person.len(), sides.other.len()), (1, 1));
-    desk.answer(&id, Answer::Later, "card 220171197001010053 is asked for").await.unwrap();
-    assert_eq!(count(&desk.store, "review_item WHERE note = 'card *** is asked for'").await, 1);
-    assert!(desk.answer(&id, Answer::Accept, " ").await.is_err(), "a decision needs a reason");
-    desk.answer(&id, Answer::Accept, "seen card 220171197001010053").await.unwrap();
-    assert_eq!(count(&desk.store, "review_item WHERE note = 'seen card ***'").await, 1);
-    assert_eq!(desk.index.current(&second).await.unwrap(), first);
-    let fault = desk.answer(&id, Answer::Reject, "changed my mind").await.unwrap_err();
+    service.answer(&id, Answer::Later, "card 220171197001010053 is asked for").await.unwrap();
+    assert_eq!(count(&service.store, "review_item WHERE note = 'card *** is asked for'").await, 1);
+    assert!(service.answer(&id, Answer::Accept, " ").await.is_err(), "a decision needs a reason");
+    service.answer(&id, Answer::Accept, "seen card 220171197001010053").await.unwrap();
+    assert_eq!(count(&service.store, "review_item WHERE note = 'seen card ***'").await, 1);
+    assert_eq!(service.index.current(&second).await.unwrap(), first);
+    let fault = service.answer(&id, Answer::Reject, "changed my mind").await.unwrap_err();
     assert_eq!(fault.code.to_string(), "CH-5009");
-    assert_eq!(count(&desk.store, "ledger WHERE kind = 'decided'").await, 2);
-    assert_eq!(count(&desk.store, "identity_event WHERE kind = 'person.merged'").await, 1);
-    invariants(&desk.store).await;
+    assert_eq!(count(&service.store, "ledger WHERE kind = 'decided'").await, 2);
+    assert_eq!(count(&service.store, "identity_event WHERE kind = 'person.merged'").await, 1);
+    invariants(&service.store).await;
 }
 
 pub(super) async fn who_is_told_apart_stays_apart(database: &Database) {
-    let desk = database.desk().await;
-    let (first, second, id) = two_who_may_be_one(&desk).await;
-    desk.answer(&id, Answer::Reject, "two cards were shown").await.unwrap();
-    // From now on everything speaks for one: the second moves in, and even gains the telephone number.
+    let service = database.desk().await;
+    let (first, second, id) = two_who_may_be_one(&service).await;
+    service.answer(&id, Answer::Reject, "two cards were shown").await.unwrap();
+    // Now all evidence points to one person: the second gets the same address and phone number.
     let moved = said("c", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"]);
-    assert_eq!(one(&desk.index, moved).await.key, second);
+    assert_eq!(one(&service.index, moved).await.key, second);
     let both = said("c", "1", ["王芳", "", "1970-01-01", "2", HOME, "14005802577"]);
-    assert_eq!(one(&desk.index, both).await.key, second);
-    assert_ne!(desk.index.current(&second).await.unwrap(), first);
-    let fault = desk.merge(&first, &second, "by mistake", false).await.unwrap_err();
+    assert_eq!(one(&service.index, both).await.key, second);
+    assert_ne!(service.index.current(&second).await.unwrap(), first);
+    let fault = service.merge(&first, &second, "by mistake", false).await.unwrap_err();
     assert_eq!(fault.code.to_string(), "CH-5005");
-    assert_eq!(count(&desk.store, "cannot_link WHERE lifted_at = 0").await, 1);
-    desk.merge(&second, &first, "the registrar confirmed", true).await.unwrap();
-    assert_eq!(desk.index.current(&second).await.unwrap(), first);
-    assert_eq!(count(&desk.store, "cannot_link WHERE lifted_at = 0").await, 0);
-    assert_eq!(count(&desk.store, "cannot_link").await, 1, "the decision is kept all the same");
+    assert_eq!(count(&service.store, "cannot_link WHERE lifted_at = 0").await, 1);
+    service.merge(&second, &first, "the registrar confirmed", true).await.unwrap();
+    assert_eq!(service.index.current(&second).await.unwrap(), first);
+    assert_eq!(count(&service.store, "cannot_link WHERE lifted_at = 0").await, 0);
+    assert_eq!(count(&service.store, "cannot_link").await, 1, "the decision is kept all the same");
 }
 
 pub(super) async fn golden_records_follow_their_records(database: &Database) {
-    let desk = database.desk().await;
-    let first = one(&desk.index, said("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let other = one(&desk.index, said("marriage", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", "", "14005802577"])).await.key;
+    let service = database.desk().await;
+    let first = one(&service.index, said("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let other = one(&service.index, said("marriage", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", "", "14005802577"])).await.key;
     assert_eq!(first, other);
-    let view = desk.citizen(&first, true).await.unwrap();
+    let view = service.citizen(&first, true).await.unwrap();
     assert_eq!((&view.golden["name"]["value"], &view.golden["name"]["system"]), (&json!("王芳"), &json!("marriage")));
     assert_eq!(view.records.len(), 2);
-    let masked = serde_json::to_string(&desk.citizen(&first, false).await.unwrap()).unwrap();
+    let masked = serde_json::to_string(&service.citizen(&first, false).await.unwrap()).unwrap();
     for secret in ["王芳", NUMBERS[0], "14005802577", HOME] {
         assert!(!masked.contains(secret), "{masked}");
     }
-    let part = desk.split(&first, &["marriage/1".to_owned()], "another person's paper").await.unwrap();
-    let (left, gone) = (desk.citizen(&first, true).await.unwrap(), desk.citizen(&part.split_key, true).await.unwrap());
+    let part = service.split(&first, &["marriage/1".to_owned()], "another person's paper").await.unwrap();
+    let (left, gone) = (service.citizen(&first, true).await.unwrap(), service.citizen(&part.split_key, true).await.unwrap());
     assert_eq!((&left.golden["name"]["value"], left.golden.get("phone")), (&json!("王?"), None));
     assert_eq!((&gone.golden["name"]["value"], gone.numbers.len()), (&json!("王芳"), 0), "the number stays with the first");
     assert_eq!(gone.records[0].remarks, ["number-held-by-other-name"]);
-    // A record changes its word: both are on file.
-    one(&desk.index, said("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", AWAY, ""])).await;
-    let view = desk.citizen(&first, true).await.unwrap();
-    let words: Vec<&str> = view.records[0].history.iter().map(|word| word.says["address"].as_str()).collect();
-    assert_eq!(words, [HOME, AWAY]);
-    invariants(&desk.store).await;
+    // When a record changes, both versions are kept.
+    one(&service.index, said("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", AWAY, ""])).await;
+    let view = service.citizen(&first, true).await.unwrap();
+    let addresses: Vec<&str> = view.records[0].history.iter().map(|version| version.says["address"].as_str()).collect();
+    assert_eq!(addresses, [HOME, AWAY]);
+    invariants(&service.store).await;
 }
 
 /// Some persons known by name only, three of them with numbers.
-pub(super) async fn strangers(desk: &StewardshipService) -> Vec<PersonKey> {
+pub(super) async fn strangers(service: &StewardshipService) -> Vec<PersonKey> {
     let names = ["张一", "王二", "李三", "赵四", "钱五", "孙六"];
-    let of = |(place, name): (usize, &&str)| {
-        let number = NUMBERS.get(place).copied().unwrap_or_default();
+    let of = |(index, name): (usize, &&str)| {
+        let number = NUMBERS.get(index).copied().unwrap_or_default();
         ["a", "b"].map(|system| {
-            said(system, &format!("{place}"), [name, number, &format!("19{}-03-04", 60 + place), "", "", "1400580010"])
+            said(system, &format!("{index}"), [name, number, &format!("19{}-03-04", 60 + index), "", "", "1400580010"])
         })
     };
     let mut batch: Vec<PersonQuery> = names.iter().enumerate().flat_map(of).collect();
@@ -247,73 +250,74 @@ pub(super) async fn strangers(desk: &StewardshipService) -> Vec<PersonKey> {
             query.birth_date = None;
         }
     }
-    desk.index.resolve(&batch).await.unwrap().iter().map(key_of).collect()
+    service.index.resolve(&batch).await.unwrap().iter().map(key_of).collect()
 }
 
-/// What a human decides reaches a router that had everybody in memory.
+/// A manual decision reaches a router that has all persons cached.
 pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
-    let (router, desk) = (database.index().await, database.desk().await);
+    let (router, service) = (database.index().await, database.desk().await);
     let first = one(&router, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
     let second = one(&router, said("b", "1", ["李秀英", "", "1971-05-06", "2", AWAY, "14009299299"])).await.key;
     let seen = |reference: &str| said("c", reference, ["李秀英", "", "1971-05-06", "2", AWAY, "14009299299"]);
     assert_eq!(one(&router, seen("1")).await.key, second);
-    desk.merge(&first, &second, "one person", false).await.unwrap();
+    service.merge(&first, &second, "one person", false).await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     assert_eq!(one(&router, seen("2")).await.key, first, "the retired person's keys lead to the survivor");
     let moved = ["b/1", "c/1", "c/2"].map(str::to_owned);
-    let part = desk.split(&first, &moved, "two persons").await.unwrap();
+    let part = service.split(&first, &moved, "two persons").await.unwrap();
     assert_eq!(part.split_key, second, "her key comes back, also with a record that came since");
     assert_eq!(one(&router, seen("3")).await.key, second);
     let number = one(&router, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await;
     assert_eq!(number.key, first, "the number stayed with its record");
-    // A settlement gives the number alone. Left behind, it kept the number with the other person. And c/2 cost her the key.
-    let both = desk.merge(&first, &part.split_key, "one after all", true).await.unwrap().person_key;
+    // A settlement record has only the ID number. In a split it must go with the records that own that number.
+    let both = service.merge(&first, &part.split_key, "one after all", true).await.unwrap().person_key;
     one(&router, said("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;
-    let part = desk.split(&both, &["a/1", "d/1"].map(str::to_owned), "two after all").await.unwrap();
-    assert_eq!((desk.index.by_number(NUMBERS[0]).await.unwrap(), part.split_key, part.records), (Some(first), second, 4));
-    // Taken along, one that had come since the merge cost its person the retired key; the other person lost hers to him.
+    let part = service.split(&both, &["a/1", "d/1"].map(str::to_owned), "two after all").await.unwrap();
+    assert_eq!((service.index.by_number(NUMBERS[0]).await.unwrap(), part.split_key, part.records), (Some(first), second, 4));
+    // Settlement records that arrived after the merge must not stop a split from reviving the retired key.
     let her = one(&router, said("a", "2", ["张一", "", "1960-03-04", "2", "", ""])).await.key;
     let him = one(&router, said("a", "3", ["钱五", NUMBERS[1], "", "", "", ""])).await.key;
     for (settlement, named, records) in [("2", "a/2", 2), ("3", "a/3", 3)] {
-        desk.merge(&her, &him, "by mistake", true).await.unwrap();
-        // In the same millisecond it would not have come since.
+        service.merge(&her, &him, "by mistake", true).await.unwrap();
+        // The record must be at least a millisecond newer than the merge.
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         one(&router, said("settlement", settlement, ["", NUMBERS[1], "", "", "", ""])).await;
-        let part = desk.split(&her, &[named.to_owned()], "two persons").await.unwrap();
+        let part = service.split(&her, &[named.to_owned()], "two persons").await.unwrap();
         assert_eq!((&part.split_key, part.revived, part.records), (&him, true, records), "{named}");
     }
-    // Where no key comes back, a stranger's settlements made his the larger part.
+    // Without a key to revive, the stranger's settlements go with him, even though that makes his part the larger one.
     let child =
         |system, number| said(system, "4", ["孙桂兰", number, "2010-01-01", "2", "通化市东昌区新华大街7号", "14001112222"]);
-    let own = one(&router, child("a", "")).await.key;
+    let child_key = one(&router, child("a", "")).await.key;
     let settled = ["4", "5"].map(|no| said("settlement", no, ["", NUMBERS[2], "", "", "", ""]));
     for record in [child("b", ""), child("c", NUMBERS[2])].into_iter().chain(settled) {
-        assert_eq!(one(&router, record).await.key, own);
+        assert_eq!(one(&router, record).await.key, child_key);
     }
-    assert_eq!(desk.split(&own, &["c/4".to_owned()], "a stranger").await.unwrap().records, 3);
-    invariants(&desk.store).await;
+    assert_eq!(service.split(&child_key, &["c/4".to_owned()], "a stranger").await.unwrap().records, 3);
+    invariants(&service.store).await;
 }
 
-/// A record of the person went to the bank, and it says so; then the key is merged, and split again.
+/// A record of the person was delivered to the bank. Then the key is merged and split again.
 pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
-    let desk = database.desk().await;
-    let first = one(&desk.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let second = one(&desk.index, said("b", "1", ["李秀英", "", "1971-05-06", "2", AWAY, ""])).await.key;
+    let service = database.desk().await;
+    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let second = one(&service.index, said("b", "1", ["李秀英", "", "1971-05-06", "2", AWAY, ""])).await.key;
     let event = format!("{:0>32}", hex::encode("1"));
-    sent(&desk, &event, &second).await;
+    sent(&service, &event, &second).await;
 
     let keys = Keys::dry_run();
     let bank = SubscriptionId::new("bank");
     let folder = tempfile::tempdir().unwrap();
     let bus = EmbeddedBus::open(folder.path()).unwrap();
     bus.declare(&Topology { partitions: 1, subscriptions: vec![bank.clone(), "other".into()] }).await.unwrap();
-    let tell = async || notify::publish_pending(bus.as_ref(), &desk.store, &keys, &[bank.clone(), "other".into()]).await.unwrap();
-    desk.merge(&first, &second, "one person", false).await.unwrap();
-    assert!(notify::pending(&desk.store).await.unwrap());
-    assert_eq!((tell().await, tell().await), (1, 0));
-    let part = desk.split(&first, &["b/1".to_owned()], "two persons").await.unwrap();
+    let publish =
+        async || notify::publish_pending(bus.as_ref(), &service.store, &keys, &[bank.clone(), "other".into()]).await.unwrap();
+    service.merge(&first, &second, "one person", false).await.unwrap();
+    assert!(notify::pending(&service.store).await.unwrap());
+    assert_eq!((publish().await, publish().await), (1, 0));
+    let part = service.split(&first, &["b/1".to_owned()], "two persons").await.unwrap();
     assert_eq!((part.split_key.clone(), part.revived), (second.clone(), true));
-    assert_eq!(tell().await, 1, "the bank was told that it holds the first key");
+    assert_eq!(publish().await, 1, "the bank was told that it holds the first key");
 
     let mut consumer = bus.consume(&Queue::Deliver(bank), 10).await.unwrap();
     let received = consumer.next(10, std::time::Duration::from_secs(2)).await.unwrap();
@@ -326,28 +330,28 @@ pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
     assert_eq!(events[1]["data"]["record"]["split_key"], json!(second));
     consumer.settle(&received.iter().map(|received| (received.tag, Settle::Ack)).collect::<Vec<_>>()).await.unwrap();
 
-    // Had both been lost, the split would go again as it was. The merge would join the two once more.
+    // If both notifications were lost, only the split is resent. Resending the merge would join the two again.
     let lost: BTreeSet<String> = events.iter().map(|event| event["id"].as_str().unwrap().to_owned()).collect();
-    let again = notify::again(&desk.store, &lost, &["bank".into()]).await.unwrap();
-    assert_eq!(again.values().map(|message| &message.body).collect::<Vec<_>>(), [&received[1].body]);
-    assert!(notify::again(&desk.store, &lost, &["other".into()]).await.unwrap().is_empty());
-    // The merge went again where a machine whose clock is behind had made the split.
+    let resent = notify::again(&service.store, &lost, &["bank".into()]).await.unwrap();
+    assert_eq!(resent.values().map(|message| &message.body).collect::<Vec<_>>(), [&received[1].body]);
+    assert!(notify::again(&service.store, &lost, &["other".into()]).await.unwrap().is_empty());
+    // The merge is not resent even if the split was made on a machine whose clock is behind.
     let shift = "UPDATE identity_event SET at = at + $1 WHERE kind = 'person.split'";
-    desk.store.write(shift, &[(-600_000_i64).into()]).await.unwrap();
-    assert!(notify::again(&desk.store, &lost, &["bank".into()]).await.unwrap().is_empty());
-    desk.store.write(shift, &[600_000_i64.into()]).await.unwrap();
+    service.store.write(shift, &[(-600_000_i64).into()]).await.unwrap();
+    assert!(notify::again(&service.store, &lost, &["bank".into()]).await.unwrap().is_empty());
+    service.store.write(shift, &[600_000_i64.into()]).await.unwrap();
 
-    let view = desk.citizen(&second, false).await.unwrap();
+    let view = service.citizen(&second, false).await.unwrap();
     let receivers: Vec<_> = view.deliveries.iter().map(|one| (one.receiver.as_str(), one.unconfirmed)).collect();
     assert_eq!(receivers, [("bank", false), ("post", true)]);
     assert!(view.agreements.iter().any(|agreement| agreement.agreement == "A-1" && agreement.purpose == "payment"));
-    let books = store::ledger::books::books(&desk.store, None, 0).await.unwrap();
+    let books = store::ledger::books::books(&service.store, None, 0).await.unwrap();
     let line = books.iter().find(|line| line.system == "person-index").unwrap();
     assert_eq!((line.received, line.in_flight, line.gap), (2, 2, 0));
 }
 
-/// What router and lane write when a record goes to the bank at a second try, perhaps to the post, and not to the court.
-async fn sent(desk: &StewardshipService, event: &str, person: &PersonKey) {
+/// Writes ledger entries for a record that reached the bank on a retry, may have reached the post, and did not reach the court.
+async fn sent(service: &StewardshipService, event: &str, person: &PersonKey) {
     let entry = |kind, body| Entry {
         kind,
         event_id: event.to_owned(),
@@ -362,8 +366,8 @@ async fn sent(desk: &StewardshipService, event: &str, person: &PersonKey) {
         entry(Kind::Parked, json!({"subscription": to, "delivery": id, "purpose": "payment", "unconfirmed": unconfirmed}))
     };
     let entries = [received, parked("bank", "d1", true), delivered, parked("post", "d2", true), parked("court", "d3", false)];
-    let mut chain = Chain::open(&desk.store, "test", Arc::clone(&desk.keys.ledger)).await.unwrap();
-    let mut tx = desk.store.begin().await.unwrap();
+    let mut chain = Chain::open(&service.store, "test", Arc::clone(&service.keys.ledger)).await.unwrap();
+    let mut tx = service.store.begin().await.unwrap();
     chain.append(&mut tx, &entries).await.unwrap();
     let sql = "INSERT INTO person_event (person_key, event_id) VALUES ($1, $2)";
     tx.execute(sql, &[person.as_str().into(), event.into()]).await.unwrap();
@@ -385,7 +389,7 @@ pub(super) async fn families_that_share_half_are_one_household(database: &Databa
     let more = index.households(&batch).await.unwrap();
     assert_eq!(more[0], first[0], "two of four");
     assert!(more[1] != first[0] && more[2] != first[0] && more[1] != more[2]);
-    // The family shrinks, and stays itself.
+    // A family that shrinks keeps its household.
     assert_eq!(index.households(&[family("a", "1", &["p1"])]).await.unwrap(), first);
     let store = database.open().await;
     let home = household::one(&store, &first[0]).await.unwrap().unwrap();
@@ -396,7 +400,7 @@ pub(super) async fn families_that_share_half_are_one_household(database: &Databa
     assert!(index.households(&[]).await.unwrap().is_empty());
 }
 
-/// Whose each record is.
+/// Maps each `system/reference` to its person.
 async fn owners(store: &Store) -> BTreeMap<String, String> {
     let sql = "SELECT system || '/' || reference, person_key FROM source_record";
     store.read(sql, &[]).await.unwrap().iter().map(|row| (row.text(0), row.text(1))).collect()
@@ -406,91 +410,94 @@ fn code(fault: &base::error::Fault) -> String {
     fault.code.to_string()
 }
 
-/// Two citizens, a mistake, and what came in between: a record of each, and another decision.
+/// Two persons are merged by mistake. Before the undo, each gets a new record and another merge happens.
 pub(super) async fn a_merge_is_taken_back_as_it_was(database: &Database) {
-    let desk = database.desk().await;
-    let first = one(&desk.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let second = one(&desk.index, said("b", "1", ["李秀英", NUMBERS[1], "2010-01-01", "2", AWAY, ""])).await.key;
-    let third = one(&desk.index, said("c", "1", ["赵敏", NUMBERS[2], "2010-01-01", "2", AWAY, ""])).await.key;
-    let before = owners(&desk.store).await;
-    let merged = desk.merge(&first, &second, "by mistake", false).await.unwrap();
-    // Both numbers are one person's now, and each brings a record of its own.
-    let mine = one(&desk.index, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await.key;
-    let hers = one(&desk.index, said("d", "2", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key;
+    let service = database.desk().await;
+    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let second = one(&service.index, said("b", "1", ["李秀英", NUMBERS[1], "2010-01-01", "2", AWAY, ""])).await.key;
+    let third = one(&service.index, said("c", "1", ["赵敏", NUMBERS[2], "2010-01-01", "2", AWAY, ""])).await.key;
+    let before = owners(&service.store).await;
+    let merged = service.merge(&first, &second, "by mistake", false).await.unwrap();
+    // Both numbers now belong to one person, and each attracts a new record.
+    let mine = one(&service.index, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await.key;
+    let hers = one(&service.index, said("d", "2", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key;
     assert_eq!((&mine, &hers), (&first, &first));
-    let later = desk.merge(&first, &third, "another mistake", false).await.unwrap();
+    let later = service.merge(&first, &third, "another mistake", false).await.unwrap();
 
-    let fault = desk.undo(&merged.change, "not the same").await.unwrap_err();
+    let fault = service.undo(&merged.change, "not the same").await.unwrap_err();
     assert!(code(&fault) == "CH-5022" && fault.message.contains(&later.change), "{fault}");
-    assert_eq!(code(&desk.undo("merged:none:1", "not the same").await.unwrap_err()), "CH-5020");
-    assert_eq!(code(&desk.undo(&merged.change, " ").await.unwrap_err()), "CH-5010");
-    desk.undo(&later.change, "not the same").await.unwrap();
-    let undone = desk.undo(&merged.change, "not the same").await.unwrap();
+    assert_eq!(code(&service.undo("merged:none:1", "not the same").await.unwrap_err()), "CH-5020");
+    assert_eq!(code(&service.undo(&merged.change, " ").await.unwrap_err()), "CH-5010");
+    service.undo(&later.change, "not the same").await.unwrap();
+    let undone = service.undo(&merged.change, "not the same").await.unwrap();
     assert_eq!((&undone.person_key, &undone.other_key, undone.records), (&first, &second, 2));
 
-    let after = owners(&desk.store).await;
+    let after = owners(&service.store).await;
     assert!(before.iter().all(|(record, owner)| after[record] == *owner), "{before:?} {after:?}");
     assert_eq!((after["d/1"].as_str(), after["d/2"].as_str()), (first.as_str(), second.as_str()), "each goes with its number");
-    invariants(&desk.store).await;
-    assert_eq!(with_two_strong_numbers(&desk.store).await, 0);
-    assert_eq!(one(&desk.index, said("e", "1", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key, second);
+    invariants(&service.store).await;
+    assert_eq!(with_two_strong_numbers(&service.store).await, 0);
+    assert_eq!(one(&service.index, said("e", "1", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key, second);
 
-    assert_eq!(code(&desk.undo(&merged.change, "once more").await.unwrap_err()), "CH-5021", "the same form twice");
-    assert_eq!(code(&desk.merge(&first, &second, "by mistake", false).await.unwrap_err()), "CH-5005");
-    let changes = desk.index.changes(&second).await.unwrap();
-    let stand: Vec<bool> = changes.iter().map(|change| change.undone.is_empty()).collect();
-    assert_eq!(stand, [true, false], "the merge, and the split that took it back");
-    assert_eq!(desk.reason_of(&changes[0]).await.unwrap().as_deref(), Some("not the same"));
-    // Taking back is a decision too.
-    desk.undo(&undone.change, "they were one after all").await.unwrap();
-    assert_eq!(desk.index.current(&second).await.unwrap(), first);
-    invariants(&desk.store).await;
+    assert_eq!(
+        code(&service.undo(&merged.change, "once more").await.unwrap_err()),
+        "CH-5021",
+        "the same form is submitted twice"
+    );
+    assert_eq!(code(&service.merge(&first, &second, "by mistake", false).await.unwrap_err()), "CH-5005");
+    let changes = service.index.changes(&second).await.unwrap();
+    let in_effect: Vec<bool> = changes.iter().map(|change| change.undone.is_empty()).collect();
+    assert_eq!(in_effect, [true, false], "the merge is undone, and the split that undid it is in effect");
+    assert_eq!(service.reason_of(&changes[0]).await.unwrap().as_deref(), Some("not the same"));
+    // An undo can itself be undone.
+    service.undo(&undone.change, "they were one after all").await.unwrap();
+    assert_eq!(service.index.current(&second).await.unwrap(), first);
+    invariants(&service.store).await;
 }
 
-/// The question that the merge answered is asked again, with its two sides.
 pub(super) async fn an_answer_is_taken_back_and_asked_again(database: &Database) {
-    let desk = database.desk().await;
-    let (first, second, id) = two_who_may_be_one(&desk).await;
-    let item = desk.index.review(&id).await.unwrap().item;
-    let accepted = desk.answer(&item.id, Answer::Accept, "rev: one person").await.unwrap();
-    assert_eq!(desk.index.current(&second).await.unwrap(), first);
-    desk.undo(&accepted.change, "rev: pressed the wrong button").await.unwrap();
-    assert_ne!(desk.index.current(&second).await.unwrap(), first);
-    let again = desk.index.review(&item.id).await.unwrap().item;
-    assert_eq!((again.state.as_str(), &again.person_key, &again.other_key), ("open", &item.person_key, &item.other_key));
-    desk.answer(&item.id, Answer::Accept, "rev: they are one").await.expect("taking back is no word against another answer");
-    invariants(&desk.store).await;
+    let service = database.desk().await;
+    let (first, second, id) = two_who_may_be_one(&service).await;
+    let item = service.index.review(&id).await.unwrap().item;
+    let accepted = service.answer(&item.id, Answer::Accept, "rev: one person").await.unwrap();
+    assert_eq!(service.index.current(&second).await.unwrap(), first);
+    service.undo(&accepted.change, "rev: pressed the wrong button").await.unwrap();
+    assert_ne!(service.index.current(&second).await.unwrap(), first);
+    let reopened = service.index.review(&item.id).await.unwrap().item;
+    assert_eq!((reopened.state.as_str(), &reopened.person_key, &reopened.other_key), ("open", &item.person_key, &item.other_key));
+    service.answer(&item.id, Answer::Accept, "rev: they are one").await.expect("an undo does not prevent a new decision");
+    invariants(&service.store).await;
 }
 
 pub(super) async fn a_split_is_taken_back(database: &Database) {
-    let desk = database.desk().await;
-    let first = one(&desk.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    assert_eq!(one(&desk.index, said("b", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key, first);
-    let part = desk.split(&first, &["b/1".to_owned()], "by mistake").await.unwrap();
-    let undone = desk.undo(&part.change, "one paper, one person").await.unwrap();
+    let service = database.desk().await;
+    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    assert_eq!(one(&service.index, said("b", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key, first);
+    let part = service.split(&first, &["b/1".to_owned()], "by mistake").await.unwrap();
+    let undone = service.undo(&part.change, "one paper, one person").await.unwrap();
     assert_eq!((&undone.person_key, &undone.other_key, undone.records), (&first, &part.split_key, 1));
-    assert!(owners(&desk.store).await.values().all(|owner| owner == first.as_str()));
-    let split = desk.index.change(&part.change).await.unwrap();
-    assert_eq!(desk.index.joined_records(&split).await.unwrap().len(), 1, "the console showed no record on its side");
-    let again = desk.split(&first, &["a/1".to_owned()], "two after all").await.unwrap();
+    assert!(owners(&service.store).await.values().all(|owner| owner == first.as_str()));
+    let split = service.index.change(&part.change).await.unwrap();
+    assert_eq!(service.index.joined_records(&split).await.unwrap().len(), 1, "the console showed no record on its side");
+    let again = service.split(&first, &["a/1".to_owned()], "two after all").await.unwrap();
     assert_eq!(again.split_key, part.split_key, "the key of the first split stayed retired, and b/1 took the other's");
-    invariants(&desk.store).await;
+    invariants(&service.store).await;
 }
 
-/// The merge is taken back before anybody has heard of it: whoever hears of the one hears of the other, and which records go back.
+/// The merge is undone before its notification is sent. Receivers get both notifications, including which events move back.
 pub(super) async fn receivers_hear_of_a_merge_and_of_its_end(database: &Database) {
-    let desk = database.desk().await;
-    let first = one(&desk.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let second = one(&desk.index, said("b", "2", ["李秀英", "", "1971-05-06", "2", AWAY, ""])).await.key;
+    let service = database.desk().await;
+    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let second = one(&service.index, said("b", "2", ["李秀英", "", "1971-05-06", "2", AWAY, ""])).await.key;
     let event = format!("{:0>32}", hex::encode("2"));
-    sent(&desk, &event, &second).await;
+    sent(&service, &event, &second).await;
     let (keys, bank) = (Keys::dry_run(), SubscriptionId::new("bank"));
     let folder = tempfile::tempdir().unwrap();
     let bus = EmbeddedBus::open(folder.path()).unwrap();
     bus.declare(&Topology { partitions: 1, subscriptions: vec![bank.clone()] }).await.unwrap();
-    let merged = desk.merge(&first, &second, "by mistake", false).await.unwrap();
-    desk.undo(&merged.change, "not the same").await.unwrap();
-    assert_eq!(notify::publish_pending(bus.as_ref(), &desk.store, &keys, std::slice::from_ref(&bank)).await.unwrap(), 2);
+    let merged = service.merge(&first, &second, "by mistake", false).await.unwrap();
+    service.undo(&merged.change, "not the same").await.unwrap();
+    assert_eq!(notify::publish_pending(bus.as_ref(), &service.store, &keys, std::slice::from_ref(&bank)).await.unwrap(), 2);
     let mut consumer = bus.consume(&Queue::Deliver(bank), 10).await.unwrap();
     let received = consumer.next(10, std::time::Duration::from_secs(2)).await.unwrap();
     let events: Vec<serde_json::Value> =

@@ -1,4 +1,4 @@
-//! Members who are filed by their place in a list.
+//! Household members whose reference is their position in a list.
 
 use base::envelope::PersonKey;
 use people::identity::{PersonIndex, PersonQuery, StoreIndex};
@@ -16,8 +16,8 @@ const AUNT: [&str; 3] = ["韩淑芬", "", "1941-03-05"];
 /// A version of the household: name, number and birth date of each member.
 fn version(event: &str, members: &[[&str; 3]]) -> Vec<PersonQuery> {
     let mut batch = Vec::new();
-    for (place, [name, number, birth]) in members.iter().copied().enumerate() {
-        let member = said("a", &format!("household:F1#/members/{place}/person_key"), [name, number, birth, "", "", ""]);
+    for (index, [name, number, birth]) in members.iter().copied().enumerate() {
+        let member = said("a", &format!("household:F1#/members/{index}/person_key"), [name, number, birth, "", "", ""]);
         batch.push(PersonQuery { event: event.into(), ..member });
     }
     batch
@@ -35,45 +35,44 @@ const fn named(name: &str) -> [&str; 3] {
     [name, "", ""]
 }
 
-/// Reviewers were asked whether each member is the one who had the place before, also of twins.
 #[tokio::test]
-async fn a_list_in_another_order_raises_no_question() {
+async fn reordered_list_opens_no_review() {
     let database = Database::sqlite();
     let (index, store) = (database.index().await, database.open().await);
     let first = listed(&index, "1", &[FATHER, ELDER, YOUNGER, AUNT]).await;
-    let asked = count(&store, "review_item").await;
+    let reviews_before = count(&store, "review_item").await;
     let second = listed(&index, "2", &[AUNT, YOUNGER, ELDER, FATHER]).await;
     assert_eq!([&second[3], &second[2], &second[1]], [&first[0], &first[1], &first[2]]);
     assert_eq!(listed(&index, "3", &[YOUNGER]).await[0], first[2]);
-    assert_eq!(count(&store, "review_item").await, asked);
-    // She has no number and is listed no more: this may be her new name.
+    assert_eq!(count(&store, "review_item").await, reviews_before);
+    // A member without a number disappears as a new name appears, which may be a name change.
     listed(&index, "4", &[FATHER, ELDER, YOUNGER, ["赵桂花", "", ""]]).await;
     assert_eq!(count(&store, "review_item WHERE reason = 'reference-held-by-other-name'").await, 1);
 }
 
-/// Each became a second person; of two with like names each became the other, and twins became one.
+/// Includes twins and members with similar names.
 #[tokio::test]
-async fn members_without_a_number_keep_their_persons_in_another_order() {
+async fn members_without_a_number_keep_their_keys_when_reordered() {
     let database = Database::sqlite();
     let (index, store) = (database.index().await, database.open().await);
     let twins = [["鲁文兰", "", "2010-02-03"], ["鲁文竹", "", "2010-02-03"]];
     let mut members = vec![named("韩淑芬"), twins[0], twins[1], named("姜丽"), named("姜丽华")];
-    let forth = version("1", &members);
+    let original = version("1", &members);
     members.reverse();
-    let both = keys(&index, &[forth, version("2", &members)].concat()).await;
+    let both = keys(&index, &[original, version("2", &members)].concat()).await;
     assert!(both.iter().eq(both.iter().rev()));
-    let (first, asked) = (&both[..5], count(&store, "review_item").await);
+    let (first, reviews_before) = (&both[..5], count(&store, "review_item").await);
     assert_eq!(listed(&index, "3", &members).await, both[5..]);
-    // A new member takes the first place, and then moves as well.
+    // A new member takes the first position and later moves too.
     let grown = listed(&index, "4", &[named("韩淑"), named("韩淑芬")]).await;
     assert!(!first.contains(&grown[0]) && grown[1] == first[0]);
     let last = listed(&index, "5", &[["姜丽", NUMBERS[0], ""], named("韩淑芬"), named("韩淑")]).await;
     assert_eq!([&last[0], &last[1], &last[2]], [&first[3], &first[0], &grown[0]]);
-    assert_eq!((count(&store, "person").await, count(&store, "review_item").await), (6, asked));
+    assert_eq!((count(&store, "person").await, count(&store, "review_item").await), (6, reviews_before));
 }
 
 #[tokio::test]
-async fn a_name_that_may_be_anothers_finds_no_member() {
+async fn ambiguous_name_matches_no_member() {
     let database = Database::sqlite();
     let index = database.index().await;
     let first = listed(&index, "1", &[named("沈丽"), AUNT, named("新生儿"), named("沈丽之子")]).await;
@@ -83,9 +82,9 @@ async fn a_name_that_may_be_anothers_finds_no_member() {
     assert!([1, 2, 3, 4].iter().all(|place| !first.contains(&second[*place])));
 }
 
-/// She was held against her old word too, did not fit it, and became a second person.
+/// She must be compared only with her corrected version, or she would become a second person.
 #[tokio::test]
-async fn a_member_is_corrected_and_moves_in_one_batch() {
+async fn member_corrected_and_moved_in_one_batch_keeps_her_key() {
     let database = Database::sqlite();
     let (index, store) = (database.index().await, database.open().await);
     let with = |event: &str, members: &[[&str; 3]], sex: &str| -> Vec<PersonQuery> {

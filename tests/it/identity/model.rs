@@ -1,4 +1,4 @@
-//! A hub with a model of its own.
+//! A hub with a custom matching model.
 
 use std::fs;
 
@@ -15,7 +15,7 @@ use crate::support::program;
 const NAMES: [&str; 2] = ["宋浩勇", "宋洁勇"];
 
 #[tokio::test]
-async fn what_a_model_has_learnt_holds_in_the_hub_and_in_its_rehearsal() {
+async fn custom_model_applies_in_the_hub_and_in_identity_match() {
     let dir = tempfile::tempdir().unwrap();
     let [settings, model, input] =
         ["hub.toml", "identity-model.toml", "people"].map(|name| dir.path().join(name).display().to_string());

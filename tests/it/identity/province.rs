@@ -1,5 +1,5 @@
-//! What keeps the index cheap among millions: who is not read, and processes that never read all. A person whose statements are damaged
-//! shows whether anybody reads them.
+//! The optimisations that keep the index cheap with millions of persons. The tests corrupt a person's statements to detect
+//! whether they are read.
 
 use std::sync::Mutex;
 
@@ -12,7 +12,7 @@ use super::{
     number, one, query, rules,
 };
 
-/// An index that knows under which keys everybody is found, and has nobody ready.
+/// An index with all blocking keys loaded but no persons cached.
 async fn cold(database: &Database) -> StoreIndex {
     let index = database.index().await;
     index.prepare(&|_, _| {}).await.unwrap();
@@ -24,7 +24,7 @@ async fn damage(store: &Store, system: &str) {
     assert!(store.write(sql, &[system.into()]).await.unwrap() > 0);
 }
 
-/// A patient has a record for each bill. Each was opened at every start, which took longer from year to year.
+/// A patient has one record per bill. Startup must not decrypt each of them.
 pub(super) async fn a_start_reads_what_is_said_of_a_person_once(database: &Database) {
     let patient = |system: &str, name| said(system, "1", [name, "", "1970-01-01", "", HOME, "14005802577"]);
     let names = ["张国强", "王秀英", "赵德福"];
@@ -33,17 +33,16 @@ pub(super) async fn a_start_reads_what_is_said_of_a_person_once(database: &Datab
                  SELECT reference_id || (value ->> 0), system, reference, person_key, evidence, event_id, linked_at, said_id \
                  FROM {rows} CROSS JOIN source_record";
     database.open().await.write(bills, &[Arg::rows(1..6_000_i64)]).await.unwrap();
-    let (index, told) = (database.index().await, Mutex::new(Vec::new()));
-    index.prepare(&|done, all| told.lock().unwrap().push((done, all))).await.unwrap();
-    assert_eq!(told.into_inner().unwrap(), [(6_000, 18_000), (12_000, 18_000), (18_000, 18_000)]);
+    let (index, progress) = (database.index().await, Mutex::new(Vec::new()));
+    index.prepare(&|done, all| progress.lock().unwrap().push((done, all))).await.unwrap();
+    assert_eq!(progress.into_inner().unwrap(), [(6_000, 18_000), (12_000, 18_000), (18_000, 18_000)]);
     for (name, known) in names.into_iter().zip(known) {
         assert_eq!(one(&index, patient(&format!("new {name}"), name)).await.key, known.key);
     }
 }
 
-/// Among 200,000 persons two thirds of the time went into reading them.
 pub(super) async fn strangers_with_numbers_of_their_own_are_not_read(database: &Database) {
-    // One county and month of birth: they share a key.
+    // The same county and birth month give them a common blocking key.
     let names = ["王秀英", "李桂兰", "赵德福", "孙玉梅"];
     let strangers: Vec<PersonQuery> =
         names.iter().zip(1..).map(|(name, day)| query("old", name, name, &number(day * 900))).collect();
@@ -56,7 +55,7 @@ pub(super) async fn strangers_with_numbers_of_their_own_are_not_read(database: &
     assert!(index.resolve(&[query("new", "2", "周建军", &mistyped)]).await.is_err(), "without a number it may be any of them");
 }
 
-/// A record without a number may be with the wrong one of two, as it shows when the other comes.
+/// A record without a number may be linked to the wrong namesake, which shows only when the other arrives.
 pub(super) async fn a_namesake_is_read_where_a_record_has_no_number(database: &Database) {
     let (index, phone) = (database.index().await, "14005802577");
     let old = [
@@ -73,13 +72,13 @@ pub(super) async fn a_namesake_is_read_where_a_record_has_no_number(database: &D
     assert!(one(&index, query("new", "2", "赵德福", NUMBERS[1])).await.created, "all of this one's records have the number");
 }
 
-/// It went for a slip in the name where the brother had a valid number of his own.
+/// Otherwise the brother's name would pass for a typo in the holder's name.
 pub(super) async fn a_brother_is_read_when_his_name_stands_beside_the_number(database: &Database) {
-    let (own, brothers) = (number(0), number(2));
-    let holder = said("a", "1", ["张国强", &own, "", "1", HOME, "14005802577"]);
+    let (holders, brothers) = (number(0), number(2));
+    let holder = said("a", "1", ["张国强", &holders, "", "1", HOME, "14005802577"]);
     let brother = said("a", "2", ["张国伟", &brothers, "", "1", HOME, "14005802577"]);
     let both = database.index().await.resolve(&[holder, brother]).await.unwrap();
-    let mixed_up = one(&cold(database).await, said("b", "1", ["张国伟", &own, "", "1", HOME, "14005802577"])).await;
+    let mixed_up = one(&cold(database).await, said("b", "1", ["张国伟", &holders, "", "1", HOME, "14005802577"])).await;
     assert_ne!(mixed_up.key, both[0].key);
     assert!(rules(&mixed_up).contains(&"number-held-by-other-name"), "{mixed_up:?}");
 }
@@ -94,7 +93,7 @@ pub(super) async fn one_new_record_does_not_bring_in_the_persons_of_the_known(da
     assert_eq!((&answers[0].key, answers[1].created), (&first[0].key, true));
 }
 
-/// A partner's question once made an older word of a record the latest, and every process held the whole index for it.
+/// A partner's lookup must neither make an old version the latest nor load the whole index.
 pub(super) async fn known_records_are_recalled_without_the_hot_index(database: &Database) {
     let queries = [
         said("a", "1", ["张国强", &number(0), "", "", HOME, "14005802577"]),
@@ -109,18 +108,18 @@ pub(super) async fn known_records_are_recalled_without_the_hot_index(database: &
     let keys = |answers: Vec<Resolution>| answers.into_iter().map(|answer| answer.key).collect::<Vec<_>>();
     let first = keys(database.index().await.resolve(&queries).await.unwrap());
     let (store, index) = (database.open().await, database.index().await);
-    let turn = async || store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0);
-    let before = turn().await;
+    let revision = async || store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0);
+    let before = revision().await;
     for (query, key) in queries.iter().zip(&first) {
         assert_eq!(&keys(index.recall(std::slice::from_ref(query)).await.unwrap())[0], key);
     }
-    assert_eq!((turn().await, index.bytes()), (before, 0));
+    assert_eq!((revision().await, index.bytes()), (before, 0));
     let persons = count(&store, "person").await;
     assert!(index.recall(&[query("c", "1", "赵德福", &number(1_800))]).await.unwrap()[0].created);
-    assert_eq!(count(&store, "person").await, persons + 1, "no key is given out that the store does not have");
+    assert_eq!(count(&store, "person").await, persons + 1, "a returned key must exist in the database");
 }
 
-/// It once read all that others had decided meanwhile into memory at its first decision, while they waited.
+/// Otherwise its first decision would have to load all changes while the other routers wait.
 pub(super) async fn a_router_that_stands_by_keeps_up(database: &Database) {
     let (standing_by, working) = (cold(database).await, database.index().await);
     let citizen = |system: &str, n: u32| query(system, &n.to_string(), "张国强", &number(n * 300));
@@ -135,7 +134,7 @@ pub(super) async fn a_router_that_stands_by_keeps_up(database: &Database) {
     assert_eq!(again.into_iter().map(|answer| answer.key).collect::<Vec<_>>(), keys);
 }
 
-/// After a failover to a standby that was behind, her number led to a key that the store did not have.
+/// After a failover to a lagging standby, a cached key may no longer exist in the database.
 pub(super) async fn routers_forget_whom_the_store_has_lost(database: &Database) {
     let (store, working) = (database.open().await, database.index().await);
     let her = |system: &str| query(system, "1", "王秀英", &number(0));

@@ -1,4 +1,4 @@
-//! Records of a few namesakes change their words by chance, and a human answers by chance. `make chance` for many more.
+//! Records of a few namesakes change at random, and reviews are decided at random. `make chance` runs many more seeds.
 
 use std::collections::BTreeSet;
 
@@ -25,35 +25,35 @@ fn mention(random: &mut StdRng) -> PersonQuery {
 
 async fn live(seed: u64) {
     let (database, mut random) = (Database::sqlite(), StdRng::seed_from_u64(seed));
-    let (desk, router) = (database.desk().await, database.index().await);
-    // The records of both sides of the question, and the answer.
+    let (service, router) = (database.desk().await, database.index().await);
+    // The records on both sides of the review, and its decision.
     let mut decided: Option<([Vec<String>; 2], Answer)> = None;
     for round in 0..8 {
         let batch: Vec<_> = (0..random.random_range(1..10)).map(|_| mention(&mut random)).collect();
         router.resolve(&batch).await.unwrap();
-        invariants(&desk.store).await;
+        invariants(&service.store).await;
         let nobody =
             "person p WHERE state = 'active' AND NOT EXISTS (SELECT 1 FROM source_record s WHERE s.person_key = p.person_key)";
-        assert_eq!(count(&desk.store, nobody).await, 0, "a person without a record");
-        let persons = partition(&desk.store).await;
+        assert_eq!(count(&service.store, nobody).await, 0, "a person without a record");
+        let persons = partition(&service.store).await;
         if let Some((sides, answer)) = &decided {
             let [one, other] = sides.each_ref().map(|side| side.iter().map(|record| &persons[record]).collect::<BTreeSet<_>>());
             assert_eq!((one.len(), other.len(), one == other), (1, 1, *answer == Answer::Accept));
             continue;
         }
-        assert_eq!(with_two_strong_numbers(&desk.store).await, 0);
-        let open = desk.index.reviews(Some("open"), None, 100).await.unwrap();
+        assert_eq!(with_two_strong_numbers(&service.store).await, 0);
+        let open = service.index.reviews(Some("open"), None, 100).await.unwrap();
         if let Some(item) = open.iter().find(|item| round > 1 && !item.is_about_one()) {
             let of = |key: &str| persons.iter().filter(|(_, person)| *person == key).map(|(record, _)| record.clone()).collect();
             let answer = *[Answer::Accept, Answer::Reject].choose(&mut random).unwrap();
-            desk.answer(&item.id, answer, "by chance").await.unwrap();
+            service.answer(&item.id, answer, "by chance").await.unwrap();
             decided = Some(([item.person_key.as_str(), item.other_key.as_str()].map(of), answer));
         }
     }
 }
 
 #[tokio::test]
-async fn whatever_is_said_later_an_answer_holds() {
+async fn review_decision_survives_random_updates() {
     with_seeds(live).await;
 }
 
@@ -66,28 +66,28 @@ async fn with_seeds<F: Future<Output = ()> + Send + 'static>(test: fn(u64) -> F)
     assert!(failed.is_empty(), "with the seeds {failed:?}");
 }
 
-/// Three of one home and three numbers, mixed up in three systems. A number is believed in the records of its holder, and only there.
+/// Three systems mix up three persons of one household and three numbers. A number is trusted only in its holder's records.
 async fn quarrel(seed: u64) {
     let (database, mut random) = (Database::sqlite(), StdRng::seed_from_u64(seed));
-    let (desk, router) = (database.desk().await, database.index().await);
-    let words: [&[&str]; 6] = [&["王大山", "王芳", "李秀英"], &NUMBERS, &[""], &["", "", "", "1", "2"], &[HOME, ""], &[""]];
+    let (service, router) = (database.desk().await, database.index().await);
+    let values: [&[&str]; 6] = [&["王大山", "王芳", "李秀英"], &NUMBERS, &[""], &["", "", "", "1", "2"], &[HOME, ""], &[""]];
     let mut all = Vec::new();
     for round in 0..8 {
         let known = all.len();
         for reference in known..known + random.random_range(1..6) {
             let system = ["a", "b", "c"].choose(&mut random).unwrap();
-            all.push(said(system, &reference.to_string(), words.map(|words| *words.choose(&mut random).unwrap())));
+            all.push(said(system, &reference.to_string(), values.map(|values| *values.choose(&mut random).unwrap())));
         }
-        // Some have their numbers only with their second word.
+        // Some records get their number only in their second version.
         let early = all[known..].iter().filter(|_| random.random_ratio(1, 4));
         let early: Vec<_> = early.map(|record| PersonQuery { number: None, address: None, ..record.clone() }).collect();
         router.resolve(&early).await.unwrap();
-        [&desk.index, &router][round / 2 % 2].resolve(&all[known..]).await.unwrap();
-        if let Some(item) = desk.index.reviews(Some("open"), None, 1).await.unwrap().first().filter(|_| round % 3 == 2) {
-            desk.answer(&item.id, Answer::Reject, "by chance").await.unwrap();
+        [&service.index, &router][round / 2 % 2].resolve(&all[known..]).await.unwrap();
+        if let Some(item) = service.index.reviews(Some("open"), None, 1).await.unwrap().first().filter(|_| round % 3 == 2) {
+            service.answer(&item.id, Answer::Reject, "by chance").await.unwrap();
         }
-        invariants(&desk.store).await;
-        assert_eq!(with_two_strong_numbers(&desk.store).await, 0);
+        invariants(&service.store).await;
+        assert_eq!(with_two_strong_numbers(&service.store).await, 0);
         for (record, found) in all.iter().zip(router.resolve(&all).await.unwrap()) {
             let holder = router.by_number(record.number.as_ref().unwrap()).await.unwrap().unwrap();
             assert_eq!(holder != found.key, super::rules(&found).contains(&"number-held-by-other-name"), "round {round}");
@@ -96,6 +96,6 @@ async fn quarrel(seed: u64) {
 }
 
 #[tokio::test]
-async fn whoever_gives_a_number_it_has_one_holder() {
+async fn contested_number_always_has_one_holder() {
     with_seeds(quarrel).await;
 }

@@ -1,4 +1,4 @@
-//! Valid numbers that end in 000: a citizen's own, or what a spreadsheet has left. They were all taken for the second, and found nobody.
+//! Valid ID numbers that end in 000 may be genuine or truncated by a spreadsheet.
 
 use people::identity::PersonQuery;
 
@@ -29,7 +29,7 @@ pub(super) async fn a_number_that_ends_in_zeros_finds_who_alone_has_no_other(dat
     assert_eq!(index.holder("王金花", ZEROS).await.unwrap().as_ref(), Some(&hers.key));
     assert_eq!(index.person(&hers.key).await.unwrap().unwrap().numbers[0].0, ZEROS);
 
-    // Another router: it knows of her by the store.
+    // Another router, which knows her only from the database.
     let twin = one(&database.index().await, woman("2", "王银花", ZEROS)).await;
     assert_ne!(twin.key, hers.key);
     assert_eq!(found(ZEROS).await, None);
@@ -50,24 +50,24 @@ pub(super) async fn a_start_finds_stored_persons_whose_number_ends_in_zeros(data
     let mut tx = store.begin().await.unwrap();
     before.mark_different(&mut tx, &hers, &parted, "split").await.unwrap();
     tx.commit().await.unwrap();
-    // As an earlier version left it: a person for each record without a name, and no hash.
-    let said =
+    // Recreate the state of an earlier version: one person per nameless record, and no hash.
+    let update =
         "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
-    for sql in [said, "DELETE FROM person_uncut"] {
+    for sql in [update, "DELETE FROM person_uncut"] {
         store.write(sql, &[]).await.unwrap();
     }
     assert_eq!((before.by_number(ZEROS).await.unwrap(), count(&store, "person WHERE state = 'active'").await), (None, 4));
 
-    let mut turns = Vec::new();
+    let mut revisions = Vec::new();
     for _ in 0..2 {
         let index = database.index().await;
         index.prepare(&|_, _| {}).await.unwrap();
         assert_eq!(index.by_number(ZEROS).await.unwrap().as_ref(), Some(&hers));
         assert_eq!(index.records(&hers).await.unwrap().len(), 4);
         assert_eq!(count(&store, "identity_event WHERE kind = 'person.merged'").await, 2);
-        assert_eq!(index.current(&parted).await.unwrap(), parted, "a human has told it apart");
-        turns.push(store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0));
+        assert_eq!(index.current(&parted).await.unwrap(), parted, "it was manually marked as different");
+        revisions.push(store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0));
     }
-    assert_eq!(turns[0], turns[1], "the second start has nothing to do");
+    assert_eq!(revisions[0], revisions[1], "the second start has nothing to do");
     invariants(&store).await;
 }

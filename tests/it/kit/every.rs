@@ -1,5 +1,4 @@
-//! All that is asked of every adapter of the repository. It is one test because compiling their programs costs more than the
-//! questions do.
+//! All checks for every shipped adapter. They share one test because compiling the scripts costs more than the checks.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -18,7 +17,7 @@ use store::Store;
 use super::{CHECKS, rows, spelled};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn adapter_is_covered_clean_proven_and_described() {
+async fn adapter_passes_coverage_lint_tests_and_docs() {
     let store = Store::open("sqlite::memory:").await.unwrap();
     let HubDefinitions { registry, agreements, .. } =
         HubDefinitions::of_partners(&Config::load(None, None).unwrap(), &Keys::dry_run()).unwrap();
@@ -48,7 +47,7 @@ fn unclean(spec: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<
     found.chain(lint::key_warnings(spec, registry)).map(|fault| format!("{}: {fault}", spec.slug)).collect()
 }
 
-/// Golden samples and checks that fail; `civilhub adapter test` shows how.
+/// The golden samples and checks that fail. Run `civilhub adapter test` for details.
 fn unproven(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
     let (mut wrong, mut made) = (Vec::new(), BTreeSet::new());
     for spec in specs {

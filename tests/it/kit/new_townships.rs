@@ -1,4 +1,4 @@
-//! Townships and villages that are newer than the built-in tables were rejected with CH-3109.
+//! Townships and villages that are newer than the built-in division tables.
 
 use serde_json::{Value, json};
 

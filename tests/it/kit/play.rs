@@ -1,4 +1,4 @@
-//! The page of `adapter play`: it runs what is written, for this machine's own page alone.
+//! The `adapter play` page: it runs the edited script, and accepts requests only from its own local page.
 
 use std::{fs, path::PathBuf, sync::Arc};
 
@@ -42,41 +42,41 @@ impl Page {
 
     async fn run(&self, program: &str, text: Option<&str>) -> Value {
         let body = json!({ "object": "RZ", "program": program, "sample": "rz.a.csv", "text": text });
-        let answer = self.post("/api/run", &body).send().await.unwrap();
-        assert_eq!(answer.status(), StatusCode::OK);
-        answer.json().await.unwrap()
+        let response = self.post("/api/run", &body).send().await.unwrap();
+        assert_eq!(response.status(), StatusCode::OK);
+        response.json().await.unwrap()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_runs_as_it_is_written_and_is_saved_on_demand_only() {
+async fn runs_the_edited_script_and_saves_only_on_request() {
     let page = Page::open().await;
     let state: Value =
         page.client.get(page.url("/api/state")).header("x-civilhub-play", TOKEN).send().await.unwrap().json().await.unwrap();
     assert_eq!((&state["system"], &state["objects"][0]["samples"][0]["text"]), (&json!("shelter"), &json!(SAMPLE)));
-    let told = page.run(PROGRAM, None).await;
-    assert_eq!(told["rows"][0]["outputs"][0]["record"]["name"], "张三");
-    // The record lacks what the dataset demands: the schema says so.
+    let result = page.run(PROGRAM, None).await;
+    assert_eq!(result["rows"][0]["outputs"][0]["record"]["name"], "张三");
+    // The record lacks required fields, so schema validation fails.
     assert!(
-        told["rows"][0]["faults"].as_array().unwrap().iter().any(|fault| fault["code"].as_str().unwrap().starts_with("CH-41"))
+        result["rows"][0]["faults"].as_array().unwrap().iter().any(|fault| fault["code"].as_str().unwrap().starts_with("CH-41"))
     );
-    let told = page.run(PROGRAM, Some("BH,XM\nR9,李四\n")).await;
-    assert_eq!(told["rows"][0]["outputs"][0]["key"], "R9");
-    let told = page.run(". = nosuch(.BH)", None).await;
-    assert_eq!(told["faults"][0]["code"], "CH-3001");
+    let result = page.run(PROGRAM, Some("BH,XM\nR9,李四\n")).await;
+    assert_eq!(result["rows"][0]["outputs"][0]["key"], "R9");
+    let result = page.run(". = nosuch(.BH)", None).await;
+    assert_eq!(result["faults"][0]["code"], "CH-3001");
     let file = page.folder.join("rz.vrl");
     assert_eq!(fs::read_to_string(&file).unwrap(), PROGRAM);
     let changed = format!("{PROGRAM}\n# changed\n");
-    let answer = page.post("/api/save", &json!({ "object": "RZ", "program": changed })).send().await.unwrap();
-    assert_eq!(answer.status(), StatusCode::OK);
+    let response = page.post("/api/save", &json!({ "object": "RZ", "program": changed })).send().await.unwrap();
+    assert_eq!(response.status(), StatusCode::OK);
     assert_eq!(fs::read_to_string(&file).unwrap(), changed);
     let names: Vec<_> = fs::read_dir(&page.folder).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(names.len(), 3, "{names:?}");
 }
 
-/// The page kept a text for each object, so saving under the second of two with one program undid what was saved under the first.
+/// The page needs this so that saving under one object does not undo a save under the other.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_is_told_which_objects_share_a_program() {
+async fn state_shows_which_objects_share_a_script() {
     let page = Page::open().await;
     let path = page.folder.join("adapter.toml");
     let second = "[[object]]\nname = \"RZ2\"\nprogram = \"rz.vrl\"\nfiles = \"ZL*.csv\"\nformat = \"csv\"\nkey = [\"BH\"]\ndatasets = [\"person\"]\n";
@@ -88,22 +88,22 @@ async fn the_page_is_told_which_objects_share_a_program() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_else_may_call() {
+async fn rejects_foreign_origins_and_invalid_requests() {
     let page = Page::open().await;
     let get = |host: &str| page.client.get(page.url("/")).header("host", host.to_owned());
-    let own = format!("127.0.0.1:{}", page.port);
-    assert_eq!(get(&own).send().await.unwrap().status(), StatusCode::OK);
-    // A name that was bound to loopback after the page was loaded from elsewhere.
+    let local_host = format!("127.0.0.1:{}", page.port);
+    assert_eq!(get(&local_host).send().await.unwrap().status(), StatusCode::OK);
+    // DNS rebinding: a foreign host name that now resolves to loopback.
     for host in ["evil.example".to_owned(), format!("evil.example:{}", page.port), "127.0.0.1".to_owned()] {
         assert_eq!(get(&host).send().await.unwrap().status(), StatusCode::FORBIDDEN, "{host}");
     }
     for origin in ["https://evil.example", "null", "http://127.0.0.1:1"] {
-        let answer = get(&own).header("origin", origin).send().await.unwrap();
-        assert_eq!(answer.status(), StatusCode::FORBIDDEN, "{origin}");
+        let response = get(&local_host).header("origin", origin).send().await.unwrap();
+        assert_eq!(response.status(), StatusCode::FORBIDDEN, "{origin}");
     }
     let body = json!({ "object": "RZ", "program": ". = []" });
-    let answer = page.client.post(page.url("/api/save")).json(&body).send().await.unwrap();
-    assert_eq!(answer.status(), StatusCode::FORBIDDEN, "without the token");
+    let response = page.client.post(page.url("/api/save")).json(&body).send().await.unwrap();
+    assert_eq!(response.status(), StatusCode::FORBIDDEN, "without the token");
     let long = json!({ "object": "RZ", "program": "#".repeat(2 << 20), "sample": "rz.a.csv", "text": null });
     assert_eq!(page.post("/api/run", &long).send().await.unwrap().status(), StatusCode::PAYLOAD_TOO_LARGE);
     for sample in ["../adapter.toml", "/etc/hostname", ""] {

@@ -1,11 +1,11 @@
-//! Rows of the samples with a value that the province really has.
+//! Sample rows, modified with unusual values that occur in real provincial data.
 
 use adapter::spec::AdapterSpec;
 use serde_json::json;
 
 use super::{spelled::said, *};
 
-/// For the first good row of an object: its record, when one field has another value.
+/// Returns a function that changes one field of the object's first valid row and maps it.
 fn record_of(system: &str, object: &'static str) -> impl Fn(&str, Value) -> Value {
     let (spec, registry) = (AdapterSpec::load(&Path::new("adapters").join(system)).unwrap(), spelled::registry());
     let of = spec.object(object).unwrap();
@@ -19,7 +19,7 @@ fn record_of(system: &str, object: &'static str) -> impl Fn(&str, Value) -> Valu
 }
 
 #[test]
-fn ten_thousands_of_people_are_whole_people() {
+fn counts_in_units_of_ten_thousand_are_exact() {
     let record = record_of("disaster-report", "REPORT");
     let people = |text: &str| record("indicators", json!({ "A02": text }))["indicators"]["A02"].clone();
     let refused = (1..1_000).filter(|n| people(&format!("{}.{:02}万人", n / 100, n % 100)) != n * 100).count();
@@ -33,7 +33,7 @@ fn ten_thousands_of_people_are_whole_people() {
 }
 
 #[test]
-fn numbers_that_a_caller_dictates_in_groups_are_cleared() {
+fn numbers_dictated_in_groups_are_masked() {
     let record = record_of("hotline", "EVENT");
     for number in
         ["220171 19700101 0053", "220171-1970-0101-005X", "6228 6502 2017 1234 568", "（0431）8890 1234", "138 000 00000"]
@@ -45,7 +45,7 @@ fn numbers_that_a_caller_dictates_in_groups_are_cleared() {
 }
 
 #[test]
-fn a_marriage_with_a_passport_of_digits_or_an_officer_s_card_arrives() {
+fn marriage_accepts_numeric_passports_and_officer_cards() {
     let record = record_of("marriage", "HYDJ");
     for (field, side) in [("NFSFZH", "male"), ("VFSFZH", "female")] {
         for document in ["751234567", "01234567", "军字第2001988号"] {
@@ -56,7 +56,7 @@ fn a_marriage_with_a_passport_of_digits_or_an_officer_s_card_arrives() {
 }
 
 #[test]
-fn a_filing_is_read_by_what_its_words_mean() {
+fn filing_role_and_status_are_not_misread_from_keywords() {
     let record = record_of("assist-oversight", "BA");
     for (unit, role) in [("镇赉县民政局副局长", "5"), ("县民政局基层政权和社区建设科", "5"), ("镇赉县坦途镇民政助理", "4")]
     {

@@ -1,5 +1,5 @@
-//! Rows of which an adapter once made the wrong record. `tests/fixtures/rows/<system>.ndjson` has a line for each: how it differs from
-//! the first good row of the samples of its object, and what must come of it.
+//! Regression cases for adapters. Each line of `tests/fixtures/rows/<system>.ndjson` says how a row differs from the object's
+//! first valid sample row, and what it must map to.
 
 use std::{collections::BTreeMap, fs};
 
@@ -16,13 +16,13 @@ use super::spelled::mapped;
 struct Case {
     about: String,
     object: String,
-    /// Fields that the row has otherwise.
+    /// The fields to override.
     with: BTreeMap<String, Value>,
-    /// The name of its file, where that is another.
+    /// Overrides the row's file name.
     file: Option<String>,
-    /// Values by their pointers into the list of outputs, null for none. Without it the row is refused.
+    /// Expected values by JSON pointer into the outputs, with null for absent. If `None`, the row must be rejected.
     gives: Option<BTreeMap<String, Value>>,
-    /// Pointers to what is as it is of the sample.
+    /// Pointers to values that must equal those of the unmodified sample.
     #[serde(default)]
     keeps: Vec<String>,
 }
@@ -51,15 +51,15 @@ fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<Stri
         (None, Some(_)) => vec!["refused".to_owned()],
         (Some(_), None) => vec!["taken".to_owned()],
         (Some(now), Some(gives)) => {
-            let kept = case.keeps.iter().map(|pointer| (pointer, before.pointer(pointer).unwrap()));
+            let unchanged = case.keeps.iter().map(|pointer| (pointer, before.pointer(pointer).unwrap()));
             let found =
-                gives.iter().chain(kept).map(|(pointer, right)| (pointer, right, now.pointer(pointer).unwrap_or_default()));
+                gives.iter().chain(unchanged).map(|(pointer, right)| (pointer, right, now.pointer(pointer).unwrap_or_default()));
             found.filter(|(_, right, found)| right != found).map(|(pointer, _, found)| format!("{pointer} is {found}")).collect()
         }
     }
 }
 
-/// A case that is too long for a line: the report ran out of time, and the schema takes 5,000 persons in a ledger.
+/// A case too long for a fixture line. The schema allows 5,000 persons per list, and the mapping must not time out.
 fn long_ledger() -> Case {
     let mut persons = vec![json!({ "name": "孙立" }); 5000];
     persons.push(json!({ "name": "周玉兰" }));
@@ -84,10 +84,12 @@ pub(super) fn wrong_again(specs: &[AdapterSpec], registry: &SchemaRegistry) -> V
         let spec = specs.iter().find(|spec| spec.dir.file_name() == file.file_stem()).unwrap();
         for line in fs::read_to_string(&file).unwrap().lines() {
             let case: Case = serde_json::from_str(line).unwrap();
-            wrong.extend(judge(spec, registry, &case).into_iter().map(|why| format!("{}: {}: {why}", spec.slug, case.about)));
+            wrong.extend(
+                judge(spec, registry, &case).into_iter().map(|problem| format!("{}: {}: {problem}", spec.slug, case.about)),
+            );
         }
     }
     let (spec, case) = (specs.iter().find(|spec| spec.slug.as_str() == "disaster-report").unwrap(), long_ledger());
-    wrong.extend(judge(spec, registry, &case).into_iter().map(|why| format!("{}: {}: {why}", spec.slug, case.about)));
+    wrong.extend(judge(spec, registry, &case).into_iter().map(|problem| format!("{}: {}: {problem}", spec.slug, case.about)));
     wrong
 }

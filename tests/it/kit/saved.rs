@@ -1,8 +1,8 @@
-//! The hub's own files, as editors and archives of other machines leave them.
+//! The hub's own files, with the encodings and side files that other machines' editors and archivers produce.
 
 use super::*;
 
-/// What commands make of settings, partners, rules, schemas and an adapter that were all saved so.
+/// Saves all settings, partners, rules, schemas and one adapter with `save`, and returns the output of several commands.
 fn read_after(save: fn(&str) -> Vec<u8>) -> Vec<String> {
     let dir = room(&[]);
     copy(Path::new("adapters/hotline"), &dir.path().join("adapters/hotline"));
@@ -11,16 +11,17 @@ fn read_after(save: fn(&str) -> Vec<u8>) -> Vec<String> {
         fs::write(file, save(&fs::read_to_string(file).unwrap())).unwrap();
         fs::write(file.with_file_name(format!("._{}", file.file_name().unwrap().display())), b"\0\x05\x16\x07").unwrap();
     }
-    let run = |words: &str| {
-        let done = program::command(&["--config", "own.toml"]).args(words.split(' ')).current_dir(dir.path()).output().unwrap();
-        assert!(done.status.success(), "{words}: {}", String::from_utf8_lossy(&done.stderr));
+    let run = |arguments: &str| {
+        let done =
+            program::command(&["--config", "own.toml"]).args(arguments.split(' ')).current_dir(dir.path()).output().unwrap();
+        assert!(done.status.success(), "{arguments}: {}", String::from_utf8_lossy(&done.stderr));
         String::from_utf8(done.stdout).unwrap().replace(dir.path().to_str().unwrap(), "")
     };
     ["config print --origin -o json", "partner list -o json", "check", "adapter test hotline -o json"].map(run).into()
 }
 
 #[test]
-fn files_say_the_same_however_they_were_saved() {
+fn files_are_read_the_same_in_every_encoding() {
     let plain = read_after(|text| text.into());
     assert!(plain[0].contains("民政收件"));
     assert_eq!(read_after(|text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into()), plain);

@@ -1,4 +1,4 @@
-//! Another driver, another export or another clerk writes the same value otherwise: the adapters make the same record of it.
+//! Drivers, exports and clerks write the same value in different forms. Adapters must map them all to the same record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use base::{config::Config, schema::SchemaRegistry};
 use map::{Mapped, Row};
 use serde_json::{Value, json};
 
-/// Values of a field that are tried in each way.
+/// How many values of each field are tried in each form.
 const TRIED: usize = 6;
-/// Only a flag can be expected to bear this: elsewhere the row may be refused, or remarked.
+/// Only flag fields must accept a boolean. Other fields may reject the row or add a remark.
 const TRUTH: &str = "as a truth";
 
 fn spellings(value: &Value) -> Vec<(&'static str, Value)> {
@@ -29,7 +29,7 @@ fn spellings(value: &Value) -> Vec<(&'static str, Value)> {
     all
 }
 
-/// Pointers to what the source wrote; names with an underscore are the decoders' own.
+/// JSON pointers to the source's values. Names that start with an underscore belong to the decoders and are skipped.
 fn leaves(value: &Value, pointer: &str) -> Vec<String> {
     match value {
         Value::Object(fields) => fields
@@ -42,13 +42,13 @@ fn leaves(value: &Value, pointer: &str) -> Vec<String> {
     }
 }
 
-/// The outputs of a row; nothing if program or schema refuse it.
+/// The outputs of a row, or `None` if the script or the schema rejects it.
 pub(super) fn mapped(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) -> Option<Vec<Mapped>> {
     let outputs = object.mapper.run(&mut adapter::golden::runtime(), row).ok()?;
     outputs.iter().all(|output| kit::conformance::faults_of(registry, output).is_empty()).then_some(outputs)
 }
 
-/// What a row says without its remarks, and how many those are.
+/// A row's outputs without their remarks, and the number of remarks.
 pub(super) fn said(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) -> Option<(Vec<Mapped>, usize)> {
     let mut outputs = mapped(object, registry, row)?;
     let remarks = outputs.iter_mut().map(|output| std::mem::take(&mut output.quality).len()).sum();
@@ -59,7 +59,7 @@ pub(super) fn registry() -> SchemaRegistry {
     hub::registry(&Config::load(None, None).unwrap()).unwrap()
 }
 
-/// The ways of writing a value that give another record, or none.
+/// The value forms that change the record or get the row rejected.
 pub(super) fn misread(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
     let (mut wrong, mut tried) = (BTreeSet::new(), BTreeMap::<String, BTreeSet<String>>::new());
     for (spec, object) in specs.iter().flat_map(|spec| spec.objects.iter().map(move |object| (spec, object))) {
@@ -67,8 +67,8 @@ pub(super) fn misread(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<S
             let Some((good, remarks)) = said(object, registry, &row) else { continue };
             for pointer in leaves(&row.data, "") {
                 let value = row.data.pointer(&pointer).unwrap();
-                for (way, other) in spellings(value).into_iter().filter(|(_, other)| other != value) {
-                    let case = format!("{} {}{pointer} {way}", spec.slug, object.name);
+                for (form, other) in spellings(value).into_iter().filter(|(_, other)| other != value) {
+                    let case = format!("{} {}{pointer} {form}", spec.slug, object.name);
                     let seen = tried.entry(case.clone()).or_default();
                     if seen.len() == TRIED || !seen.insert(value.to_string()) {
                         continue;
@@ -77,7 +77,7 @@ pub(super) fn misread(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<S
                     *changed.data.pointer_mut(&pointer).unwrap() = other;
                     wrong.extend(match said(object, registry, &changed) {
                         Some((same, _)) if same == good => None,
-                        told if way == TRUTH && told.as_ref().is_none_or(|(_, more)| *more > remarks) => None,
+                        result if form == TRUTH && result.as_ref().is_none_or(|(_, more)| *more > remarks) => None,
                         Some(_) => Some(format!("{case}: another record")),
                         None => Some(format!("{case}: refused")),
                     });

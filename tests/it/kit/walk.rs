@@ -1,7 +1,7 @@
-//! Follows the walk-through of `docs/adapters.md` literally, block by block, in an empty folder.
+//! Follows the tutorial in `docs/adapters.md` block by block, in an empty folder.
 //!
-//! A block whose opening line has a path is a file; a block `console` has commands after `$ `, and below each what is printed,
-//! as far as the page shows it. `# exit code 1` behind a command says how it ends; otherwise it ends well.
+//! A block whose opening line has a path is a file. A `console` block has commands after `$ `, each followed by part of its
+//! expected output. A command must succeed unless it is marked `# exit code 1`.
 
 use std::fs;
 
@@ -25,7 +25,7 @@ fn blocks(page: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_walk_through_leads_where_it_says() {
+fn adapter_tutorial_works_as_written() {
     let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/adapters.md")).unwrap();
     let dir = room(&[]);
     let (mut files, mut commands) = (0, 0);
@@ -51,12 +51,12 @@ fn follow(dir: &std::path::Path, text: &str) -> usize {
         let expected = if remark.contains("exit code 1") { 1 } else { 0 };
         let words: Vec<&str> = command.split_whitespace().collect();
         assert_eq!(words[0], "civilhub", "{command}");
-        let (code, said) = run_in(dir, &words[1..]);
-        assert_eq!(code, Some(expected), "{command}\n{said}");
+        let (code, output) = run_in(dir, &words[1..]);
+        assert_eq!(code, Some(expected), "{command}\n{output}");
         for line in shown.lines().map(str::trim).filter(|line| !line.is_empty() && *line != "…") {
             // The end of a long line may be left out.
             let line = line.trim_end_matches('…').trim_end();
-            assert!(said.contains(line), "{command} does not print\n{line}\nbut\n{said}");
+            assert!(output.contains(line), "{command} does not print\n{line}\nbut\n{output}");
         }
         count += 1;
     }

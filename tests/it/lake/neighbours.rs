@@ -22,20 +22,20 @@ impl Bench {
         self.root().join(format!("person/_delta_log/{version:020}.{kind}"))
     }
 
-    /// Version 4, with the table's description as `change` leaves it.
+    /// Commits version 4 as another engine would, with the table's `action` modified by `change`.
     fn commit_as_other(&self, action: &str, change: impl FnOnce(&mut Value)) {
         let first = fs::read_to_string(self.entry(0, "json")).unwrap();
-        let mut said =
+        let mut entry =
             first.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()).find(|one| one[action].is_object()).unwrap();
-        change(&mut said[action]);
-        fs::write(self.entry(4, "json"), said.to_string()).unwrap();
+        change(&mut entry[action]);
+        fs::write(self.entry(4, "json"), entry.to_string()).unwrap();
     }
 
     fn set(&self, property: &str, value: &str) {
         self.commit_as_other("metaData", |table| table["configuration"][property] = json!(value));
     }
 
-    /// A file that no version names, written so long ago.
+    /// Creates an unreferenced data file of the given age.
     fn stray(&self, name: &str, age: Duration) -> PathBuf {
         let file = self.root().join("person/ingest_date=2017-07-03").join(name);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -54,18 +54,18 @@ impl Bench {
     }
 }
 
-/// The files of the batches that came during a sweep were removed, and nobody could read the table.
+/// Otherwise a sweep could remove the files of batches that arrive while it runs.
 #[tokio::test]
-async fn a_young_file_stays_whatever_the_table_says() {
+async fn recent_file_is_kept_even_with_zero_retention() {
     let bench = written().await;
     bench.set("delta.deletedFileRetentionDuration", "interval 0 hours");
     let files = [bench.stray("part-a.parquet", Duration::from_secs(5)), bench.stray("part-b.parquet", 2 * DAY)];
     assert_eq!((bench.sweep().await.unwrap(), files.map(|file| file.exists())), (1, [true, false]));
 }
 
-/// A year was taken for a week, and a week for the hub's former default, which it makes a month.
+/// Each notation must be parsed correctly. An explicit week must not be mistaken for the hub's former default.
 #[tokio::test]
-async fn a_retention_holds_as_it_was_meant() {
+async fn file_retention_set_by_another_engine_is_honoured() {
     for (text, days) in
         [("365 days", 365), ("INTERVAL 365 DAYS", 365), ("interval 1 week 3 days", 10), ("interval 7 days", 7), ("7 days", 7)]
     {
@@ -82,7 +82,7 @@ async fn a_retention_holds_as_it_was_meant() {
 }
 
 #[tokio::test]
-async fn a_log_that_is_to_stay_is_not_cleaned() {
+async fn log_is_not_cleaned_when_cleanup_is_disabled() {
     for (cleans, stays) in [("false", true), ("true", false)] {
         let bench = written().await;
         bench.set("delta.enableExpiredLogCleanup", cleans);
@@ -92,21 +92,21 @@ async fn a_log_that_is_to_stay_is_not_cleaned() {
     }
 }
 
-/// All before it was removed, the last whole checkpoint too.
+/// Otherwise cleanup would remove the last complete checkpoint.
 #[tokio::test]
-async fn half_a_checkpoint_is_none() {
+async fn incomplete_checkpoint_is_ignored() {
     let bench = written().await;
     fs::copy(bench.entry(2, "checkpoint.parquet"), bench.entry(3, "checkpoint.0000000001.0000000002.parquet")).unwrap();
     bench.age_the_log();
-    // Its commit cleaned the log as well.
+    // The commit that changes the retention must not clean the log either.
     drop(bench.open(LakeOptions::default().with_retention(10 * DAY)).await);
     bench.sweep().await.unwrap();
     assert_eq!((bench.entry(1, "json").exists(), bench.counts().await["person"]), (false, 3));
 }
 
-/// It was told as a failure of the storage, and with `retention.lake_versions` the hub did not start.
+/// It must not be reported as a storage failure or stop the hub from starting.
 #[tokio::test]
-async fn a_feature_that_the_hub_cannot_write_is_named() {
+async fn unsupported_table_feature_is_reported() {
     let vectors = json!({ "minReaderVersion": 3, "minWriterVersion": 7, "readerFeatures": ["deletionVectors"], "writerFeatures": ["deletionVectors"] });
     for protocol in [json!({ "minReaderVersion": 1, "minWriterVersion": 4 }), vectors] {
         let bench = written().await;
@@ -126,17 +126,17 @@ async fn a_feature_that_the_hub_cannot_write_is_named() {
     }
 }
 
-/// It holds rows, and stayed for ever.
+/// The partial file contains personal data, so it must not stay forever.
 #[tokio::test]
-async fn what_a_killed_merge_had_written_is_removed() {
+async fn partial_file_of_a_killed_compaction_is_removed() {
     let bench = written().await;
     let files = [bench.stray("merged-a.zstd.parquet#1", Duration::from_secs(5)), bench.stray("merged-b.zstd.parquet#1", 2 * DAY)];
     assert_eq!((bench.sweep().await.unwrap(), files.map(|file| file.exists())), (1, [true, false]));
 }
 
-/// As after a copy by `tar` beside deliveries. Nobody could read the table, and nothing said so.
+/// This happens when the lake is copied with `tar` during deliveries.
 #[tokio::test]
-async fn a_file_that_the_log_names_and_the_folder_lacks_is_told() {
+async fn missing_data_file_is_reported() {
     let bench = written().await;
     let within = |folder: &Path| fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path()).max().unwrap();
     fs::remove_file(within(&within(&bench.root().join("person")))).unwrap();

@@ -3,11 +3,11 @@
 use super::*;
 use crate::support::{certificates, script, script_with, signal, unique};
 
-/// A server of one test; `None` without micromamba, which fetches it.
+/// An object store server for one test. It is installed with micromamba, and tests are skipped without that.
 struct Objects {
     dir: tempfile::TempDir,
     address: String,
-    /// Authority of its certificate.
+    /// The CA of its certificate.
     authority: Option<PathBuf>,
 }
 
@@ -17,7 +17,7 @@ impl Objects {
             eprintln!("skipped: no object store without micromamba");
             return None;
         }
-        // By `make lake` it may be another one, which the script starts without.
+        // `make lake` may select another server, which the script starts without TLS.
         let tls = tls && std::env::var("CIVILHUB_OBJECTS").map_or(true, |server| server == "minio-server");
         let dir = tempfile::tempdir().unwrap();
         let mut variables = Vec::new();
@@ -38,7 +38,7 @@ impl Objects {
         self.dir.path().join("server").display().to_string()
     }
 
-    /// What an operator sets.
+    /// The credentials and endpoint, as an operator would set them.
     fn access(&self) -> HashMap<String, String> {
         lake::access(|name| match name {
             "AWS_ACCESS_KEY_ID" => Some("hub".to_owned()),
@@ -62,16 +62,16 @@ impl Drop for Objects {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writers_merges_and_deaths_of_the_hub_are_as_on_a_disk() {
+async fn crashes_concurrency_and_compaction_work_on_an_object_store() {
     let Some(objects) = Objects::start(false).await else { return };
     steps_end_early(|| objects.bench()).await;
     writers_meet(objects.bench()).await;
     files_are_merged(objects.bench()).await;
 }
 
-/// The answer to a commit never comes, though the commit may be there.
+/// A commit may be stored even though its response never arrives.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_dies_in_mid_commit_has_every_row_once() {
+async fn server_crash_during_a_commit_keeps_every_row_once() {
     let Some(objects) = Objects::start(false).await else { return };
     let bench = objects.bench();
     let options = LakeOptions { time_limit: Duration::from_secs(3), ..LakeOptions::default() };
@@ -94,7 +94,7 @@ async fn a_server_that_dies_in_mid_commit_has_every_row_once() {
     for pause in [150, 370, 610] {
         tokio::time::sleep(Duration::from_millis(pause)).await;
         signal("-KILL", &script("objects.sh", &["pid", &objects.home()]).await).await;
-        // Longer than one step may take, so that the hub gives it up.
+        // Stay down longer than the step timeout, so that the hub abandons the step.
         tokio::time::sleep(Duration::from_secs(7)).await;
         script("objects.sh", &["start", &objects.home()]).await;
     }
@@ -103,7 +103,7 @@ async fn a_server_that_dies_in_mid_commit_has_every_row_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_archive_lies_there_too() {
+async fn archive_files_can_be_stored_in_an_object_store() {
     let Some(objects) = Objects::start(true).await else { return };
     let files = lake::files("s3://lake/archive/civil", &objects.access()).unwrap();
     for text in ["one", "another"] {
@@ -115,7 +115,7 @@ async fn the_archive_lies_there_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn python_reads_what_lies_behind_the_department_s_own_certificate() {
+async fn python_reads_a_lake_behind_a_private_ca() {
     let Some(objects) = Objects::start(true).await else { return };
     let bench = objects.bench();
     let target = bench.open(LakeOptions::default()).await;
@@ -134,7 +134,7 @@ async fn python_reads_what_lies_behind_the_department_s_own_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_object_store_that_cannot_be_used_is_told_by_its_cause() {
+async fn unusable_object_store_is_reported_with_its_cause() {
     let Some(objects) = Objects::start(false).await else { return };
     let limit = Duration::from_secs(5);
     let code = async |address: &str, change: &dyn Fn(&mut HashMap<String, String>)| {
@@ -155,9 +155,9 @@ async fn an_object_store_that_cannot_be_used_is_told_by_its_cause() {
     assert_eq!(code("s3://lake/x", &keyless).await, Some(lake::NO_ACCESS));
 }
 
-/// It says yes to everything, as servers do that do not know the condition.
+/// The mock accepts every request, like servers that ignore conditional writes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_writes_over_commits_is_refused() {
+async fn rejects_a_server_without_conditional_writes() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -165,8 +165,8 @@ async fn a_server_that_writes_over_commits_is_refused() {
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut request = [0; 8_192];
             let _ = stream.read(&mut request).await;
-            let answer = "HTTP/1.1 200 OK\r\nETag: \"1\"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let response = "HTTP/1.1 200 OK\r\nETag: \"1\"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+            let _ = stream.write_all(response.as_bytes()).await;
         }
     });
     let access = lake::access(|name| match name {

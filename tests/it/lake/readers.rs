@@ -4,7 +4,7 @@ use super::*;
 use crate::support::script;
 
 #[tokio::test]
-async fn python_reads_the_same() {
+async fn python_reads_the_same_rows_and_types() {
     let python = script("foreign.sh", &[]).await;
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 1, checkpoint_every: 2, ..LakeOptions::default() }).await;

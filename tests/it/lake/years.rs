@@ -1,4 +1,4 @@
-//! What only time does to a lake: thousands of commits, days that end, files that break.
+//! Long-term effects on a lake: many commits, day boundaries and damaged files.
 
 use std::fs;
 
@@ -33,7 +33,7 @@ async fn checkpoints_are_thinned_and_every_version_is_still_read() {
     let checkpoints =
         || files(&table.join("_delta_log")).iter().filter(|file| file.extension() == Some("parquet".as_ref())).count();
     assert_eq!(checkpoints(), 24);
-    // A process sweeps in its first round: one that was started anew twice a day never did.
+    // A process sweeps in its first maintenance round, so frequent restarts do not prevent sweeps.
     let next = bench.open(options()).await;
     next.maintain().await.unwrap();
     assert_eq!(checkpoints(), 17);
@@ -47,7 +47,7 @@ async fn checkpoints_are_thinned_and_every_version_is_still_read() {
 }
 
 #[tokio::test]
-async fn a_large_file_is_not_written_anew_with_every_few_small_ones() {
+async fn compaction_does_not_rewrite_a_large_file() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 3, ..LakeOptions::default() }).await;
     target.deliver(&people(0..100)).await;
@@ -58,7 +58,7 @@ async fn a_large_file_is_not_written_anew_with_every_few_small_ones() {
     assert_eq!((merged.files, merged.rows, bench.counts().await["person"]), (3, 3, 103));
 }
 
-/// As another engine may write it. It counted as empty, and so the merge of its day failed in every round.
+/// Other engines may omit statistics. Such a file must not count as empty.
 #[tokio::test]
 async fn a_file_without_statistics_is_merged() {
     let bench = Bench::new();
@@ -81,9 +81,8 @@ async fn a_file_without_statistics_is_merged() {
     assert_eq!((merged.files, merged.rows, bench.counts().await["person"]), (2, 5, 5));
 }
 
-/// Its merge failed first in every round, and nothing after it was done: no other merge, no sweep, no pruning.
 #[tokio::test]
-async fn a_broken_file_keeps_no_other_table_from_its_upkeep() {
+async fn broken_file_does_not_block_other_maintenance() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 1, remember: Duration::ZERO, ..LakeOptions::default() }).await;
     for id in ["p1", "p2", "p3"] {
@@ -100,21 +99,20 @@ async fn a_broken_file_keeps_no_other_table_from_its_upkeep() {
     assert_eq!(left[0].int(0), 0);
 }
 
-/// Beside a table that failed the others got one merge a minute, and of two that failed the log named one.
 #[tokio::test]
-async fn upkeep_goes_on_beside_a_broken_table_and_tells_of_each() {
+async fn maintenance_continues_and_reports_each_broken_table() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 1, ..LakeOptions::default() }).await;
-    let spoil = |dataset: &str| {
+    let corrupt = |dataset: &str| {
         let day = files(&bench.root().join(dataset)).pop().unwrap();
         for file in files(&day) {
             fs::write(file, "no parquet").unwrap();
         }
     };
     let failures = async || {
-        let mut told = Vec::new();
-        target.run_maintenance(|| true, |error| told.push(error.to_string())).await;
-        told
+        let mut errors = Vec::new();
+        target.run_maintenance(|| true, |error| errors.push(error.to_string())).await;
+        errors
     };
     for id in ["p1", "p2"] {
         target.deliver(&payment(id)).await;
@@ -122,30 +120,30 @@ async fn upkeep_goes_on_beside_a_broken_table_and_tells_of_each() {
     for some in [0..1, 1..2, 2..7] {
         target.deliver(&people(some)).await;
     }
-    spoil("assistance-payment");
+    corrupt("assistance-payment");
     assert_eq!(failures().await.len(), 1, "not once in every round");
     assert_eq!(bench.parquet_files("person"), 5, "three, the merge of the small two, and that of all");
     target.deliver(&people(7..8)).await;
-    spoil("person");
-    let told = failures().await;
-    assert!(told.len() == 2 && told[0].contains("`assistance-payment`") && told[1].contains("`person`"), "{told:?}");
+    corrupt("person");
+    let errors = failures().await;
+    assert!(errors.len() == 2 && errors[0].contains("`assistance-payment`") && errors[1].contains("`person`"), "{errors:?}");
 }
 
-/// The end of a single run and the loop beside it merged the same files: one failed, and its file lay there for a month.
+/// The final round of `serve --once` can overlap the background loop. They must not compact the same files.
 #[tokio::test]
-async fn two_who_keep_a_lake_up_take_turns() {
+async fn concurrent_maintenance_runs_are_serialised() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 1, ..LakeOptions::default() }).await;
     target.deliver(&people(0..1)).await;
     target.deliver(&people(1..2)).await;
-    let keep_up = || Box::pin(target.run_maintenance(|| true, drop));
-    tokio::join!(keep_up(), keep_up());
+    let maintain = || Box::pin(target.run_maintenance(|| true, drop));
+    tokio::join!(maintain(), maintain());
     assert_eq!(bench.parquet_files("person"), 3, "two and what they were merged into");
 }
 
-/// Of two versions with one sequence, the one that was written while the clock was ahead stayed the latest.
+/// `row_taken_at` orders versions with the same sequence, so it must be monotonic.
 #[tokio::test]
-async fn rows_are_taken_in_order_when_the_clock_goes_back() {
+async fn row_times_increase_when_the_clock_goes_back() {
     let bench = Bench::new();
     let store = bench.store().await;
     bench.open(LakeOptions::default()).await.deliver(&people(0..1)).await;
@@ -158,9 +156,9 @@ async fn rows_are_taken_in_order_when_the_clock_goes_back() {
     assert!(taken.len() == 3 && taken.is_sorted_by(|one, next| one < next), "{taken:?}");
 }
 
-/// It forgot 64 in a minute, and a hub makes up to 60 for each table.
+/// A hub writes up to 60 batches per minute and table, so one round must prune far more than that.
 #[tokio::test]
-async fn the_book_forgets_as_fast_as_it_is_written() {
+async fn intent_log_is_pruned_as_fast_as_it_is_written() {
     let bench = Bench::new();
     let (target, store) = (bench.open(LakeOptions::default()).await, bench.store().await);
     let numbers = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 1500)";
@@ -174,9 +172,8 @@ async fn the_book_forgets_as_fast_as_it_is_written() {
     assert_eq!(store.read("SELECT COUNT(*) FROM lake_delivery", &[]).await.unwrap()[0].int(0), 2);
 }
 
-/// The next batch got its receipts though nobody could read the table; where the first commit was gone, all batches did.
 #[tokio::test]
-async fn a_log_that_lacks_a_commit_gives_no_receipt_until_it_is_back() {
+async fn log_with_a_missing_commit_gives_no_receipts_until_repaired() {
     for version in [1, 2] {
         let bench = Bench::new();
         let target = bench.open(LakeOptions::default()).await;
@@ -184,8 +181,8 @@ async fn a_log_that_lacks_a_commit_gives_no_receipt_until_it_is_back() {
             assert_eq!(delivered(&target.deliver(&people(number..number + 1)).await), 1);
         }
         let lost = bench.root().join(format!("person/_delta_log/{version:020}.json"));
-        let kept = bench.folder.path().join("kept.json");
-        fs::rename(&lost, &kept).unwrap();
+        let moved = bench.folder.path().join("kept.json");
+        fs::rename(&lost, &moved).unwrap();
         for number in [3, 3, 4] {
             let outcomes = target.deliver(&people(number..number + 1)).await;
             std::assert_matches!(outcomes[..], [Outcome::Unavailable { .. }], "without {version}: {outcomes:?}");
@@ -193,14 +190,14 @@ async fn a_log_that_lacks_a_commit_gives_no_receipt_until_it_is_back() {
         assert!(target.maintain().await.is_err());
         assert!(!lost.exists(), "another commit in its place would hide that rows are missing");
         assert!(LakeTarget::open(&bench.place().0, bench.store().await, &schemas(), LakeOptions::default()).await.is_err());
-        fs::rename(&kept, &lost).unwrap();
+        fs::rename(&moved, &lost).unwrap();
         assert_eq!((delivered(&target.deliver(&people(3..5)).await), bench.counts().await["person"]), (2, 5));
     }
 }
 
-/// A lake from an older backup than the store went on as if it had all rows, and nothing said so.
+/// This happens when the lake is restored from an older backup than the database.
 #[tokio::test]
-async fn the_lost_end_of_a_log_is_noted_until_it_is_back() {
+async fn lost_log_tail_is_reported_until_restored() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions::default()).await;
     for range in [0..1, 1..3] {
@@ -208,37 +205,37 @@ async fn the_lost_end_of_a_log_is_noted_until_it_is_back() {
     }
     let store = bench.store().await;
     let last = bench.root().join("person/_delta_log/00000000000000000002.json");
-    let kept = bench.folder.path().join("kept.json");
-    fs::rename(&last, &kept).unwrap();
+    let moved = bench.folder.path().join("kept.json");
+    fs::rename(&last, &moved).unwrap();
     assert_eq!(delivered(&bench.open(LakeOptions::default()).await.deliver(&people(3..4)).await), 1);
     bench.open(LakeOptions::default()).await;
     assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 2, "a later commit does not hide them");
-    fs::rename(&kept, &last).unwrap();
+    fs::rename(&moved, &last).unwrap();
     bench.open(LakeOptions::default()).await;
     assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 1, "only what was written in their place");
 }
 
-/// Its number was free again and the table had passed it: the batch counted as written, and was not.
+/// If it reused a number that the table has passed, the batch would wrongly count as written.
 #[tokio::test]
-async fn a_writer_that_has_rested_takes_no_number_below_the_last() {
+async fn idle_writer_does_not_reuse_an_old_batch_number() {
     let bench = Bench::new();
-    let (rested, busy) = (bench.open(LakeOptions::default()).await, bench.open(LakeOptions::default()).await);
+    let (idle, busy) = (bench.open(LakeOptions::default()).await, bench.open(LakeOptions::default()).await);
     for range in [0..1, 1..2] {
         busy.deliver(&people(range)).await;
     }
     let store = bench.store().await;
     store.write("DELETE FROM lake_batch WHERE txn_version = 1", &[]).await.unwrap();
-    assert_eq!((delivered(&rested.deliver(&people(2..3)).await), bench.counts().await["person"]), (1, 3));
+    assert_eq!((delivered(&idle.deliver(&people(2..3)).await), bench.counts().await["person"]), (1, 3));
     assert!(lake::missing(&store).await.unwrap().is_empty());
-    // After ninety quiet days the book has no number left to compare with.
+    // After ninety idle days the intent log has no number left to compare with.
     store.write("DELETE FROM lake_batch", &[]).await.unwrap();
     busy.maintain().await.unwrap();
     assert_eq!(busy.deliver(&people(3..4)).await, [Outcome::Delivered { receipt: "delta:civilhub-hub/person@4".into() }]);
 }
 
-/// Where upkeep was the first to read the table again, the next commit hid the loss for good.
+/// The loss must be recorded even if maintenance is the first to reload the table.
 #[tokio::test]
-async fn a_log_that_is_cut_off_at_its_gap_is_noted_as_lost() {
+async fn log_truncated_at_its_gap_is_reported_as_lost_rows() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions::default()).await;
     for range in [0..1, 1..3] {
@@ -253,9 +250,9 @@ async fn a_log_that_is_cut_off_at_its_gap_is_noted_as_lost() {
     assert_eq!(lake::missing(&bench.store().await).await.unwrap()[0].rows, 3);
 }
 
-/// A new log was begun beside the files, and the first sweep removed all that were older than a month.
+/// With a new log, the first sweep would remove the old data files.
 #[tokio::test]
-async fn files_that_have_lost_their_log_get_no_new_one() {
+async fn refuses_to_create_a_log_next_to_orphaned_data_files() {
     let bench = Bench::new();
     bench.open(LakeOptions::default()).await.deliver(&people(0..3)).await;
     let log = bench.root().join("person/_delta_log");
@@ -268,14 +265,14 @@ async fn files_that_have_lost_their_log_get_no_new_one() {
     assert_eq!(lake::missing(&bench.store().await).await.unwrap()[0].rows, 3);
 }
 
-/// Every round removes all that may go.
+/// Options with which every maintenance round removes all unreferenced files.
 fn sweeping() -> LakeOptions {
     LakeOptions { file_retention: Duration::ZERO, sweep_every: Duration::ZERO, ..LakeOptions::default() }
 }
 
-/// With a log from an older backup the sweep removed the files since, while the doctor still told of their rows.
+/// After a log is restored from an older backup, the sweep must keep the files whose rows are reported missing.
 #[tokio::test]
-async fn the_files_of_lost_rows_stay() {
+async fn sweep_keeps_the_files_of_lost_rows() {
     let bench = Bench::new();
     let first = bench.open(sweeping()).await;
     for range in [0..1, 1..3] {
@@ -291,14 +288,14 @@ async fn the_files_of_lost_rows_stay() {
         fs::write(folder.join("part-a.zstd.parquet"), "rows").unwrap();
     }
     assert_eq!((next.maintain().await.unwrap().removed, bench.parquet_files("person")), (2, 3));
-    // After ninety days.
+    // Simulate ninety days passing.
     bench.store().await.write("DELETE FROM lake_batch", &[]).await.unwrap();
     assert_eq!((next.maintain().await.unwrap().removed, bench.parquet_files("person")), (1, 2));
 }
 
-/// The hub had begun a table under a share that was mounted late, and its sweep took the first files of the real one for nobody's.
+/// A share is mounted late over a table that the hub created. The sweep must not treat the real table's files as unreferenced.
 #[tokio::test]
-async fn a_table_that_takes_the_place_of_another_keeps_its_files() {
+async fn sweep_keeps_the_files_of_a_table_that_replaced_another() {
     let (bench, share) = (Bench::new(), Bench::new());
     let real = share.open(sweeping()).await;
     for range in [0..1, 1..3] {
@@ -312,11 +309,10 @@ async fn a_table_that_takes_the_place_of_another_keeps_its_files() {
     assert_eq!(bench.parquet_files("person"), 2);
 }
 
-/// With logs of one length the writer went on as if nothing had happened: the rows under the mount point were never missed, and
-/// those of the share stayed noted as missing.
+/// Both logs have the same length, so the writer must detect the switch by other means.
 #[tokio::test]
-async fn rows_under_a_share_that_was_mounted_late_are_noted_as_lost() {
-    for is_upkeep_first in [false, true] {
+async fn rows_hidden_by_a_late_mount_are_reported_as_lost() {
+    for is_maintenance_first in [false, true] {
         let bench = Bench::new();
         let (store, share) = (bench.store().await, bench.folder.path().join("share"));
         bench.open(LakeOptions::default()).await.deliver(&people(0..1)).await;
@@ -326,7 +322,7 @@ async fn rows_under_a_share_that_was_mounted_late_are_noted_as_lost() {
         target.deliver(&people(1..3)).await;
         fs::rename(bench.root(), bench.folder.path().join("under")).unwrap();
         fs::rename(&share, bench.root()).unwrap();
-        if is_upkeep_first {
+        if is_maintenance_first {
             target.maintain().await.unwrap();
             assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 2, "without a delivery");
         }
@@ -336,9 +332,9 @@ async fn rows_under_a_share_that_was_mounted_late_are_noted_as_lost() {
     }
 }
 
-/// A table that was begun on the bare mount point would take rows, and the share would hide them.
+/// Rows written to the bare mount point would be hidden once the share is back.
 #[tokio::test]
-async fn nothing_is_written_where_a_share_has_gone() {
+async fn nothing_is_written_while_the_share_is_unmounted() {
     let bench = Bench::new();
     let (target, share) = (bench.open(LakeOptions::default()).await, bench.folder.path().join("share"));
     target.deliver(&people(0..1)).await;
@@ -352,9 +348,9 @@ async fn nothing_is_written_where_a_share_has_gone() {
     assert!(lake::missing(&bench.store().await).await.unwrap().is_empty());
 }
 
-/// A table as version 0.1.0 made it, and one whose owner wanted something else.
+/// The log retention is the default of version 0.1.0 and is upgraded. The file retention is custom and stays.
 #[tokio::test]
-async fn tables_that_exist_remember_as_long_as_new_ones() {
+async fn existing_tables_get_the_current_default_retention() {
     let bench = Bench::new();
     let hours = |hours: u64| Duration::from_secs(hours * 3_600);
     let former = LakeOptions { log_retention: hours(48), file_retention: hours(24), ..LakeOptions::default() };
@@ -378,7 +374,7 @@ async fn tables_that_exist_remember_as_long_as_new_ones() {
 }
 
 #[tokio::test]
-async fn the_book_forgets_old_batches() {
+async fn intent_log_prunes_old_batches() {
     let bench = Bench::new();
     let target = bench.open(LakeOptions { remember: Duration::ZERO, ..LakeOptions::default() }).await;
     target.deliver(&people(0..2)).await;

@@ -30,31 +30,31 @@ async fn a_row_that_is_rejected_for_its_key_holds_the_deletions() {
     assert_eq!(hub.dead_letters().await, [["CH-3003"; 4], ["CH-3510"; 4]].concat());
 }
 
-async fn read(cards_of: &Cards, month: u32, first: u32, rows: &[&str]) -> Vec<held::Summary> {
-    cards_of
+async fn read(system: &Cards, month: u32, first: u32, rows: &[&str]) -> Vec<held::Summary> {
+    system
         .put(&format!("full2017{month:02}01.csv"), cards(first..20).into_iter().chain(rows.iter().map(|row| (*row).to_owned())));
-    cards_of.read().await;
-    cards_of.loads("held").await
+    system.read().await;
+    system.loads("held").await
 }
 
 /// The mapping script of these cards accepts any key.
 async fn a_key_of_another_shape_holds_the_load_whatever_else_is_wrong(db: Db) {
-    let cards_of = Cards::new(db).await;
-    read(&cards_of, 1, 0, &[]).await;
+    let system = Cards::new(db).await;
+    read(&system, 1, 0, &[]).await;
     for (month, row) in (2..).zip(["C0000,much,", "CO0000,much,", "C00??0,100,", "1.1E+5,100,"]) {
-        assert_eq!(read(&cards_of, month, 1, &[row]).await.len(), 1, "{row}");
-        assert_eq!(cards_of.deleted().await, names([]), "{row}");
+        assert_eq!(read(&system, month, 1, &[row]).await.len(), 1, "{row}");
+        assert_eq!(system.deleted().await, names([]), "{row}");
     }
 }
 
 async fn a_row_that_is_rejected_every_month_needs_one_release(db: Db) {
-    let cards_of = Cards::new(db).await;
-    read(&cards_of, 1, 0, &[]).await;
-    assert_eq!(read(&cards_of, 2, 1, &["none,much,"]).await.len(), 1);
-    let loads = read(&cards_of, 3, 1, &["none,much,", "C00020,100,"]).await;
-    assert!(held::release(&cards_of.store, &loads[0], "the row is new", Actor::unrecorded("test")).await.unwrap());
-    assert!(read(&cards_of, 4, 2, &["none,much,", "C00020,100,"]).await.is_empty());
-    assert_eq!(cards_of.deleted().await, names(["C00000", "C00001"]));
+    let system = Cards::new(db).await;
+    read(&system, 1, 0, &[]).await;
+    assert_eq!(read(&system, 2, 1, &["none,much,"]).await.len(), 1);
+    let loads = read(&system, 3, 1, &["none,much,", "C00020,100,"]).await;
+    assert!(held::release(&system.store, &loads[0], "the row is new", Actor::unrecorded("test")).await.unwrap());
+    assert!(read(&system, 4, 2, &["none,much,", "C00020,100,"]).await.is_empty());
+    assert_eq!(system.deleted().await, names(["C00000", "C00001"]));
     // A second row with that text may be another card.
-    assert_eq!(read(&cards_of, 5, 3, &["none,much,", "none,more,", "C00020,100,"]).await.len(), 1);
+    assert_eq!(read(&system, 5, 3, &["none,much,", "none,more,", "C00020,100,"]).await.len(), 1);
 }

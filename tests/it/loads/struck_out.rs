@@ -22,8 +22,8 @@ async fn a_struck_out_row_is_deleted_only_when_the_load_is_released(db: Db) {
     }
     let upserts = system.events().await.iter().filter(|event| event["type"] == "a.upsert" && event["subject"] == "C0").count();
     assert_eq!((upserts, system.deleted().await), (1, names([])));
-    let letters = dead::list(&system.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
-    assert!(letters.iter().any(|letter| letter.faults.to_string().contains("CH-3422")));
+    let dead_letters = dead::list(&system.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
+    assert!(dead_letters.iter().any(|letter| letter.faults.to_string().contains("CH-3422")));
     let keys = Keys::dry_run();
     assert!(held::release(&system.store, &system.loads("held").await[0], "cancelled", Actor::new("li", &keys)).await.unwrap());
     system.read().await;

@@ -1,4 +1,4 @@
-//! A batch whose copies are out, and whose commit fails: it comes again, and is given the keys of then.
+//! A batch is published but its commit fails. The retry uses the person keys that are current then.
 
 use bus::Queue;
 
@@ -16,8 +16,8 @@ on_both! {
     a_merge_that_moved_no_record_of_the_batch_is_not_told_again
 }
 
-/// One record through the router, which cannot commit it until something has happened.
-async fn tried_again(town: &Town, word: Word, between: impl Future<Output = ()>) -> String {
+/// Routes one record, and makes the commit fail until `between` has run.
+async fn tried_again(town: &Town, record: Word, between: impl Future<Output = ()>) -> String {
     let (store, queue) = (&town.desk.store, Queue::Deliver(RECEIVER.into()));
     let tries = async |more| {
         let copies = town.waiting(&queue).await + more;
@@ -28,14 +28,14 @@ async fn tried_again(town: &Town, word: Word, between: impl Future<Output = ()>)
     let fails = async {
         tries(1).await;
         between.await;
-        // The try in hand may have asked before.
+        // The attempt in progress may have resolved its keys before that.
         tries(2).await;
         store.write("ALTER TABLE away RENAME TO owed", &[]).await.unwrap();
     };
-    tokio::join!(Box::pin(town.say(vec![word])), Box::pin(fails)).0.remove(0)
+    tokio::join!(Box::pin(town.say(vec![record])), Box::pin(fails)).0.remove(0)
 }
 
-/// The receiver had no other record of that key, was told nothing, and kept the payment under it.
+/// The receiver has no other record with that key, but must still learn of the merge.
 async fn a_merge_between_two_tries_is_told_to_who_has_the_first_copy(db: Db) {
     let town = namesakes(db).await;
     let merged = async {

@@ -1,4 +1,4 @@
-//! A source empties the identity number in a record, and a reviewer says whether it was a mistake.
+//! A source clears the ID number in a record, and a reviewer decides whether the number was wrong.
 
 use people::identity::{
     manual::NO_CORRECTION,
@@ -30,36 +30,35 @@ fn cremation(number: Option<&str>) -> Word {
     ("funeral", "funeral-record", record)
 }
 
-fn registered(says: [&str; 3]) -> Word {
-    but(person("b", "m:1", says), &json!({"_of": "m:1"}))
+fn registered(fields: [&str; 3]) -> Word {
+    but(person("b", "m:1", fields), &json!({"_of": "m:1"}))
 }
 
-/// The second namesake has a claim, and a cremation had her number.
+/// The second namesake is eligible, and a cremation record carried her number before it was cleared.
 async fn taken_for_dead(db: Db) -> (Town, ReviewTask) {
     let town = namesakes(db).await;
     grant(&town, true).await;
     town.say(vec![cremation(Some(NUMBERS[1]))]).await;
     town.say(vec![cremation(None)]).await;
     assert_eq!(claims(&town).await, [false, false]);
-    let [question] = asked(&town).await.try_into().unwrap();
-    (town, question)
+    let [review] = asked(&town).await.try_into().unwrap();
+    (town, review)
 }
 
-/// She stayed dead, and nobody was asked.
 async fn who_was_taken_for_dead_lives_again(db: Db) {
-    let (town, question) = taken_for_dead(db).await;
-    let done = town.desk.answer(&question.id, Answer::Correct, "she has come to the office").await.unwrap();
+    let (town, review) = taken_for_dead(db).await;
+    let done = town.desk.answer(&review.id, Answer::Correct, "she has come to the office").await.unwrap();
     assert_eq!((claims(&town).await, asked(&town).await.len()), ([false, true], 0));
-    assert!(!town.tell().await[&question.event_id].contains(town.owner("b/m:1").await.as_str()));
+    assert!(!town.tell().await[&review.event_id].contains(town.owner("b/m:1").await.as_str()));
     town.desk.undo(&done.parted.unwrap().change, "that was her sister").await.unwrap();
     assert_eq!((claims(&town).await, asked(&town).await.len()), ([false, false], 1));
-    town.desk.answer(&question.id, Answer::Correct, "it was herself").await.unwrap();
+    town.desk.answer(&review.id, Answer::Correct, "it was herself").await.unwrap();
     let found = town.say(vec![cremation(Some(NUMBERS[0]))]).await;
     town.agrees(&[(&found[0], "a/m:1")]).await;
     assert_eq!(claims(&town).await, [false, true]);
 }
 
-/// Both versions come in one batch, and the owner of the number after the answer.
+/// Both versions arrive in one batch. The number's real owner arrives after the decision.
 async fn a_claim_leaves_the_namesake_whose_number_was_emptied(db: Db) {
     let town = Town::new(db).await;
     town.say(vec![registered([NUMBERS[0], HOMES[1], ""]), registered(["", HOMES[1], PHONES[1]])]).await;
@@ -71,36 +70,33 @@ async fn a_claim_leaves_the_namesake_whose_number_was_emptied(db: Db) {
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
 }
 
-/// Beside the new birthday the number was odd, and nobody was asked.
+/// The review is opened even though the old number does not fit the new birthday.
 async fn the_birthday_may_be_corrected_with_it(db: Db) {
     let town = Town::new(db).await;
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], PHONES[0]]), registered([NUMBERS[0], HOMES[1], ""])]).await;
     town.say(vec![but(registered(["", HOMES[1], ""]), &json!({"birth_date": "2005-03-04"}))]).await;
-    let [question] = asked(&town).await.try_into().unwrap();
-    town.desk.answer(&question.id, Answer::Correct, "she has no card").await.unwrap();
+    let [review] = asked(&town).await.try_into().unwrap();
+    town.desk.answer(&review.id, Answer::Correct, "she has no card").await.unwrap();
     assert_ne!(town.owner("b/m:1").await, town.owner("a/m:1").await);
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
 }
 
 async fn a_number_that_was_right_stays_and_is_asked_about_once(db: Db) {
-    let (town, question) = taken_for_dead(db).await;
-    town.desk.answer(&question.id, Answer::Accept, "the family says so").await.unwrap();
+    let (town, review) = taken_for_dead(db).await;
+    town.desk.answer(&review.id, Answer::Accept, "the family says so").await.unwrap();
     town.say(vec![cremation(Some(NUMBERS[1])), cremation(None)]).await;
     assert_eq!((claims(&town).await, asked(&town).await.len()), ([false, false], 0));
 }
 
 async fn a_number_that_is_entered_again_is_not_taken_away(db: Db) {
-    let (town, question) = taken_for_dead(db).await;
-    let refusal = async || town.desk.answer(&question.id, Answer::Correct, "a namesake's").await.unwrap_err().code;
+    let (town, review) = taken_for_dead(db).await;
+    let refusal = async || town.desk.answer(&review.id, Answer::Correct, "a namesake's").await.unwrap_err().code;
     town.say(vec![cremation(Some(NUMBERS[1]))]).await;
     assert_eq!(refusal().await, CHANGED_BACK);
     town.say(vec![cremation(Some(NUMBERS[0]))]).await;
     let other = town.desk.index.reviews(Some("open"), None, 99).await.unwrap().into_iter().find(ReviewTask::is_renumbering);
     town.desk.answer(&other.unwrap().id, Answer::Correct, "saw the certificate").await.unwrap();
-    assert_eq!(
-        (refusal().await, town.desk.obsolete_reason(&question.id).await),
-        (NO_CORRECTION, Some(ObsoleteReason::Withdrawn))
-    );
+    assert_eq!((refusal().await, town.desk.obsolete_reason(&review.id).await), (NO_CORRECTION, Some(ObsoleteReason::Withdrawn)));
     assert_eq!(claims(&town).await, [false, true]);
 }
 
@@ -112,7 +108,7 @@ async fn a_version_before_that_is_lost_holds_no_record_up(db: Db) {
     town.agrees(&[(&emptied[0], "b/m:1")]).await;
 }
 
-/// A case that never had the number of the register, and a member who stays while one with a number leaves.
+/// Covers a case that never had a number, and a member who stays while one with a number leaves.
 async fn what_has_lost_no_number_raises_nothing(db: Db) {
     let town = namesakes(db).await;
     let case =

@@ -1,4 +1,4 @@
-//! Records that are read again, for a back-fill or a question, after their source has corrected the person in them.
+//! Records that are read again for a backfill or a lookup, after the source has corrected their person.
 
 use base::envelope::{Event, Occurrence};
 use bus::{Bus, Message, Queue};
@@ -32,7 +32,7 @@ async fn back_fill(town: &Town, event: &str) {
     assert_eq!(counted().await.len(), before + 1);
 }
 
-/// It went to the namesake who holds that number, who was shown it, and a reviewer was asked to take the correction back.
+/// The payment must not move to the namesake who now holds the old number, or open a new review.
 async fn a_payment_under_a_corrected_number_stays_its_payees(db: Db) {
     let town = Town::new(db).await;
     let paid = but(payment("b", "m:1"), &json!({"payee_id_number": NUMBERS[0]}));
@@ -41,47 +41,46 @@ async fn a_payment_under_a_corrected_number_stays_its_payees(db: Db) {
     let open = async || town.desk.index.reviews(Some("open"), None, 99).await.unwrap();
     Box::pin(town.desk.answer(&open().await[0].id, Answer::Correct, "saw the card")).await.unwrap();
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
-    let (questions, asked) = (open().await.len(), town.said.lock().await[&event].clone());
-    let about = town.router.with_persons(vec![asked]).await.unwrap().remove(0).1;
+    let (open_reviews, stored) = (open().await.len(), town.said.lock().await[&event].clone());
+    let about = town.router.with_persons(vec![stored]).await.unwrap().remove(0).1;
     assert_eq!(about, [town.owner("b/m:1").await.as_str()]);
     back_fill(&town, &event).await;
     town.agrees(&[(&event, "b/m:1")]).await;
-    assert_eq!(open().await.len(), questions);
-    // So did its next version.
+    assert_eq!(open().await.len(), open_reviews);
+    // The same holds for its next version.
     let paid = but(payment("b", "m:1"), &json!({"payee_id_number": NUMBERS[0], "amount": "2.00"}));
     let next = town.say(vec![paid]).await.remove(0);
     town.agrees(&[(&next, "b/m:1")]).await;
 }
 
-/// The name of the citizen was the misspelt one again.
 async fn a_back_fill_brings_no_slip_back(db: Db) {
     let town = Town::new(db).await;
     let hers = person("b", "m:1", [NUMBERS[0], HOMES[1], ""]);
     let paid = but(payment("b", "m:1"), &json!({"payee_name": "王方", "payee_id_number": NUMBERS[0]}));
     let event = town.say(vec![but(hers.clone(), &json!({"name": "王方"})), paid]).await.remove(1);
     town.say(vec![hers]).await;
-    let words = || town.texts("SELECT said_id FROM source_record", &[]);
-    let corrected = words().await;
+    let statements = || town.texts("SELECT said_id FROM source_record", &[]);
+    let corrected = statements().await;
     back_fill(&town, &event).await;
-    assert_eq!(words().await, corrected);
+    assert_eq!(statements().await, corrected);
 }
 
 async fn a_number_in_doubt_has_its_remark_again(db: Db) {
     let town = Town::new(db).await;
     town.say(vec![person("b", "m:1", [NUMBERS[0], HOMES[1], ""])]).await;
     let event = town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await.remove(0);
-    let asked = town.said.lock().await[&event].clone();
-    let remarks = town.router.with_persons(vec![asked]).await.unwrap().remove(0).0.data.quality;
+    let stored = town.said.lock().await[&event].clone();
+    let remarks = town.router.with_persons(vec![stored]).await.unwrap().remove(0).0.data.quality;
     assert!(remarks.iter().any(|remark| remark.rule == "two-valid-numbers"), "{remarks:?}");
 }
 
-/// A back-fill brought the same version without it, and at a receiver that one holds.
+/// A backfilled copy replaces the receiver's, so it must carry the remark too.
 async fn the_remark_on_an_illegal_step_is_kept_with_the_record(db: Db) {
     let town = Town::new(db).await;
     let case = |status| but(dibao(), &json!({"_of": "c", "status": status}));
     let event = town.say(vec![case("TERMINATED"), case("IN_BENEFIT")]).await.remove(1);
     let object = town.said.lock().await[&event].object_id();
-    let kept = store::latest::of(&town.desk.store, &town.desk.keys, &[object]).await.unwrap().remove(0);
-    assert!(kept.data.quality.iter().any(|remark| remark.rule == "illegal-step"), "{:?}", kept.data.quality);
-    assert_eq!(kept.data.record["applicant_key"], json!(null), "keys are those of the day on which it is read");
+    let stored = store::latest::of(&town.desk.store, &town.desk.keys, &[object]).await.unwrap().remove(0);
+    assert!(stored.data.quality.iter().any(|remark| remark.rule == "illegal-step"), "{:?}", stored.data.quality);
+    assert_eq!(stored.data.record["applicant_key"], json!(null), "person keys are resolved when the record is read");
 }

@@ -1,4 +1,4 @@
-//! Matters of community services whose citizens turn out to be one, or two.
+//! Community service matters whose applicants are merged or split.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,7 +40,7 @@ fn request(system: &'static str) -> Word {
     (system, "service-request", record)
 }
 
-/// A word about the request of this number.
+/// A version of the service request with this number.
 fn numbered(system: &'static str, number: u32, [reference, item, status]: [&str; 3]) -> Word {
     let number = format!("JZ{number:04}{system}");
     but(
@@ -59,20 +59,20 @@ fn desk(town: &Town) -> community::CommunityServices {
     }
 }
 
-/// Works on all news. Answers how many matters are open then.
+/// Processes all pending requests and returns the number of open matters.
 async fn work(town: &Town) -> usize {
     while worker::step(town.bus.as_ref(), &desk(town)).await.unwrap() > 0 {}
     town.texts("SELECT id FROM service_matter WHERE ended_at = 0", &[]).await.len()
 }
 
-/// Runs the task until there are so many open matters, and each request is in one of its own citizen.
+/// Runs the worker until there are `matters` open matters and each request belongs to a matter of its own applicant.
 async fn come_to(town: &Town, matters: usize) {
     let cancel = CancellationToken::new();
     let task = tokio::spawn(worker::run(town.bus.clone(), desk(town), cancel.clone()));
     let owners = [town.owner("a/m:1").await.to_string(), town.owner("b/m:1").await.to_string()];
     let persons =
         "SELECT m.person FROM service_request r JOIN service_matter m ON m.id = r.matter WHERE r.news = 0 ORDER BY r.system";
-    eventually(Duration::from_secs(20), "matters are their citizens'", async || {
+    eventually(Duration::from_secs(20), "each matter belongs to its applicant", async || {
         town.texts(persons, &[]).await == owners
             && town.texts("SELECT id FROM service_matter WHERE ended_at = 0", &[]).await.len() == matters
     })
@@ -91,7 +91,7 @@ async fn matters_follow_a_merge_and_its_undoing(db: Db) {
     come_to(&town, 2).await;
 }
 
-/// The task could not learn when it had last run, and looked back one week.
+/// If the worker cannot read when it last ran, it must retry instead of looking back only a week.
 async fn a_merge_of_weeks_ago_is_followed_after_a_start_without_the_store(db: Db) {
     let town = namesakes(db).await;
     town.say(vec![request("a"), request("b")]).await;
@@ -110,7 +110,7 @@ async fn a_merge_of_weeks_ago_is_followed_after_a_start_without_the_store(db: Db
     tokio::join!(Box::pin(come_to(&town, 1)), comes_back);
 }
 
-/// No department ever got it, and her platform was told the other's result. Here the matter itself goes with the split.
+/// Here the existing matter goes with the split-off person, and the other request needs a new one.
 async fn a_namesakes_request_gets_a_matter_of_its_own(db: Db) {
     let town = namesakes(db).await;
     let merged = merge(&town).await;
@@ -121,7 +121,7 @@ async fn a_namesakes_request_gets_a_matter_of_its_own(db: Db) {
     come_to(&town, 2).await;
 }
 
-/// Its key was retired, the matter had the other one, and stayed without its case.
+/// The case carries the retired key, while the matter has the surviving one.
 async fn a_case_that_a_merge_overtakes_reaches_its_matter(db: Db) {
     let town = namesakes(db).await;
     town.say(vec![request("a")]).await;
@@ -132,10 +132,10 @@ async fn a_case_that_a_merge_overtakes_reaches_its_matter(db: Db) {
     assert_eq!(town.texts("SELECT status FROM service_case", &[]).await, ["APPROVED"]);
 }
 
-/// The new matter took the claim of the old one, which the store refused for ever, and with it every later request.
+/// The new matter must not conflict with the claim of the withdrawn one.
 async fn who_withdraws_may_ask_again_at_once(db: Db) {
     let town = namesakes(db).await;
-    // Whether it was refused hung on the order of two ids.
+    // Repeat, because a conflict would depend on the order of two IDs.
     for number in 0..6 {
         town.say(vec![numbered("a", number, ["m:1", "01008", "SUBMITTED"])]).await;
         assert_eq!(work(&town).await, 1);
@@ -155,54 +155,54 @@ async fn a_damaged_request_stops_only_itself(db: Db) {
     let town = namesakes(db).await;
     town.say(vec![numbered("a", 1, ["m:1", "01008", "SUBMITTED"])]).await;
     work(&town).await;
-    // Its row and its body disagree, so that it cannot be written.
+    // Make the row and its body disagree, so that the matter cannot be written.
     town.desk.store.write("UPDATE service_matter SET version = 9", &[]).await.unwrap();
     town.say(vec![numbered("a", 1, ["m:1", "01008", "WITHDRAWN"]), request("b")]).await;
     assert_eq!(worker::step(town.bus.as_ref(), &desk(&town)).await.unwrap(), 1);
     assert_eq!(town.texts("SELECT system FROM service_request WHERE news = 1", &[]).await, ["a"]);
-    assert!(worker::step(town.bus.as_ref(), &desk(&town)).await.is_err(), "and is not passed over in silence");
+    assert!(worker::step(town.bus.as_ref(), &desk(&town)).await.is_err(), "the damaged request is still reported");
 }
 
 async fn so_do_more_of_them_than_a_page_holds(db: Db) {
     let town = namesakes(db).await;
-    let many = |status| (0..201).map(|number| numbered("a", number, [&format!("n:{number}"), "01008", status])).collect();
-    town.say(many("SUBMITTED")).await;
+    let requests = |status| (0..201).map(|number| numbered("a", number, [&format!("n:{number}"), "01008", status])).collect();
+    town.say(requests("SUBMITTED")).await;
     work(&town).await;
     town.desk.store.write("UPDATE service_matter SET version = 9", &[]).await.unwrap();
-    town.say(many("WITHDRAWN")).await;
+    town.say(requests("WITHDRAWN")).await;
     town.say(vec![request("b")]).await;
     assert!(worker::step(town.bus.as_ref(), &desk(&town)).await.is_err());
     assert_eq!(worker::step(town.bus.as_ref(), &desk(&town)).await.unwrap(), 1);
 }
 
-/// It was missing from one full load: the citizen waited for a matter that nobody worked on.
+/// This happens when a request is missing from one full load.
 async fn a_request_that_comes_back_has_a_matter_again(db: Db) {
     let town = namesakes(db).await;
-    let word = || numbered("a", 1, ["m:1", "01008", "SUBMITTED"]);
+    let submitted = || numbered("a", 1, ["m:1", "01008", "SUBMITTED"]);
     for _ in 0..2 {
-        town.say(vec![word()]).await;
+        town.say(vec![submitted()]).await;
         assert_eq!(work(&town).await, 1);
-        town.say(vec![but(word(), &json!({"_gone": true}))]).await;
+        town.say(vec![but(submitted(), &json!({"_gone": true}))]).await;
         assert_eq!(work(&town).await, 0);
     }
 }
 
-/// Namesakes ask on three platforms, withdraw and correct, while they are merged and split.
+/// Namesakes apply, withdraw and correct on three platforms while they are merged and split.
 async fn live(town: Town, mut random: StdRng) {
     let (mut applicants, mut withdrawn) = (BTreeMap::new(), BTreeSet::new());
     for round in 0..8 {
-        let mut words = Vec::new();
+        let mut records = Vec::new();
         for _ in 0..3 {
             let (system, number) = (*["a", "b", "c"].choose(&mut random).unwrap(), random.random_range(0..5));
             let reference = format!("m:{}", random.random_range(0..2));
             let item = if (round + number) % 4 == 0 { "02001" } else { "01008" };
             withdrawn.extend(random.random_bool(0.2).then_some((system, number)));
             let status = if withdrawn.contains(&(system, number)) { "WITHDRAWN" } else { "SUBMITTED" };
-            let news = json!({"steps": [{"step": status, "at": format!("2017-07-03T09:0{round}:00+08:00")}]});
-            words.push(but(numbered(system, number, [&reference, item, status]), &news));
+            let steps = json!({"steps": [{"step": status, "at": format!("2017-07-03T09:0{round}:00+08:00")}]});
+            records.push(but(numbered(system, number, [&reference, item, status]), &steps));
             applicants.insert(format!("JZ{number:04}{system}"), format!("{system}/{reference}"));
         }
-        town.overtaken(words, decide(&town, &mut random)).await;
+        town.overtaken(records, decide(&town, &mut random)).await;
         if random.random_bool(0.7) {
             work(&town).await;
         }
@@ -230,7 +230,7 @@ async fn live(town: Town, mut random: StdRng) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_open_matter_is_wanted_and_its_citizens() {
-    // With 15 a request was left under a key that a split had given out again.
+async fn open_matters_match_their_requests_after_random_changes() {
+    // Seed 15 covers a request under a key that a split revives.
     with_seeds(9..17, live).await;
 }

@@ -1,4 +1,4 @@
-//! A source changes the identity number in a record, and a reviewer says which is right.
+//! A source changes the ID number in a record, and a reviewer decides which number is right.
 
 use std::collections::BTreeMap;
 
@@ -50,8 +50,8 @@ async fn correct(town: &Town) -> ReviewTask {
 
 async fn a_claim_leaves_the_namesake_whose_number_was_entered(db: Db) {
     let town = Town::new(db).await;
-    let said = [("a", 0, 0), ("b", 0, 1), ("c", 1, 1)];
-    town.say(said.map(|(system, number, home)| person(system, "m:1", [NUMBERS[number], HOMES[home], ""])).to_vec()).await;
+    let records = [("a", 0, 0), ("b", 0, 1), ("c", 1, 1)];
+    town.say(records.map(|(system, number, home)| person(system, "m:1", [NUMBERS[number], HOMES[home], ""])).to_vec()).await;
     let alike = town.desk.index.reviews(Some("open"), None, 1).await.unwrap().remove(0);
     assert_eq!(town.desk.answer(&alike.id, Answer::Correct, "by mistake").await.unwrap_err().code, NO_CORRECTION);
     let events = grant(&town, true).await;
@@ -90,42 +90,42 @@ async fn a_correction_overrules_no_human_unasked(db: Db) {
     assert_eq!(town.owner("a/m:1").await, town.owner("b/m:1").await);
 }
 
-/// Every later version went to her, and nobody was asked again. She may come after the answer.
+/// Later versions stay with the original person, even if the namesake arrives only after the decision.
 async fn a_rejected_number_gives_the_namesake_nothing(db: Db) {
     let town = Town::new(db).await;
-    let says = |system, number, phone| vec![person(system, "m:1", [number, HOMES[1], phone])];
-    town.say(says("b", NUMBERS[1], "")).await;
+    let version = |system, number, phone| vec![person(system, "m:1", [number, HOMES[1], phone])];
+    town.say(version("b", NUMBERS[1], "")).await;
     for (namesake, number, is_known) in [("a", NUMBERS[0], true), ("c", "220171201001010140", false)] {
         let hers = || vec![person(namesake, "m:1", [number, HOMES[0], ""])];
         if is_known {
             town.say(hers()).await;
         }
-        town.say(says("b", number, "")).await;
+        town.say(version("b", number, "")).await;
         Box::pin(town.desk.answer(&asked(&town).await[0].id, Answer::Reject, "a slip")).await.unwrap();
         town.say(hers()).await;
-        let later = town.say(says("b", number, PHONES[1])).await;
+        let later = town.say(version("b", number, PHONES[1])).await;
         town.agrees(&[(&later[0], "b/m:1")]).await;
         assert_ne!(town.desk.index.by_number(number).await.unwrap(), Some(town.owner("b/m:1").await));
         assert!(asked(&town).await.is_empty());
     }
 }
 
-/// The answer was looked for by today's id alone, and later versions of the record went to the namesake.
+/// The released version derived review IDs differently. Its decisions must still be found.
 async fn a_rejection_under_an_id_of_the_released_version_holds(db: Db) {
     let (town, former) = (Town::new(db).await, "ab".repeat(16));
-    let says = |number, phone| vec![person("b", "m:1", [number, HOMES[1], phone])];
-    town.say(says(NUMBERS[1], "")).await;
+    let version = |number, phone| vec![person("b", "m:1", [number, HOMES[1], phone])];
+    town.say(version(NUMBERS[1], "")).await;
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
-    town.say(says(NUMBERS[0], "")).await;
+    town.say(version(NUMBERS[0], "")).await;
     let id = asked(&town).await.remove(0).id;
     town.desk.store.write("UPDATE review_item SET id = $2 WHERE id = $1", &[id.into(), former.as_str().into()]).await.unwrap();
     Box::pin(town.desk.answer(&former, Answer::Reject, "a slip")).await.unwrap();
-    let later = town.say(says(NUMBERS[0], PHONES[1])).await;
+    let later = town.say(version(NUMBERS[0], PHONES[1])).await;
     town.agrees(&[(&later[0], "b/m:1")]).await;
     assert_eq!(asked(&town).await.len(), 1, "once more: the released version had no answer `correct`");
 }
 
-/// An earlier version kept it as its first giver's, and whoever came to a hospital under it had her claim.
+/// An earlier version assigned this placeholder number to the first person who gave it. It must not give others her eligibility.
 async fn a_stored_number_of_the_unknown_day_has_no_claim(db: Db) {
     let (town, dummy) = (Town::new(db).await, "220171190001010027");
     town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
@@ -172,10 +172,10 @@ async fn one_answer_takes_a_second_number_for_all_records(db: Db) {
     assert_eq!(town.texts("SELECT DISTINCT event_id FROM ledger WHERE kind = 'decided'", &[]).await.len(), 2);
 }
 
-/// No record with a name gives it, so it stayed with the namesake, and found her claim and her cap.
+/// No current record has the earlier number, but it must not stay with the namesake.
 async fn an_earlier_number_goes_back_with_its_person(db: Db) {
     let town = Town::new(db).await;
-    // One after the other: hers is the key that a merge retires.
+    // Publish separately, so that hers is the newer key, which a merge retires.
     for (system, at) in [("a", 0), ("b", 1)] {
         town.say(vec![person(system, "m:1", [NUMBERS[at], HOMES[1], ""])]).await;
     }
@@ -196,15 +196,15 @@ async fn an_earlier_number_goes_back_with_its_person(db: Db) {
     }
 }
 
-/// It left its owner, who alone gave it, and found the claim of the one who had been entered under it.
+/// The number stays with its real owner, who is now the only one to give it.
 async fn a_number_that_was_a_slip_does_not_go_back(db: Db) {
     let town = Town::new(db).await;
     let owner = |number| but(person("a", "m:1", [number, HOMES[0], ""]), &json!({"name": "欧阳兰"}));
-    for word in [owner(""), person("b", "m:1", [NUMBERS[0], HOMES[1], ""]), owner(NUMBERS[0])] {
-        town.say(vec![word]).await;
+    for record in [owner(""), person("b", "m:1", [NUMBERS[0], HOMES[1], ""]), owner(NUMBERS[0])] {
+        town.say(vec![record]).await;
     }
     let (one, other) = (town.owner("a/m:1").await, town.owner("b/m:1").await);
-    // While both give it, it goes back to who had it, also where a split in between had left it with the other.
+    // While both give the number, it returns to its earlier holder, even after an intermediate split.
     let holder = town.desk.index.by_number(NUMBERS[0]).await.unwrap();
     let merged = town.desk.merge(&one, &other, "by mistake", true).await.unwrap();
     let parted = town.desk.split(&one, &["b/m:1".to_owned()], "two persons").await.unwrap();
@@ -219,7 +219,7 @@ async fn a_number_that_was_a_slip_does_not_go_back(db: Db) {
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(one));
 }
 
-/// Both merges had brought it, and it left with the key of the second.
+/// Both merges brought the number in, but it must not leave with the second person's key.
 async fn an_earlier_number_stays_with_the_third_of_two_merges(db: Db) {
     let town = Town::new(db).await;
     for (system, name, home) in [("a", "欧阳兰", HOMES[0]), ("b", "司马青", HOMES[1])] {
@@ -237,47 +237,48 @@ async fn an_earlier_number_stays_with_the_third_of_two_merges(db: Db) {
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(first));
 }
 
-/// An answer to its question, or to another record's, made a word count that the source had taken back.
+/// A decision must not apply a number that the source has since reverted.
 async fn a_record_that_changed_back_keeps_its_number(db: Db) {
     let town = Town::new(db).await;
-    let says = |system, number| but(person(system, "m:1", [number, HOMES[0], ""]), &json!({"_of": "her"}));
+    let version = |system, number| but(person(system, "m:1", [number, HOMES[0], ""]), &json!({"_of": "her"}));
     for number in NUMBERS {
-        town.say(vec![says("a", number), says("b", number)]).await;
+        town.say(vec![version("a", number), version("b", number)]).await;
     }
-    town.say(vec![says("b", NUMBERS[0]), person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
+    town.say(vec![version("b", NUMBERS[0]), person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
     let mut open = asked(&town).await;
     open.sort_by_key(|item| item.system.clone());
     town.desk.answer(&open[0].id, Answer::Accept, "only another object has the earlier one").await.unwrap();
-    // A question may wait longer than the store keeps the ledger. No lane runs here, and what is open would stay.
+    // A review may outlive the ledger's retention in the database. No lane runs here, so clear the open deliveries that block
+    // archiving.
     town.desk.store.write("DELETE FROM tally WHERE what = 'open'", &[]).await.unwrap();
     let later = clock::millis() + 40 * 86_400_000;
     assert!(close(&town.desk.store, &town.desk.keys, later, &CancellationToken::new()).await.unwrap() > 0);
     for answer in [Answer::Accept, Answer::Correct] {
         assert_eq!(town.desk.answer(&open[1].id, answer, "too late").await.unwrap_err().code, CHANGED_BACK);
     }
-    town.say(vec![says("b", NUMBERS[1])]).await;
+    town.say(vec![version("b", NUMBERS[1])]).await;
     town.desk.answer(&open[1].id, Answer::Accept, "and forth again").await.unwrap();
 }
 
-/// Nothing told of the deletion, and a living woman got her namesake's number by a slip. But benefits end by deletions too.
+/// The reviewer must see that the record was deleted. The review can still be decided, because benefits also end by deletion.
 async fn a_question_tells_of_its_deleted_record_and_takes_an_answer(db: Db) {
     let town = Town::new(db).await;
-    let says = |system, number, name: &str| but(person(system, "m:1", [number, "", ""]), &json!({"_of": "her", "name": name}));
-    let last = || vec![says("b", NUMBERS[1], "王芳"), says("c", NUMBERS[0], "马春花")];
-    town.say(vec![says("a", NUMBERS[0], "王芳"), says("b", NUMBERS[0], "王芳")]).await;
+    let version = |system, number, name: &str| but(person(system, "m:1", [number, "", ""]), &json!({"_of": "her", "name": name}));
+    let last = || vec![version("b", NUMBERS[1], "王芳"), version("c", NUMBERS[0], "马春花")];
+    town.say(vec![version("a", NUMBERS[0], "王芳"), version("b", NUMBERS[0], "王芳")]).await;
     town.say(last()).await;
     let (open, renumbering) = (town.desk.index.reviews(Some("open"), None, 9).await.unwrap(), asked(&town).await.remove(0));
     assert!(open.iter().any(ReviewTask::is_claim));
-    let word = town.desk.index.review(&renumbering.id).await.unwrap().renumbered.unwrap();
-    assert_eq!((word.evidence.as_str(), word.linked_at), ("\"number\"", renumbering.opened_at), "they were null and 1970");
+    let record = town.desk.index.review(&renumbering.id).await.unwrap().renumbered.unwrap();
+    assert_eq!((record.evidence.as_str(), record.linked_at), ("\"number\"", renumbering.opened_at), "they were null and 1970");
     for item in &open {
         assert_eq!(town.desk.obsolete_reason(&item.id).await, None);
     }
-    town.say(last().into_iter().map(|word| but(word, &json!({"_gone": true}))).collect()).await;
+    town.say(last().into_iter().map(|record| but(record, &json!({"_gone": true}))).collect()).await;
     for item in &open {
         assert_eq!(town.desk.obsolete_reason(&item.id).await, Some(ObsoleteReason::Withdrawn), "{}", item.reason);
     }
-    // An archive that could not be read held up every answer to an old question.
+    // An unreadable archive must not block decisions on old reviews.
     let store = &town.desk.store;
     store.write("DELETE FROM tally WHERE what = 'open'", &[]).await.unwrap();
     assert!(close(store, &town.desk.keys, clock::millis() + 40 * 86_400_000, &CancellationToken::new()).await.unwrap() > 0);
@@ -310,8 +311,8 @@ async fn live(town: Town, mut random: StdRng) {
         for number in numbers {
             let holder = town.desk.index.by_number(number).await.unwrap();
             assert_eq!(holder.is_some(), given.values().any(|one| *one == number));
-            for (record, own) in &given {
-                assert_eq!(Some(town.owner(record).await) == holder, *own == number, "{record}");
+            for (record, its_number) in &given {
+                assert_eq!(Some(town.owner(record).await) == holder, *its_number == number, "{record}");
             }
         }
     }
@@ -319,6 +320,6 @@ async fn live(town: Town, mut random: StdRng) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_all_corrections_a_number_is_one_person() {
+async fn each_number_has_one_person_after_random_corrections() {
     with_seeds(0..8, live).await;
 }

@@ -1,4 +1,4 @@
-//! Deliveries that are set aside while merges and splits pass them, at a receiver that applies each change once, as it comes.
+//! Deliveries that are parked while merges and splits overtake them. The receiver applies each change once, in arrival order.
 
 use std::{
     collections::BTreeMap,
@@ -45,9 +45,9 @@ const PAYMENT: &str = "assistance-payment.upsert";
 
 #[derive(Default)]
 struct Books {
-    /// The types that it refuses.
+    /// The event types that the receiver rejects.
     refuses: &'static [&'static str],
-    /// Whose each payment is, by event.
+    /// The payee key of each payment, by event ID.
     payees: BTreeMap<String, String>,
 }
 
@@ -80,13 +80,13 @@ struct Partner(Arc<Mutex<Books>>);
 #[async_trait]
 impl Target for Partner {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
-        let mut books = self.0.lock().unwrap();
-        batch.iter().map(|delivery| books.take(delivery)).collect()
+        let mut state = self.0.lock().unwrap();
+        batch.iter().map(|delivery| state.take(delivery)).collect()
     }
 }
 
 impl Partner {
-    /// With its lane, and the task that sends replays.
+    /// Starts the partner with its lane and the replay task.
     fn of(town: &Town, refuses: &'static [&'static str]) -> (Self, DropGuard) {
         let (partner, cancel) = (Self(Arc::new(Mutex::new(Books { refuses, ..Books::default() }))), CancellationToken::new());
         let worker = Worker {
@@ -106,7 +106,7 @@ impl Partner {
         (partner, cancel.drop_guard())
     }
 
-    /// It has been offered all that has happened.
+    /// Publishes all pending notifications and waits until the lane is idle.
     async fn hears(&self, town: &Town) {
         while notify::pending(&town.desk.store).await.unwrap() {
             town.tell_once().await.unwrap();
@@ -114,7 +114,7 @@ impl Partner {
         eventually(PATIENCE, "the lane is done", async || town.waiting(&Queue::Deliver(RECEIVER.into())).await == 0).await;
     }
 
-    /// After a replay of what was set aside it has each payment under the person of its record.
+    /// Replays the parked deliveries, and asserts that each payment is under the person of its record.
     async fn ends_with(&self, town: &Town, events: &[String], records: &[&str]) {
         self.hears(town).await;
         self.0.lock().unwrap().refuses = &[];
@@ -129,7 +129,6 @@ impl Partner {
     }
 }
 
-/// It kept the retired key.
 async fn a_payment_that_a_merge_has_passed_has_the_key_that_stays(db: Db) {
     let town = namesakes(db).await;
     let events = town.say(vec![payment("a", "m:1"), payment("b", "m:1")]).await;
@@ -149,7 +148,7 @@ async fn a_payment_that_a_split_has_passed_is_not_the_namesakes(db: Db) {
     partner.ends_with(&town, &events, &["a/m:1", "b/m:1"]).await;
 }
 
-/// With the key of today the first merge would take it to the namesake, and the split does not list it.
+/// With its current key, the replayed merge would move the payment to the namesake, and the split does not list it.
 async fn a_payment_is_not_ahead_of_changes_that_wait_behind_it(db: Db) {
     let town = Town::new(db).await;
     // The older key stays.
@@ -158,13 +157,13 @@ async fn a_payment_is_not_ahead_of_changes_that_wait_behind_it(db: Db) {
     {
         town.say(vec![person(system, "m:1", [number, home, ""])]).await;
     }
-    let (events, own) = (town.say(vec![payment("c", "m:1")]).await, town.owner("b/m:1").await);
+    let (events, original_key) = (town.say(vec![payment("c", "m:1")]).await, town.owner("b/m:1").await);
     let (partner, _running) = Partner::of(&town, &[PAYMENT, "person.merged", "person.split"]);
     let merged = merge(&town).await;
-    assert_ne!(town.owner("b/m:1").await, own);
+    assert_ne!(town.owner("b/m:1").await, original_key);
     town.desk.undo(&merged, "namesakes").await.unwrap();
     partner.hears(&town).await;
-    town.desk.merge(&own, &town.owner("c/m:1").await, "one person", false).await.unwrap();
-    assert_eq!(town.owner("c/m:1").await, own);
+    town.desk.merge(&original_key, &town.owner("c/m:1").await, "one person", false).await.unwrap();
+    assert_eq!(town.owner("c/m:1").await, original_key);
     partner.ends_with(&town, &events, &["c/m:1"]).await;
 }

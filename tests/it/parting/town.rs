@@ -1,4 +1,4 @@
-//! A router with the shipped schemas, a reviewer, and a receiver that does with keys what docs/partners.md says.
+//! A router with the shipped schemas, a reviewer, and a receiver that handles keys as docs/partners.md describes.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
@@ -26,10 +26,11 @@ use crate::{store::Db, support::eventually};
 pub(super) const RECEIVER: &str = "bigdata-platform";
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// System, dataset, and the record. In it `_of` names an object that speaks more than once, and `_gone` deletes it.
+/// System, dataset and record. In the record, `_of` sets the subject so that it can have several versions, and `_gone` makes it a
+/// deletion.
 pub(super) type Word = (&'static str, &'static str, Value);
 
-/// An index behind whose answers a test can hold the router up.
+/// A person index that lets a test pause the router right after it has resolved keys.
 struct Gated {
     index: StoreIndex,
     answered: Notify,
@@ -72,10 +73,10 @@ pub(super) struct Town {
     pub agreements: Arc<Agreements>,
     pub router: Arc<Router>,
     gated: Arc<Gated>,
-    /// The receiver's records by their events, as text.
+    /// The receiver's records as text, by event ID.
     kept: Mutex<BTreeMap<String, String>>,
     sent: Mutex<i64>,
-    /// What the sources have sent, by the ids of the events.
+    /// The published events by ID.
     pub said: Mutex<BTreeMap<String, Event>>,
     _running: (DropGuard, tempfile::TempDir, Db),
 }
@@ -108,9 +109,9 @@ impl Town {
         let cancel = CancellationToken::new();
         let router = Arc::new(router);
         tokio::spawn(router.clone().run(0, cancel.clone()));
-        let desk = StewardshipService { index: index(), store, keys };
+        let stewardship = StewardshipService { index: index(), store, keys };
         Self {
-            desk,
+            desk: stewardship,
             bus,
             agreements,
             router,
@@ -122,13 +123,13 @@ impl Town {
         }
     }
 
-    /// One batch through the router. Answers the ids of their events.
-    pub(super) async fn say(&self, words: Vec<Word>) -> Vec<String> {
-        self.overtaken(words, async {}).await
+    /// Routes one batch and returns the event IDs.
+    pub(super) async fn say(&self, records: Vec<Word>) -> Vec<String> {
+        self.overtaken(records, async {}).await
     }
 
-    /// The same, and something happens when they have their keys and are not kept yet.
-    pub(super) async fn overtaken(&self, words: Vec<Word>, by: impl Future<Output = ()>) -> Vec<String> {
+    /// Routes one batch, and runs `during` after its keys are resolved but before it is committed.
+    pub(super) async fn overtaken(&self, records: Vec<Word>, during: impl Future<Output = ()>) -> Vec<String> {
         let (gate, answered, mut sent) = (self.gated.gate.lock().await, self.gated.answered.notified(), self.sent.lock().await);
         let event = |(system, dataset, mut record): Word| {
             *sent += 1;
@@ -144,21 +145,21 @@ impl Town {
                 ..Event::new(system, id, dataset, record)
             }
         };
-        let events: Vec<Event> = words.into_iter().map(event).collect();
+        let events: Vec<Event> = records.into_iter().map(event).collect();
         self.said.lock().await.extend(events.iter().map(|event| (event.id.to_string(), event.clone())));
         self.bus.publish(events.iter().map(Message::record).collect()).await;
         // A deletion may name nobody.
         if events.iter().any(|event| event.kind.ends_with("upsert")) {
             tokio::time::timeout(PATIENCE, answered).await.unwrap();
         }
-        by.await;
+        during.await;
         drop(gate);
         eventually(PATIENCE, "the router is done", async || self.waiting(&Queue::Records(0)).await == 0).await;
         assert_eq!(self.texts("SELECT faults FROM dead", &[]).await, [""; 0]);
         events.iter().map(|event| event.id.as_str().to_owned()).collect()
     }
 
-    /// A word as a partner's question reads it again, and whom it is about.
+    /// Resolves a record as a partner's lookup does. Returns the record and the persons that it is about.
     pub(super) async fn recall(&self, (system, dataset, record): Word) -> (Value, Vec<String>) {
         let event =
             Event { subject: record["_of"].as_str().unwrap().to_owned(), ..Event::new(system, "e".into(), dataset, record) };
@@ -178,19 +179,19 @@ impl Town {
         notify::publish_pending(bus, &self.desk.store, &Keys::dry_run(), &[RECEIVER.into()]).await
     }
 
-    /// Tells all that is to be told. Answers what the receiver has then.
+    /// Publishes all pending notifications and returns the receiver's records.
     pub(super) async fn tell(&self) -> BTreeMap<String, String> {
         while notify::pending(&self.desk.store).await.unwrap() {
             self.tell_once().await.unwrap();
         }
-        let (queue, mut kept) = (Queue::Deliver(RECEIVER.into()), self.kept.lock().await);
+        let (queue, mut records) = (Queue::Deliver(RECEIVER.into()), self.kept.lock().await);
         let mut consumer = self.bus.consume(&queue, 500).await.unwrap();
         while self.waiting(&queue).await > 0 {
             let batch = consumer.next(500, Duration::from_millis(50)).await.unwrap();
-            batch.iter().for_each(|received| receive(&mut kept, &serde_json::from_slice(&received.body).unwrap()));
+            batch.iter().for_each(|received| receive(&mut records, &serde_json::from_slice(&received.body).unwrap()));
             consumer.settle(&batch.iter().map(|received| (received.tag, Settle::Ack)).collect::<Vec<_>>()).await.unwrap();
         }
-        kept.clone()
+        records.clone()
     }
 
     pub(super) async fn texts(&self, sql: &str, args: &[&str]) -> Vec<String> {
@@ -198,41 +199,41 @@ impl Town {
         self.desk.store.read(sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect()
     }
 
-    /// Whose the record `system/reference` is.
+    /// The person of the record `system/reference`.
     pub(super) async fn owner(&self, record: &str) -> PersonKey {
         self.texts("SELECT person_key FROM source_record WHERE system || '/' || reference = $1", &[record]).await.remove(0).into()
     }
 
-    /// The hub and the receiver have each of these events under the person of its record, and under no other.
+    /// Asserts that the hub and the receiver have each event under the person of its record only.
     pub(super) async fn agrees(&self, events: &[(&String, &str)]) {
-        let kept = self.tell().await;
+        let received = self.tell().await;
         let named = "SELECT COALESCE(r.new_key, n.k) FROM (SELECT person_key AS k FROM person_event WHERE event_id = $1 AND records <> '' \
                      UNION SELECT l.value FROM fact f JOIN fact_link l ON l.object_id = f.object_id \
                      WHERE f.event_id = $1 AND l.kind = 'person' AND l.gone = 0) n LEFT JOIN person_redirect r ON r.old_key = n.k GROUP BY 1";
         for (event, record) in events {
             let owner = self.owner(record).await;
             assert_eq!(self.texts(named, &[event]).await, [owner.as_str()], "in the hub: {record}");
-            assert!(kept[*event].contains(owner.as_str()), "at the receiver: {record} is {owner}'s: {}", kept[*event]);
+            assert!(received[*event].contains(owner.as_str()), "at the receiver: {record} is {owner}'s: {}", received[*event]);
         }
         let books = store::ledger::books::books(&self.desk.store, None, 0).await.unwrap();
         assert!(books.iter().filter(|line| line.system == "person-index").all(|line| line.gap == 0));
     }
 }
 
-fn receive(kept: &mut BTreeMap<String, String>, event: &Value) {
+fn receive(records: &mut BTreeMap<String, String>, event: &Value) {
     let record = &event["data"]["record"];
     let key = |name: &str| record[name].as_str().unwrap();
     match event["type"].as_str().unwrap() {
-        "person.merged" => kept.values_mut().for_each(|text| *text = text.replace(key("retired_key"), key("person_key"))),
+        "person.merged" => records.values_mut().for_each(|text| *text = text.replace(key("retired_key"), key("person_key"))),
         "person.split" => {
             for id in record["events"].as_array().unwrap() {
-                let text = kept.get_mut(id.as_str().unwrap()).unwrap();
+                let text = records.get_mut(id.as_str().unwrap()).unwrap();
                 let had: Value = serde_json::from_str(text).unwrap();
                 let only = ["person_key", "payee_key", "applicant_key"].iter().find_map(|field| had[field].as_str());
                 *text = text.replace(only.unwrap_or_else(|| key("person_key")), key("split_key"));
             }
         }
         // A lane skips the second copy.
-        _ => drop(kept.entry(event["id"].as_str().unwrap().to_owned()).or_insert_with(|| record.to_string())),
+        _ => drop(records.entry(event["id"].as_str().unwrap().to_owned()).or_insert_with(|| record.to_string())),
     }
 }

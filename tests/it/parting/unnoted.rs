@@ -1,4 +1,4 @@
-//! Merges of the released version, which noted nothing of what they moved, are taken back and split.
+//! Undoing and splitting merges of the released version, which did not log what they moved.
 
 use people::identity::review::{Answer, ReviewTask};
 use serde_json::json;
@@ -20,16 +20,16 @@ async fn as_released(town: &Town) {
     }
 }
 
-/// The question about two namesakes, of whom the second has had the second number and gives another now.
+/// Returns the review about two namesakes. The second one has a former and a current number.
 async fn alike(town: &Town) -> ReviewTask {
     for (system, at) in [("a", 0), ("b", 1)] {
         town.say(vec![person(system, "m:1", [NUMBERS[at], HOMES[1], ""])]).await;
     }
     let alike = town.desk.index.reviews(Some("open"), None, 1).await.unwrap().remove(0);
     town.say(vec![person("b", "m:1", ["220171201001010140", HOMES[1], ""])]).await;
-    let asked =
+    let renumbering =
         town.desk.index.reviews(Some("open"), None, 9).await.unwrap().into_iter().find(ReviewTask::is_renumbering).unwrap();
-    town.desk.answer(&asked.id, Answer::Accept, "she has had both").await.unwrap();
+    town.desk.answer(&renumbering.id, Answer::Accept, "she has had both").await.unwrap();
     alike
 }
 
@@ -39,7 +39,6 @@ async fn is_as_before(town: &Town, alike: &ReviewTask) {
     assert_eq!((again.state.as_str(), &again.person_key, &again.other_key), ("open", &alike.person_key, &alike.other_key));
 }
 
-/// Her earlier number went on finding the namesake, and the question stayed accepted.
 async fn numbers_and_questions_go_back(db: Db) {
     let town = Town::new(db).await;
     let alike = alike(&town).await;
@@ -59,7 +58,7 @@ async fn so_they_do_by_a_split(db: Db) {
     is_as_before(&town, &alike).await;
 }
 
-/// No record had it as its first key, so the merge could not be taken back.
+/// No record has that key as its first key, but the undo must still revive it.
 async fn a_key_that_a_split_made_comes_back(db: Db) {
     let town = Town::new(db).await;
     town.say([("a", 0), ("b", 1)].map(|(system, at)| person(system, "m:1", [NUMBERS[0], HOMES[at], ""])).to_vec()).await;
@@ -70,7 +69,7 @@ async fn a_key_that_a_split_made_comes_back(db: Db) {
     assert_eq!([town.owner("a/m:1").await, town.owner("b/m:1").await], [parted.person_key, parted.split_key]);
 }
 
-/// Where one system knew both, they stayed with the other person. What that one was paid under the case before stays.
+/// One system knows both persons. The other person's earlier payment under the same case stays with her.
 async fn case_and_payment_go_with_their_household(db: Db) {
     let town = Town::new(db).await;
     town.say(vec![but(family("b", &[("李秀英", "m:3", true)]), &json!({"household_ref": "family:2"}))]).await;
@@ -85,7 +84,7 @@ async fn case_and_payment_go_with_their_household(db: Db) {
     town.agrees(&[(&events[0], "b/m:1"), (&events[1], "b/m:1"), (&before[0], "b/m:3")]).await;
 }
 
-/// Only the word of the person had brought news, so her allowance stayed with the other one, in the hub and in the lake.
+/// Only the person record carried new information, but the allowance must follow it in the hub and in the lake.
 async fn an_entitlement_goes_with_the_person_of_its_row(db: Db) {
     let town = Town::new(db).await;
     for (at, card) in ["m:0", "m:1"].into_iter().enumerate() {

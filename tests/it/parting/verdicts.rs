@@ -1,4 +1,4 @@
-//! Claims and alerts where a number is somebody else's, or a household no longer what it was.
+//! Eligibility and alerts when an ID number belongs to someone else or a household has changed.
 
 use affairs::supervise::{engine::RuleEngine, rule};
 use base::config::keys::Keys;
@@ -43,7 +43,6 @@ async fn paid(db: Db) -> Town {
     town
 }
 
-/// She was reported as paid after her death.
 async fn the_death_of_a_newborn_is_not_its_mothers(db: Db) {
     let town = paid(db).await;
     town.say(vec![death("1", "王芳之子", MOTHERS), death("2", "王芳(夫)", MOTHERS), death("3", "弃婴", MOTHERS)]).await;
@@ -52,7 +51,7 @@ async fn the_death_of_a_newborn_is_not_its_mothers(db: Db) {
     assert_eq!(alerts(&town, "R1").await, 1);
 }
 
-/// Neither the correction nor the answer ended the alert.
+/// A correction or a rejected review ends the alert.
 async fn a_death_under_another_name_counts_while_it_is_in_question(db: Db) {
     let town = paid(db).await;
     let open = async || town.desk.index.reviews(Some("open"), None, 9).await.unwrap();
@@ -84,20 +83,20 @@ async fn a_question_counts_what_is_at_stake_under_retired_keys(db: Db) {
 
 async fn a_death_that_was_a_namesakes_is_split_off(db: Db) {
     let town = paid(db).await;
-    let (living, desk) = (town.owner("a/m:1").await, &town.desk);
+    let (living, service) = (town.owner("a/m:1").await, &town.desk);
     for number in [MOTHERS, NUMBERS[0]] {
         town.say(vec![death("1", "王芳", number)]).await;
     }
     assert_eq!(alerts(&town, "R1").await, 1);
     let record = town.texts("SELECT reference_id FROM source_record WHERE system = 'funeral'", &[]).await;
-    let dead = desk.split(&living, &record, "a namesake").await.unwrap().split_key;
-    let asked = desk.index.reviews(Some("open"), None, 9).await.unwrap();
-    desk.answer(&asked[0].id, Answer::Accept, "the new number is right").await.unwrap();
-    let holder = async |number| desk.index.by_number(number).await.unwrap().unwrap();
+    let dead = service.split(&living, &record, "a namesake").await.unwrap().split_key;
+    let reviews = service.index.reviews(Some("open"), None, 9).await.unwrap();
+    service.answer(&reviews[0].id, Answer::Accept, "the new number is right").await.unwrap();
+    let holder = async |number| service.index.by_number(number).await.unwrap().unwrap();
     assert_eq!((holder(MOTHERS).await, holder(NUMBERS[0]).await, alerts(&town, "R1").await), (living, dead, 0));
 }
 
-/// Her father's record had it first, and the window took her for him.
+/// Her father's record had the number first, but the eligibility check must find her.
 async fn a_number_brings_its_owner_the_claim(db: Db) {
     let town = Town::new(db).await;
     town.say(vec![but(person("a", "m:9", [NUMBERS[1], HOMES[1], ""]), &json!({"name": "王大山", "sex": "1"}))]).await;
@@ -110,7 +109,7 @@ fn home(members: usize, covered: bool) -> Word {
     but(family("b", &[("王建国", "m:2", true), ("王芳", "m:1", covered)][..members]), &json!({"_of": "home"}))
 }
 
-/// Its members kept the claim, and those whom it had not covered gained it.
+/// Neither its covered nor its uncovered members are eligible afterwards.
 async fn a_deleted_household_covers_nobody(db: Db) {
     let town = namesakes(db).await;
     let gone = |covered| but(home(2, covered), &json!({"_gone": true}));
@@ -142,7 +141,7 @@ async fn homes(town: &Town) -> Vec<String> {
 
 async fn a_deleted_household_is_shown_no_more(db: Db) {
     let town = namesakes(db).await;
-    // As the hub says it of a row that has vanished.
+    // The deletion that the hub generates for a vanished row.
     let gone = || ("b", "household", json!({"_of": "home", "_gone": true, "household_ref": "family:1"}));
     town.say(vec![home(2, true)]).await;
     let before = homes(&town).await;
@@ -160,15 +159,15 @@ async fn a_deleted_household_is_shown_no_more(db: Db) {
     assert_eq!(homes(&town).await, before, "the same people under a new number");
 }
 
-/// The deletion came after the news of its batch, and the rest of the family seemed to have left one that goes on.
+/// The deletion and the new family are in one batch. The remaining members must not look as if they had left.
 async fn a_family_that_is_entered_anew_with_one_less_keeps_its_household(db: Db) {
     let town = namesakes(db).await;
     let members = [("王芳", "m:1", true), ("王小虎", "m:3", true), ("王建国", "m:2", true)];
     town.say(vec![but(family("b", &members), &json!({"_of": "home"}))]).await;
     let before = homes(&town).await;
     let gone = ("b", "household", json!({"_of": "home", "_gone": true, "household_ref": "family:1"}));
-    let anew = json!({"_of": "new", "household_ref": "family:2", "division_code": "220171002000"});
-    town.say(vec![gone, but(family("b", &members[..2]), &anew)]).await;
+    let reentered = json!({"_of": "new", "household_ref": "family:2", "division_code": "220171002000"});
+    town.say(vec![gone, but(family("b", &members[..2]), &reentered)]).await;
     assert_eq!((before.len(), homes(&town).await), (1, before));
 }
 
@@ -181,7 +180,7 @@ async fn an_old_word_that_is_read_again_changes_no_household(db: Db) {
     assert!(homes(&town).await.is_empty());
 }
 
-/// His dibao was called up for review, and who asked about him was shown her assets.
+/// The guardian's dibao must not be flagged, and lookups about him must not show her assets.
 async fn the_car_of_a_ward_is_not_the_guardians(db: Db) {
     let town = namesakes(db).await;
     let found = |of: &str, name: &str, number: &str| {

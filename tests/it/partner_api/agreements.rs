@@ -53,7 +53,7 @@ fn summary(events: &[Value]) -> Vec<String> {
     events.iter().map(|event| format!("{} {}", text(event, "type").rsplit('.').next().unwrap(), text(event, "subject"))).collect()
 }
 
-/// The partner kept a record that had moved away, and was sent the key of a deleted record that it never had.
+/// By default a record that moves away is withdrawn, and a record that the partner never had causes no delete.
 async fn a_record_that_leaves_the_agreement_is_withdrawn_by_default(db: Db) {
     let mut site = Site::new(db);
     site.partner("office", &agreement("a", OPEN, ""));
@@ -65,7 +65,7 @@ async fn a_record_that_leaves_the_agreement_is_withdrawn_by_default(db: Db) {
     assert_eq!(summary(&site.events("keeper", 3).await), ["upsert CARD-770001", "delete CARD-770002", "upsert CARD-770003"]);
 }
 
-/// `subject` was the source's key for every partner, and the case number showed the birth date.
+/// Neither `subject` nor the case number may reveal the source's key or the birth date.
 async fn withheld_values_leave_through_no_key(db: Db) {
     let mut site = Site::new(db);
     site.partner("office", &agreement("a", NARROW, ""));
@@ -106,9 +106,9 @@ async fn lookups_disputes_and_traces_accept_opaque_keys(db: Db) {
     let event = &events[0];
     let look_up = |mut question: Value| {
         (question["operator"], question["reason"]) = (json!("li"), json!("audit"));
-        let answer = site.post("office", "/v1/queries/assistance-case", &question);
-        assert!(!answer.to_string().contains("CARD-") && !answer.to_string().contains("19600229"), "{answer}");
-        answer
+        let response = site.post("office", "/v1/queries/assistance-case", &question);
+        assert!(!response.to_string().contains("CARD-") && !response.to_string().contains("19600229"), "{response}");
+        response
     };
     let found = look_up(json!({ "number": event["subject"] }));
     assert_eq!(summary(found["records"].as_array().unwrap()), summary(&events[..1]));
@@ -190,7 +190,7 @@ async fn editing_an_agreement_changes_no_subject(db: Db) {
     assert!(held.keys().eq(objects(&moved).keys()) && !held.contains_key(APPLIED[0]), "{held:?}");
 }
 
-/// The lake masks certificate numbers, and received them whole in other fields.
+/// The lake masks certificate numbers, so other fields must not contain them in full.
 #[test]
 fn the_shipped_agreements_show_a_composite_key_only_with_its_parts() {
     let data = tempfile::tempdir().unwrap();

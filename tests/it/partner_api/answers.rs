@@ -1,4 +1,4 @@
-//! What holds for the answers to all calls: one for each idempotency key, limits, and that each is described.
+//! Properties of all responses: idempotency, limits, and conformance to the OpenAPI description.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use web::api::v1::openapi::OPERATIONS;
@@ -7,7 +7,7 @@ use super::*;
 use crate::support::http;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_answer_for_each_idempotency_key() {
+async fn idempotency_key_replays_the_first_response() {
     let side = side(Algorithm::EcdsaP256, PARTNER).await;
     let manifest = json!({ "dataset": "assistance-payment", "rows": 1, "sha256": "ab".repeat(32) });
     let first = side.post("/v1/batches", manifest.clone(), "b1").await;
@@ -18,28 +18,28 @@ async fn one_answer_for_each_idempotency_key() {
     assert_eq!((status, &value["code"]), (422, &json!("CH-6631")));
     let (status, value, _) = side.signed("POST", "/v1/batches", &manifest.to_string(), &[]).send().await;
     assert_eq!((status, &value["code"]), (400, &json!("CH-6630")));
-    // Its body cannot be tried against the store. What an earlier version has put there is known, from here on.
+    // The stored hash is keyed, so the body cannot be guessed from it. An earlier version's plain hash is still accepted.
     let plain = [base::sha::framed(&[], ["/v1/batches"]), manifest.to_string().into_bytes()].concat();
     let (sql, plain) = ("UPDATE api_answer SET request = $1 WHERE request <> $1", hex::encode(base::sha::sha256(&plain)));
     assert_eq!(side.running.hub.store.write(sql, &[plain.into()]).await.unwrap(), 1);
     assert_eq!(side.post("/v1/batches", manifest.clone(), "b1").await, first);
-    // One that is under way.
+    // A request that is still in progress.
     let sql = "UPDATE api_answer SET state = 'open', at = $1";
     side.running.hub.store.write(sql, &[clock::millis().into()]).await.unwrap();
     let (status, value, headers) =
         side.signed("POST", "/v1/batches", &manifest.to_string(), &[("idempotency-key", "b1")]).send().await;
     assert_eq!((status, &value["code"], &value["retryable"]), (409, &json!("CH-6632"), &json!(true)));
     assert!(headers.contains_key("retry-after"));
-    // One that was left lying by a process that died: it is done again, with the same id.
+    // A request abandoned by a crashed process is run again, with the same ID.
     side.running.hub.store.write("UPDATE api_answer SET at = $1", &[(clock::millis() - 120_000).into()]).await.unwrap();
     assert_eq!(side.post("/v1/batches", manifest.clone(), "b1").await, first);
-    // A key that is made of an identity number does not stay in the store, also where an earlier version put it there.
+    // A key that contains an ID number does not stay in the database, even if an earlier version stored it.
     let (store, personal) = (&side.running.hub.store, "220171197001010053-1");
     store.write("UPDATE api_answer SET idempotency_key = $1", &[personal.into()]).await.unwrap();
     assert_eq!(side.post("/v1/batches", manifest, personal).await, first);
     let keys = store.read("SELECT idempotency_key FROM api_answer", &[]).await.unwrap();
     assert!(keys.len() == 1 && keys[0].text(0) != personal);
-    // A rotation whose answer was not kept was done again, which ended the key in use.
+    // A rotation whose response could not be stored must not run twice, which would end the key in use.
     let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) \
                VALUES ('ep_1', 'finance', 'http://127.0.0.1/', 'active', $1, '', 0)";
     let secret = side.running.hub.keys.seal(format!("whsk_{}=", "A".repeat(43)).as_bytes());
@@ -76,22 +76,22 @@ async fn limits_etags_and_compression() {
     let long = "x".repeat((1 << 20) + 1);
     let (status, value, _) = side.signed("POST", "/v1/disputes", &long, &[("idempotency-key", "l")]).send().await;
     assert_eq!((status, &value["code"]), (413, &json!("CH-6621")));
-    // Half a body was called too long.
-    for (path, told) in [("/v1/disputes", "CH-6624"), ("/soap/medaid", "did not arrive whole")] {
+    // A truncated body is reported as truncated, not as too long.
+    for (path, expected) in [("/v1/disputes", "CH-6624"), ("/soap/medaid", "did not arrive whole")] {
         let mut stream = tokio::net::TcpStream::connect(side.running.listen.unwrap()).await.unwrap();
         let half = format!("POST {path} HTTP/1.1\r\nhost: hub\r\ncontent-length: 9\r\n\r\nhalf");
         stream.write_all(half.as_bytes()).await.unwrap();
         stream.shutdown().await.unwrap();
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await.unwrap();
-        assert!(String::from_utf8_lossy(&answer).contains(told), "{path}");
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await.unwrap();
+        assert!(String::from_utf8_lossy(&response).contains(expected), "{path}");
     }
     side.running.stop().await;
 }
 
-/// Every operation with junk: no server error, and no status that the description does not have.
+/// Calls every operation with junk. None may return a server error or an undocumented status.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_answer_is_described() {
+async fn every_response_status_is_in_the_openapi_document() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     let document: Value = http::get(side.base.join("/v1/openapi.json").unwrap()).await.unwrap().json().await.unwrap();
     let mut number = 0;
@@ -116,9 +116,9 @@ async fn every_answer_is_described() {
             let more = [("idempotency-key", format!("n{number}"))];
             let more: Vec<(&'static str, &str)> = more.iter().map(|(name, value)| (*name, value.as_str())).collect();
             let (status, value, headers) = side.signed(operation.method, &format!("{path}{query}"), body, &more).send().await;
-            let known = &document["paths"][operation.path][operation.method.to_ascii_lowercase()]["responses"];
+            let documented = &document["paths"][operation.path][operation.method.to_ascii_lowercase()]["responses"];
             assert!(
-                status < 500 && known.get(status.to_string()).is_some(),
+                status < 500 && documented.get(status.to_string()).is_some(),
                 "{} {path}{query} {body}: {status} {value}",
                 operation.method
             );
@@ -134,8 +134,8 @@ async fn every_answer_is_described() {
         let (status, value, _) = side.signed("GET", path, "", &[]).send().await;
         assert_eq!((status, value["code"].as_str().unwrap_or_default()), expected, "{path}");
     }
-    // Beside the API these had no body.
-    for (path, status, said) in [
+    // Errors outside the API have a body too.
+    for (path, status, expected) in [
         ("/in/bell/CALL/", 404, "CH-2090"),
         ("/in/bell", 404, "CH-2090"),
         ("/in/bell/CALL", 405, "CH-6642"),
@@ -144,18 +144,18 @@ async fn every_answer_is_described() {
         ("/soap/medaid/", 404, "at its end"),
         ("/inbox", 404, "CH-6641"),
     ] {
-        let answer = http::get(side.base.join(path).unwrap()).await.unwrap();
-        assert_eq!((answer.status().as_u16(), answer.headers().contains_key("allow")), (status, status == 405), "{path}");
-        assert!(answer.text().await.unwrap().contains(said), "{path}");
+        let response = http::get(side.base.join(path).unwrap()).await.unwrap();
+        assert_eq!((response.status().as_u16(), response.headers().contains_key("allow")), (status, status == 405), "{path}");
+        assert!(response.text().await.unwrap().contains(expected), "{path}");
     }
     unknown_pages_lead_to_the_login(&side.base).await;
     side.running.stop().await;
 }
 
-/// An officer was answered in JSON.
+/// Officers get the login page for unknown console paths, not JSON.
 async fn unknown_pages_lead_to_the_login(base: &reqwest::Url) {
     for path in ["/console/", "/console/nothing", "/console/login/nothing", "/console/records/1/nothing"] {
-        let answer = http::get(base.join(path).unwrap()).await.unwrap();
-        assert_eq!(answer.url().path(), "/console/login", "{path}");
+        let response = http::get(base.join(path).unwrap()).await.unwrap();
+        assert_eq!(response.url().path(), "/console/login", "{path}");
     }
 }

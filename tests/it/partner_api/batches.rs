@@ -1,8 +1,8 @@
-//! Files that partners hand in, as their programs write them.
+//! Batch files that partners upload, in the forms that their software produces.
 
 use super::*;
 
-/// Its payments are named by a field that the schema does not ask for.
+/// A partner whose payments are keyed by a field that the schema does not require.
 async fn sender() -> Side {
     side(Algorithm::Ed25519, &PARTNER.replace("[transport]", "[sends]\nassistance-payment = \"case_no\"\n[transport]")).await
 }
@@ -17,11 +17,11 @@ async fn hand_in(side: &Side, line: &str) -> Value {
     let sha256 = digest::sha256_hex(line.as_bytes());
     let (_, batch) =
         side.post("/v1/batches", json!({ "dataset": "assistance-payment", "rows": 1, "sha256": sha256 }), &sha256).await;
-    // As a client does that has waited too long. The slower one was told of a conflict.
+    // Upload concurrently, like a client that retries after a timeout. No upload may get a conflict.
     let puts = (0..4).map(|_| side.signed("PUT", batch["upload"].as_str().unwrap(), line, &[]).send());
-    let mut answers = futures_util::future::join_all(puts).await;
-    assert!(answers.iter().all(|answer| answer.0 == 200), "{answers:?}");
-    answers.remove(0).1
+    let mut responses = futures_util::future::join_all(puts).await;
+    assert!(responses.iter().all(|answer| answer.0 == 200), "{responses:?}");
+    responses.remove(0).1
 }
 
 async fn arrives(side: Side) {
@@ -30,18 +30,18 @@ async fn arrives(side: Side) {
     side.running.stop().await;
 }
 
-/// All such rows were one object, of which the last held.
+/// Otherwise all such rows would be versions of one object.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_row_without_its_key_is_refused() {
+async fn rejects_a_row_without_its_key() {
     let (side, mut row) = (sender().await, payment());
     row.as_object_mut().unwrap().remove("case_no");
-    let told = hand_in(&side, &row.to_string()).await;
-    assert_eq!([&told["state"], &told["faults"][0]["pointer"]], ["refused", "/case_no"], "{told}");
+    let batch = hand_in(&side, &row.to_string()).await;
+    assert_eq!([&batch["state"], &batch["faults"][0]["pointer"]], ["refused", "/case_no"], "{batch}");
 }
 
-/// It was only kept, and went on unchecked once `[sends]` was added.
+/// A batch that was only stored must be checked once `[sends]` is added.
 #[tokio::test(flavor = "multi_thread")]
-async fn so_is_one_that_was_accepted_before_its_key_was_named() {
+async fn rejects_a_keyless_row_accepted_before_the_key_was_configured() {
     let (side, mut row) = (sender().await, payment());
     row.as_object_mut().unwrap().remove("case_no");
     let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) \
@@ -49,23 +49,22 @@ async fn so_is_one_that_was_accepted_before_its_key_was_named() {
     let (hub, file) = (&side.running.hub, format!("{}\n{row}", payment()));
     let manifest = json!({ "dataset": "assistance-payment", "rows": 2, "sha256": digest::sha256_hex(file.as_bytes()) });
     hub.store.write(sql, &[hub.keys.seal(file.as_bytes()).into(), (&manifest).into()]).await.unwrap();
-    let is_judged = async || side.get("/v1/batches/old").await["state"] != "accepted";
-    eventually(Duration::from_secs(30), "the batch has its turn", is_judged).await;
-    let told = side.get("/v1/batches/old").await;
-    assert_eq!((&told["state"], &told["faults"][0]["row"]), (&json!("refused"), &json!(2)), "{told}");
+    let is_processed = async || side.get("/v1/batches/old").await["state"] != "accepted";
+    eventually(Duration::from_secs(30), "the batch is processed", is_processed).await;
+    let batch = side.get("/v1/batches/old").await;
+    assert_eq!((&batch["state"], &batch["faults"][0]["row"]), (&json!("refused"), &json!(2)), "{batch}");
     hand_in(&side, &payment().to_string()).await;
     arrives(side).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_row_with_two_amounts_is_refused() {
-    let told = hand_in(&sender().await, &payment().to_string().replace('}', r#","amount":"4800.00"}"#)).await;
-    assert_eq!([&told["state"], &told["faults"][0]["pointer"]], ["refused", "/amount"], "{told}");
+async fn rejects_a_row_with_a_duplicate_field() {
+    let batch = hand_in(&sender().await, &payment().to_string().replace('}', r#","amount":"4800.00"}"#)).await;
+    assert_eq!([&batch["state"], &batch["faults"][0]["pointer"]], ["refused", "/amount"], "{batch}");
 }
 
-/// One was told to be a fault of the other digest, the other one of the count.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_sm3_and_a_file_in_utf16_are_told_as_such() {
+async fn invalid_sm3_and_utf16_files_get_specific_errors() {
     let side = sender().await;
     let file: Vec<u8> = format!("\u{feff}{}\r\n", payment()).encode_utf16().flat_map(u16::to_le_bytes).collect();
     let mut manifest = json!({ "dataset": "assistance-payment", "rows": 1, "sha256": digest::sha256_hex(&file) });
@@ -73,21 +72,21 @@ async fn a_bad_sm3_and_a_file_in_utf16_are_told_as_such() {
     let (url, mut headers) = (side.base.join(batch["upload"].as_str().unwrap()).unwrap(), HeaderMap::new());
     let signer = Signer { key: side.key.as_ref(), keyid: &side.keyid };
     signer.sign(&url, "PUT", &file, clock::now().unix_timestamp(), &mut headers).unwrap();
-    let (_, told, _) = Call { method: "PUT", url, headers, body: file }.send().await;
-    assert_eq!([&told["state"], &told["faults"][0]["code"]], ["refused", "CH-2055"], "{told}");
+    let (_, result, _) = Call { method: "PUT", url, headers, body: file }.send().await;
+    assert_eq!([&result["state"], &result["faults"][0]["code"]], ["refused", "CH-2055"], "{result}");
     manifest["sm3"] = json!("ab");
     assert_eq!(side.post("/v1/batches", manifest, "2").await.1["pointer"], "/sm3");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_of_windows_is_read() {
+async fn accepts_a_file_with_a_bom_and_crlf() {
     let side = sender().await;
     assert_eq!(hand_in(&side, &format!("\u{feff}{}\r\n\r\n", payment())).await["faults"], json!([]));
     arrives(side).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_that_cannot_be_opened_waits_alone() {
+async fn undecryptable_batch_does_not_block_later_ones() {
     let side = sender().await;
     let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) \
                VALUES ('old', 'finance', 'assistance-payment', '{}', 'accepted', '[]', 'damaged', 1)";
@@ -96,9 +95,9 @@ async fn a_batch_that_cannot_be_opened_waits_alone() {
     arrives(side).await;
 }
 
-/// Scripts have their key written in them, or count from 1 at each start.
+/// Scripts often hard-code their idempotency key, or count from 1 on each start.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_whose_answer_is_forgotten_is_free_again() {
+async fn expired_idempotency_key_can_be_reused() {
     let side = sender().await;
     let later = async |path: &str, body: Value| {
         side.running.hub.store.write("DELETE FROM api_answer", &[]).await.unwrap();

@@ -1,4 +1,4 @@
-//! What partners come for: their deliveries, an endpoint, answers about assets, and disasters.
+//! The main partner operations: deliveries, endpoints, asset verification and disasters.
 
 use super::*;
 use crate::support::http;
@@ -7,7 +7,7 @@ use crate::support::http;
 async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
     let side = side(Algorithm::Sm2, PARTNER).await;
     side.publish("220171UD2017070100000001").await;
-    eventually(Duration::from_secs(20), "the delivery lies in the mailbox", async || {
+    eventually(Duration::from_secs(20), "the delivery is in the mailbox", async || {
         assert_eq!(side.dead().await, "");
         !side.get("/v1/events").await["events"].as_array().unwrap().is_empty()
     })
@@ -32,7 +32,7 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
     })
     .await;
     let again = side.get("/v1/events?after=1").await;
-    // A cursor from the sandbox passed over as many events, and the next acknowledgement removed them.
+    // A cursor beyond the end, such as one from the sandbox, is rejected. It would otherwise skip events.
     assert_eq!(side.get("/v1/events?after=2").await["events"], json!([]));
     assert_eq!(side.signed("GET", "/v1/events?after=3", "", &[]).send().await.0, 409);
     assert_eq!(again["events"][0]["event"]["deliveryid"], json!(id), "the same delivery");
@@ -48,13 +48,14 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
         side.post("/v1/disputes", json!({ "delivery_id": id, "pointer": "/amount", "problem": "should be 500.00" }), "c1").await;
     assert_eq!(status, 201, "{dispute}");
     let path = format!("/v1/disputes/{}", dispute["id"].as_str().unwrap());
-    eventually(Duration::from_secs(10), "it lies with the owner", async || side.get(&path).await["state"] == "sent").await;
+    eventually(Duration::from_secs(10), "the dispute is sent to the owner", async || side.get(&path).await["state"] == "sent")
+        .await;
     let (status, value) =
         side.post("/v1/disputes", json!({ "delivery_id": "none", "pointer": "/amount", "problem": "x" }), "c2").await;
     assert_eq!((status, &value["pointer"]), (422, &json!("/delivery_id")));
     let bill = side.get(&format!("/v1/bills/{}", clock::iso_date(clock::today()))).await;
     assert_eq!(bill["deliveries"], 1, "{bill}");
-    // The day goes on between the bill and its file.
+    // Another delivery arrives between requesting the bill and downloading its file.
     side.publish("220171UD2017070100000002").await;
     eventually(Duration::from_secs(20), "another one has a receipt", async || {
         side.get("/v1/deliveries").await["deliveries"].as_array().unwrap().len() == 2
@@ -65,23 +66,23 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
         (digest::sha256_hex(&file), digest::sm3_hex(&file)),
         (bill["sha256"].as_str().unwrap().to_owned(), bill["sm3"].as_str().unwrap().to_owned())
     );
-    // The file of a busy day was held whole.
+    // The file of a busy day is streamed.
     let fill = "WITH RECURSIVE n(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < 17) \
                 INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT 'd' || n, 'finance', n, $1 FROM n";
     side.running.hub.store.write(fill, &["x".repeat(1_000_000).into()]).await.unwrap();
     let bill = side.get("/v1/bills/1970-01-01").await;
-    // The time of its making was taken off the five minutes of the link.
-    let told = |place: usize| bill["link"].as_str().unwrap().split('.').nth(place).unwrap().parse::<i64>().unwrap();
-    let (made_at, expires) = (told(3), told(4));
+    // The link is valid for five minutes after the file has been computed.
+    let link_part = |index: usize| bill["link"].as_str().unwrap().split('.').nth(index).unwrap().parse::<i64>().unwrap();
+    let (made_at, expires) = (link_part(3), link_part(4));
     assert!(expires - made_at > 300_000 && bill["expires_at"] == clock::rfc3339_of(expires), "{bill}");
-    let answer = http::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap();
-    assert_eq!((answer.content_length(), &bill["deliveries"]), (bill["bytes"].as_u64(), &json!(17)));
-    assert_eq!(digest::sha256_hex(&answer.bytes().await.unwrap()), bill["sha256"]);
+    let response = http::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap();
+    assert_eq!((response.content_length(), &bill["deliveries"]), (bill["bytes"].as_u64(), &json!(17)));
+    assert_eq!(digest::sha256_hex(&response.bytes().await.unwrap()), bill["sha256"]);
     side.running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
+async fn endpoint_must_be_in_the_agreed_networks_and_gets_deliveries() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     for (number, url) in [
         "http://169.254.169.254/",
@@ -98,9 +99,9 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
         assert_eq!((status, &value["pointer"]), (422, &json!("/url")), "{url}");
     }
     let seen = Arc::new(std::sync::Mutex::new(Vec::<HeaderMap>::new()));
-    let kept = Arc::clone(&seen);
+    let recorded = Arc::clone(&seen);
     let app = axum::Router::new()
-        .route("/", axum::routing::post(move |headers: HeaderMap| async move { kept.lock().unwrap().push(headers) }));
+        .route("/", axum::routing::post(move |headers: HeaderMap| async move { recorded.lock().unwrap().push(headers) }));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, app).await });
@@ -118,7 +119,7 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
     side.post(&format!("/v1/deliveries/{}/resend", delivery.as_str().unwrap()), json!({}), "again").await;
     eventually(Duration::from_secs(20), "it comes again", async || seen.lock().unwrap().len() > calls).await;
     assert_eq!(seen.lock().unwrap()[calls]["webhook-id"], delivery.as_str().unwrap());
-    // Under newer keys the list lacked the key by which the partner was to check the next signatures.
+    // If the next secret cannot be decrypted, the list fails instead of omitting its key.
     let hub = &side.running.hub;
     let newer = hub.keys.next().unwrap().seal(b"secret");
     hub.store.write("UPDATE partner_endpoint SET next_secret = $1", &[newer.into()]).await.unwrap();
@@ -126,31 +127,31 @@ async fn an_endpoint_lies_in_the_agreed_networks_only_and_gets_deliveries() {
     assert_eq!(side.signed("DELETE", &format!("/v1/endpoints/{id}"), "", &[]).send().await.0, 204);
     let noted = hub.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
     let noted: Vec<Value> = noted.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
-    let said: Vec<Value> = noted.iter().map(|body| json!([body["decision"], body["who"], body["origin"]])).collect();
+    let decisions: Vec<Value> = noted.iter().map(|body| json!([body["decision"], body["who"], body["origin"]])).collect();
     let origin = url.trim_end_matches('/');
-    assert_eq!(said, [json!(["endpoint-add", "finance/1", origin]), json!(["endpoint-remove", "finance/1", null])]);
+    assert_eq!(decisions, [json!(["endpoint-add", "finance/1", origin]), json!(["endpoint-remove", "finance/1", null])]);
     side.running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partner_hands_in_an_authorisation_asks_under_it_and_takes_it_back() {
+async fn partner_submits_uses_and_revokes_an_authorisation() {
     let with_bank = |config: &mut Config| {
         std::fs::create_dir_all(&config.paths.partners).unwrap();
         crate::support::partners::put("bank-icbc.toml", &config.paths.partners);
     };
     let side = side_with(Algorithm::Ed25519, PARTNER, with_bank).await;
     let member = json!({ "name": "王建国", "id_number": "220171197001010053", "signed": true });
-    let mut paper = json!({ "no": "SQ-1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT", "WEALTH"],
+    let mut consent = json!({ "no": "SQ-1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT", "WEALTH"],
         "image_sha256": "ab".repeat(32), "members": [member] });
     let ask = |number: &str| {
         json!({ "request_no": number, "authorisation": "SQ-1", "purpose": "UD-NEW", "division": "220102000000", "operator": "clerk 1",
             "as_of": "2017-06-30", "members": [{ "name": "王建国", "id_number": "220171197001010053" }] })
     };
     assert_eq!(side.post("/v1/requests", ask("HD-0"), "r0").await.0, 403, "nothing is signed yet");
-    assert_eq!(side.post("/v1/authorisations", paper.clone(), "a1").await.0, 201);
-    assert_eq!(side.post("/v1/authorisations", paper.clone(), "a2").await.0, 201, "the same again");
-    paper["scope"] = json!(["DEPOSIT"]);
-    let (status, value) = side.post("/v1/authorisations", paper, "a3").await;
+    assert_eq!(side.post("/v1/authorisations", consent.clone(), "a1").await.0, 201);
+    assert_eq!(side.post("/v1/authorisations", consent.clone(), "a2").await.0, 201, "the same again");
+    consent["scope"] = json!(["DEPOSIT"]);
+    let (status, value) = side.post("/v1/authorisations", consent, "a3").await;
     assert_eq!((status, &value["pointer"]), (422, &json!("/no")), "{value}");
     let (status, value) = side.post("/v1/requests", ask("HD-1"), "r1").await;
     assert_eq!((status, &value["state"]), (202, &json!("OPEN")), "{value}");
@@ -159,7 +160,7 @@ async fn a_partner_hands_in_an_authorisation_asks_under_it_and_takes_it_back() {
     assert_eq!((status, &value["code"]), (409, &json!("CH-6643")), "there is no report yet: {value}");
     assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ-1", "", &[]).send().await.0, 204);
     assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ-1", "", &[]).send().await.0, 404);
-    assert_eq!(side.post("/v1/requests", ask("HD-2"), "r2").await.0, 403, "it is taken back");
+    assert_eq!(side.post("/v1/requests", ask("HD-2"), "r2").await.0, 403, "the authorisation is revoked");
     side.running.stop().await;
 }
 

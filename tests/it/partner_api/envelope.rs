@@ -105,8 +105,8 @@ impl Client {
         headers.insert("idempotency-key", HeaderValue::from_str(&nonce()).unwrap());
         let signer = Signer { key: self.key.as_ref(), keyid: &self.keyid };
         signer.sign(&url, method, &body, clock::now().unix_timestamp(), &mut headers).unwrap();
-        let (status, answer, _) = Call { method, url, headers, body }.send().await;
-        (status, answer)
+        let (status, response, _) = Call { method, url, headers, body }.send().await;
+        (status, response)
     }
 
     /// All events in the mailbox, once there are at least `count`.
@@ -212,8 +212,8 @@ impl Site {
 /// Fetches a `dataschema` as a validator would, without a signature. The hub's public URL is replaced by the one it listens on.
 async fn fetch_schema(origin: &str, dataschema: &str) -> (u16, Value) {
     let path = &dataschema[dataschema.find("/v1/schemas/").unwrap_or_else(|| panic!("{dataschema} is no URL of a schema"))..];
-    let answer = http::client().get(format!("{origin}{path}")).send().await.unwrap();
-    (answer.status().as_u16(), serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap())
+    let response = http::client().get(format!("{origin}{path}")).send().await.unwrap();
+    (response.status().as_u16(), serde_json::from_slice(&response.bytes().await.unwrap()).unwrap())
 }
 
 /// A stock validator for a `dataschema`.

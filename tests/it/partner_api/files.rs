@@ -16,7 +16,7 @@ fn listed(folder: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
+async fn delivery_files_are_acknowledged_or_resent_on_request() {
     let folder = tempfile::tempdir().unwrap();
     let (out, back) = (folder.path().join("out"), folder.path().join("in"));
     std::fs::create_dir(&back).unwrap();
@@ -51,7 +51,7 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
         }
     }
     assert_eq!(ids.len(), 3);
-    // The partner refuses the first one, then asks for it: the same bytes come again. Then it acknowledges.
+    // The partner rejects the first file, then requests it again and gets the same bytes. Then it acknowledges the file.
     let file = listed(&out)[0].clone();
     let (name, whole) = read(&file);
     std::fs::remove_file(out.join(&file)).unwrap();
@@ -72,7 +72,7 @@ async fn deliveries_travel_in_files_that_are_acknowledged_or_put_again() {
     let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED' AND body = ''";
     eventually(Duration::from_secs(10), "it is acknowledged", async || store.read(state, &[]).await.unwrap()[0].int(0) == 1)
         .await;
-    eventually(Duration::from_secs(5), "and its word is taken away", async || listed(&back).is_empty()).await;
+    eventually(Duration::from_secs(5), "the acknowledgement file is removed", async || listed(&back).is_empty()).await;
     side.running.stop().await;
 }
 
@@ -101,7 +101,7 @@ async fn deliveries_wait_while_the_partners_share_is_not_mounted() {
     side.running.stop().await;
 }
 
-/// The file of a partner in whose folder nothing can be put.
+/// A partner file whose outbound folder cannot be written.
 fn blocked(folder: &std::path::Path) -> String {
     std::fs::write(folder.join("out"), "in the way").unwrap();
     let transport = format!("kind = \"file\"\nurl = \"file://{}\"\nlinger = \"1s\"\n", folder.display());
@@ -109,9 +109,9 @@ fn blocked(folder: &std::path::Path) -> String {
     PARTNER.replace("kind = \"mailbox\"\n", &transport) + "purpose = \"plain\"\nperiod = \"plain\"\n"
 }
 
-/// The file was made while the folder was away, and put as it was when that came back: without a receipt, or a row in the ledger.
+/// A file built during a folder outage must be checked against the current agreement before it is uploaded.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
+async fn pending_file_is_rebuilt_when_its_agreement_narrows() {
     let folder = tempfile::tempdir().unwrap();
     let (text, out) = (blocked(folder.path()), folder.path().join("out"));
     let side = side(Algorithm::Ed25519, &text).await;
@@ -123,7 +123,7 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     std::fs::remove_file(&out).unwrap();
     let (_, running) = start(side.dir.path(), &[("finance", &text.replace("amount = \"plain\"", ""))]).await;
     running.wait_until_drained().await;
-    // Nor does one that its partner wants again: the first file stands for it.
+    // The same applies to a file that the partner requests again. The first file simulates one.
     let store = &running.hub.store;
     let sql = "UPDATE partner_file SET state = 'MADE', tries = 1, body = $1 WHERE state = 'VOID'";
     assert_eq!(store.write(sql, &[first.into()]).await.unwrap(), 1);
@@ -134,10 +134,9 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     std::assert_matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00"), "{files:?}");
 }
 
-/// After thirty days its deliveries went into a second file, and the first waited for ever. After seven, its bytes went as soon as
-/// it was put, and no `.ERR` brought it again.
+/// A file that waited a month must not expire or be duplicated before it is uploaded.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_days_of_a_file_begin_when_it_is_put() {
+async fn file_retention_starts_when_it_is_uploaded() {
     let folder = tempfile::tempdir().unwrap();
     let side = side(Algorithm::Ed25519, &blocked(folder.path())).await;
     let store = &side.running.hub.store;
@@ -160,9 +159,8 @@ async fn the_days_of_a_file_begin_when_it_is_put() {
     side.running.stop().await;
 }
 
-/// Its deliveries waited for ever, and all behind them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_file_stops_only_itself() {
+async fn damaged_file_does_not_block_later_deliveries() {
     let folder = tempfile::tempdir().unwrap();
     let (text, out) = (blocked(folder.path()), folder.path().join("out"));
     let side = side(Algorithm::Ed25519, &text).await;
@@ -173,7 +171,7 @@ async fn a_damaged_file_stops_only_itself() {
     let damages = async |state: &str| store.write(damage, &[state.into()]).await.unwrap() == 1;
     eventually(Duration::from_secs(30), "the file is made", async || damages("MADE").await).await;
     std::fs::remove_file(&out).unwrap();
-    // The next is damaged when its partner wants it again.
+    // Damage the next file as if its partner had requested it again.
     eventually(Duration::from_secs(30), "another is put", async || damages("PUT").await).await;
     let sql = "SELECT name FROM partner_file WHERE state = 'REFUSED'";
     eventually(Duration::from_secs(10), "it is given up", async || store.read(sql, &[]).await.unwrap().len() == 1).await;
@@ -182,10 +180,10 @@ async fn a_damaged_file_stops_only_itself() {
     side.running.stop().await;
 }
 
-/// It may have arrived although the hub saw a fault: under another name its deliveries would come twice. And once it was given up,
-/// the partner's word that it had come left no row in the ledger.
+/// The file may have arrived despite the error, so a new name would duplicate its deliveries. An acknowledgement that comes after
+/// the file was voided is still written to the ledger.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
+async fn pending_file_keeps_its_name_while_its_agreement_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let text = blocked(folder.path());
     let side = side(Algorithm::Ed25519, &text).await;
@@ -210,7 +208,7 @@ async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
     for _ in 0..2 {
         let sql = "SELECT COUNT(*) FROM ledger WHERE kind = 'delivered' AND body LIKE '%' || $1 || '%'";
         std::fs::write(back.join(format!("{}.ACK", first.text(0))), &answer).unwrap();
-        eventually(Duration::from_secs(30), "its word is taken", async || listed(&back).is_empty()).await;
+        eventually(Duration::from_secs(30), "the acknowledgement is processed", async || listed(&back).is_empty()).await;
         assert_eq!(hub.store.read(sql, &[first.text(0).into()]).await.unwrap()[0].int(0), first.int(3));
     }
     assert_eq!(count(&hub, "state <> 'VOID'").await, 0);
@@ -218,7 +216,7 @@ async fn a_file_that_could_not_be_put_is_kept_as_long_as_it_may_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_accepted_batch_goes_on_the_road_of_every_record() {
+async fn accepted_batch_is_routed_like_any_other_record() {
     let text = PARTNER.replace("[transport]", "[sends]\nassistance-payment = \"payment_no\"\n[transport]");
     let side = side(Algorithm::Ed25519, &text).await;
     let record = |number: usize| {
@@ -226,7 +224,7 @@ async fn an_accepted_batch_goes_on_the_road_of_every_record() {
             "payee_name": "王建国", "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00", "status": "SENT",
             "sent_at": "2017-07-10T09:00:00+08:00" })
     };
-    // Longer than any other body may be.
+    // The file is larger than the limit for other request bodies.
     let file = format!("{}{}\n{}\n", record(1), " ".repeat(3 << 20), record(2));
     let manifest = json!({ "dataset": "assistance-payment", "rows": 2, "sha256": digest::sha256_hex(file.as_bytes()) });
     let (status, batch) = side.post("/v1/batches", manifest, "b1").await;
@@ -244,9 +242,9 @@ async fn an_accepted_batch_goes_on_the_road_of_every_record() {
     })
     .await;
     let sql = "SELECT records FROM handed_over WHERE system = 'finance'";
-    assert_eq!(side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0), 2, "and are in the books");
+    assert_eq!(side.running.hub.store.read(sql, &[]).await.unwrap()[0].int(0), 2, "both records are counted for reconciliation");
 
-    // One that a process with newer keys had accepted was handed over without its records.
+    // A batch encrypted with newer keys must wait instead of being marked done without its records.
     let (hub, third) = (&side.running.hub, record(3).to_string());
     let newer = hub.keys.next().unwrap().seal(third.as_bytes());
     hub.store.write("UPDATE partner_batch SET state = 'accepted', body = $1", &[newer.into()]).await.unwrap();
@@ -258,9 +256,9 @@ async fn an_accepted_batch_goes_on_the_road_of_every_record() {
     side.running.stop().await;
 }
 
-/// The server lets nothing be removed. Its first answer stopped all others, and the file that it asked for never came.
+/// The server forbids removing files. A reply that cannot be removed must not block later ones.
 #[tokio::test(flavor = "multi_thread")]
-async fn deliveries_travel_by_sftp_too() {
+async fn delivery_files_work_over_sftp() {
     let flags = tempfile::NamedTempFile::new().unwrap();
     let sshd = crate::support::sshd::Sshd::with_flags(flags.path()).await;
     let server: toml::Table = sshd.source().parse().unwrap();
@@ -297,7 +295,7 @@ async fn deliveries_travel_by_sftp_too() {
     answer("ERR", &[line::write(LineFormat::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
     eventually(Duration::from_secs(20), "it is put again", async || is_put(2).await).await;
     std::fs::remove_file(out.join(&file)).unwrap();
-    // It may be the complaint about the second copy that is removed at last, while the store fails.
+    // The reply that is finally removed may be about the second copy. It must take effect even if the database fails then.
     let fails = "CREATE TRIGGER fails BEFORE UPDATE ON partner_file BEGIN SELECT RAISE(ABORT, 'away'); END";
     store.write(fails, &[]).await.unwrap();
     std::fs::write(flags.path(), "").unwrap();
@@ -309,7 +307,7 @@ async fn deliveries_travel_by_sftp_too() {
     std::fs::remove_file(out.join(&file)).unwrap();
     answer("ERR", &[line::write(LineFormat::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
     eventually(Duration::from_secs(20), "and again", async || is_put(4).await).await;
-    // In small letters it is listed behind the answer that stays.
+    // In lower case, it sorts after the reply that cannot be removed.
     answer("ack", &[]);
     let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED' AND tries = 4";
     eventually(Duration::from_secs(20), "it is acknowledged", async || store.read(state, &[]).await.unwrap()[0].int(0) == 1)

@@ -1,4 +1,4 @@
-//! Official libraries of other people against a running hub: a standard is kept when they say so.
+//! Checks standards conformance by running official third-party libraries against a hub.
 
 use std::{
     io::{BufRead, BufReader, Read},
@@ -19,27 +19,27 @@ use crate::{
 const SEED: &str = "whsk_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 const SHARED: &str = "whsec_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 
-/// A program in another language: what starts it.
+/// The command line of a client in another language.
 struct Foreign(Vec<String>);
 
 impl Foreign {
-    fn command(&self, words: &[&str]) -> Command {
+    fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.0[0]);
-        command.args(&self.0[1..]).args(words);
+        command.args(&self.0[1..]).args(arguments);
         command
     }
 
-    fn run(&self, words: &[&str]) {
-        let output = tokio::task::block_in_place(|| self.command(words).output().unwrap());
-        let told = [output.stdout, output.stderr].concat();
-        assert!(output.status.success(), "{}: {}", words[0], String::from_utf8_lossy(&told));
+    fn run(&self, arguments: &[&str]) {
+        let output = tokio::task::block_in_place(|| self.command(arguments).output().unwrap());
+        let printed = [output.stdout, output.stderr].concat();
+        assert!(output.status.success(), "{}: {}", arguments[0], String::from_utf8_lossy(&printed));
     }
 }
 
-/// A hub that has sent an event to the program, which found it good, and keeps the same in the mailbox of a partner that may settle.
-/// `called` are lines of the partner file of the program: at its top, and of its transport.
-async fn heard(foreign: &Foreign, words: &[&str], secret: &str, called: (&str, &str)) -> Side {
-    let mut receiver = foreign.command(words).stdout(Stdio::piped()).spawn().unwrap();
+/// Starts a hub, and checks that the foreign receiver verifies an event from it. The same event stays in the mailbox of a
+/// settlement partner. `called` holds extra lines for the receiver's partner file: top-level and transport.
+async fn heard(foreign: &Foreign, arguments: &[&str], secret: &str, called: (&str, &str)) -> Side {
+    let mut receiver = foreign.command(arguments).stdout(Stdio::piped()).spawn().unwrap();
     let mut printed = BufReader::new(receiver.stdout.take().unwrap());
     let mut port = String::new();
     printed.read_line(&mut port).unwrap();
@@ -77,7 +77,7 @@ async fn heard(foreign: &Foreign, words: &[&str], secret: &str, called: (&str, &
 }
 
 impl Side {
-    /// By which a program calls the hub: its address, the name of a key, and the file of that key.
+    /// What a client needs to call the hub: the base URL, the key ID and the key file.
     fn way_in(&self) -> [String; 3] {
         let base = self.base.as_str().trim_end_matches('/').to_owned();
         [base, self.keyid.clone(), self.dir.path().join("key").display().to_string()]

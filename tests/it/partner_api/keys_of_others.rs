@@ -1,4 +1,4 @@
-//! Keys that OpenSSL made, and keys for OpenSSL.
+//! Key compatibility with OpenSSL, in both directions.
 
 use base::signature::algorithm::{as_pem, public, secret};
 use secrecy::ExposeSecret;
@@ -7,7 +7,7 @@ use super::*;
 use crate::support::certificates::openssl;
 
 #[test]
-fn a_key_is_the_same_here_and_there() {
+fn keys_round_trip_with_openssl() {
     let dir = tempfile::tempdir().unwrap();
     let made = [
         ("genpkey -algorithm ed25519 -out key", Algorithm::Ed25519),
@@ -15,11 +15,11 @@ fn a_key_is_the_same_here_and_there() {
         ("ecparam -name prime256v1 -genkey -out key", Algorithm::EcdsaP256),
         ("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:SM2 -out key", Algorithm::Sm2),
     ];
-    for (words, name) in made {
-        openssl(dir.path(), words);
+    for (arguments, name) in made {
+        openssl(dir.path(), arguments);
         let theirs = public(&openssl(dir.path(), "pkey -in key -pubout")).unwrap();
         let ours = secret(&std::fs::read_to_string(dir.path().join("key")).unwrap().into()).unwrap();
-        assert_eq!((ours.algorithm(), ours.public().write()), (name, theirs.write()), "{words}");
+        assert_eq!((ours.algorithm(), ours.public().write()), (name, theirs.write()), "{arguments}");
         assert!(theirs.verify(b"text", &ours.sign(b"text").unwrap()));
     }
     for name in Algorithm::ALL {
@@ -29,40 +29,40 @@ fn a_key_is_the_same_here_and_there() {
     }
     openssl(dir.path(), "genpkey -algorithm ed25519 -aes256 -pass pass:secret -out locked");
     openssl(dir.path(), "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384 -out other");
-    for (file, told) in [("locked", "password"), ("other", "kind")] {
+    for (file, expected) in [("locked", "password"), ("other", "kind")] {
         let fault = secret(&std::fs::read_to_string(dir.path().join(file)).unwrap().into()).map(|_| ()).unwrap_err();
-        assert!(fault.message.contains(told) && fault.hint.is_some(), "{fault}");
+        assert!(fault.message.contains(expected) && fault.hint.is_some(), "{fault}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_key_that_is_sent_in_is_refused_by_name_and_kept_nowhere() {
+async fn uploaded_private_key_is_rejected_and_not_stored() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     let (short, _) = algorithm::generate(Algorithm::Ed25519).unwrap();
     for text in [short.expose_secret().to_owned(), as_pem(&short).unwrap().expose_secret().to_owned()] {
-        let (status, answer) = side.post("/v1/keys", json!({ "public_key": text }), &text[..20]).await;
-        assert!(status == 422 && answer["detail"].as_str().unwrap().contains("secret key"), "{answer}");
-        assert!(answer["zh"]["detail"].as_str().unwrap().contains("私钥"), "{answer}");
+        let (status, response) = side.post("/v1/keys", json!({ "public_key": text }), &text[..20]).await;
+        assert!(status == 422 && response["detail"].as_str().unwrap().contains("secret key"), "{response}");
+        assert!(response["zh"]["detail"].as_str().unwrap().contains("私钥"), "{response}");
     }
     assert_eq!(side.get("/v1/keys").await["keys"].as_array().unwrap().len(), 1);
     side.running.stop().await;
 }
 
-/// Institutions get their keys in a PKCS#12 file, and OpenSSL writes more than the key when it takes them out.
+/// Institutions get their keys in a PKCS#12 file, and OpenSSL prints extra text when it extracts them.
 #[test]
-fn a_key_is_found_among_what_stands_around_it() {
+fn key_is_parsed_from_surrounding_openssl_output() {
     let dir = tempfile::tempdir().unwrap();
-    let run = |words: &str| openssl(dir.path(), words);
+    let run = |arguments: &str| openssl(dir.path(), arguments);
     for curve in ["prime256v1", "SM2"] {
         run(&format!("ecparam -name {curve} -genkey -out key"));
         run("req -x509 -key key -subj /CN=bank -out certificate");
         run("pkcs12 -export -inkey key -in certificate -passout pass:x -out bag");
         let key = public(&run("pkey -in key -pubout")).unwrap().write();
-        for words in ["pkcs12 -in bag -passin pass:x -nodes", "ec -in key", "pkey -in key -text"] {
-            assert_eq!(secret(&run(words).into()).expect(words).public().write(), key);
+        for arguments in ["pkcs12 -in bag -passin pass:x -nodes", "ec -in key", "pkey -in key -text"] {
+            assert_eq!(secret(&run(arguments).into()).expect(arguments).public().write(), key);
         }
-        for words in ["x509 -in certificate -pubkey", "ec -in key -pubout -conv_form compressed"] {
-            assert_eq!(public(&run(words)).expect(words).write(), key);
+        for arguments in ["x509 -in certificate -pubkey", "ec -in key -pubout -conv_form compressed"] {
+            assert_eq!(public(&run(arguments)).expect(arguments).write(), key);
         }
         assert_eq!(public(&run("pkey -in key -pubout").replace('\n', " ")).unwrap().write(), key, "pasted into one line");
         let fault = public(&run("x509 -in certificate")).map(|_| ()).unwrap_err();
@@ -71,7 +71,7 @@ fn a_key_is_found_among_what_stands_around_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_of_keys_can_be_given_up() {
+async fn key_rotation_can_be_cancelled() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     let (old, new) = (side.key.public().write(), algorithm::generate(Algorithm::Ed25519).unwrap().1.write());
     let add = async |key: &str, call: &str| side.post("/v1/keys", json!({ "public_key": key }), call).await;

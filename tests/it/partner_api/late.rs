@@ -1,4 +1,4 @@
-//! What is known reaches those who come late: the latest version of each record, once, cut to the agreement.
+//! Backfill for partners that join later: the latest version of each record, once, filtered by the agreement.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,12 +19,13 @@ use crate::support::{broker::Broker, once::without_second_try, order::overlap, p
 
 const LATE: &str = "audit-office";
 
-/// One version of a payment, as its system sends it; no amount for a deletion.
+/// One version of a payment. Without an amount it is a deletion.
 pub(super) fn payment(number: usize, sequence: i64, amount: Option<&str>) -> Event {
     payment_to(["220171197001010053", "6228650220171234568"], number, sequence, amount)
 }
 
-/// One of ten that its payee gets. The rules read all payments of a payee for each new one: with 100,000 they would never rest.
+/// Each payee gets ten payments. The rules read all of a payee's payments for each new one, so one payee for 100,000 would be too
+/// slow.
 fn one_of_ten(number: usize, amount: &str) -> Event {
     let payee = number / 10;
     let digits = format!("220171{}{:02}{:02}005", 1930 + payee / 336, 1 + payee / 28 % 12, 1 + payee % 28);
@@ -61,16 +62,16 @@ pub(super) async fn say(hub: &Hub, events: impl Iterator<Item = Event>) {
     }
 }
 
-/// What lies in a mailbox: number and amount of each payment, in order, under its delivery.
+/// The payment number, amount, delivery ID and backfill marker of each mailbox entry, in order.
 async fn letters(hub: &Hub, partner: &str) -> Vec<(String, String, DeliveryId, Option<String>)> {
     let (mut found, mut after) = (Vec::new(), 0);
     loop {
         let page = hub.mailboxes().read(partner, after, 500).await.unwrap();
-        for letter in &page.letters {
-            let event: Event = serde_json::from_str(&letter.body).unwrap();
+        for entry in &page.letters {
+            let event: Event = serde_json::from_str(&entry.body).unwrap();
             let text = |name: &str| event.data.record[name].as_str().unwrap_or_default().to_owned();
             found.push((text("payment_no"), text("amount"), event.deliveryid.clone().unwrap(), event.backfill.clone()));
-            after = letter.cursor;
+            after = entry.cursor;
         }
         if !page.more {
             return found;
@@ -92,16 +93,19 @@ async fn gets_what_is_known(change: impl Fn(&mut Config)) {
     running.wait_until_drained().await;
     let before = letters(&hub, "finance").await.len();
     running.stop().await;
-    // Its file comes later, and with it nothing of what was before.
+    // A partner that is added later gets no earlier records by itself.
     let (hub, running) = start_with(dir.path(), &[(LATE, &late_partner())], &change).await;
     running.wait_until_drained().await;
     assert!(letters(&hub, LATE).await.is_empty());
-    let asked = BackfillRequest { partner: LATE.to_owned(), ..BackfillRequest::default() };
-    let (counts, unkept) = backfill::preview(&hub.store, &hub.keys, &hub.agreements, &asked).await.unwrap();
+    let request = BackfillRequest { partner: LATE.to_owned(), ..BackfillRequest::default() };
+    let (counts, hash_only) = backfill::preview(&hub.store, &hub.keys, &hub.agreements, &request).await.unwrap();
     let expected = all - all.div_ceil(10);
-    assert_eq!((counts.values().sum::<u64>(), unkept), (expected as u64, 0));
-    assert!(backfill::create_job(&hub.store, &hub.keys, &asked, "li").await.unwrap().is_some());
-    assert!(backfill::create_job(&hub.store, &hub.keys, &asked, "li").await.unwrap().is_none(), "the same is under way");
+    assert_eq!((counts.values().sum::<u64>(), hash_only), (expected as u64, 0));
+    assert!(backfill::create_job(&hub.store, &hub.keys, &request, "li").await.unwrap().is_some());
+    assert!(
+        backfill::create_job(&hub.store, &hub.keys, &request, "li").await.unwrap().is_none(),
+        "the same backfill is already running"
+    );
     // Meanwhile some payments change.
     let changed: Vec<usize> = (1..all).step_by(7).filter(|number| !number.is_multiple_of(10)).collect();
     say(&hub, changed.iter().map(|number| payment(*number, 4, Some("4.00")))).await;
@@ -111,7 +115,7 @@ async fn gets_what_is_known(change: impl Fn(&mut Config)) {
     let mut late = BTreeSet::new();
     for (number, amount, _, backfill) in &found {
         last.insert(number, amount);
-        assert!(backfill.is_none() || late.insert(number), "{number} came late twice");
+        assert!(backfill.is_none() || late.insert(number), "{number} was backfilled twice");
     }
     let amount = |number: usize| match number {
         _ if changed.contains(&number) => "4.00",
@@ -123,23 +127,23 @@ async fn gets_what_is_known(change: impl Fn(&mut Config)) {
         .map(|number| (format!("220171UD{number:08}"), amount(number)))
         .collect();
     assert_eq!(last, expected.iter().map(|(number, amount)| (number.as_str(), *amount)).collect(), "the newest comes last");
-    assert_eq!(letters(&hub, "finance").await.len(), before + changed.len(), "nobody else hears of it");
+    assert_eq!(letters(&hub, "finance").await.len(), before + changed.len(), "other partners get no backfill");
     let lines = books::confirmed_books(&hub.store, None).await.unwrap();
-    let own: Vec<_> = lines.iter().filter(|line| line.system == "backfill").collect();
+    let backfill_lines: Vec<_> = lines.iter().filter(|line| line.system == "backfill").collect();
     assert!(lines.iter().all(|line| line.gap == 0 && line.in_flight == 0), "{lines:?}");
-    assert_eq!((own.len(), own[0].delivered), (1, late.len() as i64), "{own:?}");
-    let orders = backfill::list(&hub.store, Some(LATE)).await.unwrap();
-    assert_eq!((orders.len(), orders[0].state.as_str(), orders[0].sent), (1, "done", own[0].received));
+    assert_eq!((backfill_lines.len(), backfill_lines[0].delivered), (1, late.len() as i64), "{backfill_lines:?}");
+    let jobs = backfill::list(&hub.store, Some(LATE)).await.unwrap();
+    assert_eq!((jobs.len(), jobs[0].state.as_str(), jobs[0].sent), (1, "done", backfill_lines[0].received));
     running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partner_that_comes_late_gets_what_is_known_once() {
+async fn new_partner_is_backfilled_once_on_the_embedded_bus() {
     gets_what_is_known(|_| {}).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_on_rabbitmq_and_postgresql() {
+async fn new_partner_is_backfilled_once_on_rabbitmq_and_postgresql() {
     let (bus, store, prefix) = (Broker::shared().await, Postgres::for_store().await, unique("late"));
     gets_what_is_known(|config| {
         (config.bus.kind, config.bus.url, config.bus.prefix) = (BusKind::Rabbitmq, bus.clone(), prefix.clone());
@@ -148,17 +152,17 @@ async fn the_same_on_rabbitmq_and_postgresql() {
     .await;
 }
 
-/// What its source said again meanwhile went to nobody, and moved beyond the end of the back-fill.
+/// An unchanged record that its source resends is not delivered, so the backfill must still include it.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_repeated_during_a_back_fill_comes_all_the_same() {
+async fn record_resent_during_a_backfill_is_still_backfilled() {
     let dir = tempfile::tempdir().unwrap();
     let (hub, running) = start(dir.path(), &[("finance", PARTNER)]).await;
     say(&hub, (0..300).map(|number| payment(number, 1, Some("1.00")))).await;
     running.wait_until_drained().await;
     running.stop().await;
     let (hub, running) = start(dir.path(), &[(LATE, &late_partner())]).await;
-    let asked = BackfillRequest { partner: LATE.to_owned(), ..BackfillRequest::default() };
-    backfill::create_job(&hub.store, &hub.keys, &asked, "li").await.unwrap();
+    let request = BackfillRequest { partner: LATE.to_owned(), ..BackfillRequest::default() };
+    backfill::create_job(&hub.store, &hub.keys, &request, "li").await.unwrap();
     let has_begun = async || backfill::list(&hub.store, None).await.unwrap()[0].sent > 0;
     eventually(Duration::from_secs(30), "it has begun", has_begun).await;
     say(&hub, (0..300).map(|number| payment(number, 2, Some("1.00")))).await;
@@ -167,17 +171,17 @@ async fn what_is_repeated_during_a_back_fill_comes_all_the_same() {
     running.stop().await;
 }
 
-/// It ran under the file from before and was done: the partner never got the field for which it was asked.
+/// Under the old partner file, the backfill would lack the field that it was requested for.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
+async fn backfill_waits_until_the_changed_partner_file_is_reloaded() {
     let dir = tempfile::tempdir().unwrap();
     let narrow = late_partner().replace("amount = \"plain\"\n", "");
     let (hub, running) = start(dir.path(), &[("finance", PARTNER), (LATE, &narrow)]).await;
     say(&hub, std::iter::once(payment(1, 1, Some("1.00")))).await;
     running.wait_until_drained().await;
-    let mut renewal = hub::reload::ReloadWatcher::of(&hub.config);
+    let mut watcher = hub::reload::ReloadWatcher::of(&hub.config);
     std::fs::write(hub.config.paths.partners.join(format!("{LATE}.toml")), late_partner()).unwrap();
-    // The older order is looked at first: when the other is done, it has had its turn.
+    // Jobs are checked oldest first, so once the second is done, the first has been checked.
     for partner in [LATE, "finance"] {
         backfill::create_job(
             &hub.store,
@@ -190,12 +194,12 @@ async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
     }
     let is_done = async || backfill::list(&hub.store, Some("finance")).await.unwrap()[0].state == "done";
     eventually(Duration::from_secs(30), "that of another partner is done", is_done).await;
-    // An adapter with a fault kept every change of an agreement out, its end too.
+    // An invalid adapter must not block reloading agreements.
     let unfinished = hub.config.paths.adapters.join("unfinished");
     std::fs::create_dir(&unfinished).unwrap();
     std::fs::write(unfinished.join("adapter.toml"), "slug = ").unwrap();
-    let hub = tokio::time::timeout(Duration::from_secs(60), Box::pin(renewal.next(&hub))).await.unwrap();
-    assert!(renewal.is_partial);
+    let hub = tokio::time::timeout(Duration::from_secs(60), Box::pin(watcher.next(&hub))).await.unwrap();
+    assert!(watcher.is_partial);
     let running = Box::pin(running.reload(&hub)).await.unwrap();
     eventually(Duration::from_secs(30), "it comes under the new file", async || letters(&hub, LATE).await.len() > 1).await;
     let amounts: Vec<String> = letters(&hub, LATE).await.into_iter().map(|(_, amount, ..)| amount).collect();
@@ -203,9 +207,9 @@ async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
     running.stop().await;
 }
 
-/// A store of a version that kept nothing but hashes: what its sources say again is kept, and delivered to nobody.
+/// An earlier version stored only hashes. A resent record is stored, but not delivered again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {
+async fn hash_only_record_is_stored_when_resent() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     let hub = &side.running.hub;
     say(hub, (0..20).map(|number| payment(number, 1, Some("1.00")))).await;
@@ -218,7 +222,7 @@ async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {
     assert_eq!((latest::count_hash_only(&hub.store).await.unwrap(), letters(hub, "finance").await.len()), (0, 20));
     let objects: Vec<String> = (0..20).map(|number| payment(number, 1, None).object_id()).collect();
     assert_eq!(latest::of(&hub.store, &hub.keys, &objects).await.unwrap().len(), 20);
-    // So is what lies in a pack that was found damaged.
+    // The same applies to records in a damaged pack.
     hub.store.write("UPDATE latest SET records = 0, body = 'damaged'", &[]).await.unwrap();
     let third = |event: Event| Event { occurrence: Occurrence::derive(&event.id, "third"), ..event };
     say(hub, (0..20).map(|number| third(payment(number, 1, Some("1.00"))))).await;
@@ -227,7 +231,7 @@ async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {
     side.running.stop().await;
 }
 
-/// Milliseconds from saying a record to its place in the mailbox; the slowest but one in a hundred.
+/// The p99 latency in milliseconds from publishing a record to its delivery.
 async fn slowest(hub: &Hub, first: usize, count: usize) -> u128 {
     let mut times = Vec::new();
     for number in first..first + count {
@@ -244,32 +248,32 @@ async fn slowest(hub: &Hub, first: usize, count: usize) -> u128 {
     times[count * 99 / 100]
 }
 
-/// `make backfill` sends 100,000 and prints both times.
+/// `make backfill` sends 100,000 records and prints both latencies.
 #[tokio::test(flavor = "multi_thread")]
-async fn live_records_go_before_those_that_come_late() {
+async fn live_records_go_before_backfilled_ones() {
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     let (all, samples) = if long { (100_000, 400) } else { (3_000, 20) };
     let dir = tempfile::tempdir().unwrap();
     let (hub, running) = start_with(dir.path(), &[("finance", PARTNER), (LATE, &late_partner())], |_| {}).await;
     say(&hub, (0..all).map(|number| one_of_ten(number, "1.00"))).await;
     running.wait_until_drained().await;
-    // The rules give way to a load and work it off afterwards, which takes a core.
+    // The rules lag behind a load and then use a full core to catch up, so wait for them.
     let is_all_seen = async || hub.store.read("SELECT object_id FROM fact WHERE due > 0 LIMIT 1", &[]).await.unwrap().is_empty();
     eventually(Duration::from_secs(if long { 600 } else { 60 }), "the rules have seen all", is_all_seen).await;
     let quiet = slowest(&hub, all, samples).await;
-    let asked = BackfillRequest { partner: LATE.to_owned(), ..BackfillRequest::default() };
-    backfill::create_job(&hub.store, &hub.keys, &asked, "li").await.unwrap();
+    let request = BackfillRequest { partner: LATE.to_owned(), ..BackfillRequest::default() };
+    backfill::create_job(&hub.store, &hub.keys, &request, "li").await.unwrap();
     eventually(Duration::from_secs(20), "it has begun", async || {
         backfill::list(&hub.store, Some(LATE)).await.unwrap()[0].sent > 0
     })
     .await;
     let beside = slowest(&hub, all + samples, samples).await;
     let began = Instant::now();
-    let order = || async { backfill::list(&hub.store, Some(LATE)).await.unwrap().remove(0) };
-    println!("99 of 100 live records within {quiet} ms alone, {beside} ms beside {} that come late", order().await.sent);
+    let job = || async { backfill::list(&hub.store, Some(LATE)).await.unwrap().remove(0) };
+    println!("99 of 100 live records within {quiet} ms alone, {beside} ms beside {} that come late", job().await.sent);
     running.wait_until_drained().await;
     println!("the rest took {} s", began.elapsed().as_secs());
-    assert_eq!(order().await.state, "done");
+    assert_eq!(job().await.state, "done");
     let found = letters(&hub, LATE).await;
     let late: Vec<&String> = found.iter().filter(|(.., backfill)| backfill.is_some()).map(|(number, ..)| number).collect();
     let once = late.iter().collect::<BTreeSet<_>>().len();
@@ -283,7 +287,7 @@ async fn live_records_go_before_those_that_come_late() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partner_that_takes_nothing_or_has_left_keeps_no_other_waiting() {
+async fn paused_or_removed_partner_does_not_block_other_backfills() {
     let dir = tempfile::tempdir().unwrap();
     let partners = [("finance", PARTNER), (LATE, &late_partner())];
     let (hub, running) = start_with(dir.path(), &partners, |_| {}).await;
@@ -304,22 +308,21 @@ async fn a_partner_that_takes_nothing_or_has_left_keeps_no_other_waiting() {
         .await
         .unwrap();
     };
-    let order = async |partner: &str| backfill::list(&hub.store, Some(partner)).await.unwrap().remove(0);
+    let job = async |partner: &str| backfill::list(&hub.store, Some(partner)).await.unwrap().remove(0);
     ask("finance").await;
-    eventually(Duration::from_secs(30), "the first has begun", async || order("finance").await.sent > 0).await;
+    eventually(Duration::from_secs(30), "the first has begun", async || job("finance").await.sent > 0).await;
     ask("gone").await;
     ask(LATE).await;
-    eventually(Duration::from_secs(40), "the last is done", async || order(LATE).await.state == "done").await;
+    eventually(Duration::from_secs(40), "the last is done", async || job(LATE).await.state == "done").await;
     assert_eq!((letters(&hub, LATE).await.len(), letters(&hub, "finance").await.len()), (40, 20));
     control::resume(&hub.store, &hub.keys.ledger, PauseTarget::Partner, "finance", ("li", "test")).await.unwrap();
-    eventually(Duration::from_secs(40), "the first goes on", async || order("finance").await.state == "done").await;
+    eventually(Duration::from_secs(40), "the first goes on", async || job("finance").await.state == "done").await;
     assert_eq!(letters(&hub, "finance").await.len(), 40);
     running.stop().await;
 }
 
-/// Neither saw the order of the other, and the partner got everything twice.
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_who_ask_at_once_one_gets_an_order() {
+async fn two_concurrent_backfill_requests_create_one_job() {
     let db = crate::store::Db::new(store::Backend::Postgres).await;
     let (store, keys) = (db.open().await, base::config::keys::Keys::dry_run());
     let ask = async |partner: &str| {

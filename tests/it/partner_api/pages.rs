@@ -7,7 +7,8 @@ on_both! {
     every_list_leads_to_its_end
 }
 
-/// Id, partner and a second of the year 2100, so that none expires. Three share a moment: a page of two ends among them.
+/// ID, partner, and a second in the year 2100 so that no row expires. Three rows share a timestamp, so a page of two ends among
+/// them.
 const ROWS: &str = "(SELECT column1, column2, 4102444800000 + column3 * 1000 AS at FROM (VALUES ('a', 'finance', 1), \
     ('d', 'finance', 2), ('b', 'finance', 2), ('c', 'finance', 2), ('x', 'other', 2), ('e', 'finance', 3)) AS given) AS v";
 
@@ -23,7 +24,6 @@ async fn pages(side: &Side, path: &str, list: &str, id: &str) -> String {
     pages.join(" ")
 }
 
-/// They ended after a hundred, with no way to the rest.
 async fn every_list_leads_to_its_end(db: Db) {
     let side = side_with(Algorithm::Ed25519, PARTNER, |config| config.store.url.clone_from(&db.url)).await;
     let manifest = json!({ "dataset": "assistance-payment", "rows": 1, "sha256": "ab".repeat(32) });
@@ -51,7 +51,7 @@ async fn every_list_leads_to_its_end(db: Db) {
             assert_eq!(pages(&side, &format!("/v1/{list}{query}"), list, id).await, expected, "{list}{query}");
         }
     }
-    // This route has never refused a parameter that it does not know.
+    // This route ignores unknown parameters, for compatibility.
     for (query, expected) in [("?_=1", "abcde"), ("?limit=2", "ab cd e")] {
         assert_eq!(pages(&side, &format!("/v1/deliveries/d1{query}"), "resends", "id").await, expected, "{query}");
     }

@@ -1,14 +1,14 @@
-//! Partners on the command line: what a newcomer types, who has a file, and what leaves under it.
+//! The `partner` commands: onboarding, listing partner files, and explaining what an agreement discloses.
 
 use super::*;
 use crate::support::program::{PROGRAM, command, expect};
 
-/// What docs/partners.md tells a newcomer to type, typed.
+/// Runs the onboarding commands of docs/partners.md verbatim.
 #[test]
-fn a_newcomer_follows_the_page() {
+fn onboarding_guide_works_as_written() {
     use std::process::Command;
     if !Command::new("python3").args(["-c", "import cryptography"]).status().is_ok_and(|status| status.success()) {
-        return; // The client of the page needs it.
+        return; // The page's client needs this Python package.
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(root.join("docs/partners.md")).unwrap();
@@ -16,7 +16,7 @@ fn a_newcomer_follows_the_page() {
     let reserved = crate::support::reserved_port();
     let port = reserved.local_addr().unwrap().port();
     let block = block.replace("127.0.0.1:8090", &format!("127.0.0.1:{port}"));
-    // With nothing but the program.
+    // Use an empty folder, so that only the binary is available.
     let dir = tempfile::tempdir().unwrap();
     let program = Path::new(PROGRAM);
     let script = format!("set -eu\ntrap 'kill %1' EXIT\n{block}");
@@ -26,8 +26,8 @@ fn a_newcomer_follows_the_page() {
         command.env_remove(name);
     }
     let output = command.args(["180", "bash", "-c", &script]).current_dir(dir.path()).env("PATH", path).output().unwrap();
-    let told = format!("{}\n{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{told}");
+    let printed = format!("{}\n{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{printed}");
     let report: Value = serde_json::from_slice(&std::fs::read(dir.path().join("report.json")).unwrap()).unwrap();
     assert_eq!(
         (&report["coverage"]["asked"], &report["coverage"]["answered"], &report["result"]),
@@ -39,7 +39,7 @@ fn a_newcomer_follows_the_page() {
     department(dir.path(), &certificate);
 }
 
-/// The department takes the key with its certificate, and not without.
+/// The department accepts the key only with its conformance certificate.
 fn department(dir: &Path, certificate: &Value) {
     let partners = dir.join("partners");
     std::fs::create_dir(&partners).unwrap();
@@ -50,8 +50,8 @@ fn department(dir: &Path, certificate: &Value) {
     let migrated = command(&["migrate", "--data", "department"]).current_dir(dir).output().unwrap();
     assert!(migrated.status.success(), "{migrated:?}");
     let add = |more: &[&str]| {
-        let words = ["partner", "key", "add", "bank-icbc", "--public", "bank-icbc.pub", "--data", "department"];
-        command(&words).args(more).env("CIVILHUB__PATHS__PARTNERS", &partners).current_dir(dir).output().unwrap()
+        let arguments = ["partner", "key", "add", "bank-icbc", "--public", "bank-icbc.pub", "--data", "department"];
+        command(&arguments).args(more).env("CIVILHUB__PATHS__PARTNERS", &partners).current_dir(dir).output().unwrap()
     };
     let without = add(&[]);
     assert!(String::from_utf8_lossy(&without.stderr).contains("CH-6820"), "{without:?}");
@@ -63,7 +63,7 @@ fn department(dir: &Path, certificate: &Value) {
 }
 
 #[test]
-fn every_partner_has_its_file_and_no_bank_sees_a_benefit_an_address_or_a_family() {
+fn shipped_partners_exist_and_banks_see_no_benefit_or_family_data() {
     let output = expect(0, &["partner", "list", "-o", "json"]);
     let listed: Vec<Value> = serde_json::from_str(&output.stdout).unwrap();
     let named = |slug: &str| listed.iter().any(|partner| partner["partner"] == slug);
@@ -115,7 +115,7 @@ fn every_partner_has_its_file_and_no_bank_sees_a_benefit_an_address_or_a_family(
 }
 
 #[test]
-fn explain_tells_what_leaves_and_why_the_rest_stays() {
+fn explain_shows_what_is_disclosed_and_why_the_rest_is_not() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas/asset-query/examples/valid");
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
@@ -130,13 +130,13 @@ fn explain_tells_what_leaves_and_why_the_rest_stays() {
         serde_json::from_str::<Value>(&output.stdout).unwrap()
     };
     let within = ["--on", "2027-12-31"];
-    let own = explain("bank-icbc", &within);
+    let covered = explain("bank-icbc", &within);
     assert_eq!(
-        (&own["dataset"], &own["leaves"], own["fields"].as_array().unwrap().len()),
+        (&covered["dataset"], &covered["leaves"], covered["fields"].as_array().unwrap().len()),
         (&json!("asset-query"), &json!(true), 5),
-        "{own}"
+        "{covered}"
     );
-    let purpose = own["withheld"].as_array().unwrap().iter().find(|field| field["field"] == "purpose").unwrap();
+    let purpose = covered["withheld"].as_array().unwrap().iter().find(|field| field["field"] == "purpose").unwrap();
     assert_eq!(purpose["reason"], "agreement `bank-icbc-query` does not list it");
     let other = explain("bank-abc", &within);
     assert!(
@@ -153,23 +153,23 @@ fn explain_tells_what_leaves_and_why_the_rest_stays() {
     assert!(text.stdout.contains("on a request only"));
 }
 
-/// Beside one unfinished file nobody was listed, and no stolen key could be ended.
+/// An unfinished file must not prevent listing partners or revoking a stolen key.
 #[test]
-fn a_file_with_a_fault_stops_no_command_about_another_partner_and_no_end_of_a_key() {
+fn invalid_partner_file_blocks_no_other_partner_or_key_revocation() {
     let dir = tempfile::tempdir().unwrap();
     let partners = dir.path().join("partners");
     std::fs::create_dir(&partners).unwrap();
     std::fs::write(partners.join("bank-icbc.toml"), crate::support::partners::text("bank-icbc.toml")).unwrap();
     std::fs::write(partners.join("draft.toml"), "unfinished").unwrap();
-    let run = |code: i32, words: &str| {
-        let words: Vec<&str> = words.split(' ').chain(["--data", "data"]).collect();
-        let done = command(&words).env("CIVILHUB__PATHS__PARTNERS", &partners).current_dir(dir.path()).output().unwrap();
-        assert_eq!(done.status.code(), Some(code), "{words:?}: {done:?}");
+    let run = |code: i32, arguments: &str| {
+        let arguments: Vec<&str> = arguments.split(' ').chain(["--data", "data"]).collect();
+        let done = command(&arguments).env("CIVILHUB__PATHS__PARTNERS", &partners).current_dir(dir.path()).output().unwrap();
+        assert_eq!(done.status.code(), Some(code), "{arguments:?}: {done:?}");
         (String::from_utf8(done.stdout).unwrap(), String::from_utf8(done.stderr).unwrap())
     };
-    let (listed, told) = run(1, "partner list -o json");
+    let (listed, stderr) = run(1, "partner list -o json");
     assert_eq!(serde_json::from_str::<Value>(&listed).unwrap()[0]["partner"], "bank-icbc");
-    assert!(told.contains("draft.toml"), "{told}");
+    assert!(stderr.contains("draft.toml"), "{stderr}");
     run(0, "migrate");
     std::fs::write(dir.path().join("key.pub"), run(0, "partner keygen --out key").0).unwrap();
     run(0, "partner key add bank-icbc --public key.pub");

@@ -1,4 +1,4 @@
-//! A partner asks about one person or one case.
+//! Partner lookups of one person or one case.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ valid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"22\"]\nqu
 [agreement.fields]\npayment_no = \"plain\"\npayee_name = \"masked\"\namount = \"plain\"\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
+async fn lookups_by_person_or_case_are_answered_and_logged() {
     let side = side(Algorithm::Ed25519, &format!("{PARTNER}{ASKING}")).await;
     let hub = &side.running.hub;
     say(hub, (0..25).map(|number| payment(number, 1, Some("1.00")))).await;
     say(hub, std::iter::once(payment(7, 2, Some("2.00")))).await;
     say(hub, std::iter::once(payment(8, 2, None))).await;
-    // For a while it stood under another case, and who asked for that one was shown it ever after.
+    // A payment that was briefly filed under another case must not show up in lookups of that case.
     let mut misfiled = payment(3, 2, Some("2.00"));
     misfiled.data.record["case_no"] = "C1".into();
     misfiled.contenthash = ContentHash::of(&misfiled.data.record);
@@ -53,7 +53,7 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
         "the latest version, and nothing that is gone"
     );
     assert_eq!(answer["records"][0]["data"]["record"]["payee_name"], "王**", "{answer}");
-    // Name and number must fit one another, and nobody learns which of them does not.
+    // Name and number must match, and the response does not reveal which one is wrong.
     for (key, name, number) in [("b", "王建军", "220171197001010053"), ("c", "王建国", "220171197001019015")] {
         let (status, answer) = ask(key, person(name, number)).await;
         assert_eq!((status, &answer["records"]), (200, &json!([])));
@@ -64,13 +64,13 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
     let (_, one) = ask("f", json!({ "number": "220171UD00000003", "authorisation": "220171197001010053" })).await;
     assert_eq!(numbers(&one).len(), 1);
     let (status, answer) = ask("g", json!({ "number": "C1" })).await;
-    assert_eq!((status, &answer["code"]), (429, &json!("CH-6652")), "a register is not copied question by question");
+    assert_eq!((status, &answer["code"]), (429, &json!("CH-6652")), "the daily quota prevents copying a register by lookups");
     for (about, code) in [(json!({}), "CH-6650"), (json!({ "number": "C1", "operator": "" }), "CH-6650")] {
         assert_eq!(ask(&format!("{about}"), about).await.1["code"], code);
     }
     let other = side.post("/v1/queries/person", json!({ "operator": "li", "reason": "x", "number": "1" }), "h").await;
     assert_eq!((other.0, &other.1["code"]), (403, &json!("CH-6651")));
-    // The person hears who asked: it stands beside every other disclosure.
+    // Lookups are in the ledger like other disclosures, so the person can see who asked.
     let rows = "SELECT body FROM ledger WHERE chain = 'questions' ORDER BY seq";
     let rows: Vec<Value> =
         hub.store.read(rows, &[]).await.unwrap().iter().map(|row| serde_json::from_str(&row.text(0)).unwrap()).collect();
@@ -83,31 +83,31 @@ async fn a_partner_asks_about_one_person_or_case_and_the_ledger_knows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_an_authorisation_is_asked_for_there_is_no_answer_without_it() {
+async fn lookup_needs_an_authorisation_if_the_agreement_says_so() {
     let text = format!("{PARTNER}{ASKING}").replace("questions_per_day = 6", "authorisation = ['DEPOSIT']");
     let side = side(Algorithm::Ed25519, &text).await;
     say(&side.running.hub, (0..3).map(|number| payment(number, 1, Some("1.00")))).await;
     side.running.wait_until_drained().await;
-    let paper = json!({ "no": "SQ1", "division": "220171000000", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT"],
+    let consent = json!({ "no": "SQ1", "division": "220171000000", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT"],
         "image_sha256": "ab".repeat(32), "members": [{ "name": "王建国", "id_number": "220171197001010053", "signed": true }] });
-    let mut other = paper.clone();
+    let mut other = consent.clone();
     (other["no"], other["scope"]) = (json!("SQ3"), json!(["VEHICLE"]));
-    for (key, paper) in [("p", paper), ("q", other)] {
-        assert_eq!(side.post("/v1/authorisations", paper, key).await.0, 201);
+    for (key, consent) in [("p", consent), ("q", other)] {
+        assert_eq!(side.post("/v1/authorisations", consent, key).await.0, 201);
     }
-    let question = |number: &str, paper: &str| json!({ "operator": "li", "reason": "x", "authorisation": paper, "person": { "name": "王建国", "id_number": number } });
+    let question = |number: &str, consent: &str| json!({ "operator": "li", "reason": "x", "authorisation": consent, "person": { "name": "王建国", "id_number": number } });
     let ask = async |key: &str, question: Value| side.post("/v1/queries/assistance-payment", question, key).await;
     let (status, answer) = ask("a", question("220171197001010053", "SQ1")).await;
     assert_eq!((status, answer["records"].as_array().map(Vec::len)), (200, Some(3)), "{answer}");
-    for (key, number, paper, code) in [
+    for (key, number, consent, code) in [
         ("b", "220171197001010053", "SQ2", "CH-6702"),
         ("c", "220171197001019015", "SQ1", "CH-6705"),
         ("d", "220171197001010053", "SQ3", "CH-6706"),
     ] {
-        let (status, answer) = ask(key, question(number, paper)).await;
+        let (status, answer) = ask(key, question(number, consent)).await;
         assert!(status == 403 && answer["detail"].as_str().unwrap().starts_with(code), "{answer}");
     }
-    // Under its key the first answer came for two days, whatever happened meanwhile.
+    // A repeat with the same idempotency key is checked again for withdrawn records and revoked authorisations.
     let again = async || ask("a", question("220171197001010053", "SQ1")).await;
     say(&side.running.hub, std::iter::once(payment(3, 1, Some("1.00")))).await;
     side.running.wait_until_drained().await;
@@ -136,13 +136,13 @@ async fn ask(side: &Side, key: &str, mut question: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_agreement_opens_nothing_of_another() {
+async fn lookup_under_one_agreement_discloses_nothing_of_another() {
     let named = |id: &str| ASKING.replace("\"ask\"", &format!("\"{id}\""));
     let elsewhere = ASKING.replace("[\"22\"]", "[\"2202\"]");
     let signed = named("signed").replace("questions_per_day = 6", "authorisation = true").replace("masked", "plain");
     let side = with_payments(&format!("{elsewhere}{signed}{}", named("third"))).await;
-    let unsaid = ask(&side, "a", json!({})).await;
-    assert_eq!(unsaid["pointer"], "/agreement", "{unsaid}");
+    let ambiguous = ask(&side, "a", json!({})).await;
+    assert_eq!(ambiguous["pointer"], "/agreement", "{ambiguous}");
     assert_eq!(ask(&side, "b", json!({ "agreement": "ask" })).await["records"], json!([]));
     assert_eq!(ask(&side, "c", json!({ "agreement": "signed" })).await["pointer"], "/person");
     assert_eq!(ask(&side, "d", json!({ "agreement": "pay" })).await["code"], "CH-6651");
@@ -152,16 +152,16 @@ async fn one_agreement_opens_nothing_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_do_not_tell_of_records_beyond_the_agreement() {
+async fn paging_does_not_reveal_records_outside_the_agreement() {
     let side = with_payments(&ASKING.replace("questions_per_day = 6", "where = { payment_no = \"220171UD00000001\" }")).await;
     let answer = ask(&side, "a", json!({ "limit": 1 })).await;
     assert_eq!((answer["records"].as_array().unwrap().len(), &answer["next"]), (1, &Value::Null));
     side.running.stop().await;
 }
 
-/// The repeat was refused, though no record of its answer had changed.
+/// The repeat must succeed, because no record of its first response has changed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_page_is_repeated_when_a_record_has_come_before_it() {
+async fn repeated_lookup_returns_the_same_page_after_an_insert_before_it() {
     let side = with_payments(ASKING).await;
     let page = async |key: &str| ask(&side, key, json!({ "limit": 1 })).await;
     let first: usize = page("a").await["records"][0]["data"]["record"]["payment_no"].as_str().unwrap()[8..].parse().unwrap();
@@ -176,7 +176,7 @@ async fn a_full_page_is_repeated_when_a_record_has_come_before_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_question_of_another_day_counts_again() {
+async fn lookup_repeated_on_another_day_counts_against_that_days_quota() {
     let side = with_payments(&ASKING.replace("day = 6", "day = 1")).await;
     assert!(ask(&side, "a", json!({})).await["records"].is_array());
     for days_pass in ["DELETE FROM api_answer", "UPDATE question SET day = '2017-07-03'"] {
@@ -189,9 +189,8 @@ async fn a_question_of_another_day_counts_again() {
     side.running.stop().await;
 }
 
-/// On PostgreSQL none of them saw the others.
 #[tokio::test(flavor = "multi_thread")]
-async fn questions_that_come_at_once_keep_the_limit() {
+async fn concurrent_lookups_respect_the_quota() {
     let url = crate::support::postgres::Postgres::for_store().await;
     let text = format!("{PARTNER}{ASKING}").replace("day = 6", "day = 1");
     let side = side_with(Algorithm::Ed25519, &text, |config| config.store.url = url).await;
@@ -204,9 +203,8 @@ async fn questions_that_come_at_once_keep_the_limit() {
     side.running.stop().await;
 }
 
-/// It was told that there is no such record.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_number_that_is_pasted_with_blanks_finds_its_record() {
+async fn number_pasted_with_invisible_characters_finds_its_record() {
     let side = with_payments(ASKING).await;
     let question = json!({ "operator": "li", "reason": "x", "number": "\u{3000}\u{202d}220171UD00000001\u{202c} \r\n" });
     let (_, answer) = side.post("/v1/queries/assistance-payment", question, "a").await;

@@ -1,9 +1,9 @@
-//! A request is taken when it is fresh, whole and signed by a good key, and only once.
+//! A request is accepted once, and only if it is fresh, unmodified and signed with a valid key.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_request_that_is_fresh_whole_and_signed_by_a_good_key_is_taken() {
+async fn accepts_only_fresh_unmodified_requests_signed_with_a_valid_key() {
     for name in Algorithm::ALL {
         let side = side(name, PARTNER).await;
         let body = r#"{"cursor":0}"#;
@@ -64,7 +64,7 @@ async fn a_replay_is_refused_after_a_restart_too() {
     running.stop().await;
 }
 
-/// A message with two good signatures, sent again with one of them taken off: its other nonce is spent too.
+/// A message with several valid signatures uses up all their nonces, so it cannot be replayed with one removed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_with_one_of_two_signatures_is_a_replay() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
@@ -84,7 +84,7 @@ async fn a_replay_with_one_of_two_signatures_is_a_replay() {
         }
         Call { method: "GET", url: url.clone(), headers, body: vec![] }
     };
-    // Six, of which four are verified: the last two are spent all the same.
+    // Only four of the six signatures are verified, but all six nonces are used up.
     let signed: Vec<HeaderMap> = (0..6).map(|_| by(now)).collect();
     assert_eq!(both(&signed).send().await.0, 200);
     for one in signed {
@@ -97,10 +97,10 @@ async fn a_replay_with_one_of_two_signatures_is_a_replay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_for_another_host_is_none_for_this_one() {
+async fn rejects_a_request_signed_for_another_host() {
     let side = side_with(Algorithm::Ed25519, PARTNER, |config| config.http.hosts = vec!["127.0.0.1".to_owned()]).await;
     assert_eq!(side.signed("GET", "/v1/keys", "", &[]).send().await.0, 200);
-    // Caught at a sandbox, and brought here with the host for which it was signed.
+    // A request captured at a sandbox and replayed here with its original host.
     let mut headers = HeaderMap::new();
     let elsewhere = "http://sandbox.example/v1/keys".parse().unwrap();
     let signer = Signer { key: side.key.as_ref(), keyid: &side.keyid };
@@ -109,8 +109,8 @@ async fn a_request_for_another_host_is_none_for_this_one() {
     let call = Call { method: "GET", url: side.base.join("/v1/keys").unwrap(), headers, body: vec![] };
     let (status, value, _) = call.send().await;
     assert_eq!((status, &value["code"]), (401, &json!("CH-6615")));
-    for told in [&value["detail"], &value["hint"]] {
-        assert!(told.as_str().unwrap().contains("a proxy"), "{value}");
+    for text in [&value["detail"], &value["hint"]] {
+        assert!(text.as_str().unwrap().contains("a proxy"), "{value}");
     }
     side.running.stop().await;
 }
@@ -119,9 +119,9 @@ async fn a_request_for_another_host_is_none_for_this_one() {
 async fn without_http_hosts_only_the_hubs_own_url_or_address_is_accepted() {
     for (url, accepted) in [("", "its own address"), ("https://hub.example", "hub.example")] {
         let side = side_with(Algorithm::Ed25519, PARTNER, |config| config.http.url = url.to_owned()).await;
-        let own = side.running.listen.unwrap().to_string();
-        let accepted = if url.is_empty() { own.as_str() } else { accepted };
-        for host in [own.as_str(), "hub.example", "hub.example:8090", "sandbox.example", "127.0.0.1:8090"] {
+        let listen_address = side.running.listen.unwrap().to_string();
+        let accepted = if url.is_empty() { listen_address.as_str() } else { accepted };
+        for host in [listen_address.as_str(), "hub.example", "hub.example:8090", "sandbox.example", "127.0.0.1:8090"] {
             let mut headers = HeaderMap::new();
             let signed_for = format!("http://{host}/v1/keys").parse().unwrap();
             let signer = Signer { key: side.key.as_ref(), keyid: &side.keyid };
@@ -135,7 +135,7 @@ async fn without_http_hosts_only_the_hubs_own_url_or_address_is_accepted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_overlap_and_of_two_signatures_the_good_one_counts() {
+async fn keys_overlap_and_one_valid_signature_of_two_is_enough() {
     let mut side = side(Algorithm::Ed25519, PARTNER).await;
     let (secret, public) = algorithm::generate(Algorithm::Sm2).unwrap();
     let (status, added) = side.post("/v1/keys", json!({ "public_key": public.write() }), "k1").await;

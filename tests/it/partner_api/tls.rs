@@ -1,14 +1,14 @@
-//! The partner API over TLS, with certificates of partners.
+//! The partner API over TLS, with client certificates.
 
 use super::*;
 use crate::support::certificates::{issue, openssl};
 
-fn client(dir: &Path, authority: &str, own: Option<&str>) -> reqwest::Client {
+fn client(dir: &Path, authority: &str, identity: Option<&str>) -> reqwest::Client {
     let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     let trusted = reqwest::Certificate::from_pem(&read(&format!("{authority}-ca.pem"))).unwrap();
     let mut builder = reqwest::Client::builder().tls_certs_only([trusted]).no_proxy();
-    if let Some(own) = own {
-        let both = [read(&format!("{own}.pem")), read(&format!("{own}.key"))].concat();
+    if let Some(identity) = identity {
+        let both = [read(&format!("{identity}.pem")), read(&format!("{identity}.key"))].concat();
         builder = builder.identity(reqwest::Identity::from_pem(&both).unwrap());
     }
     builder.build().unwrap()
@@ -17,15 +17,17 @@ fn client(dir: &Path, authority: &str, own: Option<&str>) -> reqwest::Client {
 const TOKEN: &str = "the-token-of-the-mailbox-of-finance";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files_need_no_restart() {
+async fn client_certificate_is_enforced_and_server_certificates_reload() {
     let dir = tempfile::tempdir().unwrap();
     for (name, days) in [("server", 10), ("bank", 90), ("other", 90)] {
         issue(dir.path(), name, days);
     }
-    let own = openssl(dir.path(), "x509 -noout -fingerprint -sha256 -in bank.pem");
-    let own = own.trim().split('=').nth(1).unwrap();
-    let text =
-        format!("client_certificates = [\"{own}\"]\n{}", PARTNER.replace("[transport]", "[transport]\ntoken = \"${TOKEN}\""));
+    let fingerprint = openssl(dir.path(), "x509 -noout -fingerprint -sha256 -in bank.pem");
+    let fingerprint = fingerprint.trim().split('=').nth(1).unwrap();
+    let text = format!(
+        "client_certificates = [\"{fingerprint}\"]\n{}",
+        PARTNER.replace("[transport]", "[transport]\ntoken = \"${TOKEN}\"")
+    );
     let side = side_with(Algorithm::Ed25519, &text, |config| {
         config.tls.listen = "127.0.0.1:0".to_owned();
         config.tls.certificate = dir.path().join("server.pem");
@@ -42,23 +44,23 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
         let mut headers = HeaderMap::new();
         let signer = Signer { key: side.key.as_ref(), keyid: &side.keyid };
         signer.sign(&url, "GET", b"", clock::now().unix_timestamp(), &mut headers).unwrap();
-        client.get(url).headers(headers).send().await.map(|answer| answer.status().as_u16()).map_err(|_| ())
+        client.get(url).headers(headers).send().await.map(|response| response.status().as_u16()).map_err(|_| ())
     };
     assert_eq!(get(client(dir.path(), "server", Some("bank"))).await, Ok(200));
     assert_eq!(get(client(dir.path(), "server", None)).await, Ok(401), "no certificate");
     assert_eq!(get(client(dir.path(), "server", Some("other"))).await, Err(()), "of an authority that nobody knows");
     for (shown, status) in [(Some("bank"), 200), (None, 401)] {
-        let asked = client(dir.path(), "server", shown).get(base.join("/v1/mailbox/finance/events").unwrap());
-        assert_eq!(asked.bearer_auth(TOKEN).send().await.unwrap().status(), status, "a token is heard with it alone, too");
+        let request = client(dir.path(), "server", shown).get(base.join("/v1/mailbox/finance/events").unwrap());
+        assert_eq!(request.bearer_auth(TOKEN).send().await.unwrap().status(), status, "a token also needs the certificate");
     }
     for path in ["/", "/v1/status", "/metrics", "/readyz", "/console/login"] {
-        let asked = client(dir.path(), "server", Some("bank")).get(base.join(path).unwrap());
-        assert_eq!(asked.send().await.unwrap().status(), 404, "{path} is not for partners");
+        let request = client(dir.path(), "server", Some("bank")).get(base.join(path).unwrap());
+        assert_eq!(request.send().await.unwrap().status(), 404, "{path} is not for partners");
     }
     let metrics = reqwest::get(side.base.join("/metrics").unwrap()).await.unwrap().text().await.unwrap();
-    // Ten whole days are left in the second in which it is made.
+    // Ten whole days remain only during the second in which the certificate is issued.
     assert!(["9", "10"].iter().any(|days| metrics.contains(&format!("civilhub_certificate_days_left {days}"))), "it ends soon");
-    // Half of a new pair changes nothing; the whole pair holds for the next connection.
+    // A new certificate without its key changes nothing. The complete pair is used for the next connection.
     issue(dir.path(), "next", 90);
     std::fs::copy(dir.path().join("next.pem"), dir.path().join("server.pem")).unwrap();
     tokio::time::sleep(Duration::from_secs(6)).await;
@@ -71,9 +73,9 @@ async fn a_partner_bound_to_its_certificate_is_heard_with_it_alone_and_new_files
     side.running.stop().await;
 }
 
-/// With half of a new pair on the disk, a changed partner file or SIGHUP ended the process.
+/// A reload with only half of a new pair on disk must not end the process.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_old_certificate_outlives_renewals_while_the_new_files_cannot_be_used() {
+async fn reload_keeps_the_old_certificate_while_the_new_files_are_unusable() {
     let dir = tempfile::tempdir().unwrap();
     issue(dir.path(), "server", 90);
     issue(dir.path(), "next", 90);
@@ -92,9 +94,9 @@ async fn the_old_certificate_outlives_renewals_while_the_new_files_cannot_be_use
     running.stop().await;
 }
 
-/// An authority that was taken out was believed for as long as a new certificate of the hub waited.
+/// A removed client CA must stop being trusted even while a new server certificate is unusable.
 #[tokio::test(flavor = "multi_thread")]
-async fn authorities_change_beside_a_certificate_that_is_not_taken() {
+async fn client_cas_reload_even_if_the_new_certificate_is_unusable() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["server", "next", "bank"] {
         issue(dir.path(), name, 90);
@@ -107,19 +109,18 @@ async fn authorities_change_beside_a_certificate_that_is_not_taken() {
     })
     .await;
     let url = format!("https://{}/v1/openapi.json", running.secured.unwrap());
-    let is_heard = async |own: &str| client(dir.path(), "server", Some(own)).get(url.as_str()).send().await.is_ok();
-    assert_eq!([is_heard("bank").await, is_heard("next").await], [true, false]);
+    let is_accepted = async |identity: &str| client(dir.path(), "server", Some(identity)).get(url.as_str()).send().await.is_ok();
+    assert_eq!([is_accepted("bank").await, is_accepted("next").await], [true, false]);
     for (from, to) in [("next.pem", "server.pem"), ("next-ca.pem", "bank-ca.pem")] {
         std::fs::copy(dir.path().join(from), dir.path().join(to)).unwrap();
     }
     running = Box::pin(running.reload(&hub)).await.unwrap();
-    assert_eq!([is_heard("bank").await, is_heard("next").await], [false, true]);
+    assert_eq!([is_accepted("bank").await, is_accepted("next").await], [false, true]);
     running.stop().await;
 }
 
-/// Each was taken in the place of a good one, and no partner got through.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_that_is_damaged_or_not_valid_yet_waits() {
+async fn damaged_or_not_yet_valid_certificate_is_not_loaded() {
     let dir = tempfile::tempdir().unwrap();
     issue(dir.path(), "server", 90);
     issue(dir.path(), "next", 90);
@@ -137,11 +138,11 @@ async fn a_certificate_that_is_damaged_or_not_valid_yet_waits() {
     let days = "-startdate 20990101000000Z -enddate 20991231000000Z";
     let by = "-config office -md sha256 -cert next-ca.pem -keyfile next-ca.key -extfile san";
     openssl(dir.path(), &format!("ca -batch -notext {by} {days} -in next.csr -out ahead.pem"));
-    let [ahead, own, authority] =
+    let [ahead, leaf, authority] =
         ["ahead.pem", "next.pem", "next-ca.pem"].map(|name| std::fs::read_to_string(dir.path().join(name)).unwrap());
     std::fs::copy(dir.path().join("next.key"), dir.path().join("server.key")).unwrap();
-    let joined = format!("{}{authority}", own.trim_end());
-    for (chain, shown) in [(ahead, "server"), (format!("{own}{}", &authority[..200]), "server"), (joined, "next")] {
+    let joined = format!("{}{authority}", leaf.trim_end());
+    for (chain, shown) in [(ahead, "server"), (format!("{leaf}{}", &authority[..200]), "server"), (joined, "next")] {
         std::fs::write(dir.path().join("server.pem"), chain).unwrap();
         running = Box::pin(running.reload(&hub)).await.unwrap();
         assert_eq!(client(dir.path(), shown, None).get(url.as_str()).send().await.unwrap().status(), 200, "{shown}");
@@ -150,7 +151,7 @@ async fn a_certificate_that_is_damaged_or_not_valid_yet_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
+async fn bank_with_a_private_ca_is_queried_and_may_answer_in_gbk() {
     let (dir, cancel) = (tempfile::tempdir().unwrap(), tokio_util::sync::CancellationToken::new());
     issue(dir.path(), "bank", 90);
     issue(dir.path(), "other", 90);

@@ -1,4 +1,4 @@
-//! What a partner sees of deliveries that did not come through, and of queries that it has not answered.
+//! What a partner sees of failed deliveries and unanswered queries.
 
 use base::agreements::partner::Signing;
 use pipeline::deliver::signing::{Signer as Webhooks, Verifier};
@@ -11,20 +11,20 @@ use crate::support::http;
 const SEED: &str = "whsk_AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 const TOKEN: &str = "the-token-of-the-mailbox-of-finance";
 
-/// Answers about vehicles, by its file alone.
+/// Makes the partner a provider of vehicle data, by configuration alone.
 const PROVIDER: &str = "\
 [provider]\nanswers = [\"VEHICLE\"]\nwithin = \"2h\"\n\
 [[agreement]]\nid = \"ask\"\ndataset = \"asset-query\"\npurpose = \"asset-verification\"\nlegal_basis = \"test\"\n\
 valid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"22\"]\nwhen = \"requested\"\nwhere = { provider = \"finance\" }\n\
 [agreement.fields]\nquery_no = \"plain\"\n\"subject.name\" = \"plain\"\n\"subject.id_type\" = \"plain\"\n\"subject.id_number\" = \"plain\"\nas_of = \"plain\"\n";
 
-async fn receiver(mood: Mood) -> Receiver {
+async fn receiver(behaviour: Mood) -> Receiver {
     let keys = Webhooks::new(Signing::Ed25519, &[SecretString::from(SEED)]).unwrap().public_keys();
-    Receiver::start(mood, Verifier::new(&keys.into_iter().map(SecretString::from).collect::<Vec<_>>()).unwrap()).await
+    Receiver::start(behaviour, Verifier::new(&keys.into_iter().map(SecretString::from).collect::<Vec<_>>()).unwrap()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_refused_is_listed_billed_and_sent_again() {
+async fn rejected_delivery_is_listed_billed_and_can_be_resent() {
     let receiver = receiver(Mood::Refuse(vec!["480.00".to_owned()])).await;
     let webhook = format!("kind = \"webhook\"\nurl = \"{}\"\nallow = [\"127.0.0.0/8\"]\nsecret = \"${{SEED}}\"\n", receiver.url);
     let text = PARTNER.replace("kind = \"mailbox\"\n", &webhook);
@@ -49,29 +49,29 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
     assert_eq!(digest::sha256_hex(text.as_bytes()), bill["sha256"]);
     receiver.set(Mood::Ok);
     assert_eq!(side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r1").await.0, 202);
-    let asked = side.running.hub.store.read("SELECT body FROM ledger WHERE chain = 'operator'", &[]).await.unwrap();
-    assert!(asked.iter().any(|row| row.str(0).contains(&format!("{}: asked for", side.keyid))), "the ledger says who asked");
+    let decisions = side.running.hub.store.read("SELECT body FROM ledger WHERE chain = 'operator'", &[]).await.unwrap();
+    assert!(decisions.iter().any(|row| row.str(0).contains(&format!("{}: asked for", side.keyid))), "the ledger says who asked");
     eventually(Duration::from_secs(20), "it comes again", async || !receiver.effects().is_empty()).await;
     assert_eq!(receiver.effects()[0].content_type, "application/cloudevents+json; charset=utf-8");
     eventually(Duration::from_secs(5), "and is refused no more", async || {
         side.get("/v1/deliveries?state=refused").await["deliveries"] == json!([])
     })
     .await;
-    assert_eq!(http::get(link).await.unwrap().status(), 404, "no other file than that of the digest");
+    assert_eq!(http::get(link).await.unwrap().status(), 404, "the link must not serve a file that differs from its digest");
     assert_eq!(side.post("/v1/deliveries/nothing/resend", json!({}), "r2").await.0, 404);
     side.running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
+async fn vehicle_provider_lists_open_queries_and_can_have_them_resent() {
     let text = PARTNER.replace("[transport]", "[transport]\ntoken = \"${TOKEN}\"") + PROVIDER;
     let side = side_with(Algorithm::Ed25519, &text, |config| drop(config.env.insert("TOKEN".to_owned(), TOKEN.to_owned()))).await;
     let person = json!({ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" });
     let mut signed = person.clone();
     signed["signed"] = json!(true);
-    let paper = json!({ "no": "SQ-1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+    let consent = json!({ "no": "SQ-1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
         "scope": ["VEHICLE"], "image_sha256": "ab".repeat(32), "members": [signed] });
-    assert_eq!(side.post("/v1/authorisations", paper, "a").await.0, 201);
+    assert_eq!(side.post("/v1/authorisations", consent, "a").await.0, 201);
     let ask = json!({ "request_no": "HD-1", "authorisation": "SQ-1", "purpose": "UD-NEW", "division": "220102000000", "operator": "clerk 1",
         "as_of": "2017-06-30", "kinds": ["VEHICLE"], "members": [person] });
     let (status, value) = side.post("/v1/requests", ask, "q").await;
@@ -103,12 +103,12 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
     })
     .await;
     is_listed_by_the_time_of_its_report(&side).await;
-    // What lay in the mailbox was handed out after the household had taken its word back.
+    // A query in the mailbox is withheld once the household revokes its authorisation.
     assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ-1", "", &[]).send().await.0, 204);
     let left = events().await;
     assert_eq!((&left[0]["event"], &left[0]["withheld"]["code"]), (&Value::Null, &json!("CH-6703")));
     side.running.stop().await;
-    // The report was read on after the right to verify had been taken away.
+    // A partner that loses the verification permission can no longer read its reports.
     let text = PARTNER.replace("may = [\"verification\"]\n", "") + PROVIDER;
     let (_, running) = start_with(side.dir.path(), &[("finance", &text)], |_| {}).await;
     let side = Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side };
@@ -116,7 +116,7 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
     side.running.stop().await;
 }
 
-/// To notice that the report of an old request had been replaced, an office had to go through all its requests.
+/// The filter lets an office find replaced reports without listing all its requests.
 async fn is_listed_by_the_time_of_its_report(side: &Side) {
     let store = &side.running.hub.store;
     let listed = async || side.get("/v1/requests?reported_from=2017-07-05T01:00:00Z").await["requests"].clone();
@@ -130,16 +130,16 @@ async fn is_listed_by_the_time_of_its_report(side: &Side) {
     assert_eq!(refused["detail"], "unknown parameter; known: after, limit, from, to and reported_from");
 }
 
-/// The event names the province alone, so both routes showed a query whatever division had asked. The request is moved out of the
-/// agreement and back, which needs no second start.
+/// The event names only the province, so both routes must check the request's division. Moving the request out of the agreement
+/// and back avoids a restart.
 async fn is_shown_for_a_covered_division_only(side: &Side) {
     for (division, is_shown) in [("230102000000", false), ("220102000000", true)] {
         side.running.hub.store.write("UPDATE verification SET division = $1", &[division.into()]).await.unwrap();
         let signed = side.get("/v1/events").await;
         assert_eq!(signed["events"][0]["withheld"]["code"].as_str(), (!is_shown).then_some("CH-6646"), "{signed}");
         assert_eq!(signed.to_string().contains("or covers it no more"), !is_shown, "{signed}");
-        let asked = http::client().get(side.base.join("/v1/mailbox/finance/events").unwrap()).bearer_auth(TOKEN);
-        let page: Value = asked.send().await.unwrap().json().await.unwrap();
+        let request = http::client().get(side.base.join("/v1/mailbox/finance/events").unwrap()).bearer_auth(TOKEN);
+        let page: Value = request.send().await.unwrap().json().await.unwrap();
         assert_eq!((page["events"][0].is_object(), page["withheld"].is_array()), (is_shown, !is_shown), "{page}");
     }
 }
@@ -148,9 +148,9 @@ fn person_of(event: &Value) -> Value {
     event["event"]["data"]["record"]["subject"].clone()
 }
 
-/// Who looks for the difference sees what the hub has checked.
+/// The signature base helps a client find what it signed differently.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signature_that_does_not_fit_shows_its_base() {
+async fn invalid_signature_error_shows_the_signature_base() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     let mut call = side.signed("GET", "/v1/keys", "", &[]);
     call.url.set_query(Some("page=2"));
@@ -163,7 +163,7 @@ async fn a_signature_that_does_not_fit_shows_its_base() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
+async fn nothing_is_resent_under_an_expired_agreement() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     side.publish("220171UD2017070100000001").await;
     side.running.wait_until_drained().await;
@@ -176,7 +176,7 @@ async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
     let state = async || side.get(&path).await["resends"][0]["state"].clone();
     eventually(Duration::from_secs(20), "it is dealt with", async || state().await != "open").await;
     assert_eq!(state().await, "refused");
-    // One whose copy had gone stayed open.
+    // A resend whose stored copy is gone ends as `lost`.
     let store = &side.running.hub.store;
     store.write("DELETE FROM partner_sent", &[]).await.unwrap();
     store.write("UPDATE partner_resend SET state = 'open'", &[]).await.unwrap();
@@ -184,45 +184,45 @@ async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
     side.running.stop().await;
 }
 
-/// It stayed in what lay in the mailbox, what waited in the queue and what was sent again.
+/// Covers mailbox entries, queued deliveries and resends.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_field_that_is_taken_out_of_an_agreement_leaves_no_more() {
+async fn field_removed_from_an_agreement_is_no_longer_disclosed() {
     use store::control::{PauseTarget, pause, resume};
     let side = side(Algorithm::Ed25519, PARTNER).await;
     side.publish("220171UD2017070100000001").await;
     side.running.wait_until_drained().await;
     let records = async |side: &Side| -> Vec<Value> {
         let page = side.get("/v1/events").await;
-        page["events"].as_array().unwrap().iter().map(|letter| letter["event"]["data"]["record"].clone()).collect()
+        page["events"].as_array().unwrap().iter().map(|entry| entry["event"]["data"]["record"].clone()).collect()
     };
     assert_eq!(records(&side).await[0]["amount"], "480.00");
     let first = side.get("/v1/deliveries").await["deliveries"][0]["id"].as_str().unwrap().to_owned();
     let (store, key) = (side.running.hub.store.clone(), side.running.hub.keys.ledger.clone());
     pause(&store, &key, PauseTarget::Partner, "finance", ("li", "a mistake")).await.unwrap();
-    let again = async |side: Side, partner: &str| {
+    let restart = async |side: Side, partner: &str| {
         side.running.stop().await;
         let (_, running) = start_with(side.dir.path(), &[("finance", partner)], |_| {}).await;
         Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side }
     };
-    let side = again(side, PARTNER).await;
+    let side = restart(side, PARTNER).await;
     side.publish("220171UD2017070100000002").await;
     let routed = async || side.running.hub.store.read("SELECT 1 FROM arrival", &[]).await.unwrap().len() == 2;
     eventually(Duration::from_secs(20), "its copy waits", routed).await;
-    let side = again(side, &PARTNER.replace("amount = \"plain\"", "")).await;
+    let side = restart(side, &PARTNER.replace("amount = \"plain\"", "")).await;
     resume(&side.running.hub.store, &key, PauseTarget::Partner, "finance", ("li", "mended")).await.unwrap();
     side.post(&format!("/v1/deliveries/{first}/resend"), json!({}), "r").await;
     eventually(Duration::from_secs(20), "all three are there", async || records(&side).await.len() == 3).await;
     let amounts = async |side: &Side| records(side).await.iter().map(|record| record.get("amount").is_some()).collect::<Vec<_>>();
     assert_eq!(amounts(&side).await, [false; 3]);
-    // The mailbox was given no more than that.
-    let side = again(side, PARTNER).await;
+    // Entries written under the narrower agreement never had the field.
+    let side = restart(side, PARTNER).await;
     assert_eq!(amounts(&side).await, [true, false, false]);
     side.running.stop().await;
 }
 
-/// Those of one batch came in the order of their ids, and a partner that had restored a backup ended with old amounts.
+/// Otherwise a partner that restored a backup would end up with old amounts.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_has_the_order_of_the_first_time() {
+async fn replay_preserves_the_original_order() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
     super::late::say(
         &side.running.hub,
@@ -233,21 +233,20 @@ async fn a_replay_has_the_order_of_the_first_time() {
     let all = json!({ "from": "2017-01-01T00:00:00+08:00", "to": "2099-01-01T00:00:00+08:00" });
     for _ in 0..2 {
         assert_eq!(side.post("/v1/endpoints/default/replay", all.clone(), "rp").await.1["deliveries"], 30);
-        // As if the store had gone away before the answer was kept.
+        // Simulate a database failure before the response was stored.
         side.running.hub.store.write("DELETE FROM api_answer", &[]).await.unwrap();
     }
     let sequences = async || -> Vec<Value> {
         let page = side.get("/v1/events?after=30").await;
-        page["events"].as_array().unwrap().iter().map(|letter| letter["event"]["sequence"].clone()).collect()
+        page["events"].as_array().unwrap().iter().map(|entry| entry["event"]["sequence"].clone()).collect()
     };
     eventually(Duration::from_secs(20), "all come again", async || sequences().await.len() == 30).await;
     assert_eq!(sequences().await, Vec::from_iter((1..=30).map(|sequence| format!("{sequence:020}"))));
     side.running.stop().await;
 }
 
-/// It was asked again every second.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_resend_waits_as_long_as_the_partner_says() {
+async fn resend_honours_retry_after() {
     let receiver = receiver(Mood::Ok).await;
     let webhook = format!("kind = \"webhook\"\nurl = \"{}\"\nallow = [\"127.0.0.0/8\"]\nsecret = \"${{SEED}}\"\n", receiver.url);
     let text = PARTNER.replace("kind = \"mailbox\"\n", &webhook);
@@ -256,15 +255,16 @@ async fn a_resend_waits_as_long_as_the_partner_says() {
     side.running.wait_until_drained().await;
     receiver.set(Mood::First(2, Box::new(Mood::Busy(3))));
     let id = side.get("/v1/deliveries").await["deliveries"][0]["id"].as_str().unwrap().to_owned();
-    let asked = std::time::Instant::now();
+    let began = std::time::Instant::now();
     side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r").await;
     eventually(Duration::from_secs(20), "it is taken at the second call", async || receiver.calls() == 3).await;
-    assert!(asked.elapsed() >= Duration::from_secs(3), "{:?}", asked.elapsed());
-    // By this other processes know that they need not send it.
+    assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
+    // This tells other processes that they need not send it.
     let (sends, store) = (store::process::sends_to("finance"), &side.running.hub.store);
-    let told = async || store::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
-    eventually(Duration::from_secs(20), "it says to whom it sends", async || told().await).await;
-    // Beside the address of its file another was called active, and got nothing.
+    let is_announced =
+        async || store::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
+    eventually(Duration::from_secs(20), "it says to whom it sends", async || is_announced().await).await;
+    // A partner whose file has a webhook URL cannot register another endpoint.
     assert_eq!(side.post("/v1/endpoints", json!({ "url": receiver.url.as_str() }), "moved").await.0, 409);
     side.running.stop().await;
 }

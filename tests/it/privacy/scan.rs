@@ -1,10 +1,10 @@
-//! Looks for citizens in texts and in bytes.
+//! Searches text and bytes for personal data.
 
 use std::{collections::HashSet, path::Path};
 
 use crate::support::numbers;
 
-/// Names and numbers of everybody in the truth of a simulation.
+/// The names and ID numbers of all simulated persons.
 pub struct Scan {
     numbers: HashSet<String>,
     names: HashSet<String>,
@@ -23,12 +23,12 @@ impl Scan {
         Self { numbers, names }
     }
 
-    /// One name and number of the truth.
+    /// A name and an ID number from the simulation.
     pub fn somebody(&self) -> (String, String) {
         (self.names.iter().min().unwrap().clone(), self.numbers.iter().min().unwrap().clone())
     }
 
-    /// Every place of a text with an identity number or with a name; the finding says where, with what stands around it.
+    /// Describes each line that contains an ID number or a name, with its context.
     pub fn find(&self, what: &str, text: &str) -> Vec<String> {
         let mut found = Vec::new();
         for line in text.lines() {
@@ -42,7 +42,7 @@ impl Scan {
         found
     }
 
-    /// How often numbers and names of the truth stand in bytes, as UTF-8.
+    /// Counts the simulated numbers and names that appear in the bytes as UTF-8.
     pub fn count(&self, bytes: &[u8]) -> (usize, usize) {
         let known = |at: &usize| self.numbers.contains(&String::from_utf8_lossy(&bytes[*at..at + 18]).to_ascii_uppercase());
         let numbers = numbers::runs(bytes).filter(known).count();
@@ -53,10 +53,10 @@ impl Scan {
     fn name_in(&self, text: &str) -> Option<String> {
         let runs = text.split(|c: char| !ideograph(c)).filter(|run| !run.is_empty());
         for run in runs {
-            // Where its characters begin, and its end.
+            // The character boundaries of the run, including its end.
             let borders: Vec<usize> = run.char_indices().map(|(at, _)| at).chain([run.len()]).collect();
-            for (place, from) in borders.iter().enumerate() {
-                let ends = borders[place..].iter().skip(2).take(11);
+            for (index, from) in borders.iter().enumerate() {
+                let ends = borders[index..].iter().skip(2).take(11);
                 if let Some(name) = ends.map(|end| &run[*from..*end]).find(|part| self.names.contains(*part)) {
                     return Some(name.to_owned());
                 }
@@ -66,13 +66,13 @@ impl Scan {
     }
 }
 
-/// Ideographs, those beyond U+FFFF too, and the dot of names of other peoples.
+/// Ideographs, including those beyond U+FFFF, and the middle dot of ethnic minority names.
 fn ideograph(c: char) -> bool {
     matches!(c, '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}' | '·')
 }
 
 fn around(line: &str, at: usize) -> String {
     let characters: Vec<(usize, char)> = line.char_indices().collect();
-    let place = characters.partition_point(|(index, _)| *index < at);
-    characters[place.saturating_sub(60)..(place + 60).min(characters.len())].iter().map(|(_, c)| c).collect()
+    let position = characters.partition_point(|(index, _)| *index < at);
+    characters[position.saturating_sub(60)..(position + 60).min(characters.len())].iter().map(|(_, c)| c).collect()
 }

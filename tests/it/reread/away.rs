@@ -1,4 +1,4 @@
-//! A source that goes away while it is read again.
+//! A source that becomes unavailable during a reread.
 
 use std::{
     fs,
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::{FILES, Place};
 use crate::{store::Db, support::eventually};
 
-/// Answers once, and counts how often it is asked.
+/// Succeeds once and then fails, and counts its reads.
 #[derive(Debug)]
 struct Leaving(Arc<AtomicU32>);
 
@@ -35,20 +35,20 @@ impl Source for Leaving {
     }
 }
 
-/// Between two turns, an outage of two minutes made a single run give up its list.
+/// A two-minute outage between polls must not make `serve --once` abandon the reread.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reading_is_not_given_up_while_its_source_is_away() {
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
-    let (spec, cancel) = (place.spec(), CancellationToken::new());
-    place.ask(Asked::default()).await.unwrap();
-    // No step of the reading can begin.
-    fs::write(place.folder().join("adapter.toml"), "[").unwrap();
-    let again = Again::new(place.context());
+async fn reread_is_not_abandoned_while_its_source_is_unavailable() {
+    let fixture = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
+    let (spec, cancel) = (fixture.spec(), CancellationToken::new());
+    fixture.ask(Asked::default()).await.unwrap();
+    // An invalid adapter file keeps the reread from making progress.
+    fs::write(fixture.folder().join("adapter.toml"), "[").unwrap();
+    let again = Again::new(fixture.context());
     again.stall.note(Instant::now().checked_sub(Duration::from_secs(120)));
     let (reads, idle) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicBool::new(false)));
     let source: Box<dyn Source> = Box::new(Leaving(Arc::clone(&reads)));
     let objects = vec![(spec.objects[0].name.clone(), source)];
-    let shared = place.shared(&cancel, ControlView::of(&place.road.store).await.unwrap().0);
+    let shared = fixture.shared(&cancel, ControlView::of(&fixture.road.store).await.unwrap().0);
     let poller = Poller { objects, spec, shared, every: Duration::from_secs(3600), idle: Arc::clone(&idle), again: Some(again) };
     let running = tokio::spawn(poller.run());
     eventually(Duration::from_secs(30), "the source is tried again", async || reads.load(Ordering::Relaxed) > 2).await;

@@ -1,4 +1,4 @@
-//! Files, pages, services and pushes: each kind of source is read again.
+//! Rereading each kind of source: files, paged APIs, SOAP services and pushes.
 
 use std::{
     collections::BTreeMap,
@@ -40,69 +40,68 @@ on_both! {
 }
 
 async fn files_of_the_archive(db: Db) {
-    let place = Place::new(db, FILES).await;
-    fs::create_dir_all(place.inbox()).unwrap();
-    fs::write(place.inbox().join("a.csv"), csv(&ROWS[..3])).unwrap();
-    fs::write(place.inbox().join("b.csv"), csv(&ROWS[3..])).unwrap();
-    place.run().await;
-    place.mend(true).await;
-    assert!(place.inbox().join(".done/a.csv").exists());
+    let fixture = Place::new(db, FILES).await;
+    fs::create_dir_all(fixture.inbox()).unwrap();
+    fs::write(fixture.inbox().join("a.csv"), csv(&ROWS[..3])).unwrap();
+    fs::write(fixture.inbox().join("b.csv"), csv(&ROWS[3..])).unwrap();
+    fixture.run().await;
+    fixture.mend(true).await;
+    assert!(fixture.inbox().join(".done/a.csv").exists());
 }
 
-/// It was tried for ever, and no file behind it was read.
 #[tokio::test]
-async fn a_file_that_always_fails_is_passed_over_and_named() {
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
+async fn file_that_always_fails_is_skipped_and_reported() {
+    let fixture = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
     let name = format!("{}.csv", "a".repeat(240));
-    fs::create_dir_all(place.inbox()).unwrap();
-    // Of one moment. Only the first changes by the new program, and the second must overrule it once more.
+    fs::create_dir_all(fixture.inbox()).unwrap();
+    // Two rows with the same time. Only the first changes under the new script, and the second must still win.
     for (file, amount, kind) in [("1.csv", "7.00", "name"), ("2.csv", "8.00", "")] {
-        fs::write(place.inbox().join(file), csv(&[Said("P000007", "2017-07-03 09:00:00", amount, kind)])).unwrap();
-        place.run().await;
+        fs::write(fixture.inbox().join(file), csv(&[Said("P000007", "2017-07-03 09:00:00", amount, kind)])).unwrap();
+        fixture.run().await;
     }
-    fs::write(place.inbox().join(&name), csv(&ROWS[..3])).unwrap();
-    fs::write(place.inbox().join("b.csv"), csv(&ROWS[3..])).unwrap();
-    place.run().await;
-    assert_eq!(place.amounts(), "1.00 2.00 0.00 8.00");
-    place.program(MENDED);
-    place.ask(Asked::default()).await.unwrap();
-    // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
-    let inbox = place.context().inbox.display().to_string();
+    fs::write(fixture.inbox().join(&name), csv(&ROWS[..3])).unwrap();
+    fs::write(fixture.inbox().join("b.csv"), csv(&ROWS[3..])).unwrap();
+    fixture.run().await;
+    assert_eq!(fixture.amounts(), "1.00 2.00 0.00 8.00");
+    fixture.program(MENDED);
+    fixture.ask(Asked::default()).await.unwrap();
+    // Permissions do not stop root. Use a path that reaches the folder but is too long once the file name is added.
+    let inbox = fixture.context().inbox.display().to_string();
     let long = format!("{inbox}{}", "/.".repeat((3900 - inbox.len()) / 2));
-    let mut again = Again::new(SourceContext { inbox: long.into(), ..place.context() });
-    let (folder, shared) = (place.folder(), place.shared(&CancellationToken::new(), ControlView::default()));
+    let mut again = Again::new(SourceContext { inbox: long.into(), ..fixture.context() });
+    let (folder, shared) = (fixture.folder(), fixture.shared(&CancellationToken::new(), ControlView::default()));
     while Box::pin(again.step(&folder, &shared)).await.unwrap() == Step::More {}
-    place.road.settle().await;
-    assert_eq!(place.amounts(), "1.00 2.00 4.00 5.00 6.00 8.00");
-    let ended = order::list(&place.road.store, None, 1).await.unwrap().remove(0);
+    fixture.road.settle().await;
+    assert_eq!(fixture.amounts(), "1.00 2.00 4.00 5.00 6.00 8.00");
+    let ended = order::list(&fixture.road.store, None, 1).await.unwrap().remove(0);
     assert!(ended.state == "stopped" && ended.reason.starts_with("CH-3589") && ended.reason.contains(&name), "{ended:?}");
-    // The doctor asks this. A reading of other files does not make up for it.
+    // The doctor uses this list. Rereading other files does not clear it.
     for (file, left) in [(Some("b.csv".to_owned()), vec![(ended.system, ended.object)]), (None, Vec::new())] {
-        place.ask(Asked { file, ..Asked::default() }).await.unwrap();
-        let mut again = Again::new(place.context());
+        fixture.ask(Asked { file, ..Asked::default() }).await.unwrap();
+        let mut again = Again::new(fixture.context());
         while Box::pin(again.step(&folder, &shared)).await.unwrap() == Step::More {}
-        place.road.settle().await;
-        assert_eq!(order::incomplete(&place.road.store).await.unwrap(), left);
+        fixture.road.settle().await;
+        assert_eq!(order::incomplete(&fixture.road.store).await.unwrap(), left);
     }
 }
 
-/// The same files come from a server, and somebody has tidied up the archive.
+/// The files come from an SFTP server, and one has been removed from the local archive.
 #[tokio::test(flavor = "multi_thread")]
-async fn files_of_a_server() {
+async fn rereads_files_from_an_sftp_server() {
     let server = Sshd::start().await;
     let source = FILES.replacen("[[object]]", &format!("{}\n[[object]]", server.source()), 1);
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    let fixture = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
     fs::write(server.files().join("a.csv"), csv(&ROWS[..3])).unwrap();
     fs::write(server.files().join("b.csv"), csv(&ROWS[3..])).unwrap();
-    place.run().await;
-    fs::rename(place.inbox().join(".done/a.csv"), place.road.dir.path().join("a.csv")).unwrap();
-    assert_eq!(place.look().await.rows, 3, "a look fetches nothing");
-    fs::rename(place.road.dir.path().join("a.csv"), place.inbox().join(".done/a.csv")).unwrap();
-    place.mend(true).await;
-    fs::remove_file(place.inbox().join(".done/a.csv")).unwrap();
-    place.ask(Asked { deliver: true, ..Asked::default() }).await.unwrap();
-    place.run().await;
-    assert_eq!(place.delivered(), "P000001 P000002 P000003 P000004 P000005 P000006");
+    fixture.run().await;
+    fs::rename(fixture.inbox().join(".done/a.csv"), fixture.road.dir.path().join("a.csv")).unwrap();
+    assert_eq!(fixture.look().await.rows, 3, "a dry run downloads nothing");
+    fs::rename(fixture.road.dir.path().join("a.csv"), fixture.inbox().join(".done/a.csv")).unwrap();
+    fixture.mend(true).await;
+    fs::remove_file(fixture.inbox().join(".done/a.csv")).unwrap();
+    fixture.ask(Asked { deliver: true, ..Asked::default() }).await.unwrap();
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000001 P000002 P000003 P000004 P000005 P000006");
 }
 
 async fn list(State(rows): State<Arc<Mutex<Vec<Said>>>>, Query(query): Query<BTreeMap<String, String>>) -> axum::Json<Value> {
@@ -117,40 +116,40 @@ async fn polled_pages(db: Db) {
     let source = format!(
         "kind = \"http_pull\"\nbase = \"{base}\"\n[[object]]\nname = \"PAY\"\npath = \"/pay\"\nupdated = \"T\"\npage_size = 4"
     );
-    let place = Place::new(db, &source).await;
-    place.run().await;
-    place.mend(true).await;
-    // The audit knew the object, and so told nothing of a change that no poll asks for any more.
+    let fixture = Place::new(db, &source).await;
+    fixture.run().await;
+    fixture.mend(true).await;
+    // The audit reports a change to a known object that is too old for any poll to pick up.
     rows.lock().unwrap()[5].1 = "2017-07-04 09:00:00";
-    place.run().await;
+    fixture.run().await;
     for (time, missing) in [("2017-07-04 08:59:00", 0), ("2017-07-03 10:00:00", 1)] {
         rows.lock().unwrap()[0] = Said("P000001", time, "9.00", "");
-        assert_eq!(place.look().await.missing, missing, "{time}");
+        assert_eq!(fixture.look().await.missing, missing, "{time}");
     }
 }
 
-/// The reading that the change needs was refused for want of a moment, and nothing of the interface came any more.
+/// Changing the path triggers a full reread, which must work without a start time.
 #[tokio::test(flavor = "multi_thread")]
-async fn another_path_brings_its_older_rows_once() {
+async fn changed_path_delivers_its_older_rows_once() {
     let rows = |rows: &[Said]| get(list).with_state::<()>(Arc::new(Mutex::new(rows.to_vec())));
     let older = Said("P000007", "2017-07-03 09:00:00", "7.00", "");
     let base = serve(Router::new().route("/pay", rows(&ROWS[..1])).route("/all", rows(&[older, ROWS[0].clone()]))).await;
     let source =
         format!("kind = 'http_pull'\nbase = '{base}'\n[[object]]\nname = 'PAY'\npath = '/pay'\nupdated = 'T'\npage_size = 4");
-    let mut place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
-    place.run().await;
-    assert_eq!(place.delivered(), "P000001");
-    place.source = source.replace("'/pay'", "'/all'");
-    place.program(FAULTY);
-    place.run().await;
-    // The first run may end before it hears of the reading that it has asked for.
-    place.run().await;
-    assert_eq!((place.delivered().as_str(), place.road.books().await.as_str()), ("P000007", "2 received, 2 delivered"));
+    let mut fixture = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000001");
+    fixture.source = source.replace("'/pay'", "'/all'");
+    fixture.program(FAULTY);
+    fixture.run().await;
+    // The first run may end before it sees the reread that it requested.
+    fixture.run().await;
+    assert_eq!((fixture.delivered().as_str(), fixture.road.books().await.as_str()), ("P000007", "2 received, 2 delivered"));
 }
 
-/// It ended as done, although rows may have moved into pages that were read.
+/// Rows may have moved into pages that were already read, so the reread must not end as done.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reading_of_pages_that_do_not_settle_is_not_done() {
+async fn reread_of_unstable_pages_ends_as_stopped() {
     let calls = Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let changing = move |Query(query): Query<BTreeMap<String, String>>| {
         let (page, call) = (query["page"].parse::<usize>().unwrap(), calls.fetch_add(1, std::sync::atomic::Ordering::SeqCst));
@@ -160,13 +159,13 @@ async fn a_reading_of_pages_that_do_not_settle_is_not_done() {
     let base = serve(Router::new().route("/pay", get(changing))).await;
     let source =
         format!("kind = 'http_pull'\nbase = '{base}'\n[[object]]\nname = 'PAY'\npath = '/pay'\nupdated = 'T'\npage_size = 1");
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
-    place.ask(Asked::default()).await.unwrap();
-    place.run().await;
-    let orders = order::list(&place.road.store, None, 9).await.unwrap();
+    let fixture = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    fixture.ask(Asked::default()).await.unwrap();
+    fixture.run().await;
+    let jobs = order::list(&fixture.road.store, None, 9).await.unwrap();
     assert!(
-        orders.iter().any(|order| order.since.is_empty() && order.state == "stopped" && order.reason.starts_with("CH-3587")),
-        "{orders:?}"
+        jobs.iter().any(|order| order.since.is_empty() && order.state == "stopped" && order.reason.starts_with("CH-3587")),
+        "{jobs:?}"
     );
 }
 
@@ -186,14 +185,14 @@ async fn a_soap_service(db: Db) {
         "kind = \"soap\"\nurl = \"{base}/ws\"\nnamespace = \"http://sample/\"\n[[object]]\nname = \"PAY\"\noperation = \"list\"\nrows = \"l/r\"\n\
          updated = \"T\"\npage_size = 4\nparameters = [{{ name = \"page\", value = \"{{page}}\" }}]"
     );
-    let place = Place::new(db, &source).await;
-    place.run().await;
-    place.mend(true).await;
+    let fixture = Place::new(db, &source).await;
+    fixture.run().await;
+    fixture.mend(true).await;
 }
 
 const PUSHED: &str = "kind = \"http_push\"\nsecret = \"a-secret-of-the-sender\"\n[[object]]\nname = \"PAY\"";
 
-async fn push(place: &Place, rows: &[Said]) {
+async fn push(fixture: &Place, rows: &[Said]) {
     let row = |(at, Said(no, time, amount, kind)): (usize, &Said)| Row {
         object: "PAY".into(),
         origin: format!("push/d1#{at}"),
@@ -203,42 +202,45 @@ async fn push(place: &Place, rows: &[Said]) {
         meta: json!({}).into(),
     };
     let batch = Batch { rows: rows.iter().enumerate().map(row).collect(), ..Batch::default() };
-    let shared = place.shared(&CancellationToken::new(), ControlView::default());
-    let mut hand_over = Ingestor::new(place.spec(), "push", shared).await.unwrap();
-    assert!(hand_over.ingest_batch(&batch, None).await.unwrap());
+    let shared = fixture.shared(&CancellationToken::new(), ControlView::default());
+    let mut ingestor = Ingestor::new(fixture.spec(), "push", shared).await.unwrap();
+    assert!(ingestor.ingest_batch(&batch, None).await.unwrap());
 }
 
-/// Which of two rows of one moment held was decided by whether the router or the dead letter had been quicker.
+/// Of two rows with the same time the later one wins, whichever of them was dead-lettered.
 async fn the_later_row_of_a_push_holds(db: Db) {
-    let place = Place::new(db, PUSHED).await;
-    place.program(&format!("{FAULTY}if .KIND == \"later\" {{ abort }}\n"));
+    let fixture = Place::new(db, PUSHED).await;
+    fixture.program(&format!("{FAULTY}if .KIND == \"later\" {{ abort }}\n"));
     let kinds = [("P000001", "", "refused"), ("P000002", "refused", ""), ("P000003", "refused", "later")];
     let time = "2017-07-03 09:00:00";
     let rows: Vec<Said> = kinds
         .into_iter()
         .flat_map(|(no, first, second)| [Said(no, time, "1.00", first), Said(no, time, "2.00", second)])
         .collect();
-    push(&place, &rows).await;
-    place.road.settle().await;
+    push(&fixture, &rows).await;
+    fixture.road.settle().await;
     for (program, amounts) in [(FAULTY.replace("refused", "later"), "2.00 2.00 1.00"), (MENDED.to_owned(), "2.00 2.00 2.00")] {
-        place.program(&program);
-        place.ask(Asked::default()).await.unwrap();
-        place.run().await;
-        assert_eq!(place.amounts(), amounts);
+        fixture.program(&program);
+        fixture.ask(Asked::default()).await.unwrap();
+        fixture.run().await;
+        assert_eq!(fixture.amounts(), amounts);
     }
 }
 
 async fn what_was_pushed(db: Db) {
-    let place = Place::new(db, PUSHED).await;
-    push(&place, &ROWS).await;
-    place.road.settle().await;
+    let fixture = Place::new(db, PUSHED).await;
+    push(&fixture, &ROWS).await;
+    fixture.road.settle().await;
     let seen = "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('toy', 'PAY', 'd1', 'x', 1)";
-    place.road.store.write(seen, &[]).await.unwrap();
-    place.mend(false).await;
-    // The hub has the refused rows only. The sender may send the others again, and what had lost a field is right then.
-    assert!(place.road.store.read("SELECT 1 FROM push_seen", &[]).await.unwrap().is_empty());
-    push(&place, &ROWS).await;
-    place.road.settle().await;
-    assert_eq!((place.delivered(), place.amounts()), ("P000003 P000004".to_owned(), "1.00 2.00 3.00 4.00 5.00 6.00".to_owned()));
-    assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
+    fixture.road.store.write(seen, &[]).await.unwrap();
+    fixture.mend(false).await;
+    // The hub keeps only the rejected rows. The sender may push the others again, and they are then mapped correctly.
+    assert!(fixture.road.store.read("SELECT 1 FROM push_seen", &[]).await.unwrap().is_empty());
+    push(&fixture, &ROWS).await;
+    fixture.road.settle().await;
+    assert_eq!(
+        (fixture.delivered(), fixture.amounts()),
+        ("P000003 P000004".to_owned(), "1.00 2.00 3.00 4.00 5.00 6.00".to_owned())
+    );
+    assert!(!fixture.road.books().await.contains("gap"), "{}", fixture.road.books().await);
 }

@@ -1,4 +1,4 @@
-//! The store is from a copy, and the bus has nothing of what waited for a router then.
+//! The database is restored from a backup, and the bus has lost the records that were queued then.
 
 use std::{fs, time::Duration};
 
@@ -23,134 +23,137 @@ on_both! {
     a_lost_file_that_changed_nothing_keeps_a_late_one_old
 }
 
-/// Their keys were forgotten when the bus had them: who had left a benefit stayed in it.
+/// Otherwise a person who left a benefit would stay in it.
 async fn deletions_that_no_router_got_go_again(db: Db) {
-    let place = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
-    let store = &place.road.store;
-    place.program(MENDED);
-    fs::create_dir_all(place.inbox()).unwrap();
-    fs::write(place.inbox().join("a.csv"), csv(&ROWS[..4])).unwrap();
-    place.run().await;
-    assert_eq!(place.delivered(), "P000001 P000002 P000003 P000004");
-    fs::write(place.inbox().join("b.csv"), csv(&ROWS[2..5])).unwrap();
-    place.lose().await;
+    let fixture = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+    let store = &fixture.road.store;
+    fixture.program(MENDED);
+    fs::create_dir_all(fixture.inbox()).unwrap();
+    fs::write(fixture.inbox().join("a.csv"), csv(&ROWS[..4])).unwrap();
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000001 P000002 P000003 P000004");
+    fs::write(fixture.inbox().join("b.csv"), csv(&ROWS[2..5])).unwrap();
+    fixture.lose().await;
     // One of the two is back.
-    fs::write(place.inbox().join("c.csv"), csv(&ROWS[1..5])).unwrap();
-    place.run().await;
-    assert_eq!(place.delivered(), "P000005");
+    fs::write(fixture.inbox().join("c.csv"), csv(&ROWS[1..5])).unwrap();
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000005");
     let gap = async || books(store, None, 0).await.unwrap().iter().map(|line| line.gap).sum::<i64>();
     assert_eq!(gap().await, 5);
-    // One that cannot be opened held up every reading of its system.
+    // An undecryptable deletion must not block the system's rereads.
     let damaged =
         "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) VALUES ('0', 'toy', '', '', 0, 'damaged')";
     store.write(damaged, &[]).await.unwrap();
     for expected in ["-P000001", ""] {
-        place.ask(Asked::default()).await.unwrap();
-        place.run().await;
-        assert_eq!((place.delivered().as_str(), gap().await), (expected, 4));
+        fixture.ask(Asked::default()).await.unwrap();
+        fixture.run().await;
+        assert_eq!((fixture.delivered().as_str(), gap().await), (expected, 4));
     }
     let counts: Vec<_> = order::list(store, None, 9).await.unwrap().iter().map(|order| (order.sent, order.refused)).collect();
     assert_eq!(counts, [(0, 1), (1, 1)]);
     assert_eq!(store.read("SELECT 1 FROM load_gone", &[]).await.unwrap().len(), 1, "the damaged one");
 }
 
-/// Somebody had to think of it, and was told that it was under way where the copy had a reading that was half done.
+/// The reread is requested automatically, even if the backup has one in progress.
 async fn a_restore_orders_one_reading(db: Db) {
-    let place = Place::new(db, FILES).await;
-    let store = &place.road.store;
-    let readings = async || {
-        order::after_restore(store, &place.road.keys, &[place.spec()]).await.unwrap();
+    let fixture = Place::new(db, FILES).await;
+    let store = &fixture.road.store;
+    let job_count = async || {
+        order::after_restore(store, &fixture.road.keys, &[fixture.spec()]).await.unwrap();
         order::list(store, None, 9).await.unwrap().len()
     };
-    place.ask(Asked::default()).await.unwrap();
-    assert_eq!(readings().await, 1);
+    fixture.ask(Asked::default()).await.unwrap();
+    assert_eq!(job_count().await, 1);
     store::restored::record_restore(store).await.unwrap();
-    assert_eq!(readings().await, 2);
+    assert_eq!(job_count().await, 2);
     order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
-    assert_eq!(readings().await, 2, "not at each start");
+    assert_eq!(job_count().await, 2, "not at each start");
     store.write("UPDATE restored SET at = at + 1", &[]).await.unwrap();
-    assert_eq!(readings().await, 3, "for another restore");
+    assert_eq!(job_count().await, 3, "for another restore");
 }
 
-/// The one that waited said what the copy knew and was a duplicate; the one between was old news then, and receivers kept its amount.
+/// If the waiting file came first, it would be a duplicate of the backup's state, and receivers would keep the amount of the file
+/// in between.
 async fn files_since_the_copy_come_before_those_that_wait(db: Db) {
-    let place = Place::new(db, FILES).await;
-    let store = &place.road.store;
-    place.program(MENDED);
-    fs::create_dir_all(place.inbox()).unwrap();
-    let put = |name: &str, time, amount| fs::write(place.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
+    let fixture = Place::new(db, FILES).await;
+    let store = &fixture.road.store;
+    fixture.program(MENDED);
+    fs::create_dir_all(fixture.inbox()).unwrap();
+    let put =
+        |name: &str, time, amount| fs::write(fixture.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
     put("a.csv", "2017-08-01 09:00:00", "1.00");
-    place.run().await;
-    assert_eq!(place.delivered(), "P000001");
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000001");
     put(".done/b.csv", "2017-09-01 09:00:00", "9.00");
-    // As a file that was moved there; one that was written there counts as grown.
-    let moved = fs::File::options().write(true).open(place.inbox().join(".done/b.csv")).unwrap();
+    // Make it look moved there. A file written in the archive would count as having grown.
+    let moved = fs::File::options().write(true).open(fixture.inbox().join(".done/b.csv")).unwrap();
     moved.set_modified(std::time::UNIX_EPOCH).unwrap();
     drop(moved);
     put("c.csv", "2017-10-01 09:00:00", "1.00");
     store::restored::record_restore(store).await.unwrap();
-    order::after_restore(store, &place.road.keys, &[place.spec()]).await.unwrap();
-    place.run().await;
-    assert!(place.delivered().contains("P000001"));
-    assert_eq!(place.amounts(), "1.00");
+    order::after_restore(store, &fixture.road.keys, &[fixture.spec()]).await.unwrap();
+    fixture.run().await;
+    assert!(fixture.delivered().contains("P000001"));
+    assert_eq!(fixture.amounts(), "1.00");
     assert_eq!(order::list(store, None, 9).await.unwrap()[0].state, "done");
 }
 
-/// The reading for a restore came upon files that had just gone back, and both corrections were delivered twice.
+/// Otherwise the reread would deliver both corrections twice.
 async fn what_waits_for_a_router_is_not_taken_for_lost(db: Db) {
-    let place = Place::new(db, FILES).await;
-    let store = &place.road.store;
-    place.program(MENDED);
-    fs::create_dir_all(place.inbox()).unwrap();
+    let fixture = Place::new(db, FILES).await;
+    let store = &fixture.road.store;
+    fixture.program(MENDED);
+    fs::create_dir_all(fixture.inbox()).unwrap();
     for (name, amount) in [("a.csv", "2.00"), ("b.csv", "3.00")] {
-        fs::write(place.inbox().join(name), csv(&[Said("P000001", "2017-08-01 09:00:00", amount, "")])).unwrap();
+        fs::write(fixture.inbox().join(name), csv(&[Said("P000001", "2017-08-01 09:00:00", amount, "")])).unwrap();
     }
     let noted = "INSERT INTO queue_depth (queue, messages, at, oldest_at) VALUES ('records.0', 2, $1, $1)";
     store.write(noted, &[clock::millis().into()]).await.unwrap();
-    place.ask(Asked::default()).await.unwrap();
+    fixture.ask(Asked::default()).await.unwrap();
     let routers = async {
         let is_read = async || store.read("SELECT 1 FROM file_seen", &[]).await.unwrap().len() == 2;
         eventually(Duration::from_secs(30), "both files are read", is_read).await;
-        // They are late by more than the reading needs.
+        // The routers lag for longer than the reread takes.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        place.road.settle().await;
+        fixture.road.settle().await;
         store.write("DELETE FROM queue_depth", &[]).await.unwrap();
     };
-    tokio::join!(place.read(place.road.bus.clone()), routers);
-    place.road.settle().await;
-    assert_eq!((place.delivered().as_str(), place.amounts().as_str()), ("P000001 P000001", "3.00"));
-    assert_eq!(place.road.books().await, "2 received, 2 delivered");
+    tokio::join!(fixture.read(fixture.road.bus.clone()), routers);
+    fixture.road.settle().await;
+    assert_eq!((fixture.delivered().as_str(), fixture.amounts().as_str()), ("P000001 P000001", "3.00"));
+    assert_eq!(fixture.road.books().await, "2 received, 2 delivered");
 }
 
-/// It was read again and went nowhere, so the receiver got the amount of the late file, and kept it.
+/// Rereading the unchanged file must still advance the record's sequence, so that the late file is stale.
 async fn a_lost_file_that_changed_nothing_keeps_a_late_one_old(db: Db) {
-    let place = Place::new(db, FILES).await;
-    place.program(MENDED);
-    fs::create_dir_all(place.inbox()).unwrap();
-    let put = |name: &str, time, amount| fs::write(place.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
+    let fixture = Place::new(db, FILES).await;
+    fixture.program(MENDED);
+    fs::create_dir_all(fixture.inbox()).unwrap();
+    let put =
+        |name: &str, time, amount| fs::write(fixture.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
     put("a.csv", "2017-08-01 09:00:00", "1.00");
-    place.run().await;
+    fixture.run().await;
     put("b.csv", "2017-10-01 09:00:00", "1.00");
-    place.lose().await;
-    place.ask(Asked::default()).await.unwrap();
-    place.run().await;
+    fixture.lose().await;
+    fixture.ask(Asked::default()).await.unwrap();
+    fixture.run().await;
     put("c.csv", "2017-09-01 09:00:00", "9.00");
-    place.run().await;
-    assert_eq!((place.delivered().as_str(), place.amounts().as_str()), ("P000001", "1.00"));
-    the_gap_is_written_off(&place).await;
+    fixture.run().await;
+    assert_eq!((fixture.delivered().as_str(), fixture.amounts().as_str()), ("P000001", "1.00"));
+    the_gap_is_written_off(&fixture).await;
 }
 
-/// The one record that no router got was a gap for good.
-async fn the_gap_is_written_off(place: &Place) {
-    let store = &place.road.store;
+/// The record that no router got leaves a gap, which can be written off.
+async fn the_gap_is_written_off(fixture: &Place) {
+    let store = &fixture.road.store;
     let day = books(store, None, 0).await.unwrap().into_iter().find(|line| line.gap == 1).unwrap().date;
     let write_off = async || {
-        let done = writeoff::write_off(store, &place.road.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
+        let done = writeoff::write_off(store, &fixture.road.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
         done.map_err(|error| error.to_string())
     };
     assert!(write_off().await.unwrap_err().contains("no hub runs"));
-    runs_with(store, &place.road.keys).await;
-    place.ask(Asked::default()).await.unwrap();
+    runs_with(store, &fixture.road.keys).await;
+    fixture.ask(Asked::default()).await.unwrap();
     assert!(write_off().await.unwrap_err().contains("being read again"));
     order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(write_off().await, Ok(1));

@@ -17,7 +17,7 @@ use crate::support::{
 
 const SYSTEMS: [&str; 3] = ["temp-aid", "econ-verify", "urban-dibao"];
 
-/// A table of the rows of a sample.
+/// Creates a table from the rows of a sample.
 async fn table(source: &Store, name: &str, sample: &Path) {
     let sample = fs::read_to_string(sample).unwrap();
     let rows: Vec<Value> = sample.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -26,7 +26,7 @@ async fn table(source: &Store, name: &str, sample: &Path) {
     source.write(&sql, &[Value::from(rows).to_string().into()]).await.unwrap();
 }
 
-/// What the mailbox has.
+/// Runs the hub once and returns the events in the mailbox.
 async fn delivered(hub: &HubFolder) -> Vec<Event> {
     assert!(hub.start(&["serve", "all", "--once"]).wait().await.unwrap().success(), "{}", hub.log_tail());
     let store = Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
@@ -43,11 +43,11 @@ fn hub_in(root: &Path, folder: &Path) -> HubFolder {
         HubFolder::write(Plan { dir: folder, backends: Backends::Embedded, dibao: &folder.join("legacy.db"), stub, rate: 0 });
     fs::remove_dir_all(folder.join("adapters")).unwrap();
     for system in SYSTEMS {
-        let own = folder.join("adapters").join(system);
-        fs::create_dir_all(&own).unwrap();
+        let target = folder.join("adapters").join(system);
+        fs::create_dir_all(&target).unwrap();
         let files = fs::read_dir(root.join("adapters").join(system)).unwrap().map(|entry| entry.unwrap().path());
         for file in files.filter(|file| file.is_file()) {
-            fs::copy(&file, own.join(file.file_name().unwrap())).unwrap();
+            fs::copy(&file, target.join(file.file_name().unwrap())).unwrap();
         }
     }
     few::schemas(&["asset-query", "asset-report"], &root.join("schemas"), &folder.join("schemas"));
@@ -58,9 +58,9 @@ fn hub_in(root: &Path, folder: &Path) -> HubFolder {
     hub
 }
 
-/// A payment stayed planned without its approval, a report in force that was not issued any more, a person under another's number.
+/// Covers a payment that lost its approval, a report that is no longer issued, and a person whose number was removed.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_corrected_row_does_not_give_is_deleted() {
+async fn records_that_a_corrected_row_no_longer_yields_are_deleted() {
     let (dir, root) = (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")));
     let mut hub = hub_in(root, dir.path());
     let url = format!("sqlite://{}", dir.path().join("legacy.db").display());

@@ -1,4 +1,5 @@
-//! An agreement ends between a try that left no receipt and the next. The ledger said nothing of who had the record.
+//! An agreement ends between an attempt without a receipt and its retry. The ledger must still show who has, or may have, the
+//! record.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ on_both! {
 }
 
 impl Road {
-    /// A lane takes what waits and ends without a commit. The events, in their order.
+    /// Consumes the queued deliveries and requeues them, like a lane that ends without a commit. Returns the events in order.
     async fn try_in_vain(&self, count: usize) -> Vec<Value> {
         let (mut consumer, mut taken) = (self.bus.consume(&self.deliveries()[0], 64).await.unwrap(), Vec::new());
         while taken.len() < count {
@@ -28,7 +29,7 @@ impl Road {
         taken.iter().map(|one| serde_json::from_slice(&one.body).unwrap()).collect()
     }
 
-    /// The receipt that the ledger has of an event, or whether it may have arrived.
+    /// The event's receipt in the ledger. Without one, "perhaps" if it may have arrived and "no" otherwise.
     async fn proven(&self, event: &Value) -> String {
         let lines = line::of(&self.store, event["id"].as_str()).await.unwrap();
         let line = lines.iter().find(|line| line.is(Kind::Delivered) || line.is(Kind::Parked)).unwrap().body_json();
@@ -38,17 +39,18 @@ impl Road {
 }
 
 async fn what_has_arrived_gets_its_receipt_after_the_end_of_its_agreement(db: Db) {
-    let mut road = Road::new(db, &["bank"]).await;
-    road.read(&[(1, "1.00"), (2, "2.00"), (3, "3.00"), (4, "4.00"), (5, "5.00")].map(|(at, amount)| said("P000001", at, amount)))
+    let mut pipeline = Road::new(db, &["bank"]).await;
+    pipeline
+        .read(&[(1, "1.00"), (2, "2.00"), (3, "3.00"), (4, "4.00"), (5, "5.00")].map(|(at, amount)| said("P000001", at, amount)))
         .await;
-    road.route().await;
-    let events = road.try_in_vain(5).await;
+    pipeline.route().await;
+    let events = pipeline.try_in_vain(5).await;
     for sql in [
         "INSERT INTO lake_batch (batch_id, dataset, app_id, txn_version, state, version, records, at) \
          VALUES (1, 'allowance', 'hub', 1, 'done', 1, 1, 0), (2, 'allowance', 'hub', 2, 'pending', -1, 1, 0)",
         "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ('F1', 'bank', '', 1, 'PUT', 1, 1, '', 0)",
     ] {
-        road.store.write(sql, &[]).await.unwrap();
+        pipeline.store.write(sql, &[]).await.unwrap();
     }
     let notes = [
         "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 7, $1, 0, '', 0)",
@@ -57,36 +59,36 @@ async fn what_has_arrived_gets_its_receipt_after_the_end_of_its_agreement(db: Db
         "INSERT INTO lake_delivery (delivery_id, batch_id) VALUES ($1, 2)",
     ];
     for (sql, event) in notes.into_iter().zip(&events) {
-        road.store.write(sql, &[event["deliveryid"].as_str().unwrap().into()]).await.unwrap();
+        pipeline.store.write(sql, &[event["deliveryid"].as_str().unwrap().into()]).await.unwrap();
     }
-    road.agree_on(&["bank"], "2202").await;
-    road.settle().await;
+    pipeline.agree_on(&["bank"], "2202").await;
+    pipeline.settle().await;
     for (event, proof) in events.iter().zip(["cursor 7", "F1", "delta:hub@1", "perhaps", "no"]) {
-        assert_eq!(road.proven(event).await, proof);
+        assert_eq!(pipeline.proven(event).await, proof);
     }
-    assert_eq!(road.receiver("bank").log(), "", "nothing leaves");
-    assert_eq!(road.books().await, "5 received, 3 delivered, 2 parked");
+    assert_eq!(pipeline.receiver("bank").log(), "", "nothing leaves");
+    assert_eq!(pipeline.books().await, "5 received, 3 delivered, 2 parked");
 }
 
 async fn a_partner_that_is_called_may_have_what_was_tried(db: Db) {
-    let mut road = Road::new(db, &["bank"]).await;
+    let mut pipeline = Road::new(db, &["bank"]).await;
     let all = [said("P000001", 1, "1.00"), said("P000001", 2, "2.00")];
-    road.read(&all[..1]).await;
-    road.route().await;
-    let tried = road.try_in_vain(1).await;
-    road.read(&all).await;
-    road.route().await;
-    let partners = road.dir.path().join("partners");
+    pipeline.read(&all[..1]).await;
+    pipeline.route().await;
+    let tried = pipeline.try_in_vain(1).await;
+    pipeline.read(&all).await;
+    pipeline.route().await;
+    let partners = pipeline.dir.path().join("partners");
     let file = std::fs::read_to_string(partners.join("bank.toml")).unwrap().replace("[\"22\"]", "[\"2202\"]");
     let called = "endpoint_networks = [\"127.0.0.0/8\"]\n[transport]\nkind = \"mailbox\"";
     std::fs::write(partners.join("bank.toml"), file.replace("[transport]\nkind = \"lake\"", called)).unwrap();
-    road.agreements = Arc::new(Agreements::load(&partners, &AgreementKeys::new([1; 32])).unwrap());
-    road.settle().await;
-    assert_eq!(road.proven(&tried[0]).await, "perhaps");
-    // A replay that came before the new agreement took the warning away.
-    assert!(road.replay(code("CH-5115")).await > 0);
-    road.settle().await;
-    let letters = road.letters("parked").await;
-    let warned = letters.iter().filter(|letter| letter.faults.to_string().contains("CH-6511"));
-    assert_eq!((letters.len(), warned.map(|letter| letter.code.as_str()).collect::<Vec<_>>()), (2, vec!["CH-5115"]));
+    pipeline.agreements = Arc::new(Agreements::load(&partners, &AgreementKeys::new([1; 32])).unwrap());
+    pipeline.settle().await;
+    assert_eq!(pipeline.proven(&tried[0]).await, "perhaps");
+    // A replay before the agreement is renewed keeps the warning.
+    assert!(pipeline.replay(code("CH-5115")).await > 0);
+    pipeline.settle().await;
+    let dead_letters = pipeline.letters("parked").await;
+    let warned = dead_letters.iter().filter(|dead_letter| dead_letter.faults.to_string().contains("CH-6511"));
+    assert_eq!((dead_letters.len(), warned.map(|letter| letter.code.as_str()).collect::<Vec<_>>()), (2, vec!["CH-5115"]));
 }

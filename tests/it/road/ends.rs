@@ -1,4 +1,4 @@
-//! The two ends of the road: a toy system with the rows that a test dictates, and receivers that do as they are told.
+//! The two ends of the pipeline: a toy source with scripted rows, and scripted receivers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +21,7 @@ use map::Row;
 use pipeline::deliver::webhook::KEY_HELD;
 use serde_json::{Value, json};
 
-/// One line of the toy system.
+/// One row of the toy system.
 #[derive(Debug, Clone)]
 pub(super) struct Said {
     pub(super) key: &'static str,
@@ -35,7 +35,7 @@ pub(super) fn said(key: &'static str, sequence: i64, amount: &'static str) -> Sa
     Said { key, sequence, amount, op: "upsert", division: "220105000000" }
 }
 
-/// Hands out its rows a few at a time; the position is the number of the next.
+/// A source that returns its rows a few at a time. The position is the index of the next row.
 pub(super) struct Rows(pub(super) Vec<Row>);
 
 #[async_trait]
@@ -52,17 +52,17 @@ impl Source for Rows {
     }
 }
 
-pub(super) fn rows(said: &[Said]) -> Vec<Row> {
-    let row = |(n, said): (usize, &Said)| Row {
+pub(super) fn rows(line: &[Said]) -> Vec<Row> {
+    let row = |(n, line): (usize, &Said)| Row {
         object: "PAY".into(),
         origin: format!("file#{n}"),
         file: "file".into(),
         number: n as u64 + 1,
-        data: json!({ "NO": said.key, "SEQ": said.sequence.to_string(), "JE": said.amount, "OP": said.op, "QH": said.division })
+        data: json!({ "NO": line.key, "SEQ": line.sequence.to_string(), "JE": line.amount, "OP": line.op, "QH": line.division })
             .into(),
         meta: json!({}).into(),
     };
-    said.iter().enumerate().map(row).collect()
+    line.iter().enumerate().map(row).collect()
 }
 
 /// The toy system: one object, one dataset.
@@ -80,21 +80,21 @@ pub(super) fn adapter(dir: &Path) -> PathBuf {
     folder
 }
 
-/// A receiver that does as it is told and notes what it has.
+/// A scripted receiver that records what it accepts.
 #[derive(Default)]
 pub struct Script {
-    /// For so many calls.
+    /// The number of calls for which it is unavailable.
     pub(super) away: AtomicUsize,
     refuse: Mutex<BTreeSet<String>>,
-    /// `<payment>/<sequence>` of everything it has taken, in order; `-` before a deletion.
+    /// `<payment>/<sequence>` of each accepted delivery, in order. Deletions start with `-`.
     pub log: Mutex<Vec<String>>,
     /// The last record of each payment.
     pub newest: Mutex<BTreeMap<String, Value>>,
-    /// What happens during the next call.
+    /// A future to run during the next call.
     pub(super) meanwhile: Mutex<Option<BoxFuture<'static, ()>>>,
 }
 
-/// The receiver as a lane sees it.
+/// The receiver as a lane's target.
 pub(super) struct At(pub(super) Arc<Script>);
 
 #[async_trait]
@@ -104,9 +104,9 @@ impl Target for At {
         if let Some(meanwhile) = meanwhile {
             meanwhile.await;
         }
-        let away = Fault::new(Code::new(9901), "away");
+        let outage = Fault::new(Code::new(9901), "away");
         if self.0.away.try_update(Ordering::SeqCst, Ordering::SeqCst, |calls| calls.checked_sub(1)).is_ok() {
-            return vec![Outcome::Unavailable { fault: away, retry_after: Some(Duration::from_millis(50)) }; batch.len()];
+            return vec![Outcome::Unavailable { fault: outage, retry_after: Some(Duration::from_millis(50)) }; batch.len()];
         }
         let mut held = BTreeSet::new();
         let outcome = |delivery: &Delivery| {

@@ -1,4 +1,4 @@
-//! Order and books hold while a receiver is away, junk lies on the bus, or everything runs at once.
+//! Ordering and reconciliation hold during a receiver outage, with junk on the bus, and with all stages running at once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,23 +25,23 @@ on_both! {
 }
 
 async fn a_receiver_that_is_away_keeps_the_order(db: Db) {
-    let road = Road::new(db, &["bank", "hall"]).await;
-    road.receiver("bank").away.store(5, Ordering::SeqCst);
+    let pipeline = Road::new(db, &["bank", "hall"]).await;
+    pipeline.receiver("bank").away.store(5, Ordering::SeqCst);
     let all: Vec<Said> =
         (1..=40).map(|sequence| said(if sequence % 2 == 0 { "P000001" } else { "P000002" }, sequence, "1.00")).collect();
     let all: Vec<Said> = all
         .iter()
         .enumerate()
-        .map(|(n, said)| Said { amount: if n % 4 < 2 { "1.00" } else { "2.00" }, ..said.clone() })
+        .map(|(n, line)| Said { amount: if n % 4 < 2 { "1.00" } else { "2.00" }, ..line.clone() })
         .collect();
-    road.run(&all).await;
+    pipeline.run(&all).await;
     for name in ["bank", "hall"] {
-        in_order(&road.receiver(name).log(), 20);
+        in_order(&pipeline.receiver(name).log(), 20);
     }
-    assert_eq!(road.books().await, "40 received, 40 delivered");
+    assert_eq!(pipeline.books().await, "40 received, 40 delivered");
 }
 
-/// Sequences of each payment grow; each payment was taken `count` times.
+/// Asserts that each payment was delivered `count` times, in sequence order.
 fn in_order(log: &str, count: usize) {
     let mut last: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
     for name in log.split(' ') {
@@ -54,7 +54,7 @@ fn in_order(log: &str, count: usize) {
 }
 
 async fn junk_on_the_bus_stops_nobody(db: Db) {
-    let road = Road::new(db, &["bank"]).await;
+    let pipeline = Road::new(db, &["bank"]).await;
     let junk: [&[u8]; 6] =
         [b"", b"not json", b"\xff\xfe\x00", b"{\"specversion\":\"1.0\"}", b"{\"id\":\"a\\u0000b\"}", b"[[[[[[[["];
     let mut messages = Vec::new();
@@ -68,29 +68,29 @@ async fn junk_on_the_bus_stops_nobody(db: Db) {
         });
         messages.push(Message { route: Route::Deliver("bank".into()), id: "junk\0".to_owned(), body });
     }
-    road.bus.publish(messages).await;
-    road.run(&[said("P000001", 1, "1.00")]).await;
-    assert_eq!(road.receiver("bank").log(), "P000001/1");
-    assert_eq!(road.codes("parked").await.split(' ').collect::<BTreeSet<_>>(), BTreeSet::from(["CH-6501"]));
-    assert_eq!((road.letters("rejected").await.len(), road.letters("parked").await.len()), (6, 6), "each once");
+    pipeline.bus.publish(messages).await;
+    pipeline.run(&[said("P000001", 1, "1.00")]).await;
+    assert_eq!(pipeline.receiver("bank").log(), "P000001/1");
+    assert_eq!(pipeline.codes("parked").await.split(' ').collect::<BTreeSet<_>>(), BTreeSet::from(["CH-6501"]));
+    assert_eq!((pipeline.letters("rejected").await.len(), pipeline.letters("parked").await.len()), (6, 6), "each once");
 }
 
 async fn a_busy_road_keeps_order_and_books(db: Db) {
-    let road = Road::new(db, &["bank", "hall"]).await;
+    let pipeline = Road::new(db, &["bank", "hall"]).await;
     let keys = ["P000001", "P000002", "P000003", "P000004", "P000005"];
     let amounts = ["1.00", "2.00", "3.00"];
     let all: Vec<Said> = (0..300).map(|n| said(keys[n % 5], (n / 5) as i64, amounts[(n / 5) % 3])).collect();
     // Everything runs while the source is read.
     let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-    road.spawn_router(&mut tasks, &cancel, road.bus.clone());
-    road.spawn_lanes(&mut tasks, &cancel);
-    road.read(&all).await;
-    let all_queues = [Road::records(), road.deliveries()].concat();
-    eventually(PATIENCE, "everything is delivered", async || road.waiting(&all_queues).await == 0).await;
+    pipeline.spawn_router(&mut tasks, &cancel, pipeline.bus.clone());
+    pipeline.spawn_lanes(&mut tasks, &cancel);
+    pipeline.read(&all).await;
+    let all_queues = [Road::records(), pipeline.deliveries()].concat();
+    eventually(PATIENCE, "everything is delivered", async || pipeline.waiting(&all_queues).await == 0).await;
     cancel.cancel();
     tasks.join_all().await;
     for name in ["bank", "hall"] {
-        in_order(&road.receiver(name).log(), 60);
+        in_order(&pipeline.receiver(name).log(), 60);
     }
-    assert_eq!(road.books().await, "300 received, 300 delivered");
+    assert_eq!(pipeline.books().await, "300 received, 300 delivered");
 }

@@ -1,4 +1,4 @@
-//! What a road has to show: its books and its letters, and what is decided about them.
+//! Helpers to read a pipeline's reconciliation totals and dead letters, and to replay or discard them.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use store::{
 use super::Road;
 
 impl Road {
-    /// The books of all days and systems in one line; they must balance, and the ledger must hold.
+    /// The reconciliation totals of all days and systems as one line. Also asserts that the ledger verifies.
     pub async fn books(&self) -> String {
         let mut sum = [0; 8];
         for line in books::books(&self.store, None, 0).await.unwrap() {
@@ -20,27 +20,27 @@ impl Road {
         let report = verify::verify(&self.store, &self.keys.ledger.verifying_key()).await.unwrap();
         assert!(report.faults.is_empty(), "{:?}", report.faults);
         let names = ["received", "delivered", "rejected", "parked", "superseded", "duplicate", "in flight", "gap"];
-        let told = names.iter().zip(sum).filter(|(_, number)| *number != 0).map(|(name, number)| format!("{number} {name}"));
-        told.collect::<Vec<_>>().join(", ")
+        let parts = names.iter().zip(sum).filter(|(_, number)| *number != 0).map(|(name, number)| format!("{number} {name}"));
+        parts.collect::<Vec<_>>().join(", ")
     }
 
     pub(super) async fn letters(&self, state: &str) -> Vec<Summary> {
         dead::list(&self.store, &Filter { state: Some(state.into()), limit: 100, ..Filter::default() }).await.unwrap()
     }
 
-    /// Codes of the letters in this state, those set aside first first.
+    /// The codes of the dead letters in this state, oldest first.
     pub(super) async fn codes(&self, state: &str) -> String {
-        self.letters(state).await.iter().map(|letter| letter.code.clone()).collect::<Vec<_>>().join(" ")
+        self.letters(state).await.iter().map(|dead_letter| dead_letter.code.clone()).collect::<Vec<_>>().join(" ")
     }
 
     pub(super) async fn replay(&self, filter: Filter) -> u64 {
-        let letters = replay::replayable(&self.store, &filter).await.unwrap();
-        replay::request(&self.store, Arc::clone(&self.keys.ledger), &letters, "mended").await.unwrap()
+        let dead_letters = replay::replayable(&self.store, &filter).await.unwrap();
+        replay::request(&self.store, Arc::clone(&self.keys.ledger), &dead_letters, "mended").await.unwrap()
     }
 
     pub(super) async fn discard(&self, filter: Filter) -> u64 {
-        let letters = replay::discardable(&self.store, &filter).await.unwrap();
-        replay::discard(&self.store, Arc::clone(&self.keys.ledger), &letters, "given up").await.unwrap()
+        let dead_letters = replay::discardable(&self.store, &filter).await.unwrap();
+        replay::discard(&self.store, Arc::clone(&self.keys.ledger), &dead_letters, "given up").await.unwrap()
     }
 }
 

@@ -1,4 +1,4 @@
-//! An operator pauses a receiver while its lane has a batch in hand.
+//! An operator pauses a receiver while its lane holds a batch.
 
 use std::time::Duration;
 
@@ -17,23 +17,24 @@ on_both! {
     a_batch_in_hand_does_not_leave_after_a_pause
 }
 
-/// It left when it had gathered, or when the wait for its receiver was over: many minutes after the pause.
+/// The batch could otherwise be sent minutes after the pause, when its linger or backoff ends.
 async fn a_batch_in_hand_does_not_leave_after_a_pause(db: Db) {
-    let road = Road::new(db, &["bank"]).await;
-    road.read(&[said("P000001", 1, "1.00")]).await;
-    road.route().await;
-    let (orders, watch) = ControlView::of(&road.store).await.unwrap();
+    let pipeline = Road::new(db, &["bank"]).await;
+    pipeline.read(&[said("P000001", 1, "1.00")]).await;
+    pipeline.route().await;
+    let (view, watch) = ControlView::of(&pipeline.store).await.unwrap();
     let (cancel, watching) = (CancellationToken::new(), tokio::spawn(watch.run()));
-    let worker = Worker { linger: Linger::fixed(Duration::from_secs(600)), orders: orders.clone(), ..road.worker("bank") };
-    let (lane, queues) = (tokio::spawn(worker.run(cancel.clone())), road.deliveries());
-    eventually(PATIENCE, "it is in hand", async || road.bus.depth(&queues[0]).await.unwrap().unsettled == 1).await;
-    control::pause(&road.store, &road.keys.ledger, PauseTarget::Partner, "bank", ("li", "a backup")).await.unwrap();
-    eventually(PATIENCE, "the pause is heard", async || orders.is_paused(PauseTarget::Partner, "bank")).await;
-    // This ends the gathering, and a lane finishes its batch.
+    let worker = Worker { linger: Linger::fixed(Duration::from_secs(600)), orders: view.clone(), ..pipeline.worker("bank") };
+    let (lane, queues) = (tokio::spawn(worker.run(cancel.clone())), pipeline.deliveries());
+    eventually(PATIENCE, "the lane holds the delivery", async || pipeline.bus.depth(&queues[0]).await.unwrap().unsettled == 1)
+        .await;
+    control::pause(&pipeline.store, &pipeline.keys.ledger, PauseTarget::Partner, "bank", ("li", "a backup")).await.unwrap();
+    eventually(PATIENCE, "the lane sees the pause", async || view.is_paused(PauseTarget::Partner, "bank")).await;
+    // Cancelling ends the linger, after which a lane would normally send its batch.
     cancel.cancel();
     lane.await.unwrap();
     watching.abort();
-    assert_eq!(road.receiver("bank").log(), "");
-    road.deliver().await;
-    assert_eq!(road.receiver("bank").log(), "P000001/1", "a lane that knows no pause finds it");
+    assert_eq!(pipeline.receiver("bank").log(), "");
+    pipeline.deliver().await;
+    assert_eq!(pipeline.receiver("bank").log(), "P000001/1", "a lane that knows no pause finds it");
 }

@@ -1,4 +1,4 @@
-//! An adapter goes over to the second version of its dataset.
+//! An adapter switches to version 2 of its dataset.
 
 use std::{fs, path::Path, sync::Arc};
 
@@ -14,7 +14,7 @@ on_both! {
 }
 
 impl Road {
-    /// From now on numbers may begin with `Q`, and such a record has a telephone.
+    /// Adds version 2, in which payment numbers may begin with `Q`. The adapter gives such records a phone number.
     fn write_version_2(&mut self) {
         let (from, to) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/schemas"), self.dir.path().join("schemas"));
         for file in ["allowance/v1.json", "common/types.json"] {
@@ -37,14 +37,14 @@ impl Road {
 }
 
 async fn objects_and_agreements_outlast_a_version(db: Db) {
-    let mut road = Road::new(db, &["bank"]).await;
+    let mut pipeline = Road::new(db, &["bank"]).await;
     let all = [said("P000001", 2, "1.00"), said("P000001", 3, "1.00"), said("P000001", 1, "3.00"), said("Q000001", 1, "2.00")];
     // The record of version 1 is still on the bus.
-    road.read(&all[..1]).await;
-    road.write_version_2();
-    road.run(&all).await;
-    assert_eq!(road.books().await, "4 received, 2 delivered, 1 superseded, 1 duplicate");
-    let newest = road.receiver("bank").newest.lock().unwrap().clone();
+    pipeline.read(&all[..1]).await;
+    pipeline.write_version_2();
+    pipeline.run(&all).await;
+    assert_eq!(pipeline.books().await, "4 received, 2 delivered, 1 superseded, 1 duplicate");
+    let newest = pipeline.receiver("bank").newest.lock().unwrap().clone();
     assert_eq!(newest["P000001"]["amount"], "1.00");
     assert_eq!(newest["Q000001"], json!({ "payment_no": "Q000001", "amount": "2.00" }));
 }

@@ -16,37 +16,37 @@ use serde_json::json;
 
 use super::{World, backends};
 
-/// More than a page of older matters, of a city that is not covered, stood before its own for ever.
+/// More than a page of older matters from an uncovered city must not hide the department's own.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_department_that_joins_for_one_city_gets_what_waits_there() {
+async fn department_that_joins_for_one_city_gets_its_waiting_matters() {
     for backend in backends().await {
         let elsewhere =
             |slug: &str, text: String| if slug == "dept-housing" { text.replace("[\"22\"]", "[\"2203\"]") } else { text };
         let world = World::with(backend, elsewhere).await;
         world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
         world.settle().await;
-        let own = world.matters().await.remove(0);
+        let matter = world.matters().await.remove(0);
         let sql = "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, ended_at, \
             yellow_on, due_on, escalated_at, score, auto, body) \
             SELECT value ->> 0, 1, '04001', '04', '220202001001', '', '', 'DISPATCHED', '', '', 1, 0, '', '', 0, 0, 0, value ->> 1 FROM {rows}";
-        let older = |number| Matter { id: format!("m{number}"), version: 1, division: "220202001001".to_owned(), ..own.clone() };
+        let older =
+            |number| Matter { id: format!("m{number}"), version: 1, division: "220202001001".to_owned(), ..matter.clone() };
         let rows = store::Arg::rows((0..200).map(older).map(|one| (one.id.clone(), json!(one).to_string())));
         world.hub.store.write(sql, &[rows]).await.unwrap();
         let folder = world.dir.path().join("partners");
         let file = folder.join("dept-housing.toml");
         std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("2203", "2201")).unwrap();
         let agreements = Arc::new(Agreements::load(&folder, &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap());
-        let desk = CommunityServices { agreements, ..world.hub.services() };
+        let services = CommunityServices { agreements, ..world.hub.services() };
         for changed in [1, 0] {
-            assert_eq!(worker::apply_deadlines(&desk, clock::millis()).await.unwrap(), changed);
+            assert_eq!(worker::apply_deadlines(&services, clock::millis()).await.unwrap(), changed);
         }
         let given = world.matters().await.into_iter().filter(|one| one.partner == "dept-housing");
-        assert_eq!(given.map(|one| one.id).collect::<Vec<_>>(), [own.id]);
+        assert_eq!(given.map(|one| one.id).collect::<Vec<_>>(), [matter.id]);
         world.end().await;
     }
 }
 
-/// It kept the matter, and was not told so.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_department_cannot_give_a_matter_back_to_itself() {
     let world = World::new(None).await;
@@ -58,9 +58,8 @@ async fn a_department_cannot_give_a_matter_back_to_itself() {
     world.end().await;
 }
 
-/// The office of the old city had the citizen and that of the new one nothing; and either decided about who was named first.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_corrected_division_and_applicant_reach_who_does_the_work() {
+async fn corrected_division_and_applicant_reach_the_department() {
     let one_city = |slug: &str, text: String| if slug == "dept-housing" { text.replace("[\"22\"]", "[\"2201\"]") } else { text };
     let world = World::with(None, one_city).await;
     let another = json!({ "applicant_name": "王芳", "applicant_id_number": "220171197001010280", "applicant_ref": "person:2" });
@@ -78,9 +77,8 @@ async fn a_corrected_division_and_applicant_reach_who_does_the_work() {
     world.end().await;
 }
 
-/// It went on reading and rejecting matters of a city that was taken from it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_matter_that_no_agreement_covers_is_not_the_departments() {
+async fn department_cannot_access_a_matter_outside_its_agreement() {
     let world = World::new(None).await;
     world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
     world.settle().await;
@@ -93,9 +91,9 @@ async fn a_matter_that_no_agreement_covers_is_not_the_departments() {
     world.end().await;
 }
 
-/// It read the village where it is sent the county, and an officer's decision that its agreement does not list.
+/// The API must not show a finer division or a decision that the agreement withholds.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_for_a_matter_sees_it_as_agreed() {
+async fn matter_api_applies_the_agreement() {
     let coarse = |slug: &str, text: String| match slug {
         "dept-housing" => text.replace(r#"division_code = "plain""#, r#"division_code = "coarse""#),
         "platform-community" => text.replace("when = ", "division_digits = 4\nwhen = "),
@@ -112,8 +110,8 @@ async fn who_asks_for_a_matter_sees_it_as_agreed() {
         assert_eq!(world.step("dept-housing", &matter.id, json!({ "step": "take" }), &matter.id).await.0, 200);
     }
     assert_eq!(world.step("dept-housing", &matters[0].id, decided, "own").await.1["result"]["decision"], "同意");
-    let said = StepInput { step: "complete".to_owned(), decision: "认定为重度残疾".to_owned(), ..StepInput::default() };
-    act(&world.hub.services(), &matters[1].id, &MatterActor::Office("street".to_owned()), &said).await.unwrap();
+    let input = StepInput { step: "complete".to_owned(), decision: "认定为重度残疾".to_owned(), ..StepInput::default() };
+    act(&world.hub.services(), &matters[1].id, &MatterActor::Office("street".to_owned()), &input).await.unwrap();
     let (_, seen) = world.get("dept-housing", &format!("/v1/matters/{}", matters[1].id)).await;
     assert_eq!(
         [&seen["status"], &seen["division_code"], &seen["result"]],

@@ -1,4 +1,4 @@
-//! What holds a matter up: a department that is down or the wrong one, a death between two steps, a term that runs out, silence.
+//! What can delay a matter: an unavailable or wrong department, a crash between two steps, a missed deadline, or no evaluation.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,25 +18,25 @@ use crate::support::{
 const NUMBER: &str = "220171UD20170601000001";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_department_that_is_down_and_a_death_between_two_steps_hold_up_nobody() {
+async fn unavailable_department_and_a_crash_delay_no_other_matter() {
     for backend in backends().await {
-        // The health bureau is called, and does not answer.
+        // The health bureau has a webhook that does not respond.
         let world = World::with(backend, |slug, text| {
             if slug != "dept-health" {
                 return text;
             }
-            let away = "kind = \"webhook\"\nurl = \"http://127.0.0.1:9/\"\nallow = [\"127.0.0.0/8\"]\nsigning = \"ed25519\"\nsecret = \"${HEALTH_SECRET}\"";
-            text.replace("kind = \"mailbox\"", away)
+            let unreachable = "kind = \"webhook\"\nurl = \"http://127.0.0.1:9/\"\nallow = [\"127.0.0.0/8\"]\nsigning = \"ed25519\"\nsecret = \"${HEALTH_SECRET}\"";
+            text.replace("kind = \"mailbox\"", unreachable)
         })
         .await;
         world.say("community-platform", "SQ1", "03001", (0, "ACCEPTED"), json!({})).await;
         world.say("community-platform", "SQ2", "04001", (0, "ACCEPTED"), json!({})).await;
-        // The process dies after the bus has everything, and before that is noted.
+        // The process dies after publishing but before recording that.
         assert!(worker::step(&*mute(&world.hub.bus), &world.hub.services()).await.is_err());
         let work = world.mail("dept-housing", 1).await.remove(0);
         world.settle().await;
         world.mail("dept-housing", 1).await;
-        // It is the wrong department, and knows the right one; then nobody knows.
+        // The department passes the matter on to another, which returns it without naming a successor.
         let id = work["subject"].as_str().unwrap();
         let wrong = json!({ "step": "wrong_dept", "dept": "justice" });
         let (status, back) = world.step("dept-housing", id, wrong.clone(), "b1").await;
@@ -53,7 +53,7 @@ async fn a_department_that_is_down_and_a_death_between_two_steps_hold_up_nobody(
         assert_eq!(world.mail("dept-education", 1).await[0]["data"]["record"]["dept"], "07");
         let one = world.matters().await.into_iter().find(|one| one.id == id).unwrap();
         assert_eq!(one.returned, ["04", "06"]);
-        // The bureau that is down has its own in its queue, once for each time that the bus took it.
+        // The unavailable bureau's queue has its matter once per publish attempt.
         let waits = world.hub.bus.depth(&Queue::Deliver("dept-health".into())).await.unwrap();
         assert_eq!(waits.ready + waits.unsettled, 2);
         world.called.stop().await;
@@ -61,26 +61,27 @@ async fn a_department_that_is_down_and_a_death_between_two_steps_hold_up_nobody(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clocks_cases_and_silence() {
+async fn deadlines_follow_cases_and_unrated_matters_have_no_score() {
     for backend in backends().await {
         let world = World::new(backend).await;
-        let (desk, day) = (world.hub.services(), 86_400_000_i64);
+        let (services, day) = (world.hub.services(), 86_400_000_i64);
         let elder = world.hub.index.resolve(&[crate::identity::query("tekun", "t:1", "王老大", "")]).await.unwrap().remove(0).key;
         world.say("community-platform", "SQ1", "01001", (0, "ACCEPTED"), json!({})).await;
         world.say("community-platform", "SQ2", "06001", (0, "ACCEPTED"), json!({})).await;
         world.settle().await;
-        assert_eq!(worker::apply_deadlines(&desk, clock::millis()).await.unwrap(), 0);
-        // After its last workday the subdistrict has it, once.
-        assert_eq!(worker::apply_deadlines(&desk, clock::millis() + 90 * day).await.unwrap(), 2);
-        assert_eq!(worker::apply_deadlines(&desk, clock::millis() + 90 * day).await.unwrap(), 0);
+        assert_eq!(worker::apply_deadlines(&services, clock::millis()).await.unwrap(), 0);
+        // After its last workday, a matter is escalated to the subdistrict once.
+        assert_eq!(worker::apply_deadlines(&services, clock::millis() + 90 * day).await.unwrap(), 2);
+        assert_eq!(worker::apply_deadlines(&services, clock::millis() + 90 * day).await.unwrap(), 0);
         let alerts = "SELECT owner, state FROM alert WHERE rule = 'service-overdue' ORDER BY state";
         let rows = world.hub.store.read(alerts, &[]).await.unwrap();
         let shown = |row: &store::Row| format!("{} {}", row.text(0), row.text(1));
         assert_eq!(rows.iter().map(shown).collect::<Vec<_>>(), ["220171001000 open"; 2]);
         world.settle().await;
-        let told = world.mail("platform-community", 4).await.pop().unwrap();
-        assert_eq!(told["data"]["quality"][0]["rule"], "overdue", "{told}");
-        // The application has become a case of the dibao system: its publicity stops the clock, its approval is the answer.
+        let notification = world.mail("platform-community", 4).await.pop().unwrap();
+        assert_eq!(notification["data"]["quality"][0]["rule"], "overdue", "{notification}");
+        // The application becomes a dibao case. Its publicity period suspends the deadline, and its approval completes the
+        // matter.
         let today = clock::iso_date(clock::today());
         for (sequence, status) in [(1, "REVIEW_PUBLICITY"), (2, "APPROVED")] {
             let record = json!({ "case_no": NUMBER, "category": "UD", "applicant_ref": "person:c1", "household_ref": "family:c1", "applicant_name": "王建国",
@@ -95,7 +96,7 @@ async fn clocks_cases_and_silence() {
             })
             .await;
             world.settle().await;
-            // Meanwhile he turns out to have an older key: the matter did not hear of its case any more.
+            // Meanwhile the applicant is merged into an older key. The matter must still follow its case.
             if sequence == 1 {
                 let rows = world.hub.store.read(alerts, &[]).await.unwrap();
                 assert_eq!(shown(&rows[0]), "220171001000 gone", "the clock stopped before its last day");
@@ -112,9 +113,9 @@ async fn clocks_cases_and_silence() {
         assert_eq!(last[5]["data"]["record"]["result"]["document_no"], NUMBER);
         let rows = world.hub.store.read(alerts, &[]).await.unwrap();
         assert_eq!(rows.iter().map(|row| row.text(1)).collect::<Vec<_>>(), ["gone", "open"]);
-        // Nobody says what they think of it: that is no average.
-        assert_eq!(worker::apply_deadlines(&desk, clock::millis() + 14 * day).await.unwrap(), 0);
-        assert_eq!(worker::apply_deadlines(&desk, clock::millis() + 16 * day).await.unwrap(), 1);
+        // A matter that nobody rates does not count towards the average.
+        assert_eq!(worker::apply_deadlines(&services, clock::millis() + 14 * day).await.unwrap(), 0);
+        assert_eq!(worker::apply_deadlines(&services, clock::millis() + 16 * day).await.unwrap(), 1);
         let (_, view) = world.program(&["service", "view"]).await;
         assert_eq!((&view[0]["ended"], &view[0]["evaluated"], &view[0]["average_score"]), (&json!(1), &json!(0), &Value::Null));
         world.end().await;
@@ -122,7 +123,7 @@ async fn clocks_cases_and_silence() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_platform_hears_of_a_matter_however_long_its_course_is() {
+async fn platform_is_notified_even_if_the_matters_history_is_full() {
     let world = World::new(None).await;
     world.say("community-platform", "SQ1", "02001", (0, "ACCEPTED"), json!({})).await;
     world.settle().await;
@@ -135,14 +136,14 @@ async fn a_platform_hears_of_a_matter_however_long_its_course_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_step_does_not_overtake_one_that_the_bus_refused() {
+async fn notification_does_not_overtake_one_that_the_bus_nacked() {
     let world = World::new(None).await;
     world.say("community-platform", "SQ1", "02001", (0, "ACCEPTED"), json!({})).await;
     let full = meddled(Arc::clone(&world.hub.bus), |_, batch| async move { vec![Confirm::Nacked; batch.len()] });
     assert!(worker::step(&*full, &world.hub.services()).await.is_err());
     let matter = world.matters().await.remove(0);
     assert_eq!(world.step("dept-hrss", &matter.id, json!({ "step": "take" }), "t1").await.0, 200);
-    // There is room for the last of a batch.
+    // This bus accepts only the last message of a batch.
     let tight = meddled(Arc::clone(&world.hub.bus), |bus, mut batch| async move {
         let last = batch.split_off(batch.len() - 1);
         let mut confirms = vec![Confirm::Nacked; batch.len()];
@@ -165,7 +166,7 @@ async fn a_corrected_item_reaches_its_department() {
     assert_eq!(world.told("dept-housing", 2).await, ["DISPATCHED", "gone"]);
     let work = world.mail("dept-justice", 1).await.remove(0);
     assert_eq!([&work["data"]["record"]["item_code"], &work["data"]["record"]["applicant_name"]], ["06001", "王建国"]);
-    // Work that is begun is taken from nobody.
+    // A matter that a department has started is not reassigned.
     assert_eq!(world.step("dept-justice", work["subject"].as_str().unwrap(), json!({ "step": "take" }), "t1").await.0, 200);
     world.say("community-platform", "SQ1", "04001", (2, "ACCEPTED"), json!({})).await;
     world.settle().await;
@@ -175,16 +176,16 @@ async fn a_corrected_item_reaches_its_department() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
+async fn damaged_rows_block_no_other_notification_or_deadline() {
     let world = World::new(None).await;
-    let (desk, store) = (world.hub.services(), &world.hub.store);
+    let (services, store) = (world.hub.services(), &world.hub.store);
     for number in ["SQ1", "SQ2"] {
         world.say("community-platform", number, "04001", (0, "ACCEPTED"), json!({})).await;
     }
-    assert!(worker::step(&*mute(&world.hub.bus), &desk).await.is_err());
+    assert!(worker::step(&*mute(&world.hub.bus), &services).await.is_err());
     let damaged = world.matters().await.remove(0).id;
     store.write("UPDATE service_telling SET body = 'damaged' WHERE matter = $1", &[damaged.as_str().into()]).await.unwrap();
-    // More than a page of each stands before all others.
+    // Put more than a page of damaged rows of each kind before all others.
     for sql in [
         "INSERT INTO service_telling (id, matter, partner, body, state, at) SELECT value ->> 0, '', 'dept-housing', 'damaged', 'due', 0 FROM {rows}",
         "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, ended_at, yellow_on, \
@@ -198,20 +199,24 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
         world.call("dept-housing", "POST", &format!("/v1/matters/{damaged}/steps"), &json!({ "step": "take" }), "t1").await.0,
         200
     );
-    assert_eq!(worker::step(world.hub.bus.as_ref(), &desk).await.unwrap(), 2, "its later word does not overtake");
-    assert_eq!(worker::step(world.hub.bus.as_ref(), &desk).await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
-    // One waits for its department to get a partner file, which it has.
+    assert_eq!(
+        worker::step(world.hub.bus.as_ref(), &services).await.unwrap(),
+        2,
+        "the damaged matter's later notification does not overtake"
+    );
+    assert_eq!(worker::step(world.hub.bus.as_ref(), &services).await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
+    // One damaged matter is waiting for its department's partner file, which now exists.
     let unreached = "UPDATE service_matter SET state = 'DISPATCHED', \
                      (dept, division) = (SELECT dept, division FROM service_matter WHERE id = $1) WHERE id = 'old 0'";
     store.write(unreached, &[damaged.as_str().into()]).await.unwrap();
     store.write("UPDATE service_matter SET version = 9 WHERE id = $1", &[damaged.into()]).await.unwrap();
-    assert_eq!(worker::apply_deadlines(&desk, later).await.unwrap(), 1);
-    assert!(worker::apply_deadlines(&desk, later).await.is_err());
+    assert_eq!(worker::apply_deadlines(&services, later).await.unwrap(), 1);
+    assert!(worker::apply_deadlines(&services, later).await.is_err());
     world.called.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_officers_link_swallows_no_word_of_the_platform() {
+async fn manual_link_does_not_lose_a_pending_request_update() {
     let world = World::new(None).await;
     for number in ["SQ1", "SQ2"] {
         world.say("community-platform", number, "04001", (0, "SUBMITTED"), json!({})).await;
@@ -225,16 +230,16 @@ async fn an_officers_link_swallows_no_word_of_the_platform() {
     world.end().await;
 }
 
-/// The hall withdraws what it has handed over, and its word is here first.
+/// The hall withdraws a request that it has handed over, and the withdrawal arrives first.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_was_handed_over_outlives_the_one_that_it_names() {
+async fn handed_over_request_survives_the_withdrawal_of_its_origin() {
     let world = World::new(None).await;
-    for (system, number, said, more) in [
+    for (system, number, state, more) in [
         ("assist-hall", "H1", (0, "ACCEPTED"), json!({})),
         ("assist-hall", "H1", (2, "WITHDRAWN"), json!({})),
         ("community-platform", "SQ1", (1, "ACCEPTED"), json!({ "origin_no": "H1" })),
     ] {
-        world.say(system, number, "04001", said, more).await;
+        world.say(system, number, "04001", state, more).await;
         world.settle().await;
     }
     let open: Vec<String> = world.matters().await.into_iter().filter(|one| one.ended_at == 0).map(|one| one.number).collect();
@@ -242,9 +247,9 @@ async fn a_request_that_was_handed_over_outlives_the_one_that_it_names() {
     world.end().await;
 }
 
-/// Her score for the first answer made the second request a part of the first matter, and nobody worked on it.
+/// Her evaluation of the first matter must not pull the second request into it.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_rejected_may_ask_again_elsewhere() {
+async fn rejected_applicant_can_apply_again_on_another_platform() {
     let world = World::new(None).await;
     let (first, second) = (("community-platform", "SQ1"), ("assist-hall", "H1"));
     for (hour, ((system, number), status)) in

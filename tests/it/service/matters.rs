@@ -1,4 +1,4 @@
-//! What citizens ask becomes matters of departments: from the platform and back, asked twice, and in a whole province.
+//! Citizens' requests become matters of departments: the round trip, duplicate requests, and a whole province.
 
 use std::time::Duration;
 
@@ -27,12 +27,12 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
         assert_eq!((&record["applicant_name"], &record["applicant_ref"]), (&json!("王建国"), &Value::Null), "{record}");
         assert!(record["due_at"].is_string() && record["applicant_id_number"] != "220171197001010053", "{record}");
         assert_eq!(world.told("platform-community", 1).await, ["DISPATCHED"]);
-        // Each sees its own items only.
+        // Each department sees only its own items.
         world.mail("dept-health", 0).await;
         let path = format!("/v1/matters/{id}");
         assert_eq!(world.get("dept-health", &path).await.0, 404);
         assert_eq!(world.step("dept-health", &id, json!({ "step": "take" }), "h1").await.0, 404);
-        // An answer that came too early is refused, and good under the same key when its turn has come.
+        // A premature step is rejected. It succeeds later with the same idempotency key.
         let complete = json!({ "step": "complete", "result": { "decision": "同意", "document_no": "长人社〔2017〕7号" } });
         let (status, problem) = world.step("dept-hrss", &id, complete.clone(), "c1").await;
         assert_eq!((status, &problem["code"]), (409, &json!("CH-7702")));
@@ -57,26 +57,26 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
             "{last}"
         );
         assert!(last["data"]["record"]["applicant_name"].is_null());
-        // A process that could not open the result told both that there was none.
-        let own = world.hub.store.read("SELECT body FROM service_matter", &[]).await.unwrap()[0].text(0);
-        let mut newer: Value = serde_json::from_str(&own).unwrap();
+        // A result that cannot be decrypted is an error, not an empty result.
+        let original = world.hub.store.read("SELECT body FROM service_matter", &[]).await.unwrap()[0].text(0);
+        let mut newer: Value = serde_json::from_str(&original).unwrap();
         newer["result"] = json!(world.hub.keys.next().unwrap().seal(b"{}"));
-        for (body, expected) in [(newer.to_string(), (503, Value::Null)), (own, (200, json!("同意")))] {
+        for (body, expected) in [(newer.to_string(), (503, Value::Null)), (original, (200, json!("同意")))] {
             world.hub.store.write("UPDATE service_matter SET body = $1", &[body.into()]).await.unwrap();
-            for (who, path) in [("dept-hrss", path.as_str()), ("platform-community", "/v1/service-requests/SQ1")] {
-                let (status, told) = world.get(who, path).await;
+            for (partner, path) in [("dept-hrss", path.as_str()), ("platform-community", "/v1/service-requests/SQ1")] {
+                let (status, told) = world.get(partner, path).await;
                 assert_eq!((status, told["result"]["decision"].clone()), expected, "{told}");
             }
         }
         let (_, mut told) = world.get("platform-community", "/v1/service-requests/SQ1").await;
-        assert!(told["deliveryid"].is_string(), "nothing would open an encrypted result: {told}");
-        // The description refused a result without its decision, and the length of an encrypted number.
+        assert!(told["deliveryid"].is_string(), "the delivery ID is needed to decrypt the result: {told}");
+        // The OpenAPI description allows a result without a decision, and an encrypted document number.
         told["result"] = json!({ "document_no": "A".repeat(72) });
         described::answer("GET", "/v1/service-requests/SQ1", 200, &told);
-        // The citizen judges it where it was asked.
+        // The citizen rates the matter on the platform where it was requested.
         let path = "/v1/service-requests/SQ1/evaluation";
-        let (status, judged) = world.call("platform-community", "POST", path, &json!({ "score": 4 }), "e1").await;
-        assert_eq!((status, &judged["status"]), (200, &json!("EVALUATED")), "{judged}");
+        let (status, evaluated) = world.call("platform-community", "POST", path, &json!({ "score": 4 }), "e1").await;
+        assert_eq!((status, &evaluated["status"]), (200, &json!("EVALUATED")), "{evaluated}");
         assert_eq!(world.call("platform-hall", "POST", path, &json!({ "score": 1 }), "e2").await.0, 404);
         let (code, view) = world.program(&["service", "view"]).await;
         assert_eq!(
@@ -84,9 +84,9 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
             (Some(0), &json!(1), &json!("4.00"), &Value::Null),
             "{view}"
         );
-        let kept = world.hub.store.read("SELECT record FROM service_request", &[]).await.unwrap();
-        assert_eq!(kept[0].text(0), "", "what names the applicant is given up at the end");
-        // Nothing was told twice.
+        let stored = world.hub.store.read("SELECT record FROM service_request", &[]).await.unwrap();
+        assert_eq!(stored[0].text(0), "", "the applicant's data is deleted when the matter ends");
+        // No notification was sent twice.
         world.settle().await;
         world.mail("dept-hrss", 1).await;
         world.end().await;
@@ -94,7 +94,7 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_citizen_asks_on_several_platforms_is_one_matter() {
+async fn same_request_on_several_platforms_is_one_matter() {
     for backend in backends().await {
         let world = World::new(backend).await;
         let nobody = json!({ "applicant_name": "金哲洙", "applicant_id_number": null, "applicant_mobile": null });
@@ -104,14 +104,14 @@ async fn what_a_citizen_asks_on_several_platforms_is_one_matter() {
         let mut stated = nobody.clone();
         stated["origin_no"] = json!("SL1");
         world.say("community-platform", "SQ1", "01008", (3, "ACCEPTED"), stated).await;
-        // Who asks twice on one platform wants two things; another item is another matter.
+        // Two requests on one platform are two matters, and so are requests for different items.
         world.say("assist-hall", "SL2", "01008", (4, "ACCEPTED"), json!({})).await;
         world.say("assist-hall", "SL3", "01016", (5, "ACCEPTED"), json!({})).await;
-        // Two processes take them on at once.
-        let (desk, bus) = (world.hub.services(), world.hub.bus.as_ref());
+        // Several workers process them concurrently.
+        let (services, bus) = (world.hub.services(), world.hub.bus.as_ref());
         while worker::pending(&world.hub.store).await.unwrap() {
-            // Whoever comes second begins anew.
-            let _ = tokio::join!(worker::step(bus, &desk), worker::step(bus, &desk), worker::step(bus, &desk));
+            // A worker that loses a conflict retries.
+            let _ = tokio::join!(worker::step(bus, &services), worker::step(bus, &services), worker::step(bus, &services));
         }
         assert_eq!(world.mail("dept-civil-affairs", 3).await.len(), 3, "one for SL1, SL2 and SL3 each");
         let (_, one) = world.program(&["service", "show", "SQ1"]).await;
@@ -125,12 +125,12 @@ async fn what_a_citizen_asks_on_several_platforms_is_one_matter() {
         };
         assert_eq!(numbers(&one), ["SL1", "DZ-7", "SQ1"], "{one}");
         assert_eq!(world.told("platform-dongzhan", 1).await, ["DISPATCHED"]);
-        // Internet+ hands in the same by itself.
+        // Internet+ submits the same request through the API.
         let online = json!({ "request_no": "WW1", "at": clock::rfc3339(clock::now()), "item_code": "01008", "division_code": "220171001001",
             "applicant_name": "王建国", "applicant_id_number": "220171197001010053", "status": "ACCEPTED" });
         for key in ["w1", "w2"] {
-            let (status, answer) = world.call("internet-plus", "POST", "/v1/service-requests", &online, key).await;
-            assert_eq!(status, 202, "{answer}");
+            let (status, response) = world.call("internet-plus", "POST", "/v1/service-requests", &online, key).await;
+            assert_eq!(status, 202, "{response}");
         }
         let (status, problem) = world
             .call(
@@ -152,11 +152,16 @@ async fn what_a_citizen_asks_on_several_platforms_is_one_matter() {
         // A wrong link is undone with a reason, and made again.
         let refused = world.program(&["service", "separate", "SQ1", "--by", "220105", "--reason", " "]).await;
         assert!(refused.1.to_string().contains("CH-7703"), "{}", refused.1);
-        let (code, own) = world.program(&["service", "separate", "SQ1", "--by", "220105", "--reason", "another person"]).await;
-        assert_eq!((code, &own["request_no"], &own["status"]), (Some(0), &json!("SQ1"), &json!("DISPATCHED")), "{own}");
+        let (code, separated) =
+            world.program(&["service", "separate", "SQ1", "--by", "220105", "--reason", "another person"]).await;
+        assert_eq!(
+            (code, &separated["request_no"], &separated["status"]),
+            (Some(0), &json!("SQ1"), &json!("DISPATCHED")),
+            "{separated}"
+        );
         world.settle().await;
         world.mail("dept-civil-affairs", 4).await;
-        // The platform speaks again: what a human decided stays.
+        // A later version from the platform does not undo the manual decision.
         world.say("community-platform", "SQ1", "01008", (6, "DISPATCHED"), nobody).await;
         world.settle().await;
         assert_eq!(numbers(&world.program(&["service", "show", "SQ1"]).await.1), ["SQ1"]);
@@ -166,7 +171,7 @@ async fn what_a_citizen_asks_on_several_platforms_is_one_matter() {
         assert_eq!((code, &joined["id"]), (Some(0), &one["id"]), "{joined}");
         world.settle().await;
         let gone = world.mail("dept-civil-affairs", 5).await.pop().unwrap();
-        assert_eq!((&gone["type"], &gone["subject"]), (&json!("service-request.delete"), &own["id"]));
+        assert_eq!((&gone["type"], &gone["subject"]), (&json!("service-request.delete"), &separated["id"]));
         assert_eq!(gone["data"]["record"], json!({ "request_no": "SQ1" }));
         world.end().await;
     }
@@ -186,7 +191,7 @@ fn the_requests_of_a_province_become_matters_of_departments() {
     assert!(sum("open") > 10 && sum("ended") > 10, "{view}");
     assert_eq!(sum("open") + sum("ended"), i64::try_from(matters.len()).unwrap());
     assert!(json(&["service", "list", "--stranded"]).as_array().unwrap().is_empty(), "every department has a partner file");
-    // What citizens asked in a hall and here is one matter.
+    // A request made in a hall and on the community platform is one matter.
     let province = std::fs::read_dir(data).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.join("truth").is_dir());
     let mut truth = csv::Reader::from_path(province.unwrap().join("truth/handovers.csv")).unwrap();
     let pairs: Vec<Vec<String>> = truth.records().map(|row| row.unwrap().iter().map(str::to_owned).collect()).collect();
@@ -196,7 +201,7 @@ fn the_requests_of_a_province_become_matters_of_departments() {
         let numbers: Vec<&Value> = one["requests"].as_array().unwrap().iter().map(|one| &one["request_no"]).collect();
         assert!(numbers.contains(&&json!(pair[1])) && numbers.contains(&&json!(pair[3])), "{pair:?}: {one}");
     }
-    // What was accepted and not worked on lies with a department.
+    // Accepted requests that nobody has started are with a department.
     let waits = |one: &&Value| one["status"] == "DISPATCHED";
     assert!(matters.iter().any(|one| waits(&one)));
     let one = matters.iter().find(waits).unwrap();

@@ -1,4 +1,4 @@
-//! What belongs to another citizen, item or platform stays there.
+//! Data of one citizen, item or platform does not leak to another.
 
 use std::time::Duration;
 
@@ -9,21 +9,20 @@ use super::{World, backends};
 use crate::support::eventually;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_platform_that_asks_hears_of_its_own_requests_only() {
+async fn platform_lookup_returns_only_its_own_requests() {
     let world = World::new(None).await;
     world.say("assist-hall", "SL1", "01008", (0, "ACCEPTED"), json!({})).await;
     let person = json!({ "name": "王建国", "id_number": "220171197001010053" });
-    let asked = json!({ "operator": "窗口", "reason": "查询", "person": person });
+    let lookup = json!({ "operator": "窗口", "reason": "查询", "person": person });
     for (platform, records) in [("platform-hall", 1), ("platform-dongzhan", 0)] {
-        let (status, answer) = world.call(platform, "POST", "/v1/queries/service-request", &asked, "q1").await;
+        let (status, answer) = world.call(platform, "POST", "/v1/queries/service-request", &lookup, "q1").await;
         assert_eq!((status, answer["records"].as_array().map(Vec::len)), (200, Some(records)), "{platform}: {answer}");
     }
     world.end().await;
 }
 
-/// The second citizen was told the result of the first, and her department never heard of her.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mistyped_number_of_origin_joins_no_two_citizens() {
+async fn mistyped_origin_number_does_not_link_two_citizens() {
     let world = World::new(None).await;
     world.say("assist-hall", "SL1", "01008", (0, "ACCEPTED"), json!({})).await;
     let other = json!({ "applicant_name": "王芳", "applicant_id_number": "220171197001010280", "origin_no": "SL1" });
@@ -33,9 +32,9 @@ async fn a_mistyped_number_of_origin_joins_no_two_citizens() {
     world.end().await;
 }
 
-/// The subsidy for living was told as the approval of that for care, too.
+/// Approving the living subsidy must not complete the request for the care subsidy.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_entitlement_answers_the_item_of_its_kind() {
+async fn entitlement_completes_only_the_item_of_its_kind() {
     for backend in backends().await {
         let world = World::new(backend).await;
         world.say("community-platform", "SQ1", "01025", (0, "ACCEPTED"), json!({})).await;
@@ -44,8 +43,8 @@ async fn an_entitlement_answers_the_item_of_its_kind() {
         let example = include_str!("../../../schemas/welfare-entitlement/examples/valid/disability-by-number-alone.json");
         let mut record: serde_json::Value = serde_json::from_str(example).unwrap();
         let month = clock::iso_date(clock::today())[..7].replace('-', "");
-        let own = json!({ "kind": "DIS_LIVING", "person_name": "王建国", "person_id_number": "220171197001010053", "from_month": month });
-        record.as_object_mut().unwrap().extend(own.as_object().unwrap().clone());
+        let overrides = json!({ "kind": "DIS_LIVING", "person_name": "王建国", "person_id_number": "220171197001010053", "from_month": month });
+        record.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
         world.publish("disability-subsidy", "welfare-entitlement", ("E1", 1), &clock::rfc3339(clock::now()), record).await;
         eventually(Duration::from_secs(20), "the case is noted", async || {
             !world.hub.store.read("SELECT 1 FROM service_case", &[]).await.unwrap().is_empty()

@@ -1,4 +1,4 @@
-//! `civilhub settle opening`: after a takeover in mid-year, patients received their whole cap and paid their deductible again.
+//! `civilhub settle opening`. After a mid-year takeover, patients must not get a fresh cap or pay their deductible again.
 
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::production::{EXAMPLE_POLICY, PATIENT, Production, bill, days_ago, desk_request, offline_sale};
 use crate::aid::side::{FIRST, PHARMACY, tag};
 
-/// Any bill could be dated into an earlier year and was paid from that year's unused cap.
+/// Otherwise a backdated bill would be paid from an earlier year's unused cap.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backdated_bill_is_paid_only_after_an_officer_registers_its_visit() {
     let mut hub = Production::with_patients().await;
@@ -19,8 +19,8 @@ async fn a_backdated_bill_is_paid_only_after_an_officer_registers_its_visit() {
         (FIRST, "presettlements", bill("M1", "outpatient_chronic", &days_ago(50))),
         (FIRST, "visits", stay.clone()),
     ] {
-        let (status, answer) = hub.call(institution, path, &body);
-        assert_eq!((status, &answer["code"]), (422, &json!("CH-7208")), "{body}: {answer}");
+        let (status, response) = hub.call(institution, path, &body);
+        assert_eq!((status, &response["code"]), (422, &json!("CH-7208")), "{body}: {response}");
     }
     assert_eq!(hub.call(PHARMACY, "till", &offline_sale(1, &old)).1["results"][0]["state"], "refused");
 
@@ -37,7 +37,7 @@ async fn a_backdated_bill_is_paid_only_after_an_officer_registers_its_visit() {
     assert_eq!(ledger.matches("settle-register").count(), 1);
 }
 
-/// Without a policy file, or with an installer's copy of the example, bills were paid by the example's ratios.
+/// Neither a missing policy file nor an installer's copy of the example may be used to pay bills.
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_settled_until_the_operator_supplies_a_policy() {
     let mut hub = Production::with_patients().await;
@@ -60,8 +60,8 @@ async fn nothing_is_settled_until_the_operator_supplies_a_policy() {
             (PHARMACY, "till", &sale),
             (PHARMACY, "till", &Value::Null),
         ] {
-            let (status, answer) = hub.call(institution, path, body);
-            assert_eq!((status, &answer["code"]), (503, &json!("CH-7232")), "{path}: {answer}");
+            let (status, response) = hub.call(institution, path, body);
+            assert_eq!((status, &response["code"]), (503, &json!("CH-7232")), "{path}: {response}");
         }
         assert_eq!(tag(&hub.soap("settle", &soap_bill).await, "returnCode"), "07232");
         assert_eq!(hub.desk(&by_officer)["error"]["code"], "CH-7232");
@@ -72,8 +72,8 @@ async fn nothing_is_settled_until_the_operator_supplies_a_policy() {
     for (institution, path, body) in
         [(FIRST, "settlements", &outpatient), (PHARMACY, "till", &sale), (PHARMACY, "till", &Value::Null)]
     {
-        let (status, answer) = hub.call(institution, path, body);
-        assert_eq!((status, &answer["code"]), (503, &json!("CH-7233")), "{path}: {answer}");
+        let (status, response) = hub.call(institution, path, body);
+        assert_eq!((status, &response["code"]), (503, &json!("CH-7233")), "{path}: {response}");
     }
     let balances = hub.write("balances.csv", format!("id_number,service,aid_paid,deductible_used\n{PATIENT},pharmacy,270,0\n"));
     hub.json(&["settle", "opening", "--year", &today[..4], "--input", &balances]);
@@ -108,7 +108,7 @@ async fn earlier_settlements_are_repeated_reversed_and_reconciled_without_a_poli
     assert_eq!(hub.json(&["settle", "clearing", "--month", &today[..7], "-o", "json"])[0]["payable"], "600.00");
 }
 
-/// Gongzhuling changed from 220381 to 220184 in 2020. Its cap depended on which code the patient's record had.
+/// Gongzhuling changed from 220381 to 220184 in 2020. Its cap must not depend on which code the patient's record has.
 #[test]
 fn a_renamed_county_has_one_rule_without_any_option() {
     let hub = Production::new("");

@@ -1,4 +1,4 @@
-//! Files of lines: senior allowances, fund payments and disaster reports hold but for the planted faults.
+//! Line-based files. Senior allowances, fund payments and disaster reports are valid except for the planted faults.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
@@ -13,7 +13,7 @@ pub(super) fn senior_allowance_trailers_hold_except_the_planted_ones(dir: &Path,
     let planted = faults(dir, "senior-allowance");
     let wrong: BTreeSet<&str> =
         planted.iter().filter(|fault| fault["kind"] == "wrong_trailer").map(|fault| fault["file"].as_str()).collect();
-    let (mut rows, mut rare, mut dressed) = (0, 0, 0);
+    let (mut rows, mut rare, mut formula_quoted) = (0, 0, 0);
     for (path, bytes) in files(&dir.join("senior-allowance")) {
         let name = path.to_str().unwrap();
         let cut = bytes.windows(6).rposition(|window| window == b"\r\nEOF,").unwrap() + 2;
@@ -29,7 +29,7 @@ pub(super) fn senior_allowance_trailers_hold_except_the_planted_ones(dir: &Path,
             rows += 1;
             assert_eq!(line.split(delimiter).count(), width);
             rare += u64::from(line.contains(['𠮷', '㼆', '䶮', '𤞤']));
-            dressed += u64::from(line.contains("=\"22"));
+            formula_quoted += u64::from(line.contains("=\"22"));
         }
         for fault in planted.iter().filter(|fault| fault["file"] == name && !fault["row"].is_empty()) {
             let line = lines[fault["row"].parse::<usize>().unwrap() - 1];
@@ -40,7 +40,7 @@ pub(super) fn senior_allowance_trailers_hold_except_the_planted_ones(dir: &Path,
     let system = &summary.systems["senior-allowance"];
     assert_eq!(rows, system.rows);
     assert_eq!((wrong.len(), system.rejected_files, system.rows_in_rejected_files), (2, 2, 10));
-    assert!(rare > 0 && dressed > 0);
+    assert!(rare > 0 && formula_quoted > 0);
 }
 
 pub(super) fn fund_files_balance_except_the_planted_one(dir: &Path, summary: &Summary) {
@@ -59,15 +59,15 @@ pub(super) fn fund_files_balance_except_the_planted_one(dir: &Path, summary: &Su
         let wrong = planted.iter().any(|fault| fault["file"] == name && fault["kind"] == "wrong_control_sum");
         assert_eq!(balanced, !wrong, "{name}");
         assert_eq!(text(&header[26..34]).parse::<usize>().unwrap(), records.len() - 1);
-        for (place, record) in records.iter().enumerate().skip(1) {
+        for (index, record) in records.iter().enumerate().skip(1) {
             rows += 1;
             assert_eq!(record[0], if name.starts_with("PAY") { b'D' } else { b'R' });
             assert_eq!(text(&record[83..87]).len(), if name.starts_with("PAY") { 0 } else { 4 });
             returned += u64::from(record[0] == b'R' && &record[83..87] == b"1002");
-            let fault = planted.iter().find(|fault| fault["file"] == name && fault["row"] == (place + 1).to_string());
+            let fault = planted.iter().find(|fault| fault["file"] == name && fault["row"] == (index + 1).to_string());
             let broken = encoding_rs::GBK.decode(&record[9..39]).2;
-            let told = fault.is_some_and(|fault| fault["kind"] == "name_cut");
-            assert!(told || !broken, "{name}:{place} a cut name that is not in the truth");
+            let is_planted = fault.is_some_and(|fault| fault["kind"] == "name_cut");
+            assert!(is_planted || !broken, "{name}:{index} a cut name that is not in the truth");
             cut += u64::from(broken);
             if let Some(fault) = fault {
                 assert_eq!(fault["key"], format!("{}{}", &name[3..19], text(&record[1..9])));
@@ -92,14 +92,14 @@ async fn disaster_reports_obey_the_checks_except_the_planted_ones() {
     let mut disorder = 0;
     let mut newest: HashMap<(String, String), i64> = HashMap::new();
     let mut seen: HashMap<String, &Value> = HashMap::new();
-    for (place, body) in bodies.iter().enumerate() {
-        let kind = planted.get(&(place + 1)).map_or("", String::as_str);
+    for (index, body) in bodies.iter().enumerate() {
+        let kind = planted.get(&(index + 1)).map_or("", String::as_str);
         let (event, division) = (body["eventNo"].as_str().unwrap(), body["divisionCode"].as_str().unwrap());
         let seq = body["seq"].as_i64().unwrap();
         assert_eq!((event.len(), division.len()), (22, 12));
-        let known = newest.entry((event.to_owned(), division.to_owned())).or_insert(seq);
-        disorder += u64::from(seq < *known);
-        *known = seq.max(*known);
+        let highest = newest.entry((event.to_owned(), division.to_owned())).or_insert(seq);
+        disorder += u64::from(seq < *highest);
+        *highest = seq.max(*highest);
         let key = format!("{event}-{division}-{seq}");
         match (seen.insert(key, body), kind) {
             (Some(first), "repeat") => assert_eq!(first, body),
@@ -118,5 +118,5 @@ async fn disaster_reports_obey_the_checks_except_the_planted_ones() {
             }
         }
     }
-    assert!(disorder > 0, "reports arrive in order");
+    assert!(disorder > 0, "expected some reports out of order");
 }

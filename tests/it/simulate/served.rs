@@ -1,4 +1,4 @@
-//! Systems that speak HTTP: the hall that is asked page by page, and the reports that are pushed.
+//! Simulated HTTP systems: the hall, which is polled by page, and the pushed disaster reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ use simulate::serve::{
 use super::{PERSONS, export};
 
 #[tokio::test]
-async fn the_hall_answers_unsteadily_but_loses_nothing() {
+async fn hall_api_overlaps_pages_and_throttles_but_loses_nothing() {
     let (dir, summary) = export(71, PERSONS).await;
     let mock = serve(dir.path(), ASSIST_HALL, "127.0.0.1:0".parse().unwrap()).await.unwrap();
     let client = crate::support::http::builder().timeout(std::time::Duration::from_secs(5)).build().unwrap();
@@ -28,8 +28,8 @@ async fn the_hall_answers_unsteadily_but_loses_nothing() {
             paused += 1;
             continue;
         }
-        let answer: Value = response.json().await.unwrap();
-        let data = answer["data"].as_array().unwrap();
+        let body: Value = response.json().await.unwrap();
+        let data = body["data"].as_array().unwrap();
         if data.is_empty() {
             break;
         }
@@ -39,12 +39,12 @@ async fn the_hall_answers_unsteadily_but_loses_nothing() {
     }
     let system = &summary.systems["assist-hall"];
     assert_eq!(seen.len() as u64, system.rows - system.duplicates, "every record once");
-    assert!(rows > seen.len() && paused > 0, "pages overlap and some requests are put off");
+    assert!(rows > seen.len() && paused > 0, "pages overlap and some requests are throttled");
     let late = format!("http://{}/api/accept?updatedAfter=2017-07-19%2012:00:00", mock.address);
-    let answer: Value = client.get(late).bearer_auth(TOKEN).send().await.unwrap().json().await.unwrap();
-    let total = answer["total"].as_u64().unwrap();
+    let body: Value = client.get(late).bearer_auth(TOKEN).send().await.unwrap().json().await.unwrap();
+    let total = body["total"].as_u64().unwrap();
     assert!(total < system.rows && total > 0);
-    assert!(answer["data"].as_array().unwrap().iter().all(|row| row["updateTime"].as_str().unwrap() > "2017-07-19 12:00:00"));
+    assert!(body["data"].as_array().unwrap().iter().all(|row| row["updateTime"].as_str().unwrap() > "2017-07-19 12:00:00"));
     mock.stop().await;
 }
 

@@ -1,4 +1,4 @@
-//! The systems beside the first six: their formats and habits, read back by small readers of their own.
+//! The formats and quirks of the remaining systems, read back with independent readers.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -67,7 +67,7 @@ pub(super) fn all_systems_are_written_and_named_in_the_truth(dir: &Path, summary
 }
 
 #[tokio::test]
-async fn rural_dibao_counts_in_quarters_and_years() {
+async fn rural_dibao_has_its_number_formats_and_row_versions() {
     let (dir, summary) = export(31, PERSONS).await;
     let mut db = open(dir.path(), "rural-dibao").await;
     let rows = count(&mut db, "SELECT count(*) FROM T_HJXX").await;
@@ -165,24 +165,23 @@ pub(super) fn four_vendors_speak_four_dialects(dir: &Path, summary: &Summary) {
     assert!(!lost && !text.is_empty() && text.lines().all(|line| line.ends_with("</EVENT></EVENTS>")));
 }
 
-/// What is planted as refused is one fault a row.
 #[tokio::test]
-async fn a_row_is_refused_for_one_reason() {
+async fn rejected_row_has_only_one_planted_fault() {
     let (dir, _) = export(37, PERSONS).await;
     for slug in SYSTEMS {
         let mut seen = BTreeSet::new();
         for fault in faults(dir.path(), slug) {
             if fault["outcome"] == "rejected" && !fault["row"].is_empty() {
-                let place = (fault["file"].clone(), fault["object"].clone(), fault["row"].clone());
-                assert!(seen.insert(place.clone()), "{slug}: two faults at {place:?}");
+                let location = (fault["file"].clone(), fault["object"].clone(), fault["row"].clone());
+                assert!(seen.insert(location.clone()), "{slug}: two faults at {location:?}");
             }
         }
     }
 }
 
-/// An archive without a table is refused by the hub, and is no planted fault.
+/// The hub would reject an archive without a table, which is not a planted fault.
 #[tokio::test]
-async fn a_hamlet_is_written_without_an_empty_archive() {
+async fn tiny_population_writes_no_empty_archive() {
     for persons in [1, 7] {
         let (dir, summary) = export(38, persons).await;
         assert_eq!(summary.persons, persons);

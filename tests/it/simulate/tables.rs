@@ -9,7 +9,7 @@ use sqlx::{ConnectOptions, Row};
 use super::{PERSONS, export, faults, valid};
 
 #[tokio::test]
-async fn urban_dibao_has_the_tables_and_habits_of_its_oracle() {
+async fn urban_dibao_has_the_tables_and_quirks_of_an_oracle_database() {
     let (dir, summary) = export(21, PERSONS).await;
     let path = dir.path().join("urban-dibao/urban_dibao.sqlite");
     let mut db = sqlx::sqlite::SqliteConnectOptions::new().filename(path).read_only(true).connect().await.unwrap();
@@ -41,13 +41,13 @@ async fn urban_dibao_has_the_tables_and_habits_of_its_oracle() {
     let rows = sqlx::query("SELECT MEMBER_ID, ID_CARD FROM DB_MEMBER WHERE length(ID_CARD)=18").fetch_all(&mut db).await.unwrap();
     let wrong: BTreeSet<String> =
         rows.iter().filter(|row| !valid(&row.get::<String, _>(1).to_uppercase())).map(|row| row.get(0)).collect();
-    let told: BTreeSet<String> = faults(dir.path(), "urban-dibao")
+    let planted: BTreeSet<String> = faults(dir.path(), "urban-dibao")
         .iter()
         .filter(|row| row["object"] == "DB_MEMBER" && row["kind"] == "wrong_check_digit")
         .map(|row| row["key"].clone())
         .collect();
-    assert!(!told.is_empty());
-    assert_eq!(wrong, told, "every wrong number is in the truth, and no other");
+    assert!(!planted.is_empty());
+    assert_eq!(wrong, planted, "every wrong number is in the truth, and no other");
 }
 
 struct Dbf {
@@ -95,14 +95,14 @@ pub(super) fn funeral_tables_read_back_with_deleted_rows_and_both_code_pages(dir
         let table = dbf(&std::fs::read(entry.path()).unwrap());
         pages.insert(table.code_page);
         let mut seen: HashMap<&str, &HashMap<String, String>> = HashMap::new();
-        for (place, (gone, row)) in table.rows.iter().enumerate() {
+        for (index, (is_deleted, row)) in table.rows.iter().enumerate() {
             rows += 1;
-            deleted += u64::from(*gone);
+            deleted += u64::from(*is_deleted);
             blank += u64::from(row["SFZH"].is_empty());
             unknown += u64::from(row["XM"] == "无名氏");
             assert_eq!(row["HHH"].len(), 12);
             assert_eq!(row["HHRQ"][2..], name[2..8]);
-            let fault = planted.iter().find(|fault| fault["file"] == name && fault["row"] == (place + 1).to_string());
+            let fault = planted.iter().find(|fault| fault["file"] == name && fault["row"] == (index + 1).to_string());
             let kind = fault.map_or("", |fault| fault["kind"].as_str());
             assert!(fault.is_none_or(|fault| fault["key"] == row["HHH"]));
             match (seen.insert(&row["HHH"], row), kind) {

@@ -1,4 +1,4 @@
-//! A whole export: the same for the same seed, as large as asked for, true to itself, and written in little memory.
+//! The whole export is deterministic, has the requested size, is self-consistent and needs little memory.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
@@ -23,7 +23,7 @@ async fn the_same_seed_writes_the_same_bytes() {
 }
 
 #[tokio::test]
-async fn options_are_checked_all_at_once() {
+async fn all_invalid_options_are_reported_at_once() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("other"), "x").unwrap();
     let options = Options { persons: 0, seed: 1, out: dir.path().to_owned(), today: date!(1999 - 01 - 01) };
@@ -37,13 +37,13 @@ pub(super) fn a_demo_has_tens_of_thousands_of_records(summary: &Summary) {
     assert!((60_000..160_000).contains(&rows), "{rows} rows");
     for (slug, system) in &summary.systems {
         assert_eq!(system.objects.values().sum::<u64>(), system.rows);
-        // One row of a hundred is refused, or fewer: the smallest systems may have none.
+        // At most one row in a hundred is rejected, so the smallest systems may have none.
         assert!(system.rows < 1_000 || system.rejected > 0, "{slug} has no refused row");
     }
 }
 
 #[tokio::test]
-async fn truth_counts_equal_its_lines_and_persons_are_consistent() {
+async fn summary_matches_the_truth_files_and_persons_are_consistent() {
     let (dir, summary) = export(21, PERSONS).await;
     let mut people: HashMap<String, (String, String, String)> = HashMap::new();
     for row in table(&dir.path().join("truth/persons.csv")) {

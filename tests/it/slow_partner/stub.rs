@@ -1,4 +1,4 @@
-//! A partner that notes when each payment first arrived. In a bad mood its answers come a byte in ten seconds.
+//! A partner that records when each payment first arrived, and that can respond very slowly.
 
 use std::{
     collections::HashMap,
@@ -31,10 +31,10 @@ pub struct Stub {
 }
 
 impl Stub {
-    pub async fn start(mood: Mood) -> Self {
+    pub async fn start(behaviour: Mood) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/receive", listener.local_addr().unwrap());
-        let shared = Arc::new(Shared { mood: Mutex::new(mood), arrived: Mutex::default() });
+        let shared = Arc::new(Shared { mood: Mutex::new(behaviour), arrived: Mutex::default() });
         let keep = Arc::clone(&shared);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -44,8 +44,8 @@ impl Stub {
         Self { url, shared }
     }
 
-    pub fn set(&self, mood: Mood) {
-        *self.shared.mood.lock().unwrap() = mood;
+    pub fn set(&self, behaviour: Mood) {
+        *self.shared.mood.lock().unwrap() = behaviour;
     }
 
     pub fn arrivals(&self) -> usize {

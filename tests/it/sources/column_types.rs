@@ -12,8 +12,8 @@ const CHILDREN: &str = "children = [{ name = 'C', table = 'c', on = 'k' }]";
 /// 䶮 is FE9F, and AAA1 is the first user-defined character. The server converts both to `?`.
 #[tokio::test(flavor = "multi_thread")]
 async fn rare_gbk_characters_arrive_unchanged() {
-    let (place, site) = (Place::new().await, Site::new(&[], &[]));
-    let db = Db::open(&place, Road::MariaDb).await;
+    let (fixture, site) = (Place::new().await, Site::new(&[], &[]));
+    let db = Db::open(&fixture, Road::MariaDb).await;
     db.run(
         "CREATE TABLE p (id INTEGER, k CHAR(9), name TEXT, e ENUM('男')) CHARACTER SET gbk;
          CREATE TABLE c (k VARCHAR(9) COLLATE gbk_bin, name VARCHAR(9)) CHARACTER SET gbk;
@@ -30,7 +30,7 @@ async fn rare_gbk_characters_arrive_unchanged() {
 async fn children_are_found_whatever_the_types_of_the_two_columns() {
     let site = Site::new(&[], &[]);
     let mut counts = Vec::new();
-    for (road, [parent, child], [of_parent, of_child]) in [
+    for (driver, [parent, child], [of_parent, of_child]) in [
         (Road::Sqlite, ["CHAR(6)", "VARCHAR(9)"], ["F1    ", "F1"]),
         (Road::Sqlite, ["VARCHAR(9)", "CHAR(6)"], ["F1", "F1    "]),
         (Road::Sqlite, ["CHAR(4)", "CHAR(6)"], ["F1  ", "F1    "]),
@@ -46,20 +46,20 @@ async fn children_are_found_whatever_the_types_of_the_two_columns() {
         #[cfg(feature = "odbc")]
         (Road::OdbcGeneric, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1"]),
     ] {
-        let place = Place::new().await;
-        let db = Db::open(&place, road).await;
-        if road == Road::Postgres {
+        let fixture = Place::new().await;
+        let db = Db::open(&fixture, driver).await;
+        if driver == Road::Postgres {
             db.run("CREATE TYPE e AS ENUM ('F2', 'F1')").await;
         }
         db.run(&format!("CREATE TABLE p (id INTEGER, k {parent}); CREATE TABLE c (k {child}, t INTEGER)")).await;
         db.run(&format!("INSERT INTO p VALUES (1, '{of_parent}'), (2, 'F2'); INSERT INTO c VALUES ('{of_child}', 1)")).await;
         let object = format!("{OBJECT}\n{CHILDREN}\noverlap = 0");
         site.probe(&format!("kind = 'sql'\n{}", db.source), &[&object], "value = to_string(length!(.C))");
-        let case = format!("{road:?} {parent} {child}");
+        let case = format!("{driver:?} {parent} {child}");
         assert_eq!(values(&site.live().await), ["1", "0"], "{case}");
 
         // `touch` follows the same join in the other direction.
-        let (mut source, mut position) = (db.source(&place, &format!("{object}\ntouch = 'c.t'")), Position::default());
+        let (mut source, mut position) = (db.source(&fixture, &format!("{object}\ntouch = 'c.t'")), Position::default());
         drain(&mut *source, &mut position).await;
         db.run(&format!("INSERT INTO c VALUES ('{of_child}', 2)")).await;
         let rows = drain(&mut *source, &mut position).await.0;
@@ -71,7 +71,7 @@ async fn children_are_found_whatever_the_types_of_the_two_columns() {
 /// Pages have three rows here, so each label is the end of some page.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
-    for (road, kind) in [
+    for (driver, kind) in [
         (Road::Postgres, "e"),
         (Road::Postgres, "CHAR(6)"),
         (Road::MariaDb, "ENUM('30', '100', '20')"),
@@ -79,8 +79,8 @@ async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
         (Road::MariaDb, "VARBINARY(6)"),
         (Road::MariaDb, "CHAR(6) CHARACTER SET gbk"),
     ] {
-        let place = Place::new().await;
-        let db = Db::open(&place, road).await;
+        let fixture = Place::new().await;
+        let db = Db::open(&fixture, driver).await;
         if kind == "e" {
             db.run("CREATE TYPE e AS ENUM ('30', '100', '20')").await;
         }
@@ -91,20 +91,20 @@ async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
             "key = ['id']\nwatermark = 'k'\nwatermark_format = 'integer'\noverlap = 0",
             "key = ['id']\nwatermark = 'k'\nwatermark_format = 'text'\nupper = 'max'",
         ] {
-            let mut source = db.source(&place, &format!("table = 'p'\n{options}"));
+            let mut source = db.source(&fixture, &format!("table = 'p'\n{options}"));
             let (rows, faults) = drain(&mut *source, &mut Position::default()).await;
             let mut ids: Vec<u32> = rows.iter().map(|row| row["id"].as_str().unwrap().parse().unwrap()).collect();
             ids.sort_unstable();
-            assert_eq!((ids, faults), (Vec::from_iter(0..15), Vec::new()), "{road:?} {kind} {options}");
+            assert_eq!((ids, faults), (Vec::from_iter(0..15), Vec::new()), "{driver:?} {kind} {options}");
         }
     }
 }
 
-/// MySQL sorts an enum by declaration and compares it as text, so the poll after `submitted` did not find `approved`.
+/// MySQL sorts an enum by declaration but compares it as text. The poll after `submitted` must still find `approved`.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enum_watermark_grows_in_the_order_of_its_labels() {
-    let (place, site) = (Place::new().await, Site::new(&[], &[]));
-    let db = Db::open(&place, Road::MariaDb).await;
+    let (fixture, site) = (Place::new().await, Site::new(&[], &[]));
+    let db = Db::open(&fixture, Road::MariaDb).await;
     db.run("CREATE TABLE p (id INTEGER, stage ENUM('submitted', 'approved')); INSERT INTO p VALUES (1, 'submitted')").await;
     let object = "table = 'p'\nkey = ['id']\nwatermark = 'stage'\nwatermark_format = 'text'";
     site.probe(&format!("kind = 'sql'\n{}", db.source), &[object], "value = .stage");

@@ -1,4 +1,4 @@
-//! One suite for every database: what holds for the one must hold for the others.
+//! One test suite that runs on every kind of source database.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use texts::{names_may_be_chinese, old_texts_come_as_their_bytes_say};
 
 mod texts;
 
-/// How a database is reached.
+/// How the source connects to a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Road {
     Sqlite,
@@ -21,12 +21,12 @@ pub enum Road {
     OdbcPostgres,
     #[cfg(feature = "odbc")]
     OdbcMariaDb,
-    /// Nothing but standard SQL and what the driver says.
+    /// The generic dialect: standard SQL and the driver's metadata only.
     #[cfg(feature = "odbc")]
     OdbcGeneric,
 }
 
-/// A database of one test: written to natively, read as its road says.
+/// A database for one test. The test writes to it natively, and the source reads it through the given driver.
 pub struct Db {
     pool: AnyPool,
     /// The lines of `[source]`.
@@ -36,22 +36,22 @@ pub struct Db {
 }
 
 impl Db {
-    pub async fn sqlite(place: &Place) -> Self {
-        Self::open(place, Road::Sqlite).await
+    pub async fn sqlite(fixture: &Place) -> Self {
+        Self::open(fixture, Road::Sqlite).await
     }
 
-    pub async fn open(place: &Place, road: Road) -> Self {
+    pub async fn open(fixture: &Place, driver: Road) -> Self {
         sqlx::any::install_default_drivers();
-        let url = match road.server() {
-            Server::Sqlite => format!("sqlite://{}", place.folder.path().join("legacy.db").display()),
+        let url = match driver.server() {
+            Server::Sqlite => format!("sqlite://{}", fixture.folder.path().join("legacy.db").display()),
             Server::Postgres => Postgres::database().await,
             Server::MariaDb => MariaDb::database().await,
         };
-        let made = if road == Road::Sqlite { format!("{url}?mode=rwc") } else { url.clone() };
+        let made = if driver == Road::Sqlite { format!("{url}?mode=rwc") } else { url.clone() };
         let pool = AnyPoolOptions::new().max_connections(1).connect(&made).await.unwrap();
-        let source = road.source(&url);
-        let db = Self { pool, source, road, url };
-        if road.server() == Server::MariaDb {
+        let source = driver.source(&url);
+        let db = Self { pool, source, road: driver, url };
+        if driver.server() == Server::MariaDb {
             db.run("SET SESSION sql_mode = 'ANSI_QUOTES'").await;
         }
         db
@@ -76,8 +76,8 @@ impl Db {
         self.run(&sql).await;
     }
 
-    pub fn source(&self, place: &Place, object: &str) -> Box<dyn Source> {
-        place.open(&format!("kind = 'sql'\n{}", self.source), object).unwrap()
+    pub fn source(&self, fixture: &Place, object: &str) -> Box<dyn Source> {
+        fixture.open(&format!("kind = 'sql'\n{}", self.source), object).unwrap()
     }
 
     /// The same database through an account that may only read its tables.
@@ -153,32 +153,32 @@ pub fn ids(rows: &[Value]) -> Vec<&str> {
     rows.iter().map(|row| row["ID"].as_str().unwrap()).collect()
 }
 
-async fn equal_watermarks_and_late_commits(place: &Place, db: &Db) {
+async fn equal_watermarks_and_late_commits(fixture: &Place, db: &Db) {
     db.tables().await;
     // Ten rows of one second, read three at a time.
     for id in 0..10 {
         db.put(&format!("F{id}"), "a", "20170703090000").await;
     }
-    let (mut source, mut position) = (db.source(place, OBJECT), Position::default());
+    let (mut source, mut position) = (db.source(fixture, OBJECT), Position::default());
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 10);
-    // Nothing new: nothing comes, by a new process as well.
+    // Without changes nothing is read, even by a new process.
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
-    let mut source = db.source(place, OBJECT);
+    let mut source = db.source(fixture, OBJECT);
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
     // A smaller key in the same second, a commit four minutes late, and a row changed without a new time stamp.
     db.put("E0", "b", "20170703090000").await;
     db.put("L1", "b", "20170703085600").await;
     db.put("F3", "changed", "20170703090000").await;
     assert_eq!(ids(&drain(&mut *source, &mut position).await.0), ["L1", "E0", "F3"]);
-    // Beyond the window is beyond.
+    // A row older than the overlap window is not read.
     db.put("OLD", "b", "20170703080000").await;
     db.put("NEW", "b", "20170703100000").await;
     assert_eq!(ids(&drain(&mut *source, &mut position).await.0), ["NEW"]);
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
 }
 
-/// The types that keep what they are given differ; what comes out is text, exactly.
-async fn values_stay_what_they_are(place: &Place, db: &Db) {
+/// Each database has its own lossless types. Values are always returned as exact text.
+async fn values_stay_what_they_are(fixture: &Place, db: &Db) {
     if by_driver(db.road) {
         return;
     }
@@ -207,37 +207,37 @@ async fn values_stay_what_they_are(place: &Place, db: &Db) {
     ))
     .await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 't'";
-    let (mut source, mut position) = (db.source(place, object), Position::default());
+    let (mut source, mut position) = (db.source(fixture, object), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!((faults, &rows[1]), (vec![], &expected));
     assert_eq!((&rows[0]["n"], &rows[0]["d"]), (&Value::Null, &Value::Null));
-    // The position is a text of the database's own and finds its place again.
+    // The position is stored in the database's own text form and still compares correctly.
     db.run("INSERT INTO t VALUES (1, NULL, NULL, NULL, NULL, NULL, '2017-07-03 08:56:00')").await;
     let late = drain(&mut *source, &mut position).await.0;
     assert_eq!(late.iter().map(|row| &row["id"]).collect::<Vec<_>>(), ["1"]);
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
 }
 
-/// Whether nothing but the driver makes text of values: then types beyond the standard look as it likes.
-fn by_driver(road: Road) -> bool {
-    format!("{road:?}") == "OdbcGeneric"
+/// Whether the ODBC driver alone converts values to text, so that non-standard types have no fixed format.
+fn by_driver(driver: Road) -> bool {
+    format!("{driver:?}") == "OdbcGeneric"
 }
 
-async fn null_and_the_empty_text_differ(place: &Place, db: &Db) {
+async fn null_and_the_empty_text_differ(fixture: &Place, db: &Db) {
     db.tables().await;
     db.put("A", "", "20170703090000").await;
     db.run("INSERT INTO \"T_FAMILY\" VALUES ('B', NULL, NULL, '20170703090001')").await;
-    let (mut source, mut position) = (db.source(place, OBJECT), Position::default());
+    let (mut source, mut position) = (db.source(fixture, OBJECT), Position::default());
     let rows = drain(&mut *source, &mut position).await.0;
     assert_eq!((&rows[0]["NAME"], &rows[1]["NAME"]), (&json!(""), &Value::Null));
 }
 
-async fn seconds_since_1970_are_a_watermark(place: &Place, db: &Db) {
+async fn seconds_since_1970_are_a_watermark(fixture: &Place, db: &Db) {
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, s BIGINT)").await;
     let now = base::clock::now().unix_timestamp();
     db.run(&format!("INSERT INTO t VALUES (1, 1499043600), (2, 1499043600), (3, {}), (4, NULL)", now + 400_000)).await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 's'\nwatermark_format = 'unix'\noverlap = '1m'";
-    let (mut source, mut position) = (db.source(place, object), Position::default());
+    let (mut source, mut position) = (db.source(fixture, object), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!((rows.len(), faults.len()), (2, 1));
     assert_eq!(faults[0].code, source::sql::UNREADABLE_WATERMARK);
@@ -246,9 +246,9 @@ async fn seconds_since_1970_are_a_watermark(place: &Place, db: &Db) {
     assert_eq!(rows.iter().map(|row| &row["id"]).collect::<Vec<_>>(), ["5", "7"]);
 }
 
-/// Counters and keys of one to six digits, many rows to a count: the order of the pages is that of the numbers, not of their
-/// texts, so that no page passes over a row.
-async fn counters_cross_powers_of_ten(place: &Place, db: &Db) {
+/// Counters and keys have one to six digits, with many rows per counter value. Pages must follow numeric order, not text order,
+/// so that no row is skipped.
+async fn counters_cross_powers_of_ten(fixture: &Place, db: &Db) {
     let mut random = StdRng::seed_from_u64(20_170_703);
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, rv BIGINT)").await;
     let mut number = |digits: u32, least: i64| {
@@ -260,7 +260,7 @@ async fn counters_cross_powers_of_ten(place: &Place, db: &Db) {
     db.run(&format!("INSERT INTO t VALUES {}", values.join(", "))).await;
     for upper in ["", "\nupper = 'max'"] {
         let object = format!("table = 't'\nkey = ['id']\nwatermark = 'rv'\nwatermark_format = 'integer'\noverlap = 0{upper}");
-        let (mut source, mut position) = (db.source(place, &object), Position::default());
+        let (mut source, mut position) = (db.source(fixture, &object), Position::default());
         let read = drain(&mut *source, &mut position).await.0;
         let number = |row: &Value, column: &str| row[column].as_str().unwrap().parse::<i64>().unwrap();
         let read: Vec<(i64, i64)> = read.iter().map(|row| (number(row, "rv"), number(row, "id"))).collect();
@@ -270,24 +270,24 @@ async fn counters_cross_powers_of_ten(place: &Place, db: &Db) {
     }
 }
 
-async fn a_counter_ends_its_run_at_a_bound(place: &Place, db: &Db) {
+async fn a_counter_ends_its_run_at_a_bound(fixture: &Place, db: &Db) {
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, v BIGINT)").await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'integer'\noverlap = 0\nupper = 'max'";
-    let (mut source, mut position) = (db.source(place, object), Position::default());
+    let (mut source, mut position) = (db.source(fixture, object), Position::default());
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
     db.run("INSERT INTO t VALUES (1, 9007199254740993), (2, 9007199254740994), (3, 9007199254740995)").await;
     let first = source.read(&position, 2).await.unwrap();
     assert!(first.more && first.rows.len() == 2);
-    // What is written while a run goes on belongs to the next one.
+    // Rows written during a poll belong to the next poll.
     db.run("INSERT INTO t VALUES (4, 9007199254740996)").await;
-    let mut source = db.source(place, object);
+    let mut source = db.source(fixture, object);
     let second = source.read(&first.next, 2).await.unwrap();
     assert_eq!(second.rows.iter().map(|row| row.data["id"].as_str().unwrap()).collect::<Vec<_>>(), ["3"]);
     let mut position = second.next;
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
 }
 
-async fn values_are_bound_and_names_checked(place: &Place, db: &Db) {
+async fn values_are_bound_and_names_checked(fixture: &Place, db: &Db) {
     db.tables().await;
     for (at, id) in ["O''B\"--", "a; DROP TABLE x", "张三%_", "\\"].iter().enumerate() {
         let id = if db.road.server() == Server::MariaDb { id.replace('\\', "\\\\") } else { (*id).to_owned() };
@@ -295,29 +295,29 @@ async fn values_are_bound_and_names_checked(place: &Place, db: &Db) {
     }
     db.run("INSERT INTO \"T_MEMBER\" VALUES (1, 'O''B\"--', 'x'), (2, '张三%_', 'y')").await;
     let object = format!("{OBJECT}\nchildren = [{{ name = 'MEMBERS', table = 't_member', on = 'ID' }}]");
-    let (mut source, mut position) = (db.source(place, &object), Position::default());
+    let (mut source, mut position) = (db.source(fixture, &object), Position::default());
     let rows = drain(&mut *source, &mut position).await.0;
     assert_eq!(ids(&rows), ["O'B\"--", "a; DROP TABLE x", "张三%_", "\\"]);
     assert_eq!((&rows[0]["MEMBERS"][0]["NAME"], &rows[2]["MEMBERS"][0]["NAME"]), (&json!("x"), &json!("y")));
     for option in ["table = 'a; DROP TABLE b'", "table = 'T_FAMILY'\ncolumns = ['a\"b']"] {
         let object = format!("{option}\nkey = ['ID']\nwatermark = 'MOD_TIME'");
-        let faults = place.open(&format!("kind = 'sql'\n{}", db.source), &object).err().unwrap();
+        let faults = fixture.open(&format!("kind = 'sql'\n{}", db.source), &object).err().unwrap();
         assert_eq!(faults[0].code, source::sql::IDENTIFIER);
     }
 }
 
-async fn an_account_that_may_only_read_is_enough(place: &Place, db: &Db) {
+async fn an_account_that_may_only_read_is_enough(fixture: &Place, db: &Db) {
     db.tables().await;
     db.put("A", "a", "20170703090000").await;
     let reader = db.read_only().await;
-    let (mut source, mut position) = (reader.source(place, OBJECT), Position::default());
+    let (mut source, mut position) = (reader.source(fixture, OBJECT), Position::default());
     assert_eq!(ids(&drain(&mut *source, &mut position).await.0), ["A"]);
-    let missing = reader.source(place, &OBJECT.replace("T_FAMILY", "T_NONE")).read(&Position::default(), 1).await;
+    let missing = reader.source(fixture, &OBJECT.replace("T_FAMILY", "T_NONE")).read(&Position::default(), 1).await;
     std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE);
 }
 
-/// What `adapter new` asks a database before there is an adapter.
-async fn a_table_tells_its_columns_key_and_rows(place: &Place, db: &Db) {
+/// The sampling that `adapter new` does before an adapter exists.
+async fn a_table_tells_its_columns_key_and_rows(fixture: &Place, db: &Db) {
     db.tables().await;
     db.put("A", "张伟", "20170703090000").await;
     let source: toml::Table = format!("kind = 'sql'\n{}", db.source).parse().unwrap();
@@ -328,11 +328,11 @@ async fn a_table_tells_its_columns_key_and_rows(place: &Place, db: &Db) {
     let source::live::SampleRows::Table(columns, rows) = &seen[0].rows else { panic!("{seen:?}") };
     assert_eq!(columns, &["ID", "NAME", "INCOME", "MOD_TIME"]);
     assert_eq!(rows, &[json!({ "ID": "A", "NAME": "张伟", "INCOME": null, "MOD_TIME": "20170703090000" })]);
-    // Only the driver speaks for a database that nobody has named.
+    // The generic dialect cannot look up the primary key.
     assert_eq!(seen[0].key, if by_driver(db.road) { vec![] } else { vec!["ID".to_owned()] });
     let missing = source::sql::live::sample_tables(&reader, &["T_NONE".to_owned()]).await.unwrap_err();
     assert_eq!(missing[0].code, source::sql::TABLE);
-    let _ = place;
+    let _ = fixture;
 }
 
 macro_rules! suite {
@@ -369,19 +369,19 @@ suite! {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_reads_transactions_only_below_those_that_are_open() {
-    let place = Place::new().await;
-    let db = Db::open(&place, Road::Postgres).await;
+async fn postgres_poll_stops_below_open_transactions() {
+    let fixture = Place::new().await;
+    let db = Db::open(&fixture, Road::Postgres).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, x BIGINT NOT NULL DEFAULT txid_current())").await;
     let slow = AnyPoolOptions::new().max_connections(1).connect(&db.url).await.unwrap();
     let mut open = slow.begin().await.unwrap();
     sqlx::query("INSERT INTO t (id) VALUES (1)").execute(&mut *open).await.unwrap();
     db.run("INSERT INTO t (id) VALUES (2)").await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 'x'\nwatermark_format = 'integer'\noverlap = 0\nupper = 'settled'";
-    let (mut source, mut position) = (db.source(&place, object), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, object), Position::default());
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0, "a later row must not hide an earlier one");
     open.commit().await.unwrap();
-    // Transactions are counted for the whole server: an older one in the database of another test holds the bound back as well.
+    // Transaction IDs are server-wide, so an older transaction of another test also holds the bound back.
     let held = "SELECT COUNT(*) FROM t WHERE x >= txid_snapshot_xmin(txid_current_snapshot())";
     eventually(Duration::from_secs(120), "older transactions have ended", async || {
         sqlx::query_scalar::<_, i64>(held).fetch_one(&db.pool).await.unwrap() == 0
@@ -389,45 +389,48 @@ async fn postgres_reads_transactions_only_below_those_that_are_open() {
     .await;
     let rows = drain(&mut *source, &mut position).await.0;
     assert_eq!(rows.iter().map(|row| &row["id"]).collect::<Vec<_>>(), ["1", "2"]);
-    let faults = place.open("kind = 'sql'\nurl = 'sqlite:x'", object).err().unwrap();
+    let faults = fixture.open("kind = 'sql'\nurl = 'sqlite:x'", object).err().unwrap();
     assert!(faults[0].to_string().contains("upper"), "{faults:?}");
 }
 
-/// It was tried for each object every 15 seconds, which locks an account within minutes.
+/// Retrying for each object every 15 seconds would lock the account within minutes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_login_that_a_database_refuses_waits() {
-    for (road, made) in [
+async fn rejected_database_login_backs_off() {
+    for (driver, made) in [
         (Road::Postgres, None),
         (Road::MariaDb, None),
         (Road::MariaDb, Some("ACCOUNT LOCK")),
-        // Without a right to the database.
+        // A user without access to the database.
         (Road::MariaDb, Some("")),
         #[cfg(feature = "odbc")]
         (Road::OdbcMariaDb, None),
     ] {
-        let (place, user) = (Place::new().await, unique("late"));
-        let db = Db::open(&place, road).await;
+        let (fixture, user) = (Place::new().await, unique("late"));
+        let db = Db::open(&fixture, driver).await;
         if let Some(how) = made {
             db.run(&format!("CREATE USER '{user}'@'%' IDENTIFIED BY 'hush' {how}")).await;
         }
         let (scheme, host) = (db.url.split_once("://").unwrap().0, db.url.split_once('@').unwrap().1);
-        let source = format!("kind = 'sql'\n{}", road.source(&format!("{scheme}://{user}:hush@{host}")));
-        // A second try would make it five minutes.
+        let source = format!("kind = 'sql'\n{}", driver.source(&format!("{scheme}://{user}:hush@{host}")));
+        // A second real attempt would raise the backoff to five minutes.
         for _ in 0..2 {
-            let said = place.open(&source, OBJECT).unwrap().read(&Position::default(), 1).await.unwrap_err().to_string();
-            assert!(said.starts_with("CH-2078") && said.contains(&user) && said.ends_with("for 1 min"), "{road:?}: {said}");
-            assert!(!said.contains("hush"));
+            let message = fixture.open(&source, OBJECT).unwrap().read(&Position::default(), 1).await.unwrap_err().to_string();
+            assert!(
+                message.starts_with("CH-2078") && message.contains(&user) && message.ends_with("for 1 min"),
+                "{driver:?}: {message}"
+            );
+            assert!(!message.contains("hush"));
         }
     }
 }
 
 #[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_with_an_odbc_source_is_told_without_its_password() {
-    let place = Place::new().await;
+async fn odbc_errors_do_not_contain_the_password() {
+    let fixture = Place::new().await;
     let read = async |url: &str, dialect: &str| {
         let source = format!("kind = 'sql'\nurl = '{url}'\ndialect = '{dialect}'");
-        let mut source = place.open(&source, OBJECT).unwrap();
+        let mut source = fixture.open(&source, OBJECT).unwrap();
         source.read(&Position::default(), 1).await.unwrap_err()
     };
     for url in ["odbc:no-such-source", "odbc:Driver={No Such Driver};PWD=hush"] {
@@ -437,33 +440,33 @@ async fn what_is_wrong_with_an_odbc_source_is_told_without_its_password() {
     }
     let gone = read("odbc:Driver={PostgreSQL Unicode};Server=127.0.0.1;Port=1;Database=x;UID=u;PWD=hush", "postgres").await;
     assert!(matches!(gone, Error::Unreachable(_)) && !gone.to_string().contains("hush"), "{gone:?}");
-    assert!(place.open("kind = 'sql'\nurl = 'postgres://x'\ndialect = 'oracle'", OBJECT).is_err());
-    assert!(place.open("kind = 'sql'\nurl = 'odbc:x'\ndialect = 'orcale'", OBJECT).is_err());
+    assert!(fixture.open("kind = 'sql'\nurl = 'postgres://x'\ndialect = 'oracle'", OBJECT).is_err());
+    assert!(fixture.open("kind = 'sql'\nurl = 'odbc:x'\ndialect = 'orcale'", OBJECT).is_err());
 }
 
 #[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_value_longer_than_a_row_may_be_refuses_its_row_alone() {
-    for road in [Road::OdbcPostgres, Road::OdbcMariaDb] {
-        let place = Place::new().await;
-        let db = Db::open(&place, road).await;
-        let text = if road == Road::OdbcMariaDb { "LONGTEXT" } else { "TEXT" };
+async fn oversized_value_rejects_only_its_row() {
+    for driver in [Road::OdbcPostgres, Road::OdbcMariaDb] {
+        let fixture = Place::new().await;
+        let db = Db::open(&fixture, driver).await;
+        let text = if driver == Road::OdbcMariaDb { "LONGTEXT" } else { "TEXT" };
         db.run(&format!("CREATE TABLE t (id INTEGER PRIMARY KEY, c {text}, v BIGINT)")).await;
         db.run("INSERT INTO t VALUES (1, repeat('张', 3000), 1), (2, repeat('x', 5000000), 2), (3, 'a', 3)").await;
         let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'integer'";
-        let (mut source, mut position) = (db.source(&place, object), Position::default());
+        let (mut source, mut position) = (db.source(&fixture, object), Position::default());
         let (rows, faults) = drain(&mut *source, &mut position).await;
-        assert_eq!(rows[0]["c"], "张".repeat(3000), "{road:?}");
-        assert_eq!((rows.len(), faults.len()), (2, 1), "{road:?} {faults:?}");
+        assert_eq!(rows[0]["c"], "张".repeat(3000), "{driver:?}");
+        assert_eq!((rows.len(), faults.len()), (2, 1), "{driver:?} {faults:?}");
         assert_eq!(faults[0].code, adapter::decode::ROW_TOO_LONG);
     }
 }
 
 #[cfg(not(feature = "odbc"))]
 #[tokio::test]
-async fn a_program_without_odbc_says_what_it_lacks() {
-    let place = Place::new().await;
-    let mut reader = place.open("kind = 'sql'\nurl = 'odbc:dibao'\ndialect = 'oracle'", OBJECT).unwrap();
+async fn build_without_odbc_names_the_missing_feature() {
+    let fixture = Place::new().await;
+    let mut reader = fixture.open("kind = 'sql'\nurl = 'odbc:dibao'\ndialect = 'oracle'", OBJECT).unwrap();
     let error = reader.read(&Position::default(), 1).await.unwrap_err();
     std::assert_matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_MISSING, "{error}");
     assert!(error.to_string().contains("--features odbc"), "{error}");

@@ -1,4 +1,4 @@
-//! One system, several vendors: each with its address, its form and its signature.
+//! One push system with several vendors, each with its own path, format and signature.
 
 use std::sync::Mutex;
 
@@ -46,12 +46,12 @@ struct Door {
 }
 
 async fn door() -> Door {
-    let mut place = Place::new().await;
-    place.context.env.insert("CY_SECRET".into(), "secret-of-chuanying".into());
-    let push = http_push::open(&System::from("sample"), &SOURCE.parse().unwrap(), &objects(), &place.context).unwrap();
+    let mut fixture = Place::new().await;
+    fixture.context.env.insert("CY_SECRET".into(), "secret-of-chuanying".into());
+    let push = http_push::open(&System::from("sample"), &SOURCE.parse().unwrap(), &objects(), &fixture.context).unwrap();
     let inbox = Arc::new(Inbox::default());
     let base = serve(http_push::routes(vec![push], inbox.clone())).await;
-    Door { base, inbox, _place: place }
+    Door { base, inbox, _place: fixture }
 }
 
 impl Door {
@@ -75,25 +75,25 @@ fn gbk(rows: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn each_vendor_has_its_form_and_signature() {
-    let door = door().await;
+async fn each_vendor_has_its_own_format_and_signature() {
+    let server = door().await;
     let json = br#"{"data":[{"id":"1"},{"id":"2"}]}"#.to_vec();
     let xml = gbk("<event ID='3'><内容>路灯不亮</内容></event>");
-    assert_eq!(door.send("dongzhan", OURS, "secret-of-the-source", "a", json.clone()).await.0, 202);
+    assert_eq!(server.send("dongzhan", OURS, "secret-of-the-source", "a", json.clone()).await.0, 202);
     for _ in 0..2 {
-        assert_eq!(door.send("chuanying", CY, "secret-of-chuanying", "a", xml.clone()).await.0, 202);
+        assert_eq!(server.send("chuanying", CY, "secret-of-chuanying", "a", xml.clone()).await.0, 202);
     }
-    let taken = door.inbox.0.lock().unwrap().clone();
+    let taken = server.inbox.0.lock().unwrap().clone();
     let event = json!({"@ID": "3", "内容": "路灯不亮"});
     assert_eq!(taken, [("DZ".into(), json!({"id": "1"})), ("DZ".into(), json!({"id": "2"})), ("CY".into(), event)]);
-    // One vendor's secret does not open the door of another.
-    assert_eq!(door.send("chuanying", CY, "secret-of-the-source", "b", xml).await.0, 401);
-    assert_eq!(door.send("dongzhan", OURS, "secret-of-chuanying", "b", json).await.0, 401);
+    // One vendor's secret is not valid for another's endpoint.
+    assert_eq!(server.send("chuanying", CY, "secret-of-the-source", "b", xml).await.0, 401);
+    assert_eq!(server.send("dongzhan", OURS, "secret-of-chuanying", "b", json).await.0, 401);
 }
 
 #[tokio::test]
-async fn bad_xml_is_answered_with_its_code() {
-    let door = door().await;
+async fn invalid_xml_is_rejected_with_its_error_code() {
+    let server = door().await;
     let attributes: String = (0..60_000).map(|n| format!(" a{n}='1'")).collect();
     let cases = [
         (b"{}".to_vec(), 400, "CH-3450"),
@@ -104,31 +104,31 @@ async fn bad_xml_is_answered_with_its_code() {
         (b"<?xml version='1.0' encoding='UTF-8'?><events/>".to_vec(), 400, "CH-3451"),
         (b"<events><event>\xff\xff</event></events>".to_vec(), 400, "CH-2010"),
         (b"<other/>".to_vec(), 400, "CH-3456"),
-        // Rows under a new name got 202, and were lost.
+        // Rows under an unknown element name must not be accepted and dropped.
         (gbk(&"<item><id>1</id></item>".repeat(2)), 400, "CH-3456"),
     ];
     for (body, status, code) in cases {
-        let (answered, problem) = door.send("chuanying", CY, "secret-of-chuanying", code, body).await;
+        let (answered, problem) = server.send("chuanying", CY, "secret-of-chuanying", code, body).await;
         assert_eq!((answered, problem["code"].as_str()), (status, Some(code)), "{problem}");
     }
-    assert!(door.inbox.0.lock().unwrap().is_empty());
+    assert!(server.inbox.0.lock().unwrap().is_empty());
 }
 
-/// It was remembered as taken, so that its row was lost even when it came again to a corrected adapter.
+/// It must not be remembered as accepted, so that it can be resent once the adapter is fixed.
 #[tokio::test]
-async fn a_delivery_with_a_renamed_row_may_come_again() {
-    let door = door().await;
+async fn delivery_with_a_renamed_row_element_can_be_resent() {
+    let server = door().await;
     for _ in 0..2 {
-        let (status, answer) = door.send("chuanying", CY, "secret-of-chuanying", "a", gbk("<item><id>1</id></item>")).await;
-        assert_eq!((status, answer["repeat"].as_bool()), (202, Some(false)));
+        let (status, response) = server.send("chuanying", CY, "secret-of-chuanying", "a", gbk("<item><id>1</id></item>")).await;
+        assert_eq!((status, response["repeat"].as_bool()), (202, Some(false)));
     }
 }
 
 #[tokio::test]
 async fn wrong_options_are_refused() {
-    let place = Place::new().await;
+    let fixture = Place::new().await;
     let open = |source: &str, objects: &[ObjectOptions]| {
-        http_push::open(&System::from("sample"), &source.parse().unwrap(), objects, &place.context).map(drop)
+        http_push::open(&System::from("sample"), &source.parse().unwrap(), objects, &fixture.context).map(drop)
     };
     let bad = [
         "format = 'yaml'",

@@ -11,8 +11,8 @@ use crate::support::polling::{PollingHub, person};
 
 /// The number of rows, the code of the first fault, and whether the next poll starts after these rows.
 async fn poll(source: &str, object: &str) -> (usize, Option<String>, bool) {
-    let (place, mut position) = (Place::new().await, Position::default());
-    let (rows, faults) = drain(&mut *place.open(source, object).unwrap(), &mut position).await;
+    let (fixture, mut position) = (Place::new().await, Position::default());
+    let (rows, faults) = drain(&mut *fixture.open(source, object).unwrap(), &mut position).await;
     (rows.len(), faults.first().map(|fault| fault.code.to_string()), position.0["since"].is_string())
 }
 
@@ -41,7 +41,7 @@ async fn a_json_failure_is_not_an_empty_page() {
         (json!({}), 3, json!({ "data": null }), None),
     ] {
         let case = format!("{success} {count} {later}");
-        let answer = move |Query(query): Query<BTreeMap<String, usize>>| {
+        let handler = move |Query(query): Query<BTreeMap<String, usize>>| {
             let (first, mut page) = (
                 query.get("cursor").copied().unwrap_or_else(|| query.get("page").map_or(0, |page| page * 2 - 2)),
                 success.clone(),
@@ -50,7 +50,7 @@ async fn a_json_failure_is_not_an_empty_page() {
             page["more"] = json!(first + 2);
             std::future::ready(Json(if first < count { page } else { later.clone() }))
         };
-        let source = format!("kind = 'http_pull'\nbase = '{}'", serve(Router::new().route("/list", get(answer))).await);
+        let source = format!("kind = 'http_pull'\nbase = '{}'", serve(Router::new().route("/list", get(handler))).await);
         for paging in ["", "cursor = 'cursor'\nnext = '/more'"] {
             let object = format!("path = '/list'\nitems = '/data'\nkey = ['id']\nupdated = 'at'\npage_size = 2\n{paging}");
             assert_eq!(poll(&source, &object).await, expected(count, code), "{case} {paging}");
@@ -60,7 +60,7 @@ async fn a_json_failure_is_not_an_empty_page() {
 
 /// A SOAP service with four rows in pages of two, and `later` for all further pages. Returns the options of source and object.
 async fn soap_service(as_text: bool, later: &'static str) -> (String, String) {
-    let answer = move |body: String| {
+    let handler = move |body: String| {
         let page: usize = body.split("<page>").nth(1).unwrap().split('<').next().unwrap().parse().unwrap();
         let row = |row: Value| {
             format!(
@@ -75,7 +75,7 @@ async fn soap_service(as_text: bool, later: &'static str) -> (String, String) {
             if as_text && !content.is_empty() { format!("<![CDATA[<response>{content}</response>]]>") } else { content };
         std::future::ready(format!("<Envelope><Body><queryResponse><return>{content}</return></queryResponse></Body></Envelope>"))
     };
-    let base = serve(Router::new().route("/ws", post(answer))).await;
+    let base = serve(Router::new().route("/ws", post(handler))).await;
     let rows = if as_text { "rows = 'response/list/row'" } else { "payload = ''\nrows = 'queryResponse/return/list/row'" };
     (
         format!("kind = 'soap'\nurl = '{base}/ws'\nnamespace = 'http://sample/'"),
@@ -117,10 +117,10 @@ async fn the_shipped_adapters_report_a_failing_server() {
         let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system).join("samples").join(sample);
         let sample: Value = serde_json::from_slice(&fs::read(sample).unwrap()).unwrap();
         let first = json!({ "code": 0, items: [sample[items][0]] });
-        let answer = move |Query(query): Query<BTreeMap<String, String>>| {
+        let handler = move |Query(query): Query<BTreeMap<String, String>>| {
             std::future::ready(Json(if query["page"] == "1" { first.clone() } else { json!({ "code": 500, items: null }) }))
         };
-        let routes = Router::new().route(path, get(answer)).fallback(async || Json(json!({ "items": [] })));
+        let routes = Router::new().route(path, get(handler)).fallback(async || Json(json!({ "items": [] })));
         let hub = PollingHub::with_shipped(system, datasets, &serve(routes).await);
         assert_eq!(hub.poll().await, (1, vec!["CH-3461".to_owned()]), "{system}");
     }

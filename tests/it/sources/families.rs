@@ -1,4 +1,4 @@
-//! Parents and children in tables as old systems have made them.
+//! Parent and child tables with the quirks of legacy systems.
 
 use super::{
     databases::{Db, Road},
@@ -8,8 +8,8 @@ use super::{
 const OBJECT: &str =
     "table = 'p'\nkey = ['id']\nwatermark = 't'\nchildren = [{ name = 'M', table = 'c', on = 'pid', parent = 'id' }]";
 
-async fn tables(place: &Place, road: Road, [id, pid]: [&str; 2]) -> Db {
-    let db = Db::open(place, road).await;
+async fn tables(fixture: &Place, driver: Road, [id, pid]: [&str; 2]) -> Db {
+    let db = Db::open(fixture, driver).await;
     db.run(&format!("CREATE TABLE p (id {id}, t DATE); CREATE TABLE c (pid {pid}, name VARCHAR(9), t DATE)")).await;
     db
 }
@@ -19,39 +19,39 @@ fn sizes(rows: &[Value]) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn a_child_is_of_the_parent_that_the_database_joins_it_to() {
+async fn children_are_matched_as_the_database_joins_them() {
     let text = "VARCHAR(9) CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci";
-    for (road, kinds, [first, second], children) in [
+    for (driver, kinds, [first, second], children) in [
         (Road::MariaDb, [text, text], ["1X", "2E"], ["1x", "1X ", "2E"]),
         (Road::MariaDb, [text, text], ["1E", "2E"], ["1é", "1E", "2e"]),
         (Road::Postgres, ["INTEGER", "NUMERIC(9, 2)"], ["1", "10"], ["1", "1", "10"]),
         (Road::Postgres, ["TEXT COLLATE \"C\"", "TEXT"], ["1X", "1x"], ["1X", "1X", "1x"]),
     ] {
-        let place = Place::new().await;
-        let db = tables(&place, road, kinds).await;
+        let fixture = Place::new().await;
+        let db = tables(&fixture, driver, kinds).await;
         db.run(&format!("INSERT INTO p VALUES ('{first}', '2017-07-03'), ('{second}', '2017-07-03')")).await;
         db.run(&format!("INSERT INTO c (pid) VALUES ('{}')", children.join("'), ('"))).await;
-        let (rows, _) = drain(&mut *db.source(&place, OBJECT), &mut Position::default()).await;
+        let (rows, _) = drain(&mut *db.source(&fixture, OBJECT), &mut Position::default()).await;
         assert_eq!(sizes(&rows), [2, 1], "{children:?}");
     }
 }
 
 #[tokio::test]
-async fn a_child_of_nobody_is_not_of_every_parent_that_is_no_number() {
-    let place = Place::new().await;
-    let db = tables(&place, Road::MariaDb, ["VARCHAR(9)", "INTEGER"]).await;
+async fn child_with_key_zero_does_not_match_non_numeric_parents() {
+    let fixture = Place::new().await;
+    let db = tables(&fixture, Road::MariaDb, ["VARCHAR(9)", "INTEGER"]).await;
     db.run("INSERT INTO p VALUES ('007', '2017-07-03'), ('F1', '2017-07-03'); INSERT INTO c (pid) VALUES (7), (0)").await;
-    assert_eq!(sizes(&drain(&mut *db.source(&place, OBJECT), &mut Position::default()).await.0), [1, 0]);
+    assert_eq!(sizes(&drain(&mut *db.source(&fixture, OBJECT), &mut Position::default()).await.0), [1, 0]);
 }
 
-/// Two years of monthly payments under each case stopped the source for good.
+/// Two years of monthly payments per case must not stall the source.
 #[tokio::test]
-async fn a_page_with_too_many_children_gets_shorter() {
-    let place = Place::new().await;
-    let db = tables(&place, Road::Postgres, ["INTEGER"; 2]).await;
+async fn page_with_too_many_children_is_shortened() {
+    let fixture = Place::new().await;
+    let db = tables(&fixture, Road::Postgres, ["INTEGER"; 2]).await;
     db.run("INSERT INTO p SELECT generate_series(1, 900), '2017-07-03'; INSERT INTO c SELECT id FROM p, generate_series(1, 24)")
         .await;
-    let mut source = db.source(&place, OBJECT);
+    let mut source = db.source(&fixture, OBJECT);
     let first = source.read(&Position::default(), 1024).await.unwrap();
     let second = source.read(&first.next, 1024).await.unwrap();
     let rows: Vec<Value> = first.rows.into_iter().chain(second.rows).map(|row| row.data.into_json()).collect();
@@ -61,44 +61,44 @@ async fn a_page_with_too_many_children_gets_shorter() {
 }
 
 #[tokio::test]
-async fn each_change_of_a_day_brings_its_parent() {
-    for road in [Road::Postgres, Road::MariaDb, Road::Sqlite] {
-        let place = Place::new().await;
-        let db = tables(&place, road, ["INTEGER"; 2]).await;
+async fn each_child_change_within_a_day_rereads_its_parent() {
+    for driver in [Road::Postgres, Road::MariaDb, Road::Sqlite] {
+        let fixture = Place::new().await;
+        let db = tables(&fixture, driver, ["INTEGER"; 2]).await;
         db.run("INSERT INTO p VALUES (1, '2017-01-03'), (2, '2017-07-03')").await;
-        let (mut source, mut position) = (db.source(&place, &format!("{OBJECT}\ntouch = 'c.t'")), Position::default());
+        let (mut source, mut position) = (db.source(&fixture, &format!("{OBJECT}\ntouch = 'c.t'")), Position::default());
         assert_eq!(sizes(&drain(&mut *source, &mut position).await.0), [0, 0]);
-        // More than a page of them in the end.
+        // Eventually there is more than a page of children.
         for members in 1..6 {
             db.run(&format!("INSERT INTO c VALUES (1, '{members}', '2017-07-04')")).await;
-            assert_eq!(sizes(&drain(&mut *source, &mut position).await.0), [members], "{road:?}");
+            assert_eq!(sizes(&drain(&mut *source, &mut position).await.0), [members], "{driver:?}");
         }
         assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
     }
 }
 
 #[tokio::test]
-async fn rows_of_the_day_before_come_once_and_also_late() {
-    for road in [Road::Postgres, Road::MariaDb] {
-        let place = Place::new().await;
-        let db = tables(&place, road, ["INTEGER"; 2]).await;
-        let (mut source, mut position) = (db.source(&place, OBJECT), Position::default());
+async fn late_rows_of_the_previous_day_are_read_once() {
+    for driver in [Road::Postgres, Road::MariaDb] {
+        let fixture = Place::new().await;
+        let db = tables(&fixture, driver, ["INTEGER"; 2]).await;
+        let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
         for (id, day) in [(3, 2), (2, 3), (1, 2)] {
             db.run(&format!("INSERT INTO p VALUES ({id}, '2017-07-0{day}')")).await;
-            assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1, "{road:?} {id}");
+            assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1, "{driver:?} {id}");
         }
     }
 }
 
-/// Behind a page of known children the parents were read without their bound, and a later row hid one that was not committed yet.
+/// After a page of known children, parents must still be read only up to the settled bound.
 #[tokio::test]
-async fn pages_of_children_do_not_lift_the_settled_end() {
-    let place = Place::new().await;
-    let db = Db::open(&place, Road::Postgres).await;
+async fn paging_children_keeps_the_settled_bound() {
+    let fixture = Place::new().await;
+    let db = Db::open(&fixture, Road::Postgres).await;
     db.run("CREATE TABLE p (id INTEGER, t BIGINT); CREATE TABLE c (pid INTEGER, t BIGINT)").await;
     db.run("INSERT INTO p VALUES (1, 1), (2, txid_current() + 1000000000); INSERT INTO c SELECT 1, generate_series(1, 9)").await;
     let object = format!("{OBJECT}\nwatermark_format = 'integer'\nupper = 'settled'\ntouch = 'c.t'");
-    let (mut source, mut position) = (db.source(&place, &object), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, &object), Position::default());
     for parents in [1, 0] {
         assert_eq!(drain(&mut *source, &mut position).await.0.len(), parents);
     }

@@ -1,4 +1,4 @@
-//! The drop folder.
+//! The file source and its drop folder.
 
 use adapter::source::file::FILE_CHANGED;
 use tokio_util::sync::CancellationToken;
@@ -8,7 +8,7 @@ use super::*;
 pub const SOURCE: &str = "kind = 'file'\nsettle = '20ms'";
 pub const CSV: &str = "files = '*.csv'\nformat = 'csv'\nencoding = 'UTF-8'";
 
-/// Files left in the drop folder itself, and those in one of its subfolders.
+/// Returns the sorted names of the files in a folder.
 pub fn names(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut names: Vec<String> =
@@ -18,13 +18,13 @@ pub fn names(folder: &Path) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn files_are_read_in_order_of_name_and_archived() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn files_are_read_in_name_order_and_archived() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     fs::write(folder.join("b.csv"), "A\n5\n").unwrap();
     fs::write(folder.join("a.csv"), "A\n1\n2\n3\n4,x\n").unwrap();
     fs::write(folder.join("c.csv.tmp"), "A\n9\n").unwrap();
-    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!(rows, [json!({"A": "1"}), json!({"A": "2"}), json!({"A": "3"}), json!({"A": "5"})]);
     assert_eq!((faults.len(), faults[0].place.file.as_deref(), faults[0].place.row), (1, Some("a.csv"), Some(5)));
@@ -32,58 +32,57 @@ async fn files_are_read_in_order_of_name_and_archived() {
     assert_eq!(names(&folder.join(".done")), ["a.csv", "b.csv"]);
 }
 
-/// The file whose turn it was came after all later ones.
 #[tokio::test]
-async fn files_keep_their_order_while_the_store_fails() {
-    let place = Place::new().await;
+async fn files_keep_their_order_while_the_database_fails() {
+    let fixture = Place::new().await;
     for (name, text) in [("a.csv", "A\n1\n"), ("b.csv", "A\n2\n"), ("c.csv", "A\n3\n")] {
-        fs::write(place.drop_folder().join(name), text).unwrap();
+        fs::write(fixture.drop_folder().join(name), text).unwrap();
     }
-    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
-    place.context.store.write("ALTER TABLE file_seen RENAME TO away", &[]).await.unwrap();
+    let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
+    fixture.context.store.write("ALTER TABLE file_seen RENAME TO away", &[]).await.unwrap();
     for _ in 0..2 {
         assert!(source.read(&position, 3).await.is_err());
     }
-    place.context.store.write("ALTER TABLE away RENAME TO file_seen", &[]).await.unwrap();
+    fixture.context.store.write("ALTER TABLE away RENAME TO file_seen", &[]).await.unwrap();
     assert_eq!(drain(&mut *source, &mut position).await.0, [json!({"A": "1"}), json!({"A": "2"}), json!({"A": "3"})]);
 }
 
-/// Every read began with it and failed, and no later file came.
+/// If the file named by the position always fails, later files must still be read.
 #[tokio::test]
-async fn the_file_of_the_position_stops_no_other_for_good() {
-    let place = Place::new().await;
-    for (stage, told) in [("open", vec![FILE_CHANGED]), ("gone", vec![]), ("read", vec![]), ("refused", vec![])] {
-        fs::write(place.drop_folder().join(format!("{stage}.csv")), format!("A\n{stage}\n")).unwrap();
-        // Every look at so long a name fails.
+async fn unreadable_file_in_the_position_does_not_block_others() {
+    let fixture = Place::new().await;
+    for (stage, expected_codes) in [("open", vec![FILE_CHANGED]), ("gone", vec![]), ("read", vec![]), ("refused", vec![])] {
+        fs::write(fixture.drop_folder().join(format!("{stage}.csv")), format!("A\n{stage}\n")).unwrap();
+        // Every access to a name this long fails.
         let (file, digest) = ("a".repeat(300), "0".repeat(64));
         let mut position = Position(json!({"file": file, "digest": digest, "stamp": "", "row": 1, "records": 2, "stage": stage}));
-        let mut source = place.open(SOURCE, CSV).unwrap();
-        assert!(source.read(&position, 3).await.is_err(), "one failure says nothing of the file");
+        let mut source = fixture.open(SOURCE, CSV).unwrap();
+        assert!(source.read(&position, 3).await.is_err(), "the first failure is reported without skipping the file");
         let (rows, faults) = drain(&mut *source, &mut position).await;
         assert_eq!(rows, [json!({"A": stage})]);
-        assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), told);
+        assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), expected_codes);
     }
 }
 
 #[tokio::test]
-async fn the_same_content_is_not_read_twice_whatever_its_name() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
-    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+async fn duplicate_content_is_skipped_under_any_name() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
+    let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     for (name, rows) in [("a.csv", 1), ("a.csv", 0), ("z.csv", 0)] {
         fs::write(folder.join(name), "A\n1\n").unwrap();
         assert_eq!(drain(&mut *source, &mut position).await.0.len(), rows);
     }
-    let repeats = place.context.store.read("SELECT repeats FROM file_seen", &[]).await.unwrap();
+    let repeats = fixture.context.store.read("SELECT repeats FROM file_seen", &[]).await.unwrap();
     assert_eq!(repeats.iter().map(|row| row.int(0)).collect::<Vec<_>>(), [2]);
     assert!(names(&folder).is_empty());
 }
 
 #[tokio::test]
-async fn a_content_that_comes_back_after_another_is_news() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
-    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+async fn content_that_returns_after_other_content_is_read_again() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
+    let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     let mut all = Vec::new();
     for (text, rows) in [("A\n1\n", 1), ("A\n2\n", 1), ("A\n1\n", 1), ("A\n1\n", 0), ("A\n2\n", 1), ("A\n1\n", 1)] {
         fs::write(folder.join("a.csv"), text).unwrap();
@@ -98,40 +97,40 @@ async fn a_content_that_comes_back_after_another_is_news() {
             }
         }
         assert_eq!(read, rows, "{text}");
-        // As if the clock were set back: the first content was taken for the last one, and for a repeat.
-        place.context.store.write("UPDATE file_seen SET at = at + 300000", &[]).await.unwrap();
+        // Simulate a clock that was set back. The order of contents must not depend on timestamps.
+        fixture.context.store.write("UPDATE file_seen SET at = at + 300000", &[]).await.unwrap();
     }
     all.sort();
     all.dedup();
-    assert_eq!(all.len(), 5, "each is told apart from those before: {all:?}");
+    assert_eq!(all.len(), 5, "each version has its own origin: {all:?}");
 }
 
-/// The process dies after each step in turn; a new one goes on from the last stored position.
+/// Crashes after each step in turn. A new source resumes from the last stored position.
 #[tokio::test]
 async fn a_crash_at_any_step_repeats_rows_but_loses_none() {
     for died_after in 0..8 {
-        let place = Place::new().await;
-        let folder = place.drop_folder();
+        let fixture = Place::new().await;
+        let folder = fixture.drop_folder();
         fs::write(folder.join("a.csv"), "A\n1\n2\nbad,row\n4\n5\n").unwrap();
-        let (mut source, mut position, mut step) = (place.open(SOURCE, CSV).unwrap(), Position::default(), 0);
+        let (mut source, mut position, mut step) = (fixture.open(SOURCE, CSV).unwrap(), Position::default(), 0);
         let mut all = Vec::new();
         for _ in 0..20 {
             let batch = source.read(&position, 2).await.unwrap();
             all.extend(origins(&batch));
             all.extend(batch.bad.iter().map(|bad| bad.origin.clone()));
             let more = batch.more;
-            // Steps: rows handed over, position stored, file put away.
+            // The steps are: ingest the rows, store the position, archive the file.
             let mut crash = || {
                 step += 1;
                 step == died_after
             };
             if crash() {
-                source = place.open(SOURCE, CSV).unwrap();
+                source = fixture.open(SOURCE, CSV).unwrap();
                 continue;
             }
             position = batch.next;
             if crash() {
-                source = place.open(SOURCE, CSV).unwrap();
+                source = fixture.open(SOURCE, CSV).unwrap();
                 continue;
             }
             source.stored(&position).await.unwrap();
@@ -153,51 +152,51 @@ async fn a_crash_at_any_step_repeats_rows_but_loses_none() {
     }
 }
 
-/// It dies between noting the file as seen and moving it.
+/// Simulates a crash between recording the file as seen and moving it.
 #[tokio::test]
-async fn a_file_noted_but_not_moved_is_moved_and_is_no_repeat() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn file_recorded_but_not_moved_is_archived_and_not_a_duplicate() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     fs::write(folder.join("a.csv"), "A\n1\n").unwrap();
-    let mut source = place.open(SOURCE, CSV).unwrap();
+    let mut source = fixture.open(SOURCE, CSV).unwrap();
     let mut position = source.read(&Position::default(), 9).await.unwrap().next;
     let digest = position.0["digest"].as_str().unwrap();
     let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats) VALUES ('sample', 'OBJ', $1, 'a.csv', 1, 0, 0)";
-    place.context.store.write(sql, &[digest.into()]).await.unwrap();
-    let mut source = place.open(SOURCE, CSV).unwrap();
+    fixture.context.store.write(sql, &[digest.into()]).await.unwrap();
+    let mut source = fixture.open(SOURCE, CSV).unwrap();
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
-    let repeats = place.context.store.read("SELECT repeats FROM file_seen", &[]).await.unwrap();
+    let repeats = fixture.context.store.read("SELECT repeats FROM file_seen", &[]).await.unwrap();
     assert_eq!((repeats.len(), repeats[0].int(0), names(&folder.join(".done"))), (1, 0, vec!["a.csv".to_owned()]));
 }
 
 #[tokio::test]
-async fn a_file_refused_whole_is_one_bad_row_and_is_read_again_when_moved_back() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn rejected_file_is_one_bad_row_and_is_reread_when_moved_back() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     let object = format!("{CSV}\ntrailer = 'count-md5'");
     fs::write(folder.join("a.csv"), "A\n1\n").unwrap();
-    let (mut source, position) = (place.open(SOURCE, &object).unwrap(), Position::default());
+    let (mut source, position) = (fixture.open(SOURCE, &object).unwrap(), Position::default());
     let batch = source.read(&position, 10).await.unwrap();
     assert_eq!((batch.rows.len(), batch.bad.len(), batch.bad[0].raw.as_str()), (0, 1, ""));
-    // It dies before the quarantine; the next process does it.
+    // Crash before the file is quarantined. The next process quarantines it.
     let mut position = batch.next;
-    let mut source = place.open(SOURCE, &object).unwrap();
+    let mut source = fixture.open(SOURCE, &object).unwrap();
     assert_eq!(drain(&mut *source, &mut position).await.1.len(), 0);
     let quarantine = folder.join(".quarantine");
     assert_eq!(names(&quarantine), ["a.csv", "a.csv.fault.json"]);
     let faults: Vec<Fault> = serde_json::from_slice(&fs::read(quarantine.join("a.csv.fault.json")).unwrap()).unwrap();
     assert_eq!(faults, batch.bad[0].faults);
     fs::rename(quarantine.join("a.csv"), folder.join("a.csv")).unwrap();
-    let mut mended = place.open(SOURCE, CSV).unwrap();
-    assert_eq!(drain(&mut *mended, &mut position).await.0, [json!({"A": "1"})]);
+    let mut corrected = fixture.open(SOURCE, CSV).unwrap();
+    assert_eq!(drain(&mut *corrected, &mut position).await.0, [json!({"A": "1"})]);
 }
 
 #[tokio::test]
-async fn a_file_that_changes_while_it_is_read_is_noticed() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn detects_a_file_that_changes_while_it_is_read() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     fs::write(folder.join("a.csv"), "A\n1\n2\n3\n4\n").unwrap();
-    let mut source = place.open(SOURCE, CSV).unwrap();
+    let mut source = fixture.open(SOURCE, CSV).unwrap();
     let mut position = source.read(&Position::default(), 2).await.unwrap().next;
     fs::write(folder.join("a.csv"), "A\n7\n8\n").unwrap();
     let (rows, faults) = drain(&mut *source, &mut position).await;
@@ -205,7 +204,7 @@ async fn a_file_that_changes_while_it_is_read_is_noticed() {
     assert_eq!(rows, [json!({"A": "7"}), json!({"A": "8"})]);
 }
 
-/// Adds rows to a table of two columns for as long as one reading takes, which must give none of them; how many were added.
+/// Appends rows to a two-column file during one read, which must return none of them. Returns the number of rows added.
 pub async fn read_while_it_grows(source: &mut dyn Source, path: &Path) -> usize {
     use std::io::Write as _;
     let (mut file, position) = (fs::OpenOptions::new().append(true).open(path).unwrap(), Position::default());
@@ -213,7 +212,7 @@ pub async fn read_while_it_grows(source: &mut dyn Source, path: &Path) -> usize 
     for rows in 1..600 {
         file.write_all(format!("{rows},x\n").as_bytes()).unwrap();
         tokio::select! {
-            // However long the machine has paused, the file grows before the reading goes on.
+            // Even after a long pause of the machine, the file grows before the read continues.
             biased;
             () = tokio::time::sleep(Duration::from_millis(100)) => {}
             batch = &mut reading => {
@@ -222,25 +221,25 @@ pub async fn read_while_it_grows(source: &mut dyn Source, path: &Path) -> usize 
             }
         }
     }
-    panic!("the reading waits until the file is whole");
+    panic!("the read blocked while the file was growing");
 }
 
 #[tokio::test]
-async fn a_file_that_still_grows_waits() {
-    let place = Place::new().await;
-    let path = place.drop_folder().join("a.csv");
+async fn growing_file_is_not_read_until_it_settles() {
+    let fixture = Place::new().await;
+    let path = fixture.drop_folder().join("a.csv");
     fs::write(&path, "A,B\n").unwrap();
-    let mut source = place.open("kind = 'file'\nsettle = '300ms'", CSV).unwrap();
+    let mut source = fixture.open("kind = 'file'\nsettle = '300ms'", CSV).unwrap();
     let rows = read_while_it_grows(&mut *source, &path).await;
     assert_eq!(drain(&mut *source, &mut Position::default()).await.0.len(), rows);
 }
 
-/// An amount of 1200 went out as 12.
+/// Otherwise a half-written amount of 1200 would be delivered as 12.
 #[tokio::test]
-async fn a_file_that_ends_within_a_line_lies_longer_and_keeps_its_turn() {
-    let place = Place::new().await;
-    let put = |name: &str, text: &str| fs::write(place.drop_folder().join(name), text).unwrap();
-    let (mut source, mut position) = (place.open("kind = 'file'\nsettle = '100ms'", CSV).unwrap(), Position::default());
+async fn file_without_final_newline_waits_longer_and_keeps_its_order() {
+    let fixture = Place::new().await;
+    let put = |name: &str, text: &str| fs::write(fixture.drop_folder().join(name), text).unwrap();
+    let (mut source, mut position) = (fixture.open("kind = 'file'\nsettle = '100ms'", CSV).unwrap(), Position::default());
     put("a.csv", "A\n12");
     let rest = async {
         tokio::time::sleep(Duration::from_millis(250)).await;
@@ -251,30 +250,30 @@ async fn a_file_that_ends_within_a_line_lies_longer_and_keeps_its_turn() {
     put("c.csv", "A\n3\n");
     rows.extend(drain(&mut *source, &mut position).await.0);
     assert_eq!(rows, ["1200", "2", "3"].map(|number| json!({ "A": number })));
-    // A hub that stops neither waits for it nor reads it, nor a later one.
-    let (mut source, stop) = (place.open("kind = 'file'\nsettle = '500ms'", CSV).unwrap(), CancellationToken::new());
+    // On shutdown the source does not wait for the file, and reads neither it nor a later one.
+    let (mut source, stop) = (fixture.open("kind = 'file'\nsettle = '500ms'", CSV).unwrap(), CancellationToken::new());
     source.stop_with(&stop);
     stop.cancel();
     put("d.csv", "A\n4");
     put("e.csv", "A\n5\n");
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
-    assert_eq!(names(&place.drop_folder()), ["d.csv", "e.csv"]);
+    assert_eq!(names(&fixture.drop_folder()), ["d.csv", "e.csv"]);
 }
 
-/// A writer that the hub cannot see pauses for longer than `settle`, and writes on when its file has been read and put away.
+/// A writer that the hub cannot detect pauses for longer than `settle`, and continues after its file was read and archived.
 #[tokio::test]
-async fn what_a_slow_writer_adds_after_a_pause_is_read() {
+async fn rows_appended_to_an_archived_file_are_read() {
     use std::io::Write as _;
     for restarted in [false, true] {
-        let place = Place::new().await;
-        let folder = place.drop_folder();
+        let fixture = Place::new().await;
+        let folder = fixture.drop_folder();
         fs::write(folder.join("a.csv"), "A\n1\n2\n").unwrap();
-        let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+        let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
         assert_eq!(drain(&mut *source, &mut position).await.0.len(), 2);
         assert_eq!(names(&folder.join(".done")), ["a.csv"]);
         fs::OpenOptions::new().append(true).open(folder.join(".done/a.csv")).unwrap().write_all(b"3\n4\n").unwrap();
         if restarted {
-            source = place.open(SOURCE, CSV).unwrap();
+            source = fixture.open(SOURCE, CSV).unwrap();
         }
         let rows = drain(&mut *source, &mut position).await.0;
         assert_eq!(rows, ["1", "2", "3", "4"].map(|number| json!({ "A": number })), "restarted: {restarted}");
@@ -283,12 +282,12 @@ async fn what_a_slow_writer_adds_after_a_pause_is_read() {
     }
 }
 
-/// Each file of the copy looked as if it had grown, and the versions of one name came again in any order.
+/// Copying the archive changes file metadata, which must not count as growth.
 #[tokio::test]
-async fn a_copy_of_the_archive_is_no_news() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
-    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+async fn copied_archive_is_not_read_again() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
+    let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     for version in 1..=3 {
         fs::write(folder.join("a.csv"), format!("A\n{version}\n")).unwrap();
         assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
@@ -296,28 +295,28 @@ async fn a_copy_of_the_archive_is_no_news() {
     for file in names(&folder.join(".done")).iter().map(|name| folder.join(".done").join(name)) {
         fs::write(&file, fs::read(&file).unwrap()).unwrap();
     }
-    assert_eq!(drain(&mut *place.open(SOURCE, CSV).unwrap(), &mut position).await.0, [Value::Null; 0]);
+    assert_eq!(drain(&mut *fixture.open(SOURCE, CSV).unwrap(), &mut position).await.0, [Value::Null; 0]);
     assert_eq!(names(&folder.join(".done")).len(), 3);
 }
 
 #[tokio::test]
-async fn a_file_whose_name_is_in_gbk_is_read() {
+async fn reads_a_file_with_a_gbk_name() {
     use std::os::unix::ffi::OsStrExt;
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     fs::write(folder.join(std::ffi::OsStr::from_bytes(b"\xb3\xa4\xb4\xba.csv")), "A\n1\n").unwrap();
-    assert_eq!(drain(&mut *place.open(SOURCE, CSV).unwrap(), &mut Position::default()).await.0, [json!({ "A": "1" })]);
+    assert_eq!(drain(&mut *fixture.open(SOURCE, CSV).unwrap(), &mut Position::default()).await.0, [json!({ "A": "1" })]);
     assert_eq!(names(&folder.join(".done")), ["长春.csv"]);
 }
 
-/// Its first rows came under the same origins again: the books counted them twice, the router once.
+/// With the same origins, reconciliation would count its first rows twice and the router once.
 #[tokio::test]
-async fn a_file_that_broke_off_and_comes_again_behind_another_has_other_origins() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn interrupted_file_resubmitted_after_another_gets_new_origins() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     let whole = "A\n1\n2\n3\n";
     fs::write(folder.join("a.csv"), whole).unwrap();
-    let mut source = place.open(SOURCE, CSV).unwrap();
+    let mut source = fixture.open(SOURCE, CSV).unwrap();
     let mut first = source.read(&Position::default(), 1).await.unwrap();
     fs::remove_file(folder.join("a.csv")).unwrap();
     fs::write(folder.join("b.csv"), "A\n9\n").unwrap();
@@ -329,30 +328,30 @@ async fn a_file_that_broke_off_and_comes_again_behind_another_has_other_origins(
 }
 
 #[tokio::test]
-async fn links_are_never_followed() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
-    let secret = place.folder.path().join("secret.csv");
+async fn symlinks_are_never_followed() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
+    let secret = fixture.folder.path().join("secret.csv");
     fs::write(&secret, "A\nsecret\n").unwrap();
     std::os::unix::fs::symlink(&secret, folder.join("a.csv")).unwrap();
     fs::create_dir(folder.join("b.csv")).unwrap();
-    let mut source = place.open(SOURCE, CSV).unwrap();
+    let mut source = fixture.open(SOURCE, CSV).unwrap();
     let (rows, faults) = drain(&mut *source, &mut Position::default()).await;
     assert!(rows.is_empty() && faults.is_empty());
     assert!(secret.exists());
 }
 
 #[tokio::test]
-async fn a_large_hostile_file_does_not_fill_the_memory_of_a_batch() {
-    let place = Place::new().await;
+async fn batch_size_is_bounded_for_very_large_rows() {
+    let fixture = Place::new().await;
     let line = format!("{{\"a\":\"{}\"}}\n", "x".repeat(1_000_000));
-    fs::write(place.drop_folder().join("a.ndjson"), line.repeat(40)).unwrap();
-    let mut source = place.open(SOURCE, "files = '*.ndjson'\nformat = 'ndjson'").unwrap();
+    fs::write(fixture.drop_folder().join("a.ndjson"), line.repeat(40)).unwrap();
+    let mut source = fixture.open(SOURCE, "files = '*.ndjson'\nformat = 'ndjson'").unwrap();
     let batch = source.read(&Position::default(), 512).await.unwrap();
     assert!(batch.more && batch.rows.len() < 20, "{}", batch.rows.len());
 }
 
-/// A workbook whose sheets are objects of their own.
+/// A workbook with one sheet per object.
 fn workbook(first: &[&str], second_header: &str) -> Vec<u8> {
     use simulate::write::xlsx::{Cell, Sheet, bytes};
     let mut sheets = [Sheet::new("一", &["标题"], &["A"]), Sheet::new("二", &[], &[second_header])];
@@ -363,7 +362,7 @@ fn workbook(first: &[&str], second_header: &str) -> Vec<u8> {
     bytes(&sheets).unwrap()
 }
 
-fn two_sheets(place: &Place) -> source::Sources {
+fn two_sheets(fixture: &Place) -> source::Sources {
     let object = |name: &str, sheet: u8, column: &str| ObjectOptions {
         name: name.to_owned(),
         key: Vec::new(),
@@ -373,28 +372,28 @@ fn two_sheets(place: &Place) -> source::Sources {
         &System::from("sample"),
         &SOURCE.parse().unwrap(),
         &[object("ONE", 1, "A"), object("TWO", 2, "B")],
-        &place.context,
+        &fixture.context,
     )
     .unwrap()
 }
 
 #[tokio::test]
-async fn a_workbook_is_put_away_when_all_of_its_sheets_are_read() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn workbook_is_archived_after_all_its_sheets_are_read() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     fs::write(folder.join("a.xlsx"), workbook(&["1", "2"], "B")).unwrap();
     fs::write(folder.join("b.xlsx"), workbook(&["3"], "B")).unwrap();
-    let mut sources = two_sheets(&place);
+    let mut sources = two_sheets(&fixture);
     let (mut one, mut two) = (Position::default(), Position::default());
     assert_eq!(drain(&mut *sources[0].1, &mut one).await.0, [json!({"A": "1"}), json!({"A": "2"}), json!({"A": "3"})]);
     assert_eq!(names(&folder), ["a.xlsx", "b.xlsx"]);
-    // Nothing of it is read twice while the other object has not had its turn, by this process or the next.
+    // While the other object has not read the workbook, neither this process nor the next reads it twice.
     assert!(drain(&mut *sources[0].1, &mut one).await.0.is_empty());
-    assert!(drain(&mut *two_sheets(&place)[0].1, &mut one).await.0.is_empty());
+    assert!(drain(&mut *two_sheets(&fixture)[0].1, &mut one).await.0.is_empty());
     assert_eq!(drain(&mut *sources[1].1, &mut two).await.0, [json!({"B": "x"}), json!({"B": "x"})]);
     assert!(names(&folder).is_empty());
     assert_eq!(names(&folder.join(".done")), ["a.xlsx", "b.xlsx"]);
-    // What one object refuses, no other reads: the workbook is corrected as a whole.
+    // If one object rejects the workbook, it is quarantined for all, so that it is corrected as a whole.
     fs::write(folder.join("c.xlsx"), workbook(&["4"], "C")).unwrap();
     assert_eq!(drain(&mut *sources[0].1, &mut one).await.0.len(), 1);
     let (rows, faults) = drain(&mut *sources[1].1, &mut two).await;
@@ -403,46 +402,50 @@ async fn a_workbook_is_put_away_when_all_of_its_sheets_are_read() {
 }
 
 #[tokio::test]
-async fn renamed_rows_of_xml_are_a_bad_row() {
-    let place = Place::new().await;
-    fs::write(place.drop_folder().join("a.xml"), "<list><row a='1'/><row a='2'/></list>").unwrap();
-    let mut source = place.open(SOURCE, "files = '*.xml'\nformat = 'xml'\nrows = 'list/item'").unwrap();
+async fn renamed_xml_row_element_is_a_bad_row() {
+    let fixture = Place::new().await;
+    fs::write(fixture.drop_folder().join("a.xml"), "<list><row a='1'/><row a='2'/></list>").unwrap();
+    let mut source = fixture.open(SOURCE, "files = '*.xml'\nformat = 'xml'\nrows = 'list/item'").unwrap();
     let (_, faults) = drain(&mut *source, &mut Position::default()).await;
     assert_eq!(faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>(), ["CH-3456"]);
 }
 
 #[tokio::test]
-async fn a_sheet_that_no_object_reads_is_noted() {
+async fn records_sheets_that_no_object_reads() {
     use simulate::write::xlsx::{Cell, Sheet, bytes};
-    let place = Place::new().await;
-    // The next workbook of a list ends its note; that of another county did so too.
+    let fixture = Place::new().await;
+    // The next workbook of the same list clears the record. A workbook of another county does not.
     for (file, count) in [("a_1.xlsx", 2), ("a_2.xlsx", 1), ("b_1.xlsx", 2), ("c_1.xlsx", 1)] {
         let sheets = ["一", "二"].map(|name| {
             let mut sheet = Sheet::new(name, &[], &["A", "B"]);
             sheet.push(vec![Cell::text(file), Cell::text("x")]);
             sheet
         });
-        fs::write(place.drop_folder().join(file), bytes(&sheets[..count]).unwrap()).unwrap();
+        fs::write(fixture.drop_folder().join(file), bytes(&sheets[..count]).unwrap()).unwrap();
     }
-    let mut source = place.open(SOURCE, "files = '*.xlsx'\nformat = 'xlsx'\ncolumns = ['A']").unwrap();
+    let mut source = fixture.open(SOURCE, "files = '*.xlsx'\nformat = 'xlsx'\ncolumns = ['A']").unwrap();
     assert_eq!(drain(&mut *source, &mut Position::default()).await.0.len(), 4);
     let sql = "SELECT columns FROM source_columns WHERE object LIKE '%/sheets%'";
-    let noted = place.context.store.read(sql, &[]).await.unwrap();
-    assert_eq!(noted.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [r#"["2"]"#], "doctor and console tell it");
+    let recorded = fixture.context.store.read(sql, &[]).await.unwrap();
+    assert_eq!(
+        recorded.iter().map(|row| row.text(0)).collect::<Vec<_>>(),
+        [r#"["2"]"#],
+        "doctor and the console report the sheet"
+    );
 }
 
 #[tokio::test]
-async fn archives_are_read_member_by_member_and_resumed_inside() {
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+async fn zip_members_are_read_in_order_and_resumed_midway() {
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     let archive = crate::support::pack(&[("二.csv", b"A\n3\n4\n"), ("一.csv", b"A\n1\n2\n"), ("三.csv", b"B\n1\n")]);
     fs::write(folder.join("a.zip"), archive).unwrap();
     let options = "archive = '*.zip'\nfiles = '*.csv'\nformat = 'csv'\nencoding = 'UTF-8'\ncolumns = ['A']";
     let mut position = Position::default();
     let mut seen = Vec::new();
-    // A new process after every row.
+    // Reopen the source after every row.
     for _ in 0..20 {
-        let batch = place.open(SOURCE, options).unwrap().read(&position, 1).await.unwrap();
+        let batch = fixture.open(SOURCE, options).unwrap().read(&position, 1).await.unwrap();
         position = batch.next.clone();
         seen.extend(batch.rows.iter().map(|row| format!("{}={}", row.file, row.data["A"].as_str().unwrap())));
         seen.extend(batch.bad.iter().map(|bad| bad.faults[0].to_string()).map(|text| text.split(' ').nth(1).unwrap().to_owned()));
@@ -455,17 +458,17 @@ async fn archives_are_read_member_by_member_and_resumed_inside() {
 }
 
 #[tokio::test]
-async fn a_table_and_its_memos_go_together() {
+async fn dbf_table_is_read_and_archived_with_its_memo_file() {
     use adapter::decode::dbf::memo;
     use simulate::write::dbf::{CodePage, Field, Memos, Table};
     const FIELDS: [Field; 1] = [Field { name: "BZ", kind: b'M', length: 10, decimals: 0 }];
-    let place = Place::new().await;
-    let folder = place.drop_folder();
+    let fixture = Place::new().await;
+    let folder = fixture.drop_folder();
     let (mut table, mut memos) = (Table::new(&FIELDS), Memos::default());
     table.push(&[memos.push("备注")], false);
     let bytes = table.bytes(time::macros::date!(2017 - 07 - 03), CodePage::Gbk);
     let options = "files = 'TK*.DBF'\nformat = 'dbf'\nmemo = 'fpt'";
-    let (mut source, mut position) = (place.open(SOURCE, options).unwrap(), Position::default());
+    let (mut source, mut position) = (fixture.open(SOURCE, options).unwrap(), Position::default());
     fs::write(folder.join("TK1.DBF"), &bytes).unwrap();
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!((rows.len(), faults[0].code), (0, memo::MISSING));

@@ -1,4 +1,4 @@
-//! What a legacy system has to bear from the hub when something goes wrong.
+//! The hub limits its load on a legacy system when something goes wrong.
 
 use axum::{Router, http::StatusCode, routing::get};
 
@@ -8,22 +8,21 @@ use super::{
     *,
 };
 
-/// A statement that the hub had given up ran on to its end, and the next ones beside it.
+/// Otherwise a statement that the hub has abandoned would keep running alongside later ones.
 #[tokio::test]
-async fn mariadb_is_told_when_to_end_a_statement() {
-    let place = Place::new().await;
-    let db = Db::open(&place, Road::MariaDb).await;
-    // A view may not name a variable itself.
+async fn sets_a_statement_timeout_on_mariadb() {
+    let fixture = Place::new().await;
+    let db = Db::open(&fixture, Road::MariaDb).await;
+    // A view cannot refer to a variable directly.
     db.run("CREATE FUNCTION time_limit() RETURNS INTEGER NO SQL RETURN @@max_statement_time").await;
     db.run("CREATE VIEW v AS SELECT 1 AS id, 1 AS n, time_limit() AS seconds").await;
     let object = "table = 'v'\nkey = ['id']\nwatermark = 'n'\nwatermark_format = 'integer'";
-    let (rows, _) = drain(&mut *db.source(&place, object), &mut Position::default()).await;
+    let (rows, _) = drain(&mut *db.source(&fixture, object), &mut Position::default()).await;
     assert_eq!(rows[0]["seconds"], "60");
 }
 
-/// Whatever it said, it was asked again after a minute.
 #[tokio::test]
-async fn a_path_that_asks_for_a_long_pause_gets_it_and_others_are_read() {
+async fn long_retry_after_pauses_only_that_path() {
     static CALLS: AtomicUsize = AtomicUsize::new(0);
     let closed = || async {
         let pause = if CALLS.fetch_add(1, Ordering::SeqCst) == 4 { "86400" } else { "0" };
@@ -34,14 +33,14 @@ async fn a_path_that_asks_for_a_long_pause_gets_it_and_others_are_read() {
         let options = format!("path = '/{name}'\nupdated = 'at'").parse().unwrap();
         ObjectOptions { name: name.to_owned(), key: vec!["no".to_owned()], options }
     };
-    let (place, options) = (Place::new().await, format!("kind = 'http_pull'\nbase = '{base}'").parse::<toml::Table>().unwrap());
+    let (fixture, options) = (Place::new().await, format!("kind = 'http_pull'\nbase = '{base}'").parse::<toml::Table>().unwrap());
     let start = Position::default();
     for expected in ["5 times", "in 60 min"] {
-        // Anew each time, as when a system is read again.
+        // Reopen the sources each time, as a reread does.
         let mut sources =
-            source::open(&System::from("sample"), &options, &["closed", "open"].map(object), &place.context).unwrap();
-        let said = sources[0].1.read(&start, 9).await.unwrap_err().to_string();
-        assert!(said.contains("CH-2001") && said.contains(expected), "{said}");
+            source::open(&System::from("sample"), &options, &["closed", "open"].map(object), &fixture.context).unwrap();
+        let message = sources[0].1.read(&start, 9).await.unwrap_err().to_string();
+        assert!(message.contains("CH-2001") && message.contains(expected), "{message}");
         sources[1].1.read(&start, 9).await.unwrap();
     }
     assert_eq!(CALLS.load(Ordering::SeqCst), 5);

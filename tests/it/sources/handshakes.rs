@@ -23,7 +23,7 @@ fn site_reading(url: &str) -> Site {
 
 /// A server that has just started has no password in its cache. Without TLS it then asks for the password encrypted with RSA.
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_8_without_tls_accepts_the_first_login_after_a_start() {
+async fn logs_in_to_a_freshly_started_mysql_8_without_tls() {
     if Command::new("micromamba").arg("--version").output().await.is_err() {
         eprintln!("skipped: no MySQL 8 without micromamba");
         return;
@@ -73,29 +73,29 @@ async fn assert_explained(url: &str, code: &str, phrases: [&str; 2]) {
     let site = site_reading(url);
     let (run, doctor) = (site.live().await, site.run(&["doctor", "-o", "json"]).await);
     assert!(run.stderr.contains(code), "{}", run.stderr);
-    for said in [run.stderr, doctor.stdout] {
-        assert!(phrases.iter().all(|phrase| said.contains(phrase)) && !said.contains("hush"), "{said}");
+    for output in [run.stderr, doctor.stdout] {
+        assert!(phrases.iter().all(|phrase| output.contains(phrase)) && !output.contains("hush"), "{output}");
     }
 }
 
-/// The error was "invalid data". The greeting and the first answer are those of MySQL 5.7.20 with yaSSL. The second answer is the TLS
-/// alert `protocol_version`.
+/// The greeting and the first response are those of MySQL 5.7.20 with yaSSL. The second response is the TLS alert
+/// `protocol_version`.
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_with_only_tls_1_1_is_explained() {
     const GREETING: &[u8] = b"J\0\0\0\n5.7.20\0\x05\0\0\0abcdefgh\0\xff\xff!\x02\0\xff\xc1\x15\0\0\0\0\0\0\0\0\0\0\
                               ijklmnopqrst\0mysql_native_password\0";
-    for answer in [&b"\x16\0\0\x02\xff\x13\x04#08S01Bad handshake"[..], b"\x15\x03\x02\0\x02\x02\x46"] {
+    for response in [&b"\x16\0\0\x02\xff\x13\x04#08S01Bad handshake"[..], b"\x15\x03\x02\0\x02\x02\x46"] {
         let port = mock(move |stream| {
             stream.write_all(GREETING)?;
             // The request for TLS, and the first byte of the ClientHello.
             stream.read_exact(&mut [0; 37])?;
-            stream.write_all(answer)
+            stream.write_all(response)
         });
         assert_explained(&format!("mysql://reader:hush@127.0.0.1:{port}/old"), "CH-2111", ["TLS 1.2", "ssl-mode=DISABLED"]).await;
     }
 }
 
-/// The error was "the database client failed". The requests are SHA256 (10), MD5_SHA256 (11) and SM3 (13).
+/// The authentication requests are SHA256 (10), MD5_SHA256 (11) and SM3 (13).
 #[tokio::test(flavor = "multi_thread")]
 async fn the_password_methods_of_opengauss_are_explained() {
     let challenge = |method: u32| [&method.to_be_bytes()[..], &[b'a'; 64 + 8 + 64]].concat();

@@ -19,10 +19,10 @@ fn rows(ids: impl Iterator<Item = usize>) -> Vec<Value> {
     ids.map(crate::support::polling::person).collect()
 }
 
-/// Serves `/api/list`. `answer` gets the parameters and the server's own origin.
-async fn api(answer: impl Fn(&BTreeMap<String, String>, &str) -> Response + Clone + Send + Sync + 'static) -> String {
+/// Serves `/api/list`. `respond` gets the query parameters and the server's origin.
+async fn api(respond: impl Fn(&BTreeMap<String, String>, &str) -> Response + Clone + Send + Sync + 'static) -> String {
     let handler = move |Query(query): Query<BTreeMap<String, String>>, headers: HeaderMap| {
-        std::future::ready(answer(&query, &format!("http://{}", headers["host"].to_str().unwrap())))
+        std::future::ready(respond(&query, &format!("http://{}", headers["host"].to_str().unwrap())))
     };
     serve(Router::new().route("/api/list", get(handler))).await
 }
@@ -63,7 +63,7 @@ async fn the_hub_receives_all_linked_pages() {
 
 #[tokio::test]
 async fn links_are_found_in_all_common_forms() {
-    let place = Place::new().await;
+    let fixture = Place::new().await;
     for (form, option) in [
         (r#"{"links": {"next": "/api/list?skip=SKIP"}}"#, ""),
         (r#"{"links": {"next": {"href": "list?skip=SKIP"}}}"#, ""),
@@ -74,19 +74,19 @@ async fn links_are_found_in_all_common_forms() {
         (r#"{"paging": {"more": "?skip=SKIP"}}"#, "link = '/paging/more'"),
         ("x-next-page: ?skip=SKIP", "link = 'X-Next-Page'"),
     ] {
-        let mut pull = place.open(&source(&twelve_rows(form).await), &format!("{OBJECT}\n{option}")).unwrap();
+        let mut pull = fixture.open(&source(&twelve_rows(form).await), &format!("{OBJECT}\n{option}")).unwrap();
         let mut position = Position::default();
         let (read, faults) = drain(&mut *pull, &mut position).await;
         assert_eq!((read.len(), faults, position.0["since"].is_string()), (12, vec![], true), "{form}");
     }
     for wrong in ["link = 'no header'", "link = '/next'\noffset = 'skip'"] {
-        assert!(place.open(&source("http://127.0.0.1"), &format!("{OBJECT}\n{wrong}")).is_err(), "{wrong}");
+        assert!(fixture.open(&source("http://127.0.0.1"), &format!("{OBJECT}\n{wrong}")).is_err(), "{wrong}");
     }
 }
 
 #[tokio::test]
 async fn a_link_that_cannot_be_followed_is_an_error() {
-    let place = Place::new().await;
+    let fixture = Place::new().await;
     let calls = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&calls);
     let elsewhere =
@@ -105,7 +105,7 @@ async fn a_link_that_cannot_be_followed_is_an_error() {
             Json(json!({ "value": rows((skip(query)..).take(5)), "next": link })).into_response()
         })
         .await;
-        let mut pull = place.open(&format!("{}\ntoken = 's3cret'", source(&base)), OBJECT).unwrap();
+        let mut pull = fixture.open(&format!("{}\ntoken = 's3cret'", source(&base)), OBJECT).unwrap();
         let error = pull.read(&Position::default(), 99).await.unwrap_err().to_string();
         assert!(error.starts_with(expected) && !error.contains("s3cret"), "{expected}: {error}");
     }
@@ -113,17 +113,17 @@ async fn a_link_that_cannot_be_followed_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_cursor_that_the_adapter_does_not_send_is_reported() {
-    let (place, mut position) = (Place::new().await, Position::default());
-    let mut pull = place.open(&source(&twelve_rows(r#"{"next": "cSKIP"}"#).await), OBJECT).unwrap();
+async fn reports_a_cursor_that_the_adapter_does_not_send() {
+    let (fixture, mut position) = (Place::new().await, Position::default());
+    let mut pull = fixture.open(&source(&twelve_rows(r#"{"next": "cSKIP"}"#).await), OBJECT).unwrap();
     let (read, faults) = drain(&mut *pull, &mut position).await;
     assert_eq!((read.len(), faults[0].code.to_string().as_str(), position.0["since"].is_string()), (5, "CH-2123", false));
 }
 
 #[tokio::test]
 async fn credentials_in_the_url_are_sent_with_every_link() {
-    let mut place = Place::new().await;
-    place.context.env.insert("LIST_KEY".to_owned(), "k1".to_owned());
+    let mut fixture = Place::new().await;
+    fixture.context.env.insert("LIST_KEY".to_owned(), "k1".to_owned());
     let handler = |uri: Uri, Query(query): Query<BTreeMap<String, String>>, headers: HeaderMap| async move {
         // `hub:p@ss`
         if headers.get("authorization").is_none_or(|login| login != "Basic aHViOnBAc3M=") || !uri.to_string().contains("key=k1") {
@@ -133,14 +133,14 @@ async fn credentials_in_the_url_are_sent_with_every_link() {
         Json(json!({ "value": rows((skip(&query)..).take(5)), "next": next })).into_response()
     };
     let base = serve(Router::new().route("/api/list", get(handler))).await.replace("//", "//hub:p%40ss@");
-    let mut pull = place.open(&source(&base), &OBJECT.replace("/api/list", "/api/list?key=${LIST_KEY}")).unwrap();
+    let mut pull = fixture.open(&source(&base), &OBJECT.replace("/api/list", "/api/list?key=${LIST_KEY}")).unwrap();
     assert_eq!(drain(&mut *pull, &mut Position::default()).await.0.len(), 10);
 }
 
 /// Fifty pages, some of them empty. Each link works once, and the source is opened again after each batch.
 #[tokio::test]
-async fn a_restart_resumes_although_the_links_have_expired() {
-    let place = Place::new().await;
+async fn restart_resumes_after_links_have_expired() {
+    let fixture = Place::new().await;
     let issued = Arc::new(Mutex::new(Vec::<Option<usize>>::new()));
     let base = api(move |query, _| {
         let mut issued = issued.lock().unwrap();
@@ -155,7 +155,7 @@ async fn a_restart_resumes_although_the_links_have_expired() {
     .await;
     let (mut position, mut ids) = (Position::default(), Vec::new());
     for _ in 0..20 {
-        let batch = place.open(&source(&base), OBJECT).unwrap().read(&position, 15).await.unwrap();
+        let batch = fixture.open(&source(&base), OBJECT).unwrap().read(&position, 15).await.unwrap();
         assert!(batch.bad.is_empty() && !batch.next.0.to_string().contains("token"));
         ids.extend(batch.rows.iter().map(|row| row.data.get("id").unwrap().as_u64().unwrap()));
         position = batch.next;
@@ -170,7 +170,7 @@ async fn a_restart_resumes_although_the_links_have_expired() {
 
 #[tokio::test]
 async fn a_row_that_shifts_between_linked_pages_is_not_missed() {
-    let (place, calls) = (Place::new().await, Arc::new(AtomicUsize::new(0)));
+    let (fixture, calls) = (Place::new().await, Arc::new(AtomicUsize::new(0)));
     let base = api(move |query, _| {
         // The first row is removed after the first request.
         let (removed, at) = (calls.fetch_add(1, Ordering::SeqCst).min(1), skip(query));
@@ -178,13 +178,13 @@ async fn a_row_that_shifts_between_linked_pages_is_not_missed() {
         Json(json!({ "value": rows((removed..12).skip(at).take(5)), "next": next })).into_response()
     })
     .await;
-    assert_eq!(drain(&mut *place.open(&source(&base), OBJECT).unwrap(), &mut Position::default()).await.0.len(), 12);
+    assert_eq!(drain(&mut *fixture.open(&source(&base), OBJECT).unwrap(), &mut Position::default()).await.0.len(), 12);
 }
 
 /// Such links omit the page size, or name the server behind a proxy.
 #[tokio::test]
-async fn a_server_that_pages_by_number_is_still_asked_by_number() {
-    let place = Place::new().await;
+async fn page_numbers_are_used_despite_unusable_links() {
+    let fixture = Place::new().await;
     for (prefix, option) in [("", ""), ("https://127.0.0.1/api/list", "link = 'none'")] {
         let base = api(move |query, _| {
             let (page, size): (usize, usize) = (query["page"].parse().unwrap(), query["size"].parse().unwrap());
@@ -192,15 +192,15 @@ async fn a_server_that_pages_by_number_is_still_asked_by_number() {
                 .into_response()
         })
         .await;
-        let mut pull = place.open(&source(&base), &format!("{OBJECT}\npage_size = 5\n{option}")).unwrap();
+        let mut pull = fixture.open(&source(&base), &format!("{OBJECT}\npage_size = 5\n{option}")).unwrap();
         assert_eq!(drain(&mut *pull, &mut Position::default()).await.0.len(), 12, "{option}");
     }
 }
 
 #[tokio::test]
-async fn a_long_single_page_of_a_server_with_links_is_the_whole_list() {
-    let place = Place::new().await;
+async fn oversized_single_page_without_a_link_is_the_whole_list() {
+    let fixture = Place::new().await;
     let base = api(|_, _| Json(json!({ "@odata.context": "$metadata", "value": rows(0..12) })).into_response()).await;
-    let mut pull = place.open(&source(&base), &format!("{OBJECT}\npage_size = 5")).unwrap();
+    let mut pull = fixture.open(&source(&base), &format!("{OBJECT}\npage_size = 5")).unwrap();
     assert_eq!(drain(&mut *pull, &mut Position::default()).await.0.len(), 12);
 }

@@ -1,4 +1,4 @@
-//! What only MySQL and MariaDB do to a reader.
+//! Behaviour that is specific to MySQL and MariaDB sources.
 
 use super::{
     databases::{Db, Road},
@@ -7,25 +7,24 @@ use super::{
 
 const OBJECT: &str = "table = 't'\nkey = ['n']\nwatermark = 'rv'\nwatermark_format = 'integer'";
 
-/// One such column stopped its table, and the hint spoke of the network.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shape_arrives_as_its_bytes() {
-    let place = Place::new().await;
-    let db = Db::open(&place, Road::MariaDb).await;
+async fn geometry_columns_are_read_as_hex_bytes() {
+    let fixture = Place::new().await;
+    let db = Db::open(&fixture, Road::MariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, p POINT, a MULTIPOLYGON, l LINESTRING, g GEOMETRY, rv INTEGER)").await;
     db.run("INSERT INTO t (n, p, rv) VALUES (1, POINT(1, 2), 7)").await;
-    let (rows, _) = drain(&mut *db.source(&place, OBJECT), &mut Position::default()).await;
+    let (rows, _) = drain(&mut *db.source(&fixture, OBJECT), &mut Position::default()).await;
     assert_eq!(rows[0]["p"], "000000000101000000000000000000f03f0000000000000040");
 }
 
-/// Where `wait_timeout` was shorter than the pause between polls, each of them failed once.
+/// This happens when `wait_timeout` is shorter than the poll interval.
 #[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_the_server_has_closed_fails_no_poll() {
-    let place = Place::new().await;
-    let db = Db::open(&place, Road::OdbcMariaDb).await;
+async fn connection_closed_by_the_server_does_not_fail_a_poll() {
+    let fixture = Place::new().await;
+    let db = Db::open(&fixture, Road::OdbcMariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, rv INTEGER)").await;
-    let (mut source, mut position) = (db.source(&place, OBJECT), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
     let others = "SELECT id FROM information_schema.processlist WHERE db = DATABASE() AND id <> CONNECTION_ID()";
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 0);
     db.run(&format!("FOR other IN ({others}) DO KILL CONNECTION other.id; END FOR")).await;

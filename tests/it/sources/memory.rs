@@ -45,13 +45,13 @@ async fn ten_systems_share_one_memory_budget() {
 }
 
 #[tokio::test]
-async fn a_source_that_is_interrupted_returns_its_memory_and_resumes() {
+async fn interrupted_source_releases_its_memory_and_resumes() {
     let (first, second) = (Place::new().await, Place::new().await);
     // With this padding and limit, each file needs the whole budget.
     let (text, object) = (format!("[{{\"A\":1}},{{\"A\":2}}]{}", " ".repeat(2 << 20)), format!("{JSON}\nlimit = 50000000"));
-    let [mut interrupted, mut other] = [&first, &second].map(|place| {
-        fs::write(place.drop_folder().join("a.json"), &text).unwrap();
-        place.open(SOURCE, &object).unwrap()
+    let [mut interrupted, mut other] = [&first, &second].map(|fixture| {
+        fs::write(fixture.drop_folder().join("a.json"), &text).unwrap();
+        fixture.open(SOURCE, &object).unwrap()
     });
     let mut position = interrupted.read(&Position::default(), 1).await.unwrap().next;
     interrupted.release_memory();
@@ -69,7 +69,7 @@ fn with_memory_limit(hub: &FileHub) -> HubFolder {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_crashes_the_hub_is_quarantined_and_can_be_submitted_again() {
+async fn file_that_crashes_the_hub_is_quarantined_and_can_be_resubmitted() {
     let hub = FileHub::new().await;
     let inbox = hub.add("cards", SETTLE, &format!("{JSON}\nlimit = 200000000\nitems = '/rows'"), PERSONS);
     // The values beside the rows take 700 MB.
@@ -87,7 +87,7 @@ async fn a_file_that_crashes_the_hub_is_quarantined_and_can_be_submitted_again()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_valid_file_is_not_quarantined_for_kills_from_outside() {
+async fn external_kill_does_not_quarantine_a_valid_file() {
     let hub = FileHub::new().await;
     let inbox = hub.add("cards", SETTLE, JSON, ". = []");
     fs::write(inbox.join("a.json"), persons(12_000)).unwrap();

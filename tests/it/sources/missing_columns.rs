@@ -23,9 +23,9 @@ async fn dibao() -> (Site, Store) {
     (site, database)
 }
 
-/// The deleted family was delivered as an upsert.
+/// Otherwise a deleted family would be delivered as an upsert.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_renamed_delete_flag_stops_the_table_until_the_mapping_is_corrected() {
+async fn renamed_delete_flag_stops_the_table_until_the_mapping_is_fixed() {
     let (site, database) = dibao().await;
     assert_eq!(deletions(&site.deliver().await), Vec::<&str>::new());
     for change in [
@@ -55,7 +55,7 @@ async fn a_renamed_column_of_a_child_table_stops_its_parent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_table_gives_every_column_that_the_program_needs() {
+async fn selects_every_column_that_the_mapping_needs() {
     let site = Site::new(&[], &[]);
     let database = Store::open(&site.legacy_url()).await.unwrap();
     database.write("CREATE TABLE t AS SELECT 1 AS id, 'a' AS flag", &[]).await.unwrap();
@@ -69,7 +69,7 @@ async fn a_table_gives_every_column_that_the_program_needs() {
 
 /// The dead letter holds the row under its old column names.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_letter_from_before_a_rename_is_not_mapped_with_a_null() {
+async fn dead_letter_from_before_a_rename_is_not_mapped_with_null() {
     let site = Site::new(&[], &[]);
     let database = Store::open(&site.legacy_url()).await.unwrap();
     database.write("CREATE TABLE t AS SELECT 1 AS id, 'a' AS flag", &[]).await.unwrap();
@@ -116,7 +116,7 @@ async fn run_file(site: &Site, format: &str, bytes: &[u8], program: &str) -> Don
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_without_a_column_is_rejected_unless_the_column_is_optional() {
+async fn file_without_a_required_column_is_rejected() {
     let site = Site::new(&[], &[]);
     for (format, code, bytes) in files() {
         let run = async |program: &str| run_file(&site, format, &bytes, program).await;
@@ -128,7 +128,7 @@ async fn a_file_without_a_column_is_rejected_unless_the_column_is_optional() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_of_json_and_xml_may_be_absent() {
+async fn json_and_xml_fields_may_be_absent() {
     let site = Site::new(&[], &[]);
     for (format, text) in [("format = 'ndjson'", r#"{"id": "1"}"#), ("format = 'xml'\nrows = 'l/r'", "<l><r><id>1</id></r></l>")]
     {

@@ -5,7 +5,7 @@ use std::fs;
 use crate::support::file_hub::{FULL_CSV, FileHub, PERSONS};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn check_names_a_dataset_without_a_schema_and_the_nearest_known_one() {
+async fn check_reports_a_dataset_without_a_schema_and_suggests_one() {
     let hub = FileHub::new().await;
     hub.add("cards", "", FULL_CSV, ". = []");
     hub.add("other", "", FULL_CSV, PERSONS);

@@ -6,13 +6,12 @@ use super::{
 };
 use crate::support::hub::total;
 
-/// Orders the reading that the hub otherwise starts every night.
+/// Requests the scan for removed rows that the hub otherwise runs every night.
 async fn list(site: &Site, system: &str) {
     let done = site.run(&["adapter", "reread", system, "--deletions"]).await;
     assert_eq!(done.code, Some(0), "{system}: {}", done.stderr);
 }
 
-/// Receivers kept these records for ever.
 #[tokio::test(flavor = "multi_thread")]
 async fn shipped_adapters_delete_the_records_of_removed_rows() {
     let tables = [
@@ -42,7 +41,7 @@ async fn shipped_adapters_delete_the_records_of_removed_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_table_without_options_deletes_removed_rows_but_not_archived_ones() {
+async fn removed_rows_are_deleted_by_default_unless_archived() {
     let site = Site::new(&[], &[]);
     let database = Store::open(&site.legacy_url()).await.unwrap();
     let run = async |sql: &str| database.write(sql, &[]).await.unwrap();

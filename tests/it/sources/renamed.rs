@@ -1,4 +1,4 @@
-//! A sender renames the rows of its XML, on a day on which it has only one.
+//! A sender renames the row element of its XML in a file that has only one row.
 
 use super::*;
 use crate::support::{
@@ -18,9 +18,9 @@ object = [
 const RENAMED: &str = "<list><row><no>1</no></row></list>";
 const SUMMARY: &str = "<list><sum><count>0</count></sum></list>";
 
-/// The file passed for an empty one, without a word.
+/// The file must not be silently treated as empty.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_row_of_a_file_is_warned_of_under_another_name() {
+async fn warns_when_the_only_row_of_a_file_has_another_name() {
     let dir = tempfile::tempdir().unwrap();
     let (dibao, stub) = (dir.path().join("none.db"), http::serve(axum::Router::new()).await);
     let hub = HubFolder::write(Plan { dir: dir.path(), backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });

@@ -28,7 +28,7 @@ divisions = ["22"]
 key = ["id"]
 fields = { id = "plain", value = "plain" }
 "#;
-/// The end of the program of `probe`, whose beginning sets `value`.
+/// The end of the `probe` mapping script. Its beginning sets `value`.
 const OUTPUT: &str = r#"
 id = to_string!(.id)
 . = { "dataset": "probe", "op": "upsert", "key": id, "division": "220105000000", "occurred_at": "2017-07-03T09:00:00+08:00",
@@ -83,7 +83,7 @@ impl Site {
         self.hub.run(arguments).await.into()
     }
 
-    /// What `adapter run` makes of the source of `probe`.
+    /// Runs `adapter run --live` for `probe`.
     pub async fn live(&self) -> Done {
         self.run(&["adapter", "run", "probe", "--live"]).await
     }
@@ -124,8 +124,8 @@ pub fn deletions(events: &[Event]) -> Vec<&str> {
 pub async fn sample_table(database: &Store, system: &str, table: &str) {
     let sample = repository().join(format!("adapters/{system}/samples/{}.typical.ndjson", table.to_lowercase()));
     let rows: Vec<Value> = fs::read_to_string(sample).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let own = rows[0].as_object().unwrap().iter().filter(|(_, value)| !value.is_array());
-    let columns: Vec<String> = own.map(|(name, _)| format!("value ->> '{name}' AS {name}")).collect();
+    let scalars = rows[0].as_object().unwrap().iter().filter(|(_, value)| !value.is_array());
+    let columns: Vec<String> = scalars.map(|(name, _)| format!("value ->> '{name}' AS {name}")).collect();
     let sql = format!("CREATE TABLE {table} AS SELECT {} FROM {{rows}}", columns.join(", "));
     database.write(&sql, &[Value::from(rows).to_string().into()]).await.unwrap();
 }

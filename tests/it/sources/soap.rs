@@ -1,4 +1,4 @@
-//! A SOAP service that behaves as those of the field: totals that move, return codes, faults, documents in CDATA.
+//! A realistic SOAP service, with changing totals, return codes, SOAP faults and documents in CDATA.
 
 use std::sync::Mutex;
 
@@ -17,9 +17,9 @@ struct Service {
     rows: Mutex<Vec<(String, String)>>,
     calls: AtomicUsize,
     asked: Mutex<Vec<String>>,
-    /// Answers given before the rows.
+    /// Responses that are sent before the rows.
     first: Mutex<Vec<(u16, String)>>,
-    /// Most rows of a page, whatever is asked for.
+    /// The server's cap on the page size.
     most: AtomicUsize,
 }
 
@@ -60,22 +60,22 @@ async fn answer(State(service): State<Arc<Service>>, headers: HeaderMap, body: S
         (parameter(&body, "pageNo").parse().unwrap(), parameter(&body, "pageSize").parse().unwrap());
     let begin = parameter(&body, "begin").to_owned();
     let mut rows: Vec<(String, String)> = service.rows.lock().unwrap().iter().filter(|row| row.1 >= begin).cloned().collect();
-    // The total moves from call to call, and on the second a row has changed its page.
+    // The total changes from call to call, and on the second call a row moves to another page.
     let total = rows.len() + call % 3;
     if call == 1 && page == 2 {
         rows.rotate_left(1);
     }
-    let most = service.most.load(Ordering::SeqCst);
-    let size = if most > 0 { most.min(size) } else { size };
+    let max_page_size = service.most.load(Ordering::SeqCst);
+    let size = if max_page_size > 0 { max_page_size.min(size) } else { size };
     let row = |(no, time): (String, String)| format!("<row><no>{no}</no><name>李]]&gt;四</name><time>{time}</time></row>");
     let rows: String = rows.into_iter().skip((page - 1) * size).take(size).map(row).collect();
     let text = document("00000", total, &rows);
-    // Half of the services escape the document instead.
+    // Even pages escape the document instead of using CDATA.
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
     if page % 2 == 1 {
         return envelope(&format!("<![CDATA[{text}]]>")).into_response();
     }
-    // Only the header tells which part is the envelope.
+    // Only the header identifies the part that holds the envelope.
     let parts = format!("--b\r\n\r\nother\r\n--b\r\nContent-ID: <root>\r\n\r\n{}\r\n--b--", envelope(&escaped));
     ([("content-type", "multipart/related; boundary=b; start=\"<root>\"")], parts).into_response()
 }
@@ -98,34 +98,34 @@ fn numbers(rows: &[Value]) -> Vec<&str> {
 }
 
 fn fill(service: &Service, count: usize) {
-    // Not in their order.
+    // Shuffle the rows.
     let row = |n: usize| (format!("A{}", n * 7 % count), format!("2017-07-03 09:0{}:00", n * 7 % count));
     *service.rows.lock().unwrap() = (0..count).map(row).collect();
 }
 
 #[tokio::test]
-async fn pages_that_move_are_read_whole_sorted_and_once() {
-    let place = Place::new().await;
-    for most in [0, 3] {
+async fn unstable_pages_yield_each_row_once_in_order() {
+    let fixture = Place::new().await;
+    for max_page_size in [0, 3] {
         let (service, source) = start().await;
         fill(&service, 10);
-        service.most.store(most, Ordering::SeqCst);
-        let (mut soap, mut position) = (place.open(&source, QUERY).unwrap(), Position::default());
+        service.most.store(max_page_size, Ordering::SeqCst);
+        let (mut soap, mut position) = (fixture.open(&source, QUERY).unwrap(), Position::default());
         let (rows, faults) = drain(&mut *soap, &mut position).await;
         assert_eq!((numbers(&rows), faults.len()), (vec!["A0", "A1", "A2", "A3", "A4", "A5", "A6", "A7", "A8", "A9"], 0));
         assert_eq!(rows[0]["name"], "李]]>四");
         service.rows.lock().unwrap().push(("L".into(), "2017-07-03 09:06:00".into()));
-        let (rows, _) = drain(&mut *place.open(&source, QUERY).unwrap(), &mut position).await;
+        let (rows, _) = drain(&mut *fixture.open(&source, QUERY).unwrap(), &mut position).await;
         assert_eq!(numbers(&rows), ["L"]);
-        let asked = service.asked.lock().unwrap();
-        assert_eq!((asked[0].as_str(), asked.last().unwrap().as_str()), ("2000-01-01 00:00:00", "2017-07-03 09:04:00"));
+        let requested = service.asked.lock().unwrap();
+        assert_eq!((requested[0].as_str(), requested.last().unwrap().as_str()), ("2000-01-01 00:00:00", "2017-07-03 09:04:00"));
     }
 }
 
-/// A busy answer is waited out; an answer of another structure is not the end, and the position stays before the rows behind it.
+/// A busy response is retried. A response with another structure is not the end, and the position stays before the unread rows.
 #[tokio::test]
-async fn rows_that_are_elements_are_swept_and_a_strange_answer_is_not_the_end() {
-    let place = Place::new().await;
+async fn reads_element_rows_and_does_not_end_at_an_unexpected_response() {
+    let fixture = Place::new().await;
     let service = Arc::new(Service::default());
     fill(&service, 9);
     let is_broken = Arc::new(std::sync::atomic::AtomicBool::new(true));
@@ -137,7 +137,7 @@ async fn rows_that_are_elements_are_swept_and_a_strange_answer_is_not_the_end() 
         let rows: Vec<String> = rows.map(|(no, time)| format!("<row><no>{no}</no><time>{time}</time></row>")).collect();
         let error = "<error><text>wait</text></error>".to_owned();
         let (code, content) = match service.calls.fetch_add(1, Ordering::SeqCst) {
-            // Twice: a page that cannot be read is asked for once more too.
+            // Twice, because an unreadable page is also retried once.
             0 | 1 => ("90001", error),
             _ if page >= 3 && broken.load(Ordering::SeqCst) => ("00000", error),
             _ => ("00000", format!("<list>{}</list>", rows.concat())),
@@ -147,7 +147,7 @@ async fn rows_that_are_elements_are_swept_and_a_strange_answer_is_not_the_end() 
     let base = serve(Router::new().route("/ws", post(pages))).await;
     let source = format!("kind = 'soap'\nurl = '{base}/ws'\nnamespace = 'http://sample/'");
     let object = format!("payload = ''\n{}", QUERY.replace("response/list/row", "queryResponse/return/list/row"));
-    let (mut soap, mut position) = (place.open(&source, &object).unwrap(), Position::default());
+    let (mut soap, mut position) = (fixture.open(&source, &object).unwrap(), Position::default());
     let (rows, faults) = drain(&mut *soap, &mut position).await;
     let codes: Vec<String> = faults.iter().map(|fault| fault.code.to_string()).collect();
     assert_eq!(numbers(&rows), ["A0", "A1", "A3", "A4", "A5", "A6", "A7", "A8"]);
@@ -159,8 +159,8 @@ async fn rows_that_are_elements_are_swept_and_a_strange_answer_is_not_the_end() 
 }
 
 #[tokio::test]
-async fn what_passes_is_tried_again() {
-    let place = Place::new().await;
+async fn transient_errors_are_retried() {
+    let fixture = Place::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
     *service.first.lock().unwrap() = vec![
@@ -169,20 +169,20 @@ async fn what_passes_is_tried_again() {
         (200, fault("Server.busy")),
         (200, envelope(&format!("<![CDATA[{}]]>", document("90001", 0, "")))),
     ];
-    let batch = place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
-    // Pages are read once more until nothing new comes; here it matters that no failed answer ended the reading.
+    let batch = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
+    // Pages are reread until nothing new arrives. This only checks that no failed response ended the read.
     assert_eq!((batch.rows.len(), service.first.lock().unwrap().len()), (1, 0));
     assert!(service.calls.load(Ordering::SeqCst) > 4);
 }
 
 #[tokio::test]
-async fn what_lasts_is_refused_at_once_with_its_code() {
-    let place = Place::new().await;
+async fn permanent_errors_fail_at_once_with_their_code() {
+    let fixture = Place::new().await;
     let coded = |code: &str| envelope(&format!("<![CDATA[{}]]>", document(code, 0, "")));
     let cases = [
         (500, fault("Client"), "CH-3460", true),
         (500, format!("--b\r\n\r\n{}\r\n--b--", fault("Client")), "CH-3460", true),
-        // As SOAP 1.2 has it. Its body was not read, so nothing waited.
+        // SOAP 1.2 sends client faults with status 400.
         (400, fault("Sender"), "CH-3460", true),
         (400, fault("Receiver"), "CH-2080", false),
         (400, String::new(), "CH-2080", false),
@@ -197,53 +197,54 @@ async fn what_lasts_is_refused_at_once_with_its_code() {
         let (service, source) = start().await;
         fill(&service, 1);
         *service.first.lock().unwrap() = vec![(status, text)];
-        let refused = place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await;
-        let Err(Error::Refused(fault)) = refused else { panic!("{code}: {refused:?}") };
+        let rejected = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await;
+        let Err(Error::Refused(fault)) = rejected else { panic!("{code}: {rejected:?}") };
         assert_eq!((fault.code.to_string().as_str(), service.calls.load(Ordering::SeqCst)), (code, 1), "{fault}");
         assert!(!fault.to_string().contains("王建国"), "{fault}");
-        // It was tried every 15 seconds, which locks an account.
-        let next = place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await;
+        // Back off if the password may be wrong, because frequent retries lock the account.
+        let next = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await;
         let has_waited = service.calls.load(Ordering::SeqCst) == 1;
         assert_eq!((next.is_err(), has_waited), (may_be_the_password, may_be_the_password), "{status} {code}");
     }
-    // Behind a page that was given, the code is not about the password. A new row waited for a quarter of an hour.
+    // After a successful page the code cannot be about the password, so there is no backoff.
     let (service, source) = start().await;
     let rows: String = (0..4).map(|no| format!("<row><no>{no}</no><time>2017-07-03 09:00:00</time></row>")).collect();
     let page = envelope(&format!("<![CDATA[{}]]>", document("00000", 4, &rows)));
-    let mut soap = place.open(&source, QUERY).unwrap();
+    let mut soap = fixture.open(&source, QUERY).unwrap();
     *service.first.lock().unwrap() = vec![(200, coded("20001")), (200, coded("20001")), (200, page)];
     for calls in [2, 3, 3] {
         assert!(soap.read(&Position::default(), 9).await.is_err());
         assert_eq!(service.calls.load(Ordering::SeqCst), calls);
     }
-    // Who sends no password has no account to lock.
+    // Without a password there is no account to lock.
     let (service, source) = start().await;
     let source = source.replace("'a&b'", "''");
     for calls in 1..=2 {
         *service.first.lock().unwrap() = vec![(500, fault("Client"))];
-        assert!(place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.is_err());
+        assert!(fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.is_err());
         assert_eq!(service.calls.load(Ordering::SeqCst), calls);
     }
 }
 
-/// A mistyped password was tried five times at once. A fixed value that is no secret does not wait: `what_passes_is_tried_again`.
+/// A mistyped password must not be retried at once. A fixed value that is not a secret causes no backoff: see
+/// `transient_errors_are_retried`.
 #[tokio::test]
-async fn a_fault_of_the_server_waits_until_a_secret_has_worked() {
-    let mut place = Place::new().await;
-    place.context.env.insert("SOAP_WORD".to_owned(), "x".to_owned());
+async fn server_fault_causes_backoff_until_a_secret_has_worked() {
+    let mut fixture = Place::new().await;
+    fixture.context.env.insert("SOAP_WORD".to_owned(), "x".to_owned());
     for secret in ["name = 'arg1', value = '${SOAP_WORD}'", "name = 'userPwd', value = 'x'"] {
         let (service, source) = start().await;
         fill(&service, 1);
-        let mut soap = place.open(&source.replace("}]", &format!("}}, {{ {secret} }}]")), QUERY).unwrap();
+        let mut soap = fixture.open(&source.replace("}]", &format!("}}, {{ {secret} }}]")), QUERY).unwrap();
         *service.first.lock().unwrap() = vec![(500, fault("Server"))];
         for _ in 0..2 {
-            let refusal = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
-            assert!(refusal.contains("has not worked yet") && service.calls.load(Ordering::SeqCst) == 1, "{refusal}");
+            let message = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
+            assert!(message.contains("has not worked yet") && service.calls.load(Ordering::SeqCst) == 1, "{message}");
         }
     }
     let (service, source) = start().await;
     fill(&service, 1);
-    let mut soap = place.open(&format!("{source}\ntoken = 'x'"), QUERY).unwrap();
+    let mut soap = fixture.open(&format!("{source}\ntoken = 'x'"), QUERY).unwrap();
     *service.first.lock().unwrap() = vec![(500, fault("Server"))];
     assert!(soap.glance(1).await.is_err());
     soap.glance(1).await.unwrap();
@@ -251,13 +252,13 @@ async fn a_fault_of_the_server_waits_until_a_secret_has_worked() {
     assert_eq!(soap.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }
 
-/// A code for no data kept new rows back for a quarter of an hour, and a password that had expired was tried five times at once.
+/// A "no data" code must not delay new rows, and an expired password must not be retried at once.
 #[tokio::test]
-async fn with_denied_only_what_it_names_waits() {
-    let place = Place::new().await;
+async fn only_errors_listed_in_denied_cause_backoff() {
+    let fixture = Place::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
-    let mut soap = place.open(&source, &format!("{QUERY}\ndenied = ['王建国']")).unwrap();
+    let mut soap = fixture.open(&source, &format!("{QUERY}\ndenied = ['王建国']")).unwrap();
     let no_data = envelope(&format!("<![CDATA[{}]]>", document("20001", 0, "")));
     *service.first.lock().unwrap() = vec![(500, fault("Server").replace("王建国", "busy")), (200, no_data)];
     assert!(soap.read(&Position::default(), 9).await.is_err());
@@ -265,15 +266,15 @@ async fn with_denied_only_what_it_names_waits() {
     *service.first.lock().unwrap() = vec![(500, fault("Server"))];
     service.calls.store(0, Ordering::SeqCst);
     for _ in 0..2 {
-        let refusal = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
-        assert!(refusal.contains("refused the login") && !refusal.contains("王建国"), "{refusal}");
+        let message = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
+        assert!(message.contains("refused the login") && !message.contains("王建国"), "{message}");
         assert_eq!(service.calls.load(Ordering::SeqCst), 1);
     }
 }
 
 #[tokio::test]
-async fn answers_that_cannot_be_read_cost_themselves() {
-    let place = Place::new().await;
+async fn unreadable_response_is_one_bad_row() {
+    let fixture = Place::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
     let doctype = "<!DOCTYPE r [<!ENTITY a 'ha'>]><response/>";
@@ -289,19 +290,19 @@ async fn answers_that_cannot_be_read_cost_themselves() {
     ];
     for (text, code) in cases {
         *service.first.lock().unwrap() = vec![(200, text); 2];
-        let batch = place.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
+        let batch = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
         let codes: Vec<String> = batch.bad.iter().map(|bad| bad.faults[0].code.to_string()).collect();
         assert_eq!(codes, [code], "{:?}", batch.bad);
     }
 }
 
 #[tokio::test]
-async fn wrong_options_are_refused_all_at_once() {
-    let place = Place::new().await;
+async fn reports_all_invalid_options_at_once() {
+    let fixture = Place::new().await;
     let source = "kind = 'soap'\nurl = 'http://127.0.0.1:9/'\nnamespace = 'n'";
     let object = "operation = 'a b'\nrows = '/x'\nupdated = 't'\nparameters = [{ name = '1', value = '{when}' }]\npage_size = 0\noverlap = 'x'";
-    let faults = place.open(source, object).err().unwrap();
+    let faults = fixture.open(source, object).err().unwrap();
     assert!(faults.len() >= 7, "{faults:?}");
-    assert!(place.open(&format!("{source}\nversion = '2'"), QUERY).is_err());
-    assert!(place.open("kind = 'soap'\nurl = 'file:///etc'\nnamespace = 'n'", QUERY).is_err());
+    assert!(fixture.open(&format!("{source}\nversion = '2'"), QUERY).is_err());
+    assert!(fixture.open("kind = 'soap'\nurl = 'file:///etc'\nnamespace = 'n'", QUERY).is_err());
 }

@@ -1,4 +1,4 @@
-//! What the SQL source does whatever the database; `databases` has what each of them must do.
+//! Database-independent behaviour of the SQL source. See `databases` for the tests that run on each database.
 
 use super::{
     databases::{Db, OBJECT, ids},
@@ -7,31 +7,31 @@ use super::{
 
 #[tokio::test]
 async fn a_crash_repeats_a_batch_with_the_same_origins() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.tables().await;
     for id in 0..5 {
         db.put(&format!("F{id}"), "a", "20170703090000").await;
     }
-    let mut source = db.source(&place, OBJECT);
+    let mut source = db.source(&fixture, OBJECT);
     let first = source.read(&Position::default(), 2).await.unwrap();
     let second = source.read(&first.next, 2).await.unwrap();
-    let mut again = db.source(&place, OBJECT);
-    assert_eq!(origins(&again.read(&first.next, 2).await.unwrap()), origins(&second));
-    assert_eq!(origins(&again.read(&Position::default(), 2).await.unwrap()), origins(&first));
+    let mut reopened = db.source(&fixture, OBJECT);
+    assert_eq!(origins(&reopened.read(&first.next, 2).await.unwrap()), origins(&second));
+    assert_eq!(origins(&reopened.read(&Position::default(), 2).await.unwrap()), origins(&first));
     assert!(first.more && origins(&first)[0].starts_with("20170703090000/F0/"));
 }
 
 #[tokio::test]
-async fn children_are_nested_and_a_changed_child_makes_news_of_its_parent() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+async fn children_are_nested_and_a_changed_child_resends_its_parent() {
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.tables().await;
     db.put("F1", "a", "20170703090000").await;
     db.put("F2", "b", "20170703090001").await;
     db.run("INSERT INTO \"T_MEMBER\" VALUES (1, 'F1', 'x'), (2, 'F1', 'y'), (3, 'F9', 'z')").await;
     let object = format!("{OBJECT}\nchildren = [{{ name = 'MEMBERS', table = 't_member', on = 'ID' }}]");
-    let (mut source, mut position) = (db.source(&place, &object), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, &object), Position::default());
     let (rows, _) = drain(&mut *source, &mut position).await;
     let members = json!([{"MEMBER_ID": "1", "ID": "F1", "NAME": "x"}, {"MEMBER_ID": "2", "ID": "F1", "NAME": "y"}]);
     assert_eq!(
@@ -44,16 +44,16 @@ async fn children_are_nested_and_a_changed_child_makes_news_of_its_parent() {
 }
 
 #[tokio::test]
-async fn a_child_that_changes_later_brings_its_parent_again() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+async fn touch_column_of_a_child_resends_an_old_parent() {
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.run("CREATE TABLE p (id TEXT, t TEXT)").await;
     db.run("CREATE TABLE c (no INTEGER, pid TEXT, name TEXT, changed TEXT)").await;
     db.run("INSERT INTO p VALUES ('F1', '20170703090000'), ('F2', '20170710090000')").await;
     db.run("INSERT INTO c VALUES (1, 'F1', 'x', '20170703090000'), (2, 'F2', 'y', '20170710090000')").await;
     let object = "table = 'p'\nkey = ['id']\nwatermark = 't'\nwatermark_format = 'yyyymmddhh24miss'\ntouch = 'c.changed'\n\
                   children = [{ name = 'M', table = 'c', on = 'pid', parent = 'id' }]";
-    let (mut source, mut position) = (db.source(&place, object), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, object), Position::default());
     let read = async |source: &mut dyn Source, position: &mut Position| -> Vec<String> {
         let rows = drain(source, position).await.0;
         let mut names: Vec<String> = rows.iter().map(|row| row["id"].as_str().unwrap().to_owned()).collect();
@@ -62,13 +62,13 @@ async fn a_child_that_changes_later_brings_its_parent_again() {
     };
     assert_eq!(read(&mut *source, &mut position).await, ["F1", "F2"]);
     assert!(read(&mut *source, &mut position).await.is_empty());
-    // Its parent lies a week behind what is looked back at.
+    // Its parent is a week older than the overlap window.
     db.run("UPDATE c SET name = 'xx', changed = '20170711090000' WHERE no = 1").await;
     db.run("INSERT INTO c VALUES (3, 'F2', 'z', '20170711090001')").await;
-    let mut again = db.source(&place, object);
-    assert_eq!(read(&mut *again, &mut position).await, ["F1", "F2"]);
-    assert!(read(&mut *again, &mut position).await.is_empty());
-    let wrong = place.open("kind = 'sql'\nurl = 'sqlite:x'", &object.replace("c.changed", "d.changed")).err().unwrap();
+    let mut reopened = db.source(&fixture, object);
+    assert_eq!(read(&mut *reopened, &mut position).await, ["F1", "F2"]);
+    assert!(read(&mut *reopened, &mut position).await.is_empty());
+    let wrong = fixture.open("kind = 'sql'\nurl = 'sqlite:x'", &object.replace("c.changed", "d.changed")).err().unwrap();
     assert!(wrong[0].to_string().contains("`touch`"), "{wrong:?}");
 }
 
@@ -78,15 +78,15 @@ fn sorted(mut value: Value) -> Value {
 }
 
 #[tokio::test]
-async fn rows_that_no_watermark_reaches_are_reported_once_a_day_and_hide_nothing() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+async fn unreadable_watermarks_are_reported_daily_and_hide_no_rows() {
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.tables().await;
     db.put("A", "a", "20170703090000").await;
     db.put("B", "b", "99991231235959").await;
     db.put("D", "d", "ZZZ").await;
     db.run("INSERT INTO \"T_FAMILY\" VALUES ('C', 'c', 1, NULL)").await;
-    let (mut source, mut position) = (db.source(&place, OBJECT), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!((ids(&rows), faults.len()), (vec!["A"], 1));
     assert_eq!(faults[0].code, source::sql::UNREADABLE_WATERMARK);
@@ -98,12 +98,12 @@ async fn rows_that_no_watermark_reaches_are_reported_once_a_day_and_hide_nothing
 
 #[tokio::test]
 async fn numbers_counters_and_blobs_keep_their_digits() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER, r REAL, b BLOB, v INTEGER)").await;
     db.run("INSERT INTO t VALUES (1, 9007199254740993, 0.1, x'00ff', 9), (2, -1, 12.5, 'a' || char(0) || 'b', 10)").await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'integer'\noverlap = 1";
-    let (mut source, mut position) = (db.source(&place, object), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, object), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!(rows, [json!({"id": "1", "n": "9007199254740993", "r": "0.1", "b": "00ff", "v": "9"})]);
     assert_eq!((faults.len(), faults[0].place.column.as_deref()), (1, Some("b")));
@@ -113,16 +113,16 @@ async fn numbers_counters_and_blobs_keep_their_digits() {
 }
 
 #[tokio::test]
-async fn a_bulk_load_of_one_second_keeps_the_position_small() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+async fn bulk_load_within_one_second_keeps_the_position_small() {
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.tables().await;
     db.run(
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 15000)
          INSERT INTO \"T_FAMILY\" SELECT printf('F%06d', i), 'a', NULL, '20170703090000' FROM n",
     )
     .await;
-    let (mut source, mut position) = (db.source(&place, OBJECT), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
     let mut rows = 0;
     for round in 0..40 {
         let batch = source.read(&position, 512).await.unwrap();
@@ -136,45 +136,46 @@ async fn a_bulk_load_of_one_second_keeps_the_position_small() {
 }
 
 #[tokio::test]
-async fn missing_databases_tables_and_columns_are_told_apart() {
-    let place = Place::new().await;
-    let gone = place.open("kind = 'sql'\nurl = 'sqlite:///no/such/file.db'", OBJECT).unwrap().read(&Position::default(), 1).await;
+async fn distinguishes_missing_databases_tables_and_columns() {
+    let fixture = Place::new().await;
+    let gone =
+        fixture.open("kind = 'sql'\nurl = 'sqlite:///no/such/file.db'", OBJECT).unwrap().read(&Position::default(), 1).await;
     std::assert_matches!(gone, Err(Error::Unreachable(_)));
-    let db = Db::sqlite(&place).await;
-    let missing = db.source(&place, OBJECT).read(&Position::default(), 1).await;
+    let db = Db::sqlite(&fixture).await;
+    let missing = db.source(&fixture, OBJECT).read(&Position::default(), 1).await;
     std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE);
     db.tables().await;
     let object = format!("{OBJECT}\ncolumns = ['NAMEE']");
-    let wrong = db.source(&place, &object).read(&Position::default(), 1).await;
+    let wrong = db.source(&fixture, &object).read(&Position::default(), 1).await;
     std::assert_matches!(&wrong, Err(Error::Refused(fault)) if fault.hint.as_deref() == Some("did you mean `NAME`?"));
     let faults =
-        place.open("kind = 'sql'\nurl = 'sqlite:x'", "table = 'a; DROP TABLE b'\nkey = ['x']\nwatermark = 'y'").err().unwrap();
+        fixture.open("kind = 'sql'\nurl = 'sqlite:x'", "table = 'a; DROP TABLE b'\nkey = ['x']\nwatermark = 'y'").err().unwrap();
     assert_eq!(faults[0].code, source::sql::IDENTIFIER);
 }
 
-/// Times in a column of text are compared as texts: a row in another layout was passed over without a word.
+/// Times in a text column are compared as strings, so a row in another format must not be skipped silently.
 #[tokio::test]
-async fn times_that_are_texts_are_read_in_every_layout_or_told() {
-    let place = Place::new().await;
-    let db = Db::sqlite(&place).await;
+async fn text_timestamps_are_read_in_any_format_or_reported() {
+    let fixture = Place::new().await;
+    let db = Db::sqlite(&fixture).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, w TEXT); INSERT INTO t VALUES (1, '2017-07-03T01:00:00.000Z')").await;
-    let (mut source, mut position) = (db.source(&place, "table = 't'\nkey = ['id']\nwatermark = 'w'"), Position::default());
+    let (mut source, mut position) = (db.source(&fixture, "table = 't'\nkey = ['id']\nwatermark = 'w'"), Position::default());
     let read = async |source: &mut dyn Source, position: &mut Position| {
         let (rows, faults) = drain(source, position).await;
         let ids: Vec<String> = rows.iter().map(|row| row["id"].as_str().unwrap().to_owned()).collect();
         (ids.join(" "), faults.into_iter().map(|fault| fault.message).collect::<Vec<_>>())
     };
     assert_eq!(read(&mut *source, &mut position).await, ("1".into(), vec![]));
-    // Later than the first, and yet a smaller text; the third is written in UTC of the day before.
+    // Row 2 is later than row 1 but sorts before it. Row 3 is in UTC and has the previous day's date.
     db.run("INSERT INTO t VALUES (2, '2017-07-03 09:00:01'), (3, '2017-07-02T23:59:59+00:00'), (4, '2017-07-03 9:05:00')").await;
     assert_eq!(read(&mut *source, &mut position).await, ("3 2 4".into(), vec![]));
     assert_eq!(read(&mut *source, &mut position).await, (String::new(), vec![]));
-    // No order of texts is the order of these.
+    // These formats cannot be ordered as strings.
     db.run("INSERT INTO t VALUES (5, '2017-7-3 9:05:00'), (6, '2017/07/03 16:00:00')").await;
-    let (ids, told) = read(&mut *source, &mut position).await;
+    let (ids, messages) = read(&mut *source, &mut position).await;
     assert!(
-        ids.is_empty() && told.len() == 1 && told[0].starts_with("2 rows") && told[0].contains("cannot be ordered"),
-        "{ids}: {told:?}"
+        ids.is_empty() && messages.len() == 1 && messages[0].starts_with("2 rows") && messages[0].contains("cannot be ordered"),
+        "{ids}: {messages:?}"
     );
-    assert_eq!(read(&mut *source, &mut position).await, (String::new(), vec![]), "it is told once");
+    assert_eq!(read(&mut *source, &mut position).await, (String::new(), vec![]), "it is reported once");
 }

@@ -1,4 +1,4 @@
-//! Tokens of a token endpoint, and pages by cursor.
+//! OAuth tokens and cursor pagination.
 
 use std::sync::Mutex;
 
@@ -12,21 +12,21 @@ use axum::{
 
 use super::{http::serve, *};
 
-/// A server that hands out tokens and cursors.
+/// A server that issues tokens and cursors.
 #[derive(Default)]
 struct Server {
     rows: Mutex<Vec<Value>>,
     granted: AtomicUsize,
     refused: AtomicUsize,
-    /// Life of a token in seconds; none is told when zero.
+    /// The lifetime of a token in seconds. Zero means unspecified.
     life: AtomicUsize,
-    /// Tokens before this one are not taken any more.
+    /// Tokens up to this number are rejected.
     revoked: AtomicUsize,
-    /// Pages asked for: cursor and since.
+    /// The cursor and `since` of each page request.
     asked: Mutex<Vec<(String, Option<String>)>>,
-    /// How often a cursor has run out, and how that is told.
+    /// One item for each time that a cursor expires, naming how the server reports it.
     expire: Mutex<Vec<&'static str>>,
-    /// Cursors lead back to the first page.
+    /// If nonzero, the cursors form a loop.
     loops: AtomicUsize,
 }
 
@@ -39,8 +39,8 @@ async fn token(State(server): State<Arc<Server>>, headers: HeaderMap, body: Stri
         return (StatusCode::UNAUTHORIZED, r#"{"error":"invalid_client"}"#).into_response();
     }
     let number = server.granted.fetch_add(1, Ordering::SeqCst) + 1;
-    let life = server.life.load(Ordering::SeqCst);
-    axum::Json(json!({"access_token": format!("t{number}"), "token_type": "Bearer", "expires_in": life})).into_response()
+    let lifetime = server.life.load(Ordering::SeqCst);
+    axum::Json(json!({"access_token": format!("t{number}"), "token_type": "Bearer", "expires_in": lifetime})).into_response()
 }
 
 async fn page(State(server): State<Arc<Server>>, Query(query): Query<BTreeMap<String, String>>, headers: HeaderMap) -> Response {
@@ -89,21 +89,21 @@ async fn start() -> (Arc<Server>, String) {
 const PULL: &str = "path = '/api'\nitems = '/list'\nkey = ['no']\nupdated = 'updateTime'\nsince = 'since'\npage_size = 2\n\
                     cursor = 'cursor'\nnext = '/next'\ncode = '/code'\nexpired = ['CURSOR_GONE']";
 
-async fn read(place: &Place, source: &str, position: &mut Position) -> Vec<String> {
-    let (rows, faults) = drain(&mut *place.open(source, PULL).unwrap(), position).await;
+async fn read(fixture: &Place, source: &str, position: &mut Position) -> Vec<String> {
+    let (rows, faults) = drain(&mut *fixture.open(source, PULL).unwrap(), position).await;
     assert!(faults.is_empty(), "{faults:?}");
     rows.iter().map(|row| row["no"].as_str().unwrap().to_owned()).collect()
 }
 
 #[tokio::test]
-async fn one_token_serves_until_it_runs_out() {
-    let place = Place::new().await;
+async fn token_is_reused_until_it_expires() {
+    let fixture = Place::new().await;
     let (server, source) = start().await;
-    assert_eq!(read(&place, &source, &mut Position::default()).await.len(), 7);
+    assert_eq!(read(&fixture, &source, &mut Position::default()).await.len(), 7);
     assert_eq!(server.granted.load(Ordering::SeqCst), 1);
-    // Two seconds, of which the last fifth is not used.
+    // The lifetime is two seconds, and the last fifth is not used.
     server.life.store(2, Ordering::SeqCst);
-    let (mut pull, began) = (place.open(&source, PULL).unwrap(), std::time::Instant::now());
+    let (mut pull, began) = (fixture.open(&source, PULL).unwrap(), std::time::Instant::now());
     pull.read(&Position::default(), 99).await.unwrap();
     let after = server.granted.load(Ordering::SeqCst);
     assert!(after == 2 || began.elapsed() >= Duration::from_millis(1600), "{after} tokens before the first ran out");
@@ -114,84 +114,84 @@ async fn one_token_serves_until_it_runs_out() {
 }
 
 #[tokio::test]
-async fn a_token_that_is_not_taken_any_more_is_renewed_once() {
-    let place = Place::new().await;
+async fn rejected_token_is_renewed_once() {
+    let fixture = Place::new().await;
     let (server, source) = start().await;
-    let mut pull = place.open(&format!("{source}\nclient_auth = 'body'"), PULL).unwrap();
+    let mut pull = fixture.open(&format!("{source}\nclient_auth = 'body'"), PULL).unwrap();
     pull.read(&Position::default(), 99).await.unwrap();
     server.revoked.store(1, Ordering::SeqCst);
     assert_eq!(pull.read(&Position::default(), 99).await.unwrap().rows.len(), 7);
     assert_eq!(server.granted.load(Ordering::SeqCst), 2);
     server.revoked.store(99, Ordering::SeqCst);
-    let refused = pull.read(&Position::default(), 99).await;
-    std::assert_matches!(&refused, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-2080");
+    let rejected = pull.read(&Position::default(), 99).await;
+    std::assert_matches!(&rejected, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-2080");
     assert_eq!(server.granted.load(Ordering::SeqCst), 3);
 }
 
 #[tokio::test]
-async fn a_client_that_the_endpoint_does_not_know_is_refused() {
-    let place = Place::new().await;
+async fn rejected_client_credentials_cause_backoff() {
+    let fixture = Place::new().await;
     let (server, source) = start().await;
     for _ in 0..2 {
-        let refused = place.open(&source.replace("s+cret", "other"), PULL).unwrap().read(&Position::default(), 9).await;
-        let Err(Error::Refused(fault)) = refused else { panic!("{refused:?}") };
+        let rejected = fixture.open(&source.replace("s+cret", "other"), PULL).unwrap().read(&Position::default(), 9).await;
+        let Err(Error::Refused(fault)) = rejected else { panic!("{rejected:?}") };
         assert_eq!(fault.code.to_string(), "CH-3470");
         assert!(!fault.to_string().contains("other"));
     }
-    assert_eq!(server.refused.load(Ordering::SeqCst), 1, "it was tried at every turn");
-    assert_eq!(read(&place, &source, &mut Position::default()).await.len(), 7, "a corrected one does not wait");
+    assert_eq!(server.refused.load(Ordering::SeqCst), 1, "the credentials were retried on every poll");
+    assert_eq!(read(&fixture, &source, &mut Position::default()).await.len(), 7, "a corrected password is tried at once");
     for wrong in ["client_secret = 's+cret'", "client_id = 'hub'"] {
-        assert!(place.open(&source.replace(wrong, ""), PULL).is_err());
+        assert!(fixture.open(&source.replace(wrong, ""), PULL).is_err());
     }
-    assert!(place.open(&format!("{source}\ntoken = 'x'"), PULL).is_err());
+    assert!(fixture.open(&format!("{source}\ntoken = 'x'"), PULL).is_err());
 }
 
 #[tokio::test]
-async fn a_cursor_that_runs_out_restarts_the_run_from_the_stored_position() {
-    let place = Place::new().await;
+async fn expired_cursor_restarts_from_the_stored_position() {
+    let fixture = Place::new().await;
     let (server, source) = start().await;
     let mut position = Position::default();
-    assert_eq!(read(&place, &source, &mut position).await, ["A0", "A1", "A2", "A3", "A4", "A5", "A6"]);
+    assert_eq!(read(&fixture, &source, &mut position).await, ["A0", "A1", "A2", "A3", "A4", "A5", "A6"]);
     for how in ["410", "400", "coded"] {
         server.rows.lock().unwrap().push(json!({"no": how, "updateTime": "2017-07-03 09:01:00"}));
         *server.expire.lock().unwrap() = vec![how];
         server.asked.lock().unwrap().clear();
-        assert_eq!(read(&place, &source, &mut position).await, [how], "each row came once");
-        let asked = server.asked.lock().unwrap().clone();
-        let cursors: Vec<&str> = asked.iter().take(4).map(|(cursor, _)| cursor.as_str()).collect();
+        assert_eq!(read(&fixture, &source, &mut position).await, [how], "each row came once");
+        let requests = server.asked.lock().unwrap().clone();
+        let cursors: Vec<&str> = requests.iter().take(4).map(|(cursor, _)| cursor.as_str()).collect();
         assert_eq!(cursors, ["", "c2", "", "c2"]);
-        assert!(asked.iter().all(|(_, since)| since == &asked[0].1 && since.is_some()));
+        assert!(requests.iter().all(|(_, since)| since == &requests[0].1 && since.is_some()));
     }
     *server.expire.lock().unwrap() = vec!["410"; 9];
-    let failed = place.open(&source, PULL).unwrap().read(&position, 9).await;
+    let failed = fixture.open(&source, PULL).unwrap().read(&position, 9).await;
     std::assert_matches!(&failed, Err(Error::Unreachable(fault)) if fault.code.to_string() == "CH-3473");
 }
 
 #[tokio::test]
-async fn a_cursor_that_leads_back_is_refused() {
-    let place = Place::new().await;
+async fn rejects_a_cursor_loop() {
+    let fixture = Place::new().await;
     let (server, source) = start().await;
     server.loops.store(1, Ordering::SeqCst);
-    let refused = place.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
-    std::assert_matches!(&refused, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-3472");
-    assert!(place.open(&source, &PULL.replace("next = '/next'", "")).is_err());
-    assert!(place.open(&source, &PULL.replace("code = '/code'", "")).is_err());
+    let rejected = fixture.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
+    std::assert_matches!(&rejected, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-3472");
+    assert!(fixture.open(&source, &PULL.replace("next = '/next'", "")).is_err());
+    assert!(fixture.open(&source, &PULL.replace("code = '/code'", "")).is_err());
 }
 
-/// It was tried every 15 seconds, which locks an account.
+/// Frequent retries would lock the account.
 #[tokio::test]
-async fn a_fixed_token_that_is_refused_waits() {
-    let place = Place::new().await;
+async fn rejected_static_token_causes_backoff() {
+    let fixture = Place::new().await;
     let (server, source) = start().await;
     let source = format!("{}token = 't1'", source.split_once("token_url").unwrap().0);
-    // The server would take it at the second try.
+    // The server would accept it on the second attempt.
     for revoked in [1, 0] {
         server.revoked.store(revoked, Ordering::SeqCst);
-        let said = place.open(&source, PULL).unwrap().read(&Position::default(), 9).await.unwrap_err().to_string();
-        assert!(said.starts_with("CH-2080") && said.ends_with("for 1 min"), "{said}");
+        let message = fixture.open(&source, PULL).unwrap().read(&Position::default(), 9).await.unwrap_err().to_string();
+        assert!(message.starts_with("CH-2080") && message.ends_with("for 1 min"), "{message}");
     }
-    let mut other = place.open(&source, &PULL.replace("'/api'", "'/api?other=1'")).unwrap();
+    let mut other = fixture.open(&source, &PULL.replace("'/api'", "'/api?other=1'")).unwrap();
     assert!(other.read(&Position::default(), 9).await.is_ok(), "another path does not wait");
     let corrected = source.replace("'t1'", "'t2'");
-    assert_eq!(read(&place, &corrected, &mut Position::default()).await.len(), 7, "nor does another token");
+    assert_eq!(read(&fixture, &corrected, &mut Position::default()).await.len(), 7, "nor does another token");
 }

@@ -18,9 +18,9 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// One is whole, one has no program yet, and of one nobody has set the address of its database.
+/// One adapter is complete, one has no mapping script yet, and one has no database URL.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unfinished_adapter_stops_nobody() {
+async fn unfinished_adapter_does_not_stop_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let adapters = dir.path().join("adapters");
@@ -45,7 +45,7 @@ async fn an_unfinished_adapter_stops_nobody() {
     running.stop().await;
 }
 
-/// Of a hub whose one adapter has a program that does not compile.
+/// The configuration of a hub whose only adapter has a mapping script that does not compile.
 fn with_broken_program(dir: &Path) -> Config {
     let mut config = Config::load(None, Some(dir)).unwrap();
     config.paths.adapters = dir.join("adapters");
@@ -57,7 +57,7 @@ fn with_broken_program(dir: &Path) -> Config {
 }
 
 #[test]
-fn only_roles_that_map_rows_look_into_programs() {
+fn only_roles_that_map_rows_compile_scripts() {
     let dir = tempfile::tempdir().unwrap();
     let config = with_broken_program(dir.path());
     let starts =
@@ -66,9 +66,9 @@ fn only_roles_that_map_rows_look_into_programs() {
     assert_eq!([Role::All, Role::Adapters, Role::Api].map(starts), [false; 3]);
 }
 
-/// A start believes that the programs of the product compile, and somebody may have built it with a broken one.
+/// Startup assumes that the shipped scripts compile, but a custom build may contain a broken one.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_that_is_found_broken_at_its_first_row_refuses_none() {
+async fn lazy_compile_error_fails_the_batch_without_dead_letters() {
     let dir = tempfile::tempdir().unwrap();
     let config = with_broken_program(dir.path());
     crate::support::tables::for_hub(&config);
@@ -82,12 +82,12 @@ async fn a_program_that_is_found_broken_at_its_first_row_refuses_none() {
         orders: Default::default(),
         hands: BatchLimiter::with_batch_size(1),
     };
-    let mut hand_over = Ingestor::new(Arc::clone(&hub.adapters[0]), "HH", shared).await.unwrap();
+    let mut ingestor = Ingestor::new(Arc::clone(&hub.adapters[0]), "HH", shared).await.unwrap();
     let (object, origin, file, empty) = ("HH".to_owned(), "1".to_owned(), String::new(), serde_json::json!({}));
     let rows = vec![map::Row { object, origin, file, number: 1, data: empty.clone().into(), meta: empty.into() }];
-    let failed = hand_over.ingest_batch(&Batch { rows, ..Batch::default() }, None).await.unwrap_err();
+    let failed = ingestor.ingest_batch(&Batch { rows, ..Batch::default() }, None).await.unwrap_err();
     assert_eq!(failed.fault().code, map::PROGRAM_INVALID);
-    let kept = hub.store.read("SELECT code FROM dead UNION ALL SELECT system FROM handed_over", &[]).await.unwrap();
-    assert!(kept.is_empty());
+    let stored = hub.store.read("SELECT code FROM dead UNION ALL SELECT system FROM handed_over", &[]).await.unwrap();
+    assert!(stored.is_empty());
     hub.bus.close().await;
 }

@@ -1,4 +1,4 @@
-//! What a caller leaves behind who stops waiting.
+//! The state of pooled connections after a caller cancels a query.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use crate::support::{
 const ONE: &str = "SELECT CAST(1 AS BIGINT)";
 const MOMENT: Duration = Duration::from_millis(200);
 
-/// A store with one connection for everybody. It is back in the pool, and has not rested so long that it would be asked first.
+/// A database handle with one shared connection. The connection is back in the pool, but not idle long enough to be
+/// health-checked.
 async fn behind_a_proxy(url: &str) -> (Store, Proxy) {
     let (before, host) = url.split_once('@').unwrap();
     let (host, after) = host.split_once('/').unwrap();
@@ -25,10 +26,9 @@ async fn behind_a_proxy(url: &str) -> (Store, Proxy) {
     (store, proxy)
 }
 
-/// A probe gave up while the server stalled. Its connection stayed inside the transaction, and after one failed statement it failed
-/// all others.
+/// Otherwise the connection would stay in the transaction, and one failed statement would fail all later ones.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_begin_that_nobody_waits_for_leaves_no_transaction_open() {
+async fn cancelled_begin_leaves_no_open_transaction() {
     let (store, proxy) = behind_a_proxy(&Postgres::database().await).await;
     proxy.set(Fault::Blackhole);
     assert!(timeout(MOMENT, store.begin()).await.is_err());
@@ -37,9 +37,9 @@ async fn a_begin_that_nobody_waits_for_leaves_no_transaction_open() {
     store.read(ONE, &[]).await.unwrap();
 }
 
-/// The connection kept its place until the kernel gave it up, and a pool of such connections stopped the hub.
+/// Otherwise silent connections would fill the pool until the kernel times them out.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_falls_silent_is_replaced() {
+async fn silent_connection_is_replaced() {
     let url = Postgres::database().await;
     let in_a_read = async {
         let (store, proxy) = behind_a_proxy(&url).await;
@@ -47,7 +47,7 @@ async fn a_connection_that_falls_silent_is_replaced() {
         assert!(timeout(MOMENT, store.read(ONE, &[])).await.is_err());
         store.read(ONE, &[]).await.unwrap();
     };
-    // With more than the sockets take, so that not even a farewell can be sent.
+    // Send more than the socket buffers hold, so that not even a close message can be sent.
     let in_a_transaction = async {
         let (store, proxy) = behind_a_proxy(&url).await;
         let (mut tx, sql) = (store.begin().await.unwrap(), "SELECT CAST(length($1) AS BIGINT)");
@@ -57,18 +57,18 @@ async fn a_connection_that_falls_silent_is_replaced() {
         drop(tx);
         store.read(ONE, &[]).await.unwrap();
     };
-    let at_rest = async {
+    let while_idle = async {
         let (store, proxy) = behind_a_proxy(&url).await;
         proxy.silence();
         sleep(Duration::from_secs(1)).await;
         store.read(ONE, &[]).await.unwrap();
     };
-    tokio::join!(Box::pin(in_a_read), Box::pin(in_a_transaction), Box::pin(at_rest));
+    tokio::join!(Box::pin(in_a_read), Box::pin(in_a_transaction), Box::pin(while_idle));
 }
 
-/// Its session would go on waiting, and so would that of every connection that took its place.
+/// Its session would keep waiting, and so would the session of every replacement.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_waits_for_a_lock_is_not_replaced() {
+async fn connection_waiting_for_a_lock_is_not_replaced() {
     tokio::join!(Box::pin(keeps_its_place("on")), Box::pin(keeps_its_place("off")));
 }
 
@@ -82,7 +82,7 @@ async fn keeps_its_place(tracked: &str) {
     let (mut tx, session) = (store.begin().await.unwrap(), "SELECT CAST(pg_backend_pid() AS BIGINT)");
     let before = tx.read(session, &[]).await.unwrap()[0].int(0);
     tokio::select! {
-        _ = Box::pin(tx.lock_named("one")) => panic!("it is taken"),
+        _ = Box::pin(tx.lock_named("one")) => panic!("the lock should be held by the other session"),
         () = Box::pin(waiting(&other, 1)) => {}
     }
     drop(tx);
@@ -91,9 +91,9 @@ async fn keeps_its_place(tracked: &str) {
     assert_eq!(store.read(session, &[]).await.unwrap()[0].int(0), before, "track_activities = {tracked}");
 }
 
-/// It kept its locks for two hours.
+/// Without keepalives, a disconnected client keeps its locks for two hours.
 #[tokio::test]
-async fn the_server_looks_for_a_client_that_is_cut_off() {
+async fn sessions_enable_tcp_keepalives() {
     let store = Store::open(&Postgres::database().await).await.unwrap();
     assert_eq!(store.read("SELECT current_setting('tcp_keepalives_idle')", &[]).await.unwrap()[0].text(0), "30");
 }

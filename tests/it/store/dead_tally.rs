@@ -1,4 +1,4 @@
-//! The database counts dead letters as they come, change and go. The status page and the books counted them all at every call.
+//! The database keeps running counts of dead letters, so that the status page and reconciliation need no full count.
 
 use serde_json::json;
 use store::{Store, ledger::books};
@@ -21,7 +21,7 @@ const CHANGES: [&str; 5] = [
     "DELETE FROM dead",
 ];
 
-/// Rows of so many texts and a number.
+/// Reads sorted rows of `texts` string columns followed by one number.
 async fn read(store: &Store, sql: &str, texts: usize) -> Vec<(Vec<String>, i64)> {
     let rows = store.read(sql, &[]).await.unwrap();
     let mut all: Vec<(Vec<String>, i64)> =
@@ -35,15 +35,15 @@ async fn rejected(store: &Store) -> Vec<(Vec<String>, i64)> {
     lines.into_iter().map(|line| (vec![line.date, line.system], line.rejected)).collect()
 }
 
-/// Holds what the status page, the gauge and the books say against a count.
+/// Compares the status page, the gauge and reconciliation with a full count.
 async fn compare(store: &Store) {
     let all = "SELECT code, stage, state, COUNT(*) FROM dead GROUP BY code, stage, state";
     assert_eq!(read(store, &statement("web/api/status.rs", "dead_tally"), 3).await, read(store, all, 3).await);
     let open = "SELECT stage, state, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') GROUP BY stage, state";
     assert_eq!(read(store, &statement("hub/watch/gauges.rs", "dead_tally"), 2).await, read(store, open, 2).await);
-    let refused =
+    let rejected_rows =
         "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY 1, 2";
-    assert_eq!(rejected(store).await, read(store, refused, 2).await);
+    assert_eq!(rejected(store).await, read(store, rejected_rows, 2).await);
 }
 
 async fn the_tallies_are_the_count_of_all_dead_letters(db: Db) {
@@ -53,7 +53,7 @@ async fn the_tallies_are_the_count_of_all_dead_letters(db: Db) {
         seed = seed * 48_271 % 2_147_483_647;
         seed % below
     };
-    for turn in 0..40 {
+    for round in 0..40 {
         let first = draw(60);
         let filed = rows((first..first + 12).map(|id| {
             let state = ["parked", "rejected", "replaying", "replayed"][draw(4)];
@@ -65,7 +65,7 @@ async fn the_tallies_are_the_count_of_all_dead_letters(db: Db) {
         let first = draw(60);
         let change = format!("{} WHERE id IN (SELECT value ->> 0 FROM {{rows}})", CHANGES[draw(CHANGES.len())]);
         store.write(&change, &[rows((first..first + 12).map(|id| json!([id.to_string()])))]).await.unwrap();
-        if turn % 7 == 0 {
+        if round % 7 == 0 {
             books::merge_tallies(&store).await.unwrap();
         }
         compare(&store).await;
@@ -73,9 +73,9 @@ async fn the_tallies_are_the_count_of_all_dead_letters(db: Db) {
     books::merge_tallies(&store).await.unwrap();
     for (table, key) in [("dead_tally", "code, stage, state"), ("refused_tally", "bookdate, system")] {
         let twice = format!("SELECT {key} FROM {table} GROUP BY {key} HAVING COUNT(*) > 1");
-        assert!(store.read(&twice, &[]).await.unwrap().is_empty(), "`{table}` is summed up");
+        assert!(store.read(&twice, &[]).await.unwrap().is_empty(), "`{table}` has one row per key after merging");
     }
-    // A command that only reads may meet a store from before the step.
+    // A read-only command may run on a database that lacks this migration.
     let counted = rejected(&store).await;
     assert!(counted.len() > 2, "{counted:?}");
     store.write("DROP TABLE refused_tally", &[]).await.unwrap();

@@ -1,4 +1,4 @@
-//! Supervision beside a router, on PostgreSQL.
+//! Row locks of supervision and a concurrent router on PostgreSQL.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use store::{
 use super::Db;
 use crate::support::{eventually, order::waiting};
 
-/// It waited for the row while it held others, which the router needed next.
+/// Waiting for the row while holding others that the router needs would deadlock.
 #[tokio::test(flavor = "multi_thread")]
-async fn supervision_passes_over_a_fact_that_a_router_holds() {
+async fn supervision_skips_a_fact_that_a_router_has_locked() {
     let db = Db::new(Backend::Postgres).await;
     let (store, keys, mut event) = (db.open().await, Keys::dry_run(), placeholder_event(b""));
     "funeral-record.upsert".clone_into(&mut event.kind);
@@ -26,19 +26,19 @@ async fn supervision_passes_over_a_fact_that_a_router_holds() {
     facts::store(&mut router, &keys, &[fact("b")]).await.unwrap();
     let engine = RuleEngine::new(store.clone(), Keys::dry_run(), Vec::new());
     let due = async || store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap().len();
-    let goes_on = async {
-        eventually(Duration::from_secs(20), "the free fact is done", async || due().await == 1).await;
+    let router_continues = async {
+        eventually(Duration::from_secs(20), "the unlocked fact is processed", async || due().await == 1).await;
         facts::store(&mut router, &keys, &[fact("a")]).await.unwrap();
         router.commit().await.unwrap();
     };
-    let (drained, ()) = tokio::join!(engine.drain(), goes_on);
+    let (drained, ()) = tokio::join!(engine.drain(), router_continues);
     drained.unwrap();
     assert_eq!(due().await, 0);
 }
 
-/// Both took the rows as they came to them, and PostgreSQL ended one of two transactions.
+/// Locking the rows in arbitrary order would deadlock.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_for_a_fact_holds_none_behind_it() {
+async fn facts_are_locked_in_a_consistent_order() {
     let db = Db::new(Backend::Postgres).await;
     let (store, keys, mut event) = (db.open().await, Keys::dry_run(), placeholder_event(b""));
     "funeral-record.upsert".clone_into(&mut event.kind);
@@ -60,12 +60,12 @@ async fn who_waits_for_a_fact_holds_none_behind_it() {
             }
             tx.commit().await
         };
-        let goes_on = async {
+        let router_continues = async {
             waiting(&store, 1).await;
             facts::store(&mut router, &keys, &[fact("b")]).await?;
             router.commit().await
         };
-        let (other, routed) = tokio::join!(Box::pin(other), Box::pin(goes_on));
+        let (other, routed) = tokio::join!(Box::pin(other), Box::pin(router_continues));
         other.unwrap();
         routed.unwrap();
     }

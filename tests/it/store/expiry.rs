@@ -1,4 +1,4 @@
-//! What is kept for some days.
+//! Retention of data that expires after some days.
 
 use std::time::Duration;
 
@@ -32,17 +32,17 @@ on_both! {
     a_row_that_is_refused_again_has_its_body_again
 }
 
-/// They went in one statement, which read all copies each minute and had to end within thirty seconds.
+/// One statement for all would scan the whole table every minute and could exceed its timeout.
 async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
     let store = db.open().await;
-    let over = NOW - 7 * DAY;
-    let copies =
-        (0..5_000).map(|number| ("a-bank", over - 1 - number / 100)).chain([("a-bank", over), ("gone", 1), ("young", NOW)]);
-    let rows = copies.enumerate().map(|(id, (partner, at))| (id.to_string(), partner, at));
+    let cutoff = NOW - 7 * DAY;
+    let deliveries =
+        (0..5_000).map(|number| ("a-bank", cutoff - 1 - number / 100)).chain([("a-bank", cutoff), ("gone", 1), ("young", NOW)]);
+    let rows = deliveries.enumerate().map(|(id, (partner, at))| (id.to_string(), partner, at));
     let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
                SELECT value ->> 0, value ->> 1, 'person', CAST(value ->> 2 AS BIGINT), '' FROM {rows}";
     store.write(sql, &[Arg::rows(rows)]).await.unwrap();
-    // The youngest of those that are over cannot go: one statement for all would leave all.
+    // A foreign key blocks the newest expired row, so a single statement would delete nothing.
     for sql in ["CREATE TABLE holds (id TEXT REFERENCES partner_sent (delivery_id))", "INSERT INTO holds (id) VALUES ('0')"] {
         store.write(sql, &[]).await.unwrap();
     }
@@ -52,22 +52,22 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
     delete_expired(&store, NOW, &CancellationToken::new()).await;
     let left = store.read("SELECT partner, at FROM partner_sent ORDER BY partner", &[]).await.unwrap();
     let left: Vec<(String, i64)> = left.iter().map(|row| (row.text(0), row.int(1))).collect();
-    assert_eq!(left, [("a-bank".to_owned(), over), ("young".to_owned(), NOW)]);
+    assert_eq!(left, [("a-bank".to_owned(), cutoff), ("young".to_owned(), NOW)]);
 }
 
-/// It went after seven days, and so did the request for it, without a word.
+/// A stored delivery normally expires after seven days.
 async fn a_copy_that_is_asked_for_again_waits_thirty_days(db: Db) {
     let store = db.open().await;
-    // `a3` is of the batch of `a2`; `a4` is not, and nobody has asked for it.
-    let copies = [("a1", 10), ("a2", 9), ("a3", 9), ("a4", 8), ("b1", 9), ("c1", 31), ("d1", 8), ("d2", 1)];
-    let copies = copies.map(|(id, days)| (id, NOW - days * DAY));
+    // `a3` is in the same batch as `a2`. `a4` is not, and has no resend request.
+    let deliveries = [("a1", 10), ("a2", 9), ("a3", 9), ("a4", 8), ("b1", 9), ("c1", 31), ("d1", 8), ("d2", 1)];
+    let deliveries = deliveries.map(|(id, days)| (id, NOW - days * DAY));
     let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
                SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), 'person', CAST(value ->> 1 AS BIGINT), '' FROM {rows}";
-    store.write(sql, &[Arg::rows(copies)]).await.unwrap();
-    let asked = [("a2", "open"), ("b0", "lost"), ("b1", "sent"), ("b2", "refused"), ("c1", "open"), ("d2", "open")];
+    store.write(sql, &[Arg::rows(deliveries)]).await.unwrap();
+    let resends = [("a2", "open"), ("b0", "lost"), ("b1", "sent"), ("b2", "refused"), ("c1", "open"), ("d2", "open")];
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT value ->> 0, SUBSTR(value ->> 0, 1, 1), value ->> 0, value ->> 1, CAST($2 AS BIGINT) FROM {rows}";
-    store.write(sql, &[Arg::rows(asked), (NOW - 8 * DAY).into()]).await.unwrap();
+    store.write(sql, &[Arg::rows(resends), (NOW - 8 * DAY).into()]).await.unwrap();
     delete_expired(&store, NOW, &CancellationToken::new()).await;
     for (table, expected) in [("partner_sent", "a2 a3 d2"), ("partner_resend", "a2 b0 b2 c1 d2")] {
         let left = store.read(&format!("SELECT delivery_id FROM {table} ORDER BY delivery_id"), &[]).await.unwrap();
@@ -104,41 +104,42 @@ async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                faults, body, at, note, place) VALUES ('l', 'rejected', 'decode', '', '', '', '', 'tekun', '', '', '', '', '', $1, '', 0)";
     store.write(sql, &[clock::millis().into()]).await.unwrap();
-    let gone = async || purge_source_files(&store, inbox.path().to_owned(), i64::MAX).await.unwrap();
-    assert_eq!(gone().await, 0);
+    let purge = async || purge_source_files(&store, inbox.path().to_owned(), i64::MAX).await.unwrap();
+    assert_eq!(purge().await, 0);
     store.write("UPDATE dead SET state = 'discarded'", &[]).await.unwrap();
-    assert_eq!(gone().await, 1);
+    assert_eq!(purge().await, 1);
 }
 
-/// One that had waited for longer than letters stay went within an hour of the decision.
+/// A dead letter that waited longer than the retention period must not be purged right after it is closed.
 async fn the_time_of_a_letter_begins_when_it_is_settled(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                faults, body, at, note, place) SELECT value ->> 0, value ->> 1, value ->> 2, '', '', '', '', 'tekun', '', '', '', '[]', 'x', 1, '', 0 \
                FROM {rows}";
-    let letters =
+    let dead_letters =
         [("a", "underway", "route"), ("b", "rejected", "route"), ("c", "rejected", "map"), ("old", "replayed", "route")];
-    store.write(sql, &[Arg::rows(letters)]).await.unwrap();
+    store.write(sql, &[Arg::rows(dead_letters)]).await.unwrap();
     let mut tx = store.begin().await.unwrap();
     replay::close_replayed(&mut tx, ["a"].into_iter()).await.unwrap();
     tx.commit().await.unwrap();
     let confirmed = replay::discardable(&store, &Filter::default()).await.unwrap();
-    // One that comes after they were counted is not given up with them.
+    // A dead letter that arrives after the confirmation is not discarded with the others.
     store.write(sql, &[Arg::rows([("late", "rejected", "route")])]).await.unwrap();
     assert_eq!(replay::discard(&store, Keys::dry_run().ledger, &confirmed, "of no use").await.unwrap(), 2);
-    for (before, left) in [(clock::millis() - DAY, 4), (clock::millis() + DAY, 1)] {
-        purge_dead_letters(&store, before).await.unwrap();
+    for (cutoff, left) in [(clock::millis() - DAY, 4), (clock::millis() + DAY, 1)] {
+        purge_dead_letters(&store, cutoff).await.unwrap();
         assert_eq!(count(&store, "SELECT COUNT(*) FROM dead WHERE body <> ''").await, left);
     }
 }
 
-/// Its replay had taken the first arrival away. Without its letters the audit missed it, and the next reading delivered it.
+/// The replay removed the first arrival. Without the dead letters, the audit would miss the record and the next reread would
+/// deliver it.
 async fn a_record_that_was_set_aside_again_keeps_its_letters(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                faults, body, at, note, place, settled_at) \
                SELECT value ->> 0, value ->> 2, value ->> 3, '', '', value ->> 1, '', 'tekun', '', '', '', '[]', 'x', 1, '', 0, 1 FROM {rows}";
-    let letters = [
+    let dead_letters = [
         ("a1", "given up", "replayed", "route"),
         ("a2", "given up", "discarded", "route"),
         ("b1", "waiting", "replayed", "route"),
@@ -148,20 +149,20 @@ async fn a_record_that_was_set_aside_again_keeps_its_letters(db: Db) {
         ("c3", "routed", "discarded", "deliver"),
         ("d1", "never replayed", "discarded", "route"),
     ];
-    store.write(sql, &[Arg::rows(letters)]).await.unwrap();
+    store.write(sql, &[Arg::rows(dead_letters)]).await.unwrap();
     purge_dead_letters(&store, NOW).await.unwrap();
     let left = store.read("SELECT id || body FROM dead ORDER BY id", &[]).await.unwrap();
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a1", "a2", "b1", "b2x", "c3"]);
 }
 
-/// It was open again and empty: `dead show` had nothing to show.
+/// Otherwise `dead show` would have nothing to show for the reopened dead letter.
 async fn a_row_that_is_refused_again_has_its_body_again(db: Db) {
     let (store, keys) = (db.open().await, Keys::dry_run());
     let event = Event::new("tekun", "1".into(), "person", serde_json::json!({}));
-    let letters = [DeadLetter::of_event(&event, "map", "", State::Rejected, Vec::new(), b"row")];
+    let dead_letters = [DeadLetter::of_event(&event, "map", "", State::Rejected, Vec::new(), b"row")];
     for _ in 0..2 {
         let mut tx = store.begin().await.unwrap();
-        dead::file(&mut tx, &keys, &letters).await.unwrap();
+        dead::file(&mut tx, &keys, &dead_letters).await.unwrap();
         tx.commit().await.unwrap();
         let rows = store.read("SELECT body FROM dead WHERE state = 'rejected'", &[]).await.unwrap();
         assert_eq!(keys.open(rows[0].str(0)), Some(b"row".to_vec()));
@@ -182,9 +183,9 @@ async fn ids_of_pushes_stay_thirty_days(db: Db) {
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["young"]);
 }
 
-/// It read all of them to delete none. Copies are as long as real ones here: among short ones it takes the index anyway.
+/// The rows have a realistic size, because PostgreSQL uses the index for short rows anyway.
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_does_not_read_the_copies_that_stay() {
+async fn postgres_expiry_does_not_scan_retained_deliveries() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) \
@@ -193,18 +194,18 @@ async fn postgres_does_not_read_the_copies_that_stay() {
     store.write(sql, &[NOW.into()]).await.unwrap();
     store.write("ANALYZE partner_sent", &[]).await.unwrap();
     delete_expired(&store, NOW, &CancellationToken::new()).await;
-    // A session tells what it did when it ends, at the latest.
+    // A session flushes its statistics at the latest when it ends.
     store.close().await;
     let store = db.open().await;
-    let told =
+    let statistic =
         async |what: &str| count(&store, &format!("SELECT {what} FROM pg_stat_user_tables WHERE relname = 'partner_sent'")).await;
-    eventually(Duration::from_secs(30), "the old copy is told as deleted", async || told("n_tup_del").await == 1).await;
-    assert_eq!(told("seq_tup_read").await, 0);
+    eventually(Duration::from_secs(30), "the statistics show the deletion", async || statistic("n_tup_del").await == 1).await;
+    assert_eq!(statistic("seq_tup_read").await, 0);
 }
 
-/// The router noted the old pack, and the version stayed in the new one until another of its records changed.
+/// The router marks only the old pack as having stale versions, so compaction must mark the new one.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_version_that_passes_while_its_pack_is_written_anew_goes_too() {
+async fn version_superseded_during_compaction_is_removed_too() {
     let db = Db::new(Backend::Postgres).await;
     let (store, keys, mut tx) = (db.open().await, Keys::dry_run(), db.open().await.begin().await.unwrap());
     let event = Event::new("tekun", "e".into(), "person", serde_json::json!({ "name": "王建国" }));
@@ -219,8 +220,8 @@ async fn a_version_that_passes_while_its_pack_is_written_anew_goes_too() {
         waiting(&store, 1).await;
         router.commit().await.unwrap();
     };
-    let tidy = async || latest::CompactionRound::begin(&store).await.unwrap().step(&store, &keys).await.unwrap();
-    assert_eq!(tokio::join!(Box::pin(tidy()), Box::pin(deletes)).0, 1);
-    tidy().await;
+    let compact = async || latest::CompactionRound::begin(&store).await.unwrap().step(&store, &keys).await.unwrap();
+    assert_eq!(tokio::join!(Box::pin(compact()), Box::pin(deletes)).0, 1);
+    compact().await;
     assert!(store.read("SELECT pack FROM latest", &[]).await.unwrap().is_empty());
 }

@@ -1,4 +1,4 @@
-//! Large batches lie in packs, and whoever asks is answered as if each line had a row.
+//! Large ledger batches are stored in packs. Queries behave as if each entry had its own row.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,11 +33,11 @@ on_both! {
 
 const CHAIN: &str = "deliver.bank";
 
-/// Neighbours, keys without a digit, and ids of data format 1; every event comes twice.
+/// Covers adjacent keys, keys without a digit and ids of data format 1. Every event occurs twice.
 fn entry(number: usize) -> Entry {
     let name = (number % 1_500).to_string();
-    let place = [Some(name.as_str()), Some("no digit"), None][number % 3].map(|key| IdPrefix::of_key(&["list"], key));
-    let event = EventId::at(place.as_ref(), &"pay".into(), "PAY", &name, &ContentHash::new("c"), 1);
+    let prefix = [Some(name.as_str()), Some("no digit"), None][number % 3].map(|key| IdPrefix::of_key(&["list"], key));
+    let event = EventId::at(prefix.as_ref(), &"pay".into(), "PAY", &name, &ContentHash::new("c"), 1);
     let delivery = DeliveryId::derive(&Occurrence::derive(&event, &number.to_string()), &"bank".into());
     let [event_id, system, bookdate, dataset] = [event.as_str(), "pay", "2026-12-27", "assistance-payment"].map(str::to_owned);
     Entry {
@@ -50,16 +50,16 @@ fn entry(number: usize) -> Entry {
     }
 }
 
-/// Appends batches of these sizes, a second apart, and gives the lines that they must have become.
+/// Appends batches of these sizes, a second apart, and returns the expected ledger rows.
 async fn write(store: &Store, batches: &[usize]) -> Vec<LedgerRow> {
     let (mut chain, mut lines) = (Chain::open(store, CHAIN, key()).await.unwrap().packing(true), Vec::<LedgerRow>::new());
     for size in batches {
         let entries: Vec<Entry> = (lines.len()..lines.len() + size).map(entry).collect();
         append(store, &mut chain, &entries).await.unwrap();
         for Entry { kind, event_id, system, bookdate, dataset, body } in entries {
-            let (seq, before) = lines.last().map_or((1, GENESIS), |line| (line.seq + 1, &line.hash));
+            let (seq, previous_hash) = lines.last().map_or((1, GENESIS), |line| (line.seq + 1, &line.hash));
             let (at, kind, body) = (chain.written(), kind.as_str().to_owned(), body.to_string());
-            let hash = row_hash(before, CHAIN, (seq, at), [&kind, &event_id, &system, &bookdate, &dataset, &body]);
+            let hash = row_hash(previous_hash, CHAIN, (seq, at), [&kind, &event_id, &system, &bookdate, &dataset, &body]);
             lines.push(LedgerRow { chain: CHAIN.into(), seq, at, kind, event_id, system, bookdate, dataset, body, hash });
         }
         clock::advance(Duration::from_secs(1));
@@ -77,16 +77,16 @@ async fn packs_and_rows_are_one_chain(db: Db) {
     assert_eq!(count(&store, "ledger").await, 3 + 1 + 31 + 1 + 1 + 2 + 5 + (17 + 24) + 2);
     let report = verified(&store).await;
     assert_eq!((report.rows, found(&report)), (2_986, vec![]));
-    let (mut forth, mut back) = (Vec::<LedgerRow>::new(), Vec::<LedgerRow>::new());
+    let (mut forward, mut backward) = (Vec::<LedgerRow>::new(), Vec::<LedgerRow>::new());
     for _ in 0..40 {
         let size = random.random_range(1..500);
-        forth.extend(page::entries_after(&store, CHAIN, forth.last().map_or(0, |line| line.seq), size).await.unwrap());
-        back.extend(page::before(&store, CHAIN, back.last().map_or(i64::MAX, |line| line.seq), size).await.unwrap());
+        forward.extend(page::entries_after(&store, CHAIN, forward.last().map_or(0, |line| line.seq), size).await.unwrap());
+        backward.extend(page::before(&store, CHAIN, backward.last().map_or(i64::MAX, |line| line.seq), size).await.unwrap());
         let events = [(); 3].map(|()| entry(random.random_range(0..1_500)).event_id);
         let expected: Vec<LedgerRow> = lines.iter().filter(|line| events.contains(&line.event_id)).cloned().collect();
         assert_eq!(line::of(&store, events).await.unwrap(), expected);
     }
-    assert!(forth == lines && back.iter().rev().eq(&lines));
+    assert!(forward == lines && backward.iter().rev().eq(&lines));
     assert!(line::of(&store, lines.iter().map(|line| &line.event_id)).await.unwrap() == lines);
     assert_eq!(line::of(&store, ["", "%", &lines[0].event_id[..11]]).await.unwrap(), []);
     for batch in lines.chunk_by(|one, other| one.at == other.at) {
@@ -106,7 +106,7 @@ async fn a_delivery_in_a_pack_is_traced(db: Db) {
     }
 }
 
-/// The body of the second pack, well formed, with another day in one line.
+/// Returns a well-formed body of the second pack with the date of one entry changed.
 async fn forged(store: &Store) -> String {
     let rows = store.read("SELECT body FROM ledger WHERE seq = 256", &[]).await.unwrap();
     let mut body: Value = serde_json::from_str(rows[0].str(0)).unwrap();
@@ -134,7 +134,7 @@ async fn whatever_is_done_to_a_pack_is_found(db: Db) {
         assert_eq!(found(&verified(&store).await), [fault], "{sql}");
         if sql.starts_with("UPDATE ledger ") {
             assert_eq!(line::of(&store, [&lines[200].event_id]).await.unwrap_err().fault().code.to_string(), "CH-8101");
-            assert_eq!(line::of(&store, [&lines[300].event_id]).await.unwrap().len(), 1, "it stops only itself");
+            assert_eq!(line::of(&store, [&lines[300].event_id]).await.unwrap().len(), 1, "other packs stay readable");
         }
         for table in ["ledger", "ledger_head", "ledger_near"] {
             store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
@@ -142,9 +142,9 @@ async fn whatever_is_done_to_a_pack_is_found(db: Db) {
     }
 }
 
-/// A part has a hundred thousand lines at most, which is no whole number of packs.
+/// An archive part has at most 100,000 entries, which is not a whole number of packs.
 #[tokio::test]
-async fn a_part_of_the_archive_ends_with_a_pack() {
+async fn archive_part_ends_at_a_pack_boundary() {
     let (db, folder) = (Db::new(store::Backend::Sqlite).await, tempfile::tempdir().unwrap());
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     let mut chain = Chain::open(&store, CHAIN, key()).await.unwrap().packing(true);
@@ -155,9 +155,9 @@ async fn a_part_of_the_archive_ends_with_a_pack() {
     assert_eq!((count(&store, "ledger").await, count(&store, "ledger_near").await), (1, 1));
 }
 
-/// No hash covers these columns of a pack, but whoever asks for one of its events fails at them.
+/// No hash covers these columns of a pack, but damage to them fails every query for its events.
 #[tokio::test]
-async fn a_pack_that_cannot_be_decoded_is_named_and_stays_in_the_store() {
+async fn undecodable_pack_is_reported_and_not_archived() {
     let (db, folder) = (Db::new(store::Backend::Sqlite).await, tempfile::tempdir().unwrap());
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     write(&store, &[384]).await;

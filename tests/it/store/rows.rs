@@ -1,4 +1,4 @@
-//! A batch comes out of either database as it went in, in whichever form it travels.
+//! Batches round-trip through both databases in every encoding.
 
 use store::{Arg, Store};
 
@@ -26,7 +26,7 @@ async fn cells_come_back_as_they_were(db: Db) {
     ];
     let line = |(text, number): (&&str, i64)| (text.to_string(), number, (number != 0).then(|| text.to_string()));
     let lines: Vec<Line> = texts.iter().zip([i64::MIN, 0, i64::MAX].into_iter().cycle()).map(line).collect();
-    // Alone, beside one other at either end, and all together.
+    // Each row alone, paired with every other row in both orders, and all together.
     for one in &lines {
         assert_eq!(there_and_back(&store, std::slice::from_ref(one)).await, std::slice::from_ref(one));
         for other in &lines {

@@ -1,4 +1,4 @@
-//! No statement reads all of a table that grows for years, unless that is what it is for. A test with a hundred rows does not notice.
+//! No statement may scan a table that grows for years, unless that is its purpose. Tests with a hundred rows would not notice.
 
 use std::collections::BTreeSet;
 
@@ -9,46 +9,48 @@ use crate::tidy::{code, files, is_test};
 
 mod postgres;
 
-/// Tables that grow with days, systems, partners or what people do by hand.
+/// Tables that grow only with days, systems, partners or manual actions.
 const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill console_session console_user control dataschema_prefix dead_tally disaster_merge \
      full_load handed_over held hourly identity_key_check identity_late identity_turn lake_table latest_past ledger_head ledger_part ledger_root \
      login_refused mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
      stored_ids_until subject_scheme tally tally_past unit_population unrouted verification_appeal written_off";
 
-/// Files below `src` with the tables that they read whole.
+/// Files below `src`, with the tables that they may scan.
 const WHOLE: &[(&str, &str)] = &[
-    // Lists and sums of everything, for who asks for them.
+    // Complete lists and totals, on request.
     ("affairs/correction/list.rs", "dispute"),
     ("affairs/disaster/report.rs", "disaster_report"),
     ("affairs/community/list.rs", "service_matter"),
     ("cli/bundle.rs", "dead"),
     ("lake/missing.rs", "lake_batch"),
     ("store/facts/alert.rs", "alert"),
-    // In a verification.
+    // Ledger verification.
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
-    // In a store that has no tally yet.
+    // For a database that has no tally yet.
     ("store/ledger/books/counts.rs", "arrival"),
-    // The store of a trial.
+    // The temporary database of a dry run or conformance test.
     ("cli/partner/conformance.rs", "verification_query"),
     ("people/identity/dry_run.rs", "source_record"),
-    // Beginnings of statements, to which a condition is added.
+    // Statement prefixes to which a condition is appended.
     ("affairs/settlement/processing/clearing.rs", "aid_statement"),
     ("affairs/settlement/processing/reverse.rs", "aid_visit"),
     ("web/api/v1/batches.rs", "partner_batch"),
     ("web/api/v1/deliveries.rs", "receipt"),
 ];
 
-/// Files whose batches meet few rows: the receivers of one dispute.
+/// Files whose batches are joined with few rows: the receivers of one dispute.
 const FEW: [&str; 1] = ["affairs/correction/worker.rs"];
 
-/// Columns of which many rows have one value.
+/// Low-cardinality columns.
 const SHARED: &str = "dataset institution keys kind partner provider published settled_on stage state subscription system till";
 
-/// Texts of a source file that begin as statements do. Where columns are left to `format!`, all are taken.
+/// Returns the string literals of a source file that look like SQL statements. Column placeholders become `*`.
 fn statements(source: &str) -> Vec<String> {
-    let begins = ["\"SELECT ", "\"UPDATE ", "\"DELETE ", "\"INSERT ", "\"WITH "];
-    let texts =
-        begins.into_iter().flat_map(|word| source.match_indices(word)).filter_map(|(at, _)| source[at + 1..].split('"').next());
+    let prefixes = ["\"SELECT ", "\"UPDATE ", "\"DELETE ", "\"INSERT ", "\"WITH "];
+    let texts = prefixes
+        .into_iter()
+        .flat_map(|prefix| source.match_indices(prefix))
+        .filter_map(|(at, _)| source[at + 1..].split('"').next());
     texts
         .map(|text| {
             text.replace("\\\n", "")
@@ -86,7 +88,7 @@ async fn names(store: &Store, which: &str) -> BTreeSet<String> {
     rows.iter().map(|row| row.text(0)).collect()
 }
 
-/// What a step of a plan goes through from end to end: also to make an index of it, or all links of one kind.
+/// Returns the table that a plan step scans. Building an automatic index and reading all links of one kind count as scans.
 fn read_whole<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
     match step.split(' ').collect::<Vec<_>>()[..] {
         ["SCAN", name, ref by @ ..] if !by.iter().any(|index| partial.contains(*index)) => Some(name),
@@ -95,7 +97,7 @@ fn read_whole<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> 
     }
 }
 
-/// The table in which a step looks for the rows of a batch among all of one state, partner or system.
+/// Returns the table if a plan step searches it only by low-cardinality columns such as state, partner or system.
 fn read_widely<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
     let (how, by) = step.strip_prefix("SEARCH ")?.split_once(" (")?;
     let is_shared = |term: &str| SHARED.split(' ').any(|column| term.strip_suffix("=?") == Some(column));
@@ -103,7 +105,7 @@ fn read_widely<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str>
     how.split(' ').next().filter(|_| is_wide)
 }
 
-/// Whether a batch is gone through once for each row of something else. Rows of a plan: id, parent, nothing, step.
+/// Whether a batch is scanned once per row of an outer loop. The plan's columns are id, parent, unused and step.
 fn repeats_its_batch(plan: &[Row]) -> bool {
     let is_around = |outer: &Row, step: &Row| match outer.str(3).split(' ').next() {
         Some("SCAN" | "SEARCH") => outer.int(1) == step.int(1),
@@ -111,52 +113,52 @@ fn repeats_its_batch(plan: &[Row]) -> bool {
         _ => false,
     };
     let mut batches = plan.iter().enumerate().filter(|(_, step)| step.str(3).starts_with("SCAN jsonb_each"));
-    batches.any(|(place, step)| plan[..place].iter().any(|outer| is_around(outer, step)))
+    batches.any(|(position, step)| plan[..position].iter().any(|outer| is_around(outer, step)))
 }
 
-/// The table behind a name of a plan, which may be its alias in the statement. One alias for two things misleads it.
+/// Resolves a name in a plan, which may be an alias, to its table. An alias that is used for two tables may be resolved wrongly.
 fn table_of<'t>(name: &str, sql: &str, tables: &'t BTreeSet<String>) -> Option<&'t String> {
     let words: Vec<&str> = sql.split([' ', ',', '(', ')']).filter(|word| !word.is_empty()).collect();
     tables.get(name).or_else(|| words.windows(2).filter(|pair| pair[1] == name).find_map(|pair| tables.get(pair[0])))
 }
 
 #[tokio::test]
-async fn no_statement_reads_all_of_a_table_that_grows() {
+async fn no_statement_scans_a_growing_table() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
     let (tables, partial) =
         (names(&store, "type = 'table'").await, names(&store, "type = 'index' AND sql LIKE '% WHERE %'").await);
-    let (mut planned, mut wrong) = (0, Vec::new());
+    let (mut planned, mut violations) = (0, Vec::new());
     for (file, sql) in all_statements() {
-        // Others are put together, or are for PostgreSQL or a source.
+        // Statements that fail here are assembled at run time, or are meant for PostgreSQL or a source.
         let Ok(plan) = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await else { continue };
         planned += 1;
         if repeats_its_batch(&plan) && !FEW.contains(&file.as_str()) {
-            wrong.push(format!("{file} goes through its batch again and again: {sql}"));
+            violations.push(format!("{file} scans its batch repeatedly: {sql}"));
         }
         for step in plan.iter().map(|row| row.text(3)) {
             let widely = || read_widely(&step, &partial).filter(|_| sql.contains("{rows}"));
             let scanned = read_whole(&step, &partial).or_else(widely).and_then(|name| table_of(name, &sql, &tables));
             let forbidden = scanned.filter(|table| !may_be_read_whole(&file, table));
-            wrong.extend(forbidden.map(|table| format!("{file} reads all of `{table}`: {sql}")));
+            violations.extend(forbidden.map(|table| format!("{file} reads all of `{table}`: {sql}")));
         }
     }
     assert!(planned > 500, "only {planned} statements were understood");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-/// The statement of a file below `src` that has these words.
-pub(super) fn statement(file: &str, words: &str) -> String {
+/// Returns the statement in a file below `src` that contains this fragment.
+pub(super) fn statement(file: &str, fragment: &str) -> String {
     let source = std::fs::read_to_string(format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    statements(&code(&source)).into_iter().find(|sql| sql.contains(words)).unwrap()
+    statements(&code(&source)).into_iter().find(|sql| sql.contains(fragment)).unwrap()
 }
 
-/// They took longer with every report, file, notice and sale.
+/// Otherwise they would slow down with every finished report, file, notice and sale.
 #[tokio::test]
-async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
+async fn frequent_queries_use_indexes_that_skip_finished_rows() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
-    for (file, words, by) in [
+    for (file, fragment, expected_step) in [
         ("affairs/verification/report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"),
         ("affairs/verification/files/send.rs", "remind_at <= $2", "remind_at<?)"),
         ("affairs/verification/files/send.rs", "MAX(seq)", "(day=? AND provider=?)"),
@@ -173,18 +175,18 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
         ("affairs/settlement/eligibility.rs", "substr(division", "fact_aid (<expr>=?)"),
         ("hub/doctor/retired.rs", "GROUP BY system", "INDEX fact_aid"),
     ] {
-        let sql = statement(file, words);
+        let sql = statement(file, fragment);
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
-        assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{sql}");
+        assert!(plan.iter().any(|step| step.str(3).ends_with(expected_step)), "{sql}");
     }
     let one = Filter { id: Some("d7".to_owned()), ..Filter::default() };
     let plan = store.read(&format!("EXPLAIN QUERY PLAN SELECT faults FROM dead WHERE {}", one.condition()), &[]).await.unwrap();
-    assert!(plan.iter().any(|step| step.str(3).ends_with("(id=?)")), "one dead letter was looked for among all");
+    assert!(plan.iter().any(|step| step.str(3).ends_with("(id=?)")), "the lookup of one dead letter scans the table");
 }
 
-/// The first page went through all that the partner had acknowledged. Here a look at cursor 1 overflows.
+/// The statement is altered so that reading the acknowledged entry at cursor 1 causes an overflow error.
 #[tokio::test]
-async fn a_mailbox_is_read_from_behind_what_was_acknowledged() {
+async fn mailbox_query_skips_acknowledged_entries() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
     store.write("INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('bank', 3, 1)", &[]).await.unwrap();

@@ -1,4 +1,4 @@
-//! PostgreSQL as others have set it up.
+//! PostgreSQL servers with unusual configurations.
 
 use std::{path::Path, time::Duration};
 
@@ -31,7 +31,7 @@ async fn begun_in_format_1(options: &str) -> String {
     url
 }
 
-/// Columns of text that are ordered by bytes, and others.
+/// Counts the text columns with the C collation, and those with another.
 async fn columns(store: &Store) -> (i64, i64) {
     let all = "SELECT COUNT(*) FROM information_schema.columns \
                WHERE table_schema = current_schema() AND data_type = 'text' AND table_name <> '_sqlx_migrations'";
@@ -40,13 +40,13 @@ async fn columns(store: &Store) -> (i64, i64) {
 }
 
 async fn drawbacks(url: &str) -> Vec<String> {
-    let look = health::inspect(url, Duration::from_secs(30)).await.unwrap();
-    assert!(look.steps.iter().all(|step| step.state == health::MigrationState::Applied));
-    look.setup.unwrap().drawbacks().into_iter().map(|fault| fault.message).collect()
+    let report = health::inspect(url, Duration::from_secs(30)).await.unwrap();
+    assert!(report.steps.iter().all(|step| step.state == health::MigrationState::Applied));
+    report.setup.unwrap().drawbacks().into_iter().map(|fault| fault.message).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_store_orders_by_bytes_in_any_language() {
+async fn new_database_uses_the_c_collation_in_any_locale() {
     let url = made_with(LANGUAGE).await;
     let store = migrated(&url).await;
     std::assert_matches!(columns(&store).await, (1.., 0));
@@ -57,18 +57,18 @@ async fn a_new_store_orders_by_bytes_in_any_language() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_of_format_1_keeps_its_order_in_all_tables_and_is_told_the_price() {
+async fn format_1_database_keeps_its_collation_and_gets_a_warning() {
     let plain = "LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0";
-    for (options, told) in [(LANGUAGE, 1), (plain, 0)] {
+    for (options, warnings) in [(LANGUAGE, 1), (plain, 0)] {
         let url = begun_in_format_1(options).await;
         std::assert_matches!(columns(&migrated(&url).await).await, (0, 1..));
-        assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), told);
+        assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), warnings);
     }
 }
 
-/// An upgrade beside a running hub ended at the first deadlock, and its connection kept the lock of migrations.
+/// An upgrade next to a running hub may deadlock. It must also release the migration lock afterwards.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_step_that_loses_a_deadlock_is_tried_again_but_not_for_ever() {
+async fn deadlocked_migration_is_retried_a_limited_number_of_times() {
     let url = begun_in_format_1("").await;
     let six_deadlocks = "CREATE SEQUENCE tries; \
         CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS \
@@ -84,9 +84,9 @@ async fn a_step_that_loses_a_deadlock_is_tried_again_but_not_for_ever() {
     assert_eq!(count(&store, locks).await, 0);
 }
 
-/// They were looked for before `22:`, and a language puts the colon before all digits.
+/// A linguistic collation sorts the colon before the digits, so `22:` cannot be the upper bound of a prefix search.
 #[tokio::test(flavor = "multi_thread")]
-async fn public_notices_are_found_in_the_order_of_a_language() {
+async fn public_notices_are_found_under_a_linguistic_collation() {
     let (store, keys) = (migrated(&begun_in_format_1(LANGUAGE).await).await, Keys::dry_run());
     let record = json!({ "kind": "REVIEW", "division_code": "220171001001", "from_date": "2017-07-03" });
     let mut tx = store.begin().await.unwrap();
@@ -101,7 +101,7 @@ async fn public_notices_are_found_in_the_order_of_a_language() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_role_without_rights_has_its_store_in_its_own_schema_beside_the_tables_of_others() {
+async fn unprivileged_role_migrates_in_its_own_schema() {
     let (url, role) = (made_with(LANGUAGE).await, unique("hub"));
     let sql = format!("CREATE ROLE {role} LOGIN; CREATE SCHEMA AUTHORIZATION {role}; CREATE TABLE public.fence (object_id TEXT)");
     sqlx::raw_sql(AssertSqlSafe(sql)).execute(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
@@ -110,9 +110,9 @@ async fn a_role_without_rights_has_its_store_in_its_own_schema_beside_the_tables
     store.check_writable().await.unwrap();
 }
 
-/// The hub was ready meanwhile, and afterwards its sessions went on refusing every write for half an hour.
+/// Sessions opened while it was read-only must not keep rejecting writes afterwards.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_is_set_to_read_only_is_told_of_and_written_to_afterwards() {
+async fn read_only_database_is_reported_and_writes_resume_afterwards() {
     let url = Postgres::database().await;
     let mut admin = <sqlx::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
     let name: String = sqlx::query_scalar("SELECT CAST(current_database() AS TEXT)").fetch_one(&mut admin).await.unwrap();
@@ -121,7 +121,7 @@ async fn a_database_that_is_set_to_read_only_is_told_of_and_written_to_afterward
     let (store, write) = (Store::open(&url).await.unwrap(), "CREATE TABLE one (n BIGINT)");
     assert!(store.check_writable().await.unwrap_err().to_string().contains("only reads"));
     assert!(store.write(write, &[]).await.unwrap_err().to_string().contains("only reads"));
-    // Until a connection that is kept is back in the pool.
+    // Wait until any retained connection is back in the pool.
     tokio::time::sleep(Duration::from_millis(200)).await;
     sqlx::raw_sql(set("off")).execute(&mut admin).await.unwrap();
     store.write(write, &[]).await.unwrap();
@@ -129,7 +129,7 @@ async fn a_database_that_is_set_to_read_only_is_told_of_and_written_to_afterward
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_hub_begins_in_an_encoding_that_lacks_characters() {
+async fn rejects_an_encoding_that_lacks_characters() {
     let store = Store::open(&made_with("ENCODING 'EUC_CN' TEMPLATE template0").await).await.unwrap();
     let fault = store.migrate().await.unwrap_err().fault();
     assert_eq!(fault.code, MISCONFIGURED);
@@ -137,7 +137,7 @@ async fn no_hub_begins_in_an_encoding_that_lacks_characters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_defaults_of_a_server_take_no_guarantee_away() {
+async fn server_defaults_do_not_weaken_durability_or_isolation() {
     let server = Postgres::with("synchronous_commit = off\ndefault_transaction_isolation = serializable\nfsync = off").await;
     let several = server.url().replacen('@', "@127.0.0.1:9,", 1);
     for url in [server.url(), &several] {
@@ -151,7 +151,7 @@ async fn the_defaults_of_a_server_take_no_guarantee_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commits_wait_for_standbys_and_doctor_reports_an_asynchronous_one() {
+async fn commits_wait_for_standbys_and_doctor_reports_async_ones() {
     let primary = Postgres::with("synchronous_commit = local").await;
     let store = migrated(primary.url()).await;
     assert_eq!(store.read("SELECT current_setting('synchronous_commit')", &[]).await.unwrap()[0].text(0), "on");
@@ -181,9 +181,10 @@ async fn commits_wait_for_standbys_and_doctor_reports_an_asynchronous_one() {
     assert!(is_reported(&primary.url().replace("postgres@", "plain@")), "also for a user who cannot see `sync_state`");
 }
 
-/// The search path begins with the schema that is named like the user, once there is one. A second, empty store was made in it.
+/// Once a schema with the user's name exists, it comes first in the search path. No second, empty set of tables may be created in
+/// it.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_empty_store_is_made_in_front_of_the_one_in_use() {
+async fn migrate_does_not_shadow_the_existing_tables() {
     let url = Postgres::database().await;
     migrated(&url).await.write("CREATE SCHEMA AUTHORIZATION CURRENT_USER", &[]).await.unwrap();
     let store = Store::open(&url).await.unwrap();
@@ -193,9 +194,9 @@ async fn no_empty_store_is_made_in_front_of_the_one_in_use() {
     assert_eq!(count(&store, "SELECT COUNT(*) FROM pg_tables WHERE tablename = 'fence'").await, 1);
 }
 
-/// `pg_restore` does not bring the `search_path` of a database along. `migrate` made a second store, and the hub ran on it.
+/// `pg_restore` does not restore the `search_path` of a database. `migrate` must not create a second set of tables then.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_empty_store_is_made_beside_one_that_the_default_path_misses() {
+async fn migrate_detects_hub_tables_outside_the_search_path() {
     let url = Postgres::database().await;
     let first = migrated(&url).await;
     for sql in ["ALTER SCHEMA public RENAME TO civilhub", "CREATE SCHEMA public"] {
@@ -206,9 +207,9 @@ async fn no_empty_store_is_made_beside_one_that_the_default_path_misses() {
     migrated(&format!("{url}?options=-csearch_path%3Dpublic")).await;
 }
 
-/// With quoted types no table had texts, and the old key was dropped with nothing sealed anew. A table of another stopped it.
+/// With `quote_all_identifiers` the encrypted columns must still be found, and an unrelated table must not stop re-encryption.
 #[tokio::test(flavor = "multi_thread")]
-async fn texts_are_sealed_anew_whatever_an_administrator_has_set_or_put_there() {
+async fn reencryption_works_with_quoted_identifiers_and_foreign_tables() {
     let url = Postgres::database().await;
     let (store, old) = (migrated(&format!("{url}?options=-cquote_all_identifiers%3Don")).await, Keys::dry_run());
     store.write("CREATE TABLE heartbeat AS SELECT CAST(md5('') AS uuid) AS id, 'x' AS note", &[]).await.unwrap();
@@ -217,9 +218,9 @@ async fn texts_are_sealed_anew_whatever_an_administrator_has_set_or_put_there() 
     assert_eq!(store::reseal::reseal(&store, &old.next().unwrap(), &[], &|_, _| {}).await.unwrap(), 1);
 }
 
-/// Every start began by making a table that was there, and was told to run `civilhub migrate`.
+/// Startup must not run DDL when the schema is up to date.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_who_may_only_change_rows_works_with_the_tables_of_their_owner() {
+async fn user_without_ddl_permissions_can_use_migrated_tables() {
     let (url, role) = (Postgres::database().await, unique("hub"));
     let owner = Store::open(&url).await.unwrap();
     owner.write(&format!("CREATE ROLE {role} LOGIN"), &[]).await.unwrap();
@@ -231,12 +232,12 @@ async fn a_user_who_may_only_change_rows_works_with_the_tables_of_their_owner() 
     store.migrate().await.unwrap();
     store.write("INSERT INTO push_counted (occurrence, at) VALUES ('a', 1)", &[]).await.unwrap();
     owner.write("DELETE FROM _sqlx_migrations WHERE version = 2", &[]).await.unwrap();
-    assert_eq!(store.migrate().await.unwrap_err().fault().code, MISCONFIGURED, "steps that are not done are not passed over");
+    assert_eq!(store.migrate().await.unwrap_err().fault().code, MISCONFIGURED, "pending migrations are not skipped");
 }
 
-/// Under a publication of all tables PostgreSQL refused to merge persons and to sum up the books.
+/// Under a publication of all tables, PostgreSQL rejects updates of a table without a replica identity.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_table_may_be_published() {
+async fn every_table_supports_logical_replication() {
     let store = migrated(&Postgres::for_store().await).await;
     let sql = "SELECT CAST(relname AS TEXT) FROM pg_class c WHERE relkind = 'r' AND relnamespace = to_regnamespace(current_schema()) \
                AND relreplident <> 'f' AND NOT EXISTS (SELECT 1 FROM pg_index WHERE indrelid = c.oid AND indisprimary)";
@@ -246,20 +247,19 @@ async fn every_table_may_be_published() {
     store.write("UPDATE person_identifier SET active = 0", &[]).await.unwrap();
 }
 
-/// Who was refused a connection waited for it in vain, and a hub with ten did not start.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_keeps_within_the_connections_that_it_is_given() {
+async fn pools_stay_within_the_connection_limit() {
     let store = Store::open_with(&Postgres::database().await, 4).await.unwrap();
-    let ask = "SELECT CAST(pg_backend_pid() AS BIGINT) FROM pg_sleep(0.02)";
+    let sql = "SELECT CAST(pg_backend_pid() AS BIGINT) FROM pg_sleep(0.02)";
     let stores = [store.high_priority(), store];
-    let asked = stores.iter().cycle().take(24).map(|store| count(store, ask));
-    let used: std::collections::BTreeSet<i64> = futures_util::future::join_all(asked).await.into_iter().collect();
+    let queries = stores.iter().cycle().take(24).map(|store| count(store, sql));
+    let used: std::collections::BTreeSet<i64> = futures_util::future::join_all(queries).await.into_iter().collect();
     assert!(used.len() <= 4, "{used:?}");
 }
 
-/// The first callers after a start or a quiet time each waited for a new connection.
+/// Otherwise the first callers after a start or an idle period would each wait for a new connection.
 #[tokio::test(flavor = "multi_thread")]
-async fn connections_are_open_before_somebody_waits_for_one() {
+async fn reserve_connections_are_opened_in_advance() {
     let store = Store::open_with(&Postgres::database().await, 24).await.unwrap();
     store.open_reserve().await;
     store.open_reserve().await;
@@ -267,34 +267,33 @@ async fn connections_are_open_before_somebody_waits_for_one() {
     assert_eq!(count(&store, unused).await, 4);
 }
 
-/// With messages in GBK every start but the first failed: at the notice that the table of steps is there already.
+/// A server with messages in GBK sends such a notice at every start, when the migrations table already exists.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_notice_that_is_not_utf8_fails_nothing() {
+async fn non_utf8_notice_is_not_an_error() {
     let url = made_with("ENCODING 'SQL_ASCII' LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0").await;
     let notice = "DO $$ BEGIN RAISE NOTICE '%', convert_from(decode('d2e2', 'hex'), 'SQL_ASCII'); END $$";
     Store::open(&url).await.unwrap().write(notice, &[]).await.unwrap();
 }
 
-/// The doctor said that the tables were up to date.
 #[tokio::test]
-async fn lost_keys_and_an_invalid_index_are_told_with_their_cure() {
+async fn missing_and_invalid_indexes_are_reported_with_a_fix() {
     let url = made_with("").await;
     let store = migrated(&url).await;
-    let lacking = async || store::indexes::find_missing(&url, Duration::from_secs(30)).await.unwrap();
-    assert_eq!(lacking().await, []);
+    let missing = async || store::indexes::find_missing(&url, Duration::from_secs(30)).await.unwrap();
+    assert_eq!(missing().await, []);
     let pool = sqlx::PgPool::connect(&url).await.unwrap();
-    let harm = "ALTER TABLE mailbox DROP CONSTRAINT mailbox_pkey, DROP CONSTRAINT mailbox_delivery_id_key; DROP INDEX aid_visit_open; \
+    let damage = "ALTER TABLE mailbox DROP CONSTRAINT mailbox_pkey, DROP CONSTRAINT mailbox_delivery_id_key; DROP INDEX aid_visit_open; \
                 UPDATE pg_index SET indisvalid = false WHERE indexrelid = to_regclass('settlement_idem')";
-    sqlx::raw_sql(harm).execute(&pool).await.unwrap();
-    let lost = lacking().await;
-    let told: Vec<(&str, bool)> = lost.iter().map(|index| (index.name.as_str(), index.is_invalid)).collect();
+    sqlx::raw_sql(damage).execute(&pool).await.unwrap();
+    let lost = missing().await;
+    let reported: Vec<(&str, bool)> = lost.iter().map(|index| (index.name.as_str(), index.is_invalid)).collect();
     assert_eq!(
-        told,
+        reported,
         [("mailbox_pkey", false), ("mailbox_delivery_id_key", false), ("settlement_idem", true), ("aid_visit_open", false)]
     );
     for index in lost {
         sqlx::raw_sql(AssertSqlSafe(index.cure)).execute(&pool).await.unwrap();
     }
-    assert_eq!(lacking().await, []);
+    assert_eq!(missing().await, []);
     store.close().await;
 }

@@ -1,4 +1,4 @@
-//! PostgreSQL finds rows by their keys before it has counted them: in a new store, and those of a new system among many others.
+//! PostgreSQL must use indexes even with missing or stale statistics: in a new database, and for the rows of a new system.
 
 use store::{Arg, Backend, Row, Store};
 
@@ -23,7 +23,7 @@ async fn most_rows(store: &Store, sql: &str, args: &[Arg]) -> u64 {
     most_of(&store.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), args).await.unwrap())
 }
 
-/// The most rows that a step of a plan gives, or looks at in vain.
+/// The largest number of rows that any plan step returns or filters out.
 fn most_of(plan: &[Row]) -> u64 {
     let rows = |step: &str| {
         let (_, count) = step.split_once("actual rows=").or_else(|| step.split_once("Removed by")?.1.split_once(": "))?;
@@ -32,9 +32,9 @@ fn most_of(plan: &[Row]) -> u64 {
     plan.iter().filter_map(|step| rows(step.str(0))).max().unwrap()
 }
 
-/// Each deletion of a full load was held against all keys of its system.
+/// Otherwise each deletion of a full load would scan all keys of its system.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_is_found_in_a_new_table() {
+async fn key_lookup_uses_the_index_in_a_new_table() {
     let db = Db::new(Backend::Postgres).await;
     let store = without_counting(&db).await;
     load(&store, "new", 4000).await;
@@ -42,12 +42,12 @@ async fn a_key_is_found_in_a_new_table() {
     assert_eq!(most_rows(&store, sql, &["new".into(), "CARD".into(), "k7".into()]).await, 1);
 }
 
-/// Every batch went through all keys of the system, and most held each against each of their rows.
+/// Otherwise every batch would scan all keys of the system, often once per row.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_of_a_new_system_is_found_by_its_keys() {
+async fn batch_of_a_new_system_uses_the_index() {
     let db = Db::new(Backend::Postgres).await;
     let store = without_counting(&db).await;
-    // Fewer would rightly be read whole.
+    // A smaller table would rightly be scanned.
     load(&store, "old", 40_000).await;
     store.write("ANALYZE load_key", &[]).await.unwrap();
     load(&store, "new", 4000).await;
@@ -59,32 +59,32 @@ async fn a_batch_of_a_new_system_is_found_by_its_keys() {
     assert_eq!(store.read("SELECT id FROM load_key WHERE load_id = 'june'", &[]).await.unwrap().len(), 2);
 }
 
-/// Each file that came was held against all files of its object.
+/// Otherwise each new file would be compared with all files of its object.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_of_a_new_system_is_found_by_its_content_and_by_its_name() {
+async fn file_lookup_by_digest_or_name_uses_the_index() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     store.write("ALTER TABLE file_seen SET (autovacuum_enabled = off)", &[]).await.unwrap();
     let files = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats) \
                  SELECT $1, 'CARD', 'd' || n, 'f' || n, 1, n, 0 FROM generate_series(1, 4000) AS n";
-    // In a new table, and in one that is counted.
+    // First in a new table, then in an analyzed one.
     for system in ["first", "second"] {
         store.write(files, &[system.into()]).await.unwrap();
-        for (words, value) in [("SELECT file FROM", "d7"), ("SELECT digest FROM", "f7")] {
-            let sql = statement("adapter/source/file/state.rs", words);
+        for (fragment, value) in [("SELECT file FROM", "d7"), ("SELECT digest FROM", "f7")] {
+            let sql = statement("adapter/source/file/state.rs", fragment);
             assert_eq!(most_rows(&store, &sql, &[system.into(), "CARD".into(), value.into()]).await, 1, "{system}: {sql}");
         }
         store.write("ANALYZE file_seen", &[]).await.unwrap();
     }
 }
 
-/// Each settlement of a day was held against every line of the day file.
+/// Otherwise each settlement of a day would be compared with every line of the day file.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lines_of_a_day_file_are_found_by_their_keys() {
+async fn day_file_lines_are_matched_by_key() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     store.write("ALTER TABLE settlement SET (autovacuum_enabled = off)", &[]).await.unwrap();
-    // A smaller table would rightly be read whole.
+    // A smaller table would rightly be scanned.
     let day = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, \
                division, county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
                SELECT 's' || n, 'k' || n, '', 'H1', '', '', 2026, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '2026-06-01', n, '', '', \
@@ -94,12 +94,12 @@ async fn the_lines_of_a_day_file_are_found_by_their_keys() {
     let lines = r#"[["k7", "MATCH"], ["k8", "AMOUNT_DIFF"]]"#;
     assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in a new table");
     store.write("ANALYZE settlement", &[]).await.unwrap();
-    assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in one that is counted");
+    assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in an analyzed table");
 }
 
-/// Each waiting query was held against every query of a bank's file.
+/// Otherwise each waiting query would be compared with every query of a bank's file.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_queries_of_a_file_are_looked_at_once() {
+async fn marking_a_file_as_sent_reads_each_query_once() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let waiting = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
@@ -113,25 +113,25 @@ async fn the_queries_of_a_file_are_looked_at_once() {
     assert_eq!(store.read("SELECT query_no FROM verification_query WHERE file = 'june'", &[]).await.unwrap().len(), 3);
 }
 
-/// The resends of all replays were joined to their copies and sorted for each batch.
+/// Otherwise each batch would join and sort the resends of all replays.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_of_resends_looks_at_the_replays_that_it_reaches() {
+async fn resend_batch_reads_only_the_replays_that_it_needs() {
     let sql = statement("hub/resend/resend_queue.rs", "AS soonest");
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let replays = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                    SELECT 'r' || n, 'bank', 'd' || n, 'open', n / 1000 FROM generate_series(0, 3999) AS n";
     store.write(replays, &[]).await.unwrap();
-    let args = |most: i64| -> [Arg; 2] { ["bank".into(), most.into()] };
+    let args = |limit: i64| -> [Arg; 2] { ["bank".into(), limit.into()] };
     let mut plan = store.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), &args(10)).await.unwrap();
     plan.retain(|step| step.str(0).contains(" Join  ("));
     assert_eq!(most_of(&plan), 1000);
     assert_eq!(store.read(&sql, &args(1001)).await.unwrap().len(), 1001);
 }
 
-/// Whenever the rules looked at somebody whose number is in question, each such question was held against all who were ever told apart.
+/// Otherwise each review task about an ID number would be compared with all pairs that are marked as different persons.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_who_were_told_apart_are_found_by_their_keys() {
+async fn cannot_link_pairs_are_found_by_key() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     for sql in [
@@ -148,9 +148,9 @@ async fn two_who_were_told_apart_are_found_by_their_keys() {
     assert_eq!(store.read(&sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["apart"]);
 }
 
-/// In a store that was counted before its first households came, each person was held against all of them.
+/// The database was analyzed before its first households arrived. Each person must not be compared with all of them.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_households_are_found_by_their_members() {
+async fn first_households_are_found_by_member_key() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     for sql in [
@@ -168,12 +168,12 @@ async fn the_first_households_are_found_by_their_members() {
         store.write(sql, &[]).await.unwrap();
     }
     let mut tx = store.begin().await.unwrap();
-    // So few rows would rightly be read whole.
-    for way in ["seqscan", "hashjoin", "mergejoin"] {
-        tx.execute(&format!("SET LOCAL enable_{way} = off"), &[]).await.unwrap();
+    // A table this small would rightly be scanned.
+    for method in ["seqscan", "hashjoin", "mergejoin"] {
+        tx.execute(&format!("SET LOCAL enable_{method} = off"), &[]).await.unwrap();
     }
-    for words in ["own AS", "near AS"] {
-        let sql = format!("EXPLAIN (ANALYZE, TIMING OFF) {}", statement("affairs/settlement/eligibility.rs", words));
+    for fragment in ["own AS", "near AS"] {
+        let sql = format!("EXPLAIN (ANALYZE, TIMING OFF) {}", statement("affairs/settlement/eligibility.rs", fragment));
         assert!(most_of(&tx.read(&sql, &[Arg::rows(["h7"])]).await.unwrap()) < 100, "{sql}");
     }
 }

@@ -1,4 +1,4 @@
-//! The books when many days lie behind them.
+//! Reconciliation with a long history.
 
 use store::{
     Arg, Backend, Store,
@@ -12,7 +12,7 @@ on_both! {
     systems_are_found_with_their_forgotten_records
 }
 
-/// One record on each of these days of July.
+/// Adds one record on each of these days of July.
 async fn arrive(store: &Store, system: &str, days: impl IntoIterator<Item = u32>, parked: i64) {
     let args = [Arg::rows(days.into_iter().map(|day| format!("2017-07-{day:02}"))), system.into(), parked.into()];
     let given = "INSERT INTO handed_over (system, bookdate, records, refused) SELECT $2, value ->> 0, 1, 0 FROM {rows} WHERE true \
@@ -49,9 +49,9 @@ async fn systems_are_found_with_their_forgotten_records(db: Db) {
     assert_eq!(systems, ["funeral", "hotline", "shelter", "tekun"]);
 }
 
-/// Every process wrote the counts of all days anew, once a minute.
+/// Otherwise every process would rewrite the counts of all days once a minute.
 #[tokio::test]
-async fn a_day_that_is_summed_up_is_not_written_again() {
+async fn merged_tally_of_a_day_is_not_rewritten() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let rows = async || -> Vec<(String, i64)> {

@@ -7,19 +7,19 @@ use tokio::{net::TcpStream, sync::OnceCell};
 
 use super::{eventually, script, script_with, signal};
 
-/// A broker of one test. It ends with the test, and with the process if that is killed.
+/// A broker for one test. It stops when the test ends or its process is killed.
 pub struct Broker {
     dir: TempDir,
     url: String,
 }
 
 impl Broker {
-    /// Starts one; takes some five seconds.
+    /// Starts a private broker, which takes about five seconds.
     pub async fn private() -> Self {
         Self::with(&[]).await
     }
 
-    /// One without the plugin that the hub needs.
+    /// Starts a broker without the plugin that the hub needs.
     pub async fn bare() -> Self {
         Self::with(&[("CIVILHUB_RABBIT_PLUGINS", "")]).await
     }
@@ -44,14 +44,15 @@ impl Broker {
         &self.url
     }
 
-    /// One that speaks TLS on another port as well, and asks who comes for a certificate; with that address, without files.
-    pub async fn secure(authority: &Path, certificate: &Path, key: &Path) -> (Self, String) {
+    /// Starts a broker with an additional TLS port that requires a client certificate. Also returns that port's URL, without
+    /// certificate paths.
+    pub async fn secure(ca: &Path, certificate: &Path, key: &Path) -> (Self, String) {
         let reserved = super::reserved_port();
         let port = reserved.local_addr().unwrap().port();
         let lines = format!(
             "listeners.ssl.1 = 127.0.0.1:{port}\nssl_options.cacertfile = {}\nssl_options.certfile = {}\nssl_options.keyfile = {}\n\
              ssl_options.verify = verify_peer\nssl_options.fail_if_no_peer_cert = true\n",
-            authority.display(),
+            ca.display(),
             certificate.display(),
             key.display()
         );
@@ -62,7 +63,7 @@ impl Broker {
         (broker, format!("amqps://guest:guest@127.0.0.1:{port}/%2f"))
     }
 
-    /// Ends it without a chance to tidy up.
+    /// Kills the broker with SIGKILL.
     pub async fn kill(&self) {
         signal("-KILL", &self.process().await).await;
     }
@@ -72,7 +73,7 @@ impl Broker {
         script("rabbit.sh", &["start", &Self::home(&self.dir)]).await;
     }
 
-    /// Stops it in its tracks: sockets stay open, nothing answers.
+    /// Suspends the broker. Its sockets stay open, but nothing responds.
     pub async fn freeze(&self) {
         signal("-STOP", &self.process().await).await;
     }
@@ -81,7 +82,7 @@ impl Broker {
         signal("-CONT", &self.process().await).await;
     }
 
-    /// Raises or lifts the memory alarm.
+    /// Raises or clears the memory alarm.
     pub async fn alarm(&self, raised: bool) {
         let mark = if raised {
             ["set_vm_memory_high_watermark", "absolute", "1"]

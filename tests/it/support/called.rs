@@ -1,4 +1,4 @@
-//! A hub in the process of the test, with routers, lanes and the API, and partners that sign their calls to it.
+//! An in-process hub with routers, delivery lanes and the API, and partners that sign their requests.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,7 +20,7 @@ use web::api::v1::keys;
 
 use super::{described, http, tables};
 
-/// What runs beside the hub. The test drives the loops of offices by itself.
+/// The running parts of the hub. The test drives the business workers itself.
 pub struct Called {
     pub api: RunningHub,
     pub router: CancellationToken,
@@ -42,14 +42,15 @@ impl Called {
         }
         let lanes = RunningHub::start(&hub, Role::Deliver).await.unwrap();
         let api = RunningHub::start(&hub, Role::Api).await.unwrap();
-        let (router, road) = (CancellationToken::new(), Arc::new(hub.router()));
+        let (router, shared_router) = (CancellationToken::new(), Arc::new(hub.router()));
         for partition in 0..partitions {
-            tokio::spawn(Arc::clone(&road).run(partition, router.clone()));
+            tokio::spawn(Arc::clone(&shared_router).run(partition, router.clone()));
         }
         (hub, Self { api, router, lanes, keys })
     }
 
-    /// Status and body, which are held against the description of the API. `key` is the idempotency key of a `POST`.
+    /// Sends a signed request and checks it and the response against the OpenAPI document. `key` is the idempotency key of a
+    /// `POST`.
     pub async fn call(&self, partner: &str, method: &'static str, path: &str, body: &str, key: &str) -> (u16, Value) {
         let url = format!("http://{}{path}", self.api.listen.unwrap()).parse().unwrap();
         let (keyid, secret) = &self.keys[partner];
@@ -60,8 +61,8 @@ impl Called {
         let signer = Signer { key: secret.as_ref(), keyid };
         signer.sign(&url, method, body.as_bytes(), clock::now().unix_timestamp(), &mut headers).unwrap();
         let request = http::client().request(method.parse().unwrap(), url).headers(headers);
-        let answer = request.body(body.to_owned()).send().await.unwrap();
-        let (status, value) = (answer.status().as_u16(), answer.json().await.unwrap());
+        let response = request.body(body.to_owned()).send().await.unwrap();
+        let (status, value) = (response.status().as_u16(), response.json().await.unwrap());
         described::check(method, path, body.as_bytes(), status, &value);
         (status, value)
     }

@@ -1,4 +1,4 @@
-//! Three nodes of RabbitMQ that a test may kill and part from one another.
+//! A RabbitMQ cluster of three nodes that a test may kill and partition.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,15 @@ use tempfile::TempDir;
 
 use super::{script, signal};
 
-/// A cluster of one test. It ends with the test, and with the process if that is killed.
+/// A cluster for one test. It stops when the test ends or its process is killed.
 pub struct Cluster {
     dir: TempDir,
-    /// Doors of the nodes.
+    /// The AMQP ports of the nodes.
     ports: Vec<u16>,
 }
 
 impl Cluster {
-    /// Starts one; takes some fifteen seconds.
+    /// Starts a cluster, which takes about fifteen seconds.
     pub async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let owner = std::process::id().to_string();
@@ -24,12 +24,12 @@ impl Cluster {
         Self { dir, ports }
     }
 
-    /// A new vhost; its address on all nodes.
+    /// Creates a vhost and returns its URL with all nodes.
     pub async fn vhost(&self, name: &str) -> String {
         self.ctl(1, &["add_vhost", name]).await;
         self.ctl(1, &["set_permissions", "-p", name, "guest", ".*", ".*", ".*"]).await;
-        let doors: Vec<String> = self.ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        format!("amqp://guest:guest@{}/{name}", doors.join(","))
+        let nodes: Vec<String> = self.ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        format!("amqp://guest:guest@{}/{name}", nodes.join(","))
     }
 
     /// Removes a vhost with its queues.
@@ -37,12 +37,12 @@ impl Cluster {
         self.ctl(1, &["delete_vhost", vhost]).await;
     }
 
-    /// The node that most clients are connected to, from 1; `asked` must be alive.
-    pub async fn in_use(&self, asked: usize) -> Option<usize> {
+    /// Returns the node with the most clients, counted from 1. Node `via` is queried and must be alive.
+    pub async fn in_use(&self, via: usize) -> Option<usize> {
         let mut clients: BTreeMap<usize, usize> = BTreeMap::new();
-        for name in self.ctl(asked, &["list_connections", "name"]).await.lines() {
-            let door = name.rsplit(':').next().and_then(|port| port.trim().parse::<u16>().ok());
-            let node = door.and_then(|door| self.ports.iter().position(|port| *port == door));
+        for name in self.ctl(via, &["list_connections", "name"]).await.lines() {
+            let node_port = name.rsplit(':').next().and_then(|port| port.trim().parse::<u16>().ok());
+            let node = node_port.and_then(|node_port| self.ports.iter().position(|port| *port == node_port));
             if let Some(node) = node {
                 *clients.entry(node + 1).or_default() += 1;
             }
@@ -50,15 +50,15 @@ impl Cluster {
         clients.into_iter().max_by_key(|(_, count)| *count).map(|(node, _)| node)
     }
 
-    /// Makes every node write its directory of quorum queues, which it does late: one that is killed right after a queue was
-    /// declared would come back without its copy.
+    /// Makes every node flush its directory of quorum queues. Otherwise a node that is killed right after a queue was declared
+    /// would restart without its replica.
     pub async fn sync(&self) {
         for node in 1..=3 {
             self.script("eval", node, &["[dets:sync(Table) || Table <- dets:all()], ok."]).await;
         }
     }
 
-    /// Ends a node without a chance to tidy up.
+    /// Kills a node with SIGKILL.
     pub async fn kill(&self, node: usize) {
         signal("-KILL", &self.script("pid", node, &[]).await).await;
     }
@@ -68,13 +68,13 @@ impl Cluster {
         self.script("start", node, &[]).await;
     }
 
-    /// Cuts a node off from the others: it no longer knows the word that lets them in.
+    /// Partitions a node from the others by changing its Erlang cookie for them.
     pub async fn part(&self, node: usize) {
         let cut = "[begin erlang:set_cookie(N, parted), erlang:disconnect_node(N) end || N <- nodes(), not lists:prefix(\"rabbitmqcli\", atom_to_list(N))], ok.";
         self.script("eval", node, &[cut]).await;
     }
 
-    /// Lets a node that was cut off find the others again.
+    /// Reconnects an isolated node.
     pub async fn heal(&self, node: usize) {
         let others: Vec<String> = (1..=3).filter(|other| *other != node).map(|other| format!("\"{other}\"")).collect();
         let heal = format!(
@@ -84,7 +84,7 @@ impl Cluster {
         self.script("eval", node, &[&heal]).await;
     }
 
-    /// The nodes that serve as a node sees it, itself included.
+    /// The number of running nodes that a node sees, including itself.
     pub async fn seen_by(&self, node: usize) -> usize {
         let count = self.script("eval", node, &["length([N || N <- [node() | nodes()], rabbit:is_running(N)])."]).await;
         count.trim().parse().unwrap_or_default()

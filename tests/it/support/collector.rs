@@ -1,4 +1,4 @@
-//! A collector of traces on loopback: takes OTLP requests and reads them with a decoder of its own.
+//! A trace collector on loopback that decodes OTLP requests with its own decoder.
 
 use std::{
     collections::BTreeMap,
@@ -8,7 +8,7 @@ use std::{
 
 use axum::{Router, body::Bytes, extract::State, http::StatusCode, routing::post};
 
-/// One span as it came.
+/// A received span.
 #[derive(Debug, Clone, Default)]
 pub struct Span {
     pub trace: String,
@@ -83,7 +83,7 @@ fn attributes(of: &[Field<'_>], number: u64) -> Vec<(String, String)> {
     all(of, number).map(read).collect()
 }
 
-/// Number, value of a number, bytes of the rest.
+/// A protobuf field: its number, its numeric value and its bytes.
 type Field<'a> = (u64, u64, &'a [u8]);
 
 fn all<'a>(fields: &[Field<'a>], number: u64) -> impl Iterator<Item = &'a [u8]> {

@@ -1,4 +1,4 @@
-//! An officer at the console of a running hub.
+//! Helpers for using the console of a running hub.
 
 use std::{
     net::SocketAddr,
@@ -9,7 +9,8 @@ use base::clock;
 use sha2::{Digest, Sha256};
 use store::Store;
 
-/// The cookie of a new account of this role and division. Each call has a session of its own, so that none is told to slow down.
+/// Returns the session cookie of a new account with this role and division. Each call gets its own session to avoid the rate
+/// limit.
 async fn session(store: &Store, (role, division): (&str, &str)) -> String {
     static SESSIONS: AtomicU32 = AtomicU32::new(0);
     let serial = SESSIONS.fetch_add(1, Ordering::Relaxed);
@@ -23,11 +24,11 @@ async fn session(store: &Store, (role, division): (&str, &str)) -> String {
     format!("civilhub_session={cookie}")
 }
 
-/// A page as such an account sees it.
+/// Fetches a page as such an account.
 pub async fn page(store: &Store, listen: SocketAddr, account: (&str, &str), path: &str) -> String {
     let request = super::http::builder().build().unwrap().get(format!("http://{listen}{path}"));
-    let answer = request.header("cookie", session(store, account).await).send().await.unwrap();
-    let (status, page) = (answer.status().as_u16(), answer.text().await.unwrap());
+    let response = request.header("cookie", session(store, account).await).send().await.unwrap();
+    let (status, page) = (response.status().as_u16(), response.text().await.unwrap());
     assert_eq!(status, 200, "{page}");
     page
 }
@@ -45,7 +46,7 @@ async fn send(
     request.header("content-type", "application/x-www-form-urlencoded").body(form).send().await.unwrap()
 }
 
-/// Sends a form: the status of the answer, and where it leads.
+/// Posts a form and returns the status and the redirect location.
 pub async fn post(
     store: &Store,
     listen: SocketAddr,
@@ -53,18 +54,18 @@ pub async fn post(
     path: &str,
     fields: &[(&str, &str)],
 ) -> (u16, String) {
-    let answer = send(store, listen, account, path, fields).await;
-    let location = answer.headers().get("location").map(|location| location.to_str().unwrap().to_owned());
-    (answer.status().as_u16(), location.unwrap_or_default())
+    let response = send(store, listen, account, path, fields).await;
+    let location = response.headers().get("location").map(|location| location.to_str().unwrap().to_owned());
+    (response.status().as_u16(), location.unwrap_or_default())
 }
 
-/// Where the search in the header leads it: the links of its tables, or the address of a redirect.
-pub async fn search(store: &Store, listen: SocketAddr, account: (&str, &str), word: &str) -> Vec<String> {
-    let answer = send(store, listen, account, "/console/find", &[("q", word)]).await;
-    if let Some(location) = answer.headers().get("location") {
+/// Uses the header's search box. Returns the links in the result tables, or the redirect location.
+pub async fn search(store: &Store, listen: SocketAddr, account: (&str, &str), query: &str) -> Vec<String> {
+    let response = send(store, listen, account, "/console/find", &[("q", query)]).await;
+    if let Some(location) = response.headers().get("location") {
         return vec![location.to_str().unwrap().to_owned()];
     }
-    let (status, page) = (answer.status().as_u16(), answer.text().await.unwrap());
+    let (status, page) = (response.status().as_u16(), response.text().await.unwrap());
     assert_eq!(status, 200, "{page}");
     let tables = page.split("<tbody").skip(1).map(|rest| rest.split("</tbody>").next().unwrap());
     tables.flat_map(|rows| rows.split("href=\"").skip(1)).map(|rest| rest.split('"').next().unwrap().to_owned()).collect()

@@ -1,5 +1,5 @@
-//! The folder of a hub through which a small province has flowed, made once for a whole run of the suite. Tests look at it and
-//! change nothing that another one looks at.
+//! The data folder of a small finished demo, created once per run of the suite. Tests must not change anything that another test
+//! reads.
 
 use std::sync::OnceLock;
 

@@ -1,4 +1,4 @@
-//! Holds what partners send and hear against the description of the API, so that the description is true.
+//! Checks partners' requests and the hub's responses against the OpenAPI document, to keep the document accurate.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use web::api::v1::openapi;
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi::document);
 
-/// The same, but an answer may have no field that nobody described.
+/// The document's components, changed to reject undocumented fields.
 static CLOSED: LazyLock<Value> = LazyLock::new(|| {
     let mut components = DOCUMENT["components"].clone();
     close(&mut components);
@@ -44,12 +44,12 @@ fn validator(component: &str, closed: bool) -> Arc<Validator> {
 }
 
 fn fits(component: &str, closed: bool, value: &Value, what: &str) {
-    let faults: Vec<String> =
-        validator(component, closed).iter_errors(value).map(|fault| format!("{}: {fault}", fault.instance_path())).collect();
-    assert!(faults.is_empty(), "{what} is not as {component} says: {}\n{value}", faults.join("\n"));
+    let errors: Vec<String> =
+        validator(component, closed).iter_errors(value).map(|error| format!("{}: {error}", error.instance_path())).collect();
+    assert!(errors.is_empty(), "{what} does not match {component}: {}\n{value}", errors.join("\n"));
 }
 
-/// The operation of a path, if the description has one.
+/// Finds the operation for a path in the document.
 fn operation(method: &str, path: &str) -> Option<&'static Value> {
     let fits = |pattern: &str| {
         let (parts, given) = (pattern.split('/'), path.split('/'));
@@ -66,37 +66,38 @@ fn component(content: &Value) -> Option<&str> {
     media.and_then(|media| media["schema"]["$ref"].as_str())
 }
 
-/// What the hub answered, whether it did what was asked or not.
-pub fn answer(method: &str, path: &str, status: u16, answer: &Value) {
+/// Checks a response, whether it is a success or an error.
+pub fn answer(method: &str, path: &str, status: u16, body: &Value) {
     let path = path.split('?').next().unwrap();
     let what = format!("{status} to {method} {path}");
     let Some(operation) = operation(method, path) else {
-        std::assert_matches!(status, 404 | 405, "{what}: nobody described it");
-        return fits("#/components/schemas/Problem", true, answer, &what);
+        std::assert_matches!(status, 404 | 405, "{what}: the operation is not documented");
+        return fits("#/components/schemas/Problem", true, body, &what);
     };
-    let response = operation["responses"].get(status.to_string()).unwrap_or_else(|| panic!("{what} is not described: {answer}"));
+    let response = operation["responses"].get(status.to_string()).unwrap_or_else(|| panic!("{what} is not described: {body}"));
     match component(&response["content"]) {
-        Some(component) => fits(component, true, answer, &what),
-        None => assert!(answer.is_string(), "{what} has a body that nobody described: {answer}"),
+        Some(component) => fits(component, true, body, &what),
+        None => assert!(body.is_string(), "{what} has an undocumented body: {body}"),
     }
 }
 
-/// One call: what it was answered, and what was asked if the hub took it.
-pub fn check(method: &str, path: &str, asked: &[u8], status: u16, answer: &Value) {
-    self::answer(method, path, status, answer);
+/// Checks the response of a call, and also its request if the hub accepted it.
+pub fn check(method: &str, path: &str, request_body: &[u8], status: u16, response: &Value) {
+    self::answer(method, path, status, response);
     let request = operation(method, path.split('?').next().unwrap()).map(|operation| &operation["requestBody"]);
-    let body = request.filter(|request| request["required"] == true || !asked.is_empty()).map(|request| &request["content"]);
-    // A till hears of each sale that cannot be used; the others are taken.
-    let partly = answer["results"].as_array().is_some_and(|all| all.iter().any(|one| one["error"].is_object()));
+    let body =
+        request.filter(|request| request["required"] == true || !request_body.is_empty()).map(|request| &request["content"]);
+    // A batch of point-of-sale records may succeed although some of its items are invalid.
+    let partly = response["results"].as_array().is_some_and(|all| all.iter().any(|one| one["error"].is_object()));
     if let Some(body) = body.filter(|body| (200..300).contains(&status) && !partly && body["application/json"].is_object()) {
-        let asked: Value = serde_json::from_slice(asked).unwrap();
-        fits(component(body).unwrap(), false, &asked, &format!("the body of {method} {path}"));
+        let request_body: Value = serde_json::from_slice(request_body).unwrap();
+        fits(component(body).unwrap(), false, &request_body, &format!("the body of {method} {path}"));
     }
 }
 
 #[test]
-fn every_example_is_what_its_shape_says() {
-    for (name, shape) in DOCUMENT["components"]["schemas"].as_object().unwrap() {
-        fits(&format!("#/components/schemas/{name}"), true, &shape["example"], "the example");
+fn every_example_matches_its_schema() {
+    for (name, schema) in DOCUMENT["components"]["schemas"].as_object().unwrap() {
+        fits(&format!("#/components/schemas/{name}"), true, &schema["example"], "the example");
     }
 }

@@ -5,7 +5,7 @@ use bus::{Confirm, Message};
 use hub::Hub;
 use serde_json::Value;
 
-/// What a system says of the object `key` at `time`, booked on that day; a test changes the rest.
+/// Builds an event of a system for the object `key` at `time`, booked on that day. Tests override other fields as needed.
 pub fn said(system: &str, dataset: &str, (key, sequence): (&str, i64), time: &str, record: Value) -> Event {
     let id = EventId::derive(&system.into(), dataset, key, &ContentHash::of(&record), sequence);
     Event {
@@ -19,7 +19,7 @@ pub fn said(system: &str, dataset: &str, (key, sequence): (&str, i64), time: &st
     }
 }
 
-/// Hands it to the router.
+/// Publishes an event to the router.
 pub async fn publish(hub: &Hub, event: &Event) {
     assert_eq!(hub.bus.publish(vec![Message::record(event)]).await, [Confirm::Stored]);
 }

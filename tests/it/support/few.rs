@@ -1,18 +1,18 @@
-//! A hub that knows only some datasets. The lake has a table for every schema, and to make and open all of them is the dearest part
-//! of a start; the demos do that.
+//! Limits a hub to some datasets. The lake has a table per schema, and creating and opening all of them is the slowest part of
+//! startup. The demo tests cover the full set.
 
 use std::path::Path;
 
 use super::folders::copy;
 
-/// Copies the schemas of these datasets from one folder of schemas into another, which is made.
+/// Copies the schemas of these datasets into `to`, which is created.
 pub fn schemas(datasets: &[&str], from: &Path, to: &Path) {
     for name in datasets.iter().chain(&["common"]) {
         copy(&from.join(name), &to.join(name));
     }
 }
 
-/// A partner file without its agreements about other datasets, which such a hub would refuse.
+/// Removes the agreements about other datasets from a partner file, because such a hub would reject them.
 pub fn agreements(datasets: &[&str], partner: &str) -> String {
     const BEGINS: &str = "[[agreement]]";
     let is_known = |part: &&str| datasets.iter().any(|name| part.contains(&format!("\ndataset = \"{name}\"")));

@@ -88,9 +88,9 @@ impl FileHub {
 
     /// The codes of all dead letters, sorted.
     pub async fn dead_letters(&self) -> Vec<String> {
-        let letters = self.hub.json(&["dead", "list", "-o", "json"]).await;
-        let code = |letter: &Value| letter["faults"][0]["code"].as_str().unwrap().to_owned();
-        let mut codes: Vec<String> = letters.as_array().unwrap().iter().map(code).collect();
+        let dead_letters = self.hub.json(&["dead", "list", "-o", "json"]).await;
+        let code = |dead_letter: &Value| dead_letter["faults"][0]["code"].as_str().unwrap().to_owned();
+        let mut codes: Vec<String> = dead_letters.as_array().unwrap().iter().map(code).collect();
         codes.sort();
         codes
     }

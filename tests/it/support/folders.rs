@@ -1,4 +1,4 @@
-//! Folders with all that lies below them.
+//! Recursive folder helpers.
 
 use std::{
     fs,
@@ -13,7 +13,7 @@ pub fn files_below(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Copies a folder, the empty ones in it too.
+/// Copies a folder recursively, including empty subfolders.
 pub fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {

@@ -1,4 +1,4 @@
-//! Clients for servers on loopback. A usual one reads all authorities of the machine first, which takes longer than a request.
+//! HTTP clients for loopback servers. A default client first loads all system CAs, which takes longer than a request.
 
 use reqwest::{Client, ClientBuilder, IntoUrl, Response};
 
@@ -14,13 +14,14 @@ pub async fn get(url: impl IntoUrl) -> reqwest::Result<Response> {
     client().get(url).send().await
 }
 
-/// The body with spaces behind it, one byte more than a delivery may have.
+/// Pads the body with spaces to one byte over the size limit.
 pub fn too_long(mut body: Vec<u8>) -> Vec<u8> {
     body.resize(base::json::Limits::default().bytes + 1, b' ');
     body
 }
 
-/// The answer to far more than a body may have, for a client that reads only when it has sent all, as `urllib` of Python.
+/// Sends a body far over the limit and returns the raw response. Like Python's `urllib`, it reads only after it has sent
+/// everything.
 pub async fn far_too_long(base: &str, path: &str) -> String {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let (host, body) = (base.trim_start_matches("http://"), vec![b' '; 32 << 20]);
@@ -28,7 +29,7 @@ pub async fn far_too_long(base: &str, path: &str) -> String {
     let mut stream = tokio::net::TcpStream::connect(host).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&body).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
 }

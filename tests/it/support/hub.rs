@@ -1,4 +1,4 @@
-//! The real program, started with a configuration, adapters and partners of its own: for tests that kill it.
+//! Runs the real binary with its own configuration, adapters and partners, for tests that kill it.
 
 use std::{
     collections::BTreeMap,
@@ -13,15 +13,15 @@ use tokio::process::{Child, Command};
 
 use super::{broker::Broker, few, look::Look, postgres::Postgres, program::PROGRAM, unique};
 
-/// Longest time of a command that reads, a migrating one included.
+/// The timeout of a command, including one that migrates.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
-/// Signing secret of the stub partner; worth nothing outside.
+/// The stub partner's signing secret, used only in tests.
 const SECRET: &str = "whsk_Y3Jhc2gtdGVzdC1zaWduaW5nLWtleS0zMmJ5dGUhISE=";
-/// What the four adapters write.
+/// The datasets of the four adapters.
 const DATASETS: [&str; 6] =
     ["person", "household", "assistance-case", "assistance-payment", "welfare-entitlement", "funeral-record"];
 
-/// Bus and store of a hub.
+/// The bus and database of a hub.
 #[derive(Debug, Clone)]
 pub enum Backends {
     /// Embedded bus and SQLite.
@@ -31,7 +31,7 @@ pub enum Backends {
 }
 
 impl Backends {
-    /// On the servers of the suite, with a database and a prefix that nobody else has.
+    /// Uses the suite's servers with a unique database and prefix.
     pub async fn servers() -> Self {
         Self::Servers {
             amqp: Broker::shared().await,
@@ -59,15 +59,15 @@ pub struct HubFolder {
     program: PathBuf,
 }
 
-/// What a hub is made of.
+/// The options of [`HubFolder::write`].
 pub struct Plan<'a> {
     pub dir: &'a Path,
     pub backends: Backends,
     /// Database file of `urban-dibao`.
     pub dibao: &'a Path,
-    /// Address of the stub partner's webhook.
+    /// The URL of the stub partner's webhook.
     pub stub: String,
-    /// Most deliveries a second to the stub; 0 for no limit.
+    /// The maximum deliveries per second to the stub, or 0 for no limit.
     pub rate: u32,
 }
 
@@ -98,8 +98,8 @@ impl HubFolder {
         hub
     }
 
-    /// The lake and the stub, each with the agreements of the big-data platform: every dataset goes to both. Holds from
-    /// the next start on.
+    /// Writes the lake and stub partners with the agreements of the big-data platform, so every dataset goes to both. Takes
+    /// effect at the next start.
     pub fn set_partners(&self, stub: &str, rate: u32) {
         let shipped = fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap();
         let lake = few::agreements(&DATASETS, &base::agreements::example::renewed(&shipped));
@@ -130,27 +130,27 @@ impl HubFolder {
         self.dir.join("civilhub.toml")
     }
 
-    /// Drop folder of a file system.
+    /// The drop folder of a system with a file source.
     pub fn inbox(&self, system: &str) -> PathBuf {
         self.data().join("inbox").join(system)
     }
 
-    /// Puts a file into a drop folder, as a careful system does: complete before it has its name.
+    /// Puts a file into a drop folder atomically, by renaming a temporary file.
     pub fn hand_in(&self, system: &str, file: &Path) {
         let folder = self.inbox(system);
         fs::create_dir_all(&folder).unwrap();
         let name = file.file_name().unwrap().to_str().unwrap();
-        let fresh = folder.join(format!(".{name}.tmp"));
-        fs::copy(file, &fresh).unwrap();
-        fs::rename(&fresh, folder.join(name)).unwrap();
+        let temporary = folder.join(format!(".{name}.tmp"));
+        fs::copy(file, &temporary).unwrap();
+        fs::rename(&temporary, folder.join(name)).unwrap();
     }
 
-    /// Whether the hub is done with a file of a drop folder.
+    /// Whether the hub has archived or quarantined a file.
     pub fn has_put_away(&self, system: &str, name: &str) -> bool {
         [".done", ".quarantine"].iter().any(|to| self.inbox(system).join(to).join(name).exists())
     }
 
-    /// Secrets of another hub instead of fresh ones: both derive the same ids.
+    /// Copies the keys of another hub, so that both derive the same ids.
     pub fn keys_of(&self, other: &Self) {
         fs::create_dir_all(self.data()).unwrap();
         fs::copy(other.data().join("keys.toml"), self.data().join("keys.toml")).unwrap();
@@ -165,7 +165,7 @@ impl HubFolder {
         self.env.remove(name);
     }
 
-    /// The same hub as another program runs it.
+    /// The same hub, run by another binary.
     pub fn with_program(&self, program: PathBuf) -> Self {
         Self { program, ..self.clone() }
     }
@@ -176,27 +176,27 @@ impl HubFolder {
         command
     }
 
-    /// Starts the program; its log goes to the end of `hub.log`. It ends with the test.
+    /// Starts the binary, which appends its log to `hub.log` and is killed when the test ends.
     pub fn start(&self, arguments: &[&str]) -> Child {
         let log = fs::OpenOptions::new().create(true).append(true).open(self.dir.join("hub.log")).unwrap();
         let errors = log.try_clone().unwrap();
         self.command(arguments).stdout(log).stderr(errors).spawn().unwrap()
     }
 
-    /// Runs the program to its end.
+    /// Runs the binary to completion.
     pub async fn run(&self, arguments: &[&str]) -> Output {
         let output = self.command(arguments).output();
         tokio::time::timeout(COMMAND_LIMIT, output).await.unwrap_or_else(|_| panic!("{arguments:?} takes too long")).unwrap()
     }
 
-    /// Runs a command that prints JSON; findings (exit code 1) are an answer too.
+    /// Runs a command that prints JSON. Exit code 1, which reports findings, is accepted.
     pub async fn json(&self, arguments: &[&str]) -> Value {
         let output = self.run(arguments).await;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         serde_json::from_str(&text).unwrap_or_else(|_| panic!("{arguments:?}: {text}{}", String::from_utf8_lossy(&output.stderr)))
     }
 
-    /// The books summed over days, by system: the numbers of their columns.
+    /// The reconciliation columns of each system, summed over all days.
     pub async fn books(&self) -> Books {
         let mut books = Books::new();
         for row in self.json(&["books", "-o", "json"]).await["rows"].as_array().unwrap() {
@@ -210,7 +210,7 @@ impl HubFolder {
         books
     }
 
-    /// For waiting, once the hub listens.
+    /// Opens the database for polling. Call it once the hub listens.
     pub async fn look(&self) -> Look {
         match &self.backends {
             Backends::Embedded => Look::in_folder(&self.data()).await,
@@ -225,7 +225,7 @@ impl HubFolder {
         lines[lines.len().saturating_sub(40)..].join("\n")
     }
 
-    /// Where the process that was started last listens, once its log says so.
+    /// Waits for the most recently started process to log its address, and returns it.
     pub async fn listen(&self) -> String {
         let mut found = None;
         super::eventually(COMMAND_LIMIT, "the hub listens", async || {
@@ -239,7 +239,7 @@ impl HubFolder {
         format!("127.0.0.1:{}", found.unwrap())
     }
 
-    /// Lines of the log that hold a text.
+    /// Counts the log lines that contain a string.
     pub fn log_lines(&self, with: &str) -> usize {
         fs::read_to_string(self.dir.join("hub.log")).unwrap_or_default().lines().filter(|line| line.contains(with)).count()
     }
@@ -253,17 +253,17 @@ pub fn total(books: &Books, column: &str) -> i64 {
     books.values().map(|line| line.get(column).copied().unwrap_or_default()).sum()
 }
 
-/// Folder of an earlier version, with its program and its files, that `make upgrade` begins with.
+/// The folder with the binary and files of the earlier release that `make upgrade` starts from.
 pub fn earlier() -> Option<PathBuf> {
     std::env::var_os("CIVILHUB_OLD").map(PathBuf::from)
 }
 
-/// Where adapters, schemas, partners and policies come from: an upgrade keeps those that are there.
+/// The source of adapters, schemas, partners and policies. An upgrade keeps those of the earlier release.
 fn root() -> PathBuf {
     earlier().unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into())
 }
 
-/// Copies an adapter and makes it look often and believe quickly that a file is complete.
+/// Copies an adapter, with a short poll interval and settle time.
 fn adapter(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().flatten().filter(|entry| entry.path().is_file()) {

@@ -1,5 +1,5 @@
-//! The store of a hub that runs in another process, read from the test's own: waiting then starts no program. It only reads, with
-//! the functions that the commands use, and never migrates.
+//! Reads the database of a hub in another process, so that polling need not start the binary. It uses the same functions as the
+//! commands, and never writes or migrates.
 
 use std::path::Path;
 
@@ -13,19 +13,19 @@ use store::{
 pub struct Look(Store);
 
 impl Look {
-    /// When the hub has made its tables.
+    /// Opens the database. The hub must have created its tables.
     pub async fn at(url: &str) -> Self {
         Self(Store::open_with(url, 2).await.unwrap())
     }
 
-    /// The same for a hub that has its store in its data folder.
+    /// Opens the SQLite database in a hub's data folder.
     pub async fn in_folder(data: &Path) -> Self {
         let file = data.join("hub.db");
-        assert!(file.is_file(), "opening would make the store in the hub's stead");
+        assert!(file.is_file(), "the hub has not created its database yet");
         Self::at(&format!("sqlite://{}", file.display())).await
     }
 
-    /// What `civilhub books` would print; like the command it takes seconds while there is a gap.
+    /// What `civilhub books` would print. Like the command, it takes seconds while there is a gap.
     pub async fn books(&self) -> Vec<BalanceRow> {
         Box::pin(books::confirmed_books(&self.0, None)).await.unwrap()
     }
@@ -36,7 +36,7 @@ impl Look {
         self.0.read(sql, &[adapter::source_status::LEFT_OUT.into()]).await.unwrap().iter().map(|row| row.text(0)).collect()
     }
 
-    /// The records of a system that are delivered, whatever else is on its way.
+    /// The number of delivered records of a system, regardless of records in flight.
     pub async fn delivered(&self, system: &str) -> i64 {
         let lines = Box::pin(books::books(&self.0, None, 0)).await.unwrap();
         lines.iter().filter(|line| line.system == system).map(|line| line.delivered).sum()
@@ -45,11 +45,11 @@ impl Look {
     /// What `civilhub dead list` would print.
     pub async fn dead(&self) -> Vec<Value> {
         let filter = Filter { limit: 1_000_000, ..Filter::default() };
-        let letters = Box::pin(dead::list(&self.0, &filter)).await.unwrap();
-        letters.iter().map(|letter| serde_json::to_value(letter).unwrap()).collect()
+        let dead_letters = Box::pin(dead::list(&self.0, &filter)).await.unwrap();
+        dead_letters.iter().map(|dead_letter| serde_json::to_value(dead_letter).unwrap()).collect()
     }
 
-    /// Before the files of the store are copied, moved or removed.
+    /// Call this before the database files are copied, moved or removed.
     pub async fn close(self) {
         self.0.close().await;
     }

@@ -6,7 +6,7 @@ use tokio::sync::OnceCell;
 
 use super::{script_with, unique};
 
-/// A server of one test or of this process. It ends with either.
+/// A server for one test or for this process, which stops with it.
 pub struct MariaDb {
     dir: TempDir,
     url: String,
@@ -17,7 +17,7 @@ impl MariaDb {
         Self::with("").await
     }
 
-    /// One with further lines in its configuration.
+    /// Starts a server with extra configuration lines.
     pub async fn with(settings: &str) -> Self {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();

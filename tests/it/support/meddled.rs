@@ -1,4 +1,4 @@
-//! A bus that publishes as a test says, and is the real one in all else.
+//! A bus that lets a test intercept `publish` and delegates everything else.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ where
     Arc::new(Meddled(bus, publish))
 }
 
-/// The broker has it and does not say so.
+/// A bus that publishes every message but reports a confirm timeout.
 pub fn mute(bus: &Arc<dyn Bus>) -> Arc<dyn Bus> {
     meddled(Arc::clone(bus), |bus, batch| async move { vec![Confirm::TimedOut; bus.publish(batch).await.len()] })
 }

@@ -1,4 +1,4 @@
-//! Servers and faults for the tests.
+//! Test servers, fixtures and fault injection.
 #![allow(dead_code, reason = "every test file uses its part")]
 
 use std::{
@@ -39,16 +39,16 @@ pub mod sshd;
 pub mod tables;
 pub mod workbooks;
 
-/// A name that no other test uses, on this broker or database.
-pub fn unique(what: &str) -> String {
+/// Returns a name that no other test uses on the shared broker or database.
+pub fn unique(prefix: &str) -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
-    // The number of a process comes again within one run of the suite.
+    // Process ids can be reused within one run of the suite.
     let moment = UNIX_EPOCH.elapsed().unwrap().as_secs() % 100_000;
-    format!("{what}{}x{moment}x{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
+    format!("{prefix}{}x{moment}x{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// A port for a program that starts later. The socket does not listen, so the program may; as long as it is kept, nobody who asks for
-/// any free port gets this one.
+/// Reserves a port for a program that starts later. The socket does not listen, so the program can. While the socket is alive,
+/// the kernel does not hand the port out as a free one.
 pub fn reserved_port() -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
@@ -56,14 +56,14 @@ pub fn reserved_port() -> TcpSocket {
     socket
 }
 
-/// A zip archive of these files, as a Chinese Windows packs it.
+/// Builds a zip archive as Chinese Windows does.
 pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = simulate::write::zip::Archive::default();
     files.iter().for_each(|(name, bytes)| archive.push(name, bytes).unwrap());
     archive.bytes()
 }
 
-/// Shows the program's log on standard error when `RUST_LOG` is set; for a look at a failing test.
+/// Logs to standard error when `RUST_LOG` is set, for debugging a failing test.
 pub fn logs() {
     let filter = tracing_subscriber::EnvFilter::from_default_env();
     let _ = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).try_init();
@@ -74,7 +74,7 @@ pub async fn script(name: &str, arguments: &[&str]) -> String {
     script_with(name, arguments, &[]).await
 }
 
-/// The same with variables of its environment.
+/// Like [`script`], with environment variables.
 pub async fn script_with(name: &str, arguments: &[&str], variables: &[(&str, &str)]) -> String {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scripts").join(name);
     let running = Command::new(&path).args(arguments).envs(variables.iter().copied()).kill_on_drop(true).output();
@@ -91,20 +91,20 @@ pub async fn signal(signal: &str, process: &str) {
     assert!(status.success(), "kill {signal} {process}");
 }
 
-/// Waits until `condition` holds; fails the test after `limit`.
+/// Waits until `condition` holds. Fails the test after `limit`.
 pub async fn eventually(limit: Duration, what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let started = Instant::now();
     loop {
-        let asked = Instant::now();
+        let checked_at = Instant::now();
         if condition().await {
             return;
         }
         assert!(started.elapsed() < limit, "not within {limit:?}: {what}");
-        rest_after(asked).await;
+        rest_after(checked_at).await;
     }
 }
 
-/// The pause between two looks. One that starts a program or reads a lake would else take a core from what is waited for.
-pub async fn rest_after(look: Instant) {
-    tokio::time::sleep((4 * look.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(1))).await;
+/// Pauses between two checks, in proportion to their cost. An expensive check would otherwise starve the work that it waits for.
+pub async fn rest_after(checked_at: Instant) {
+    tokio::time::sleep((4 * checked_at.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(1))).await;
 }

@@ -1,6 +1,6 @@
-//! Finds identity numbers in texts that are also full of hashes.
+//! Finds ID numbers in text that also contains hashes.
 
-/// Every place where `\d{17}[\dXx]` begins.
+/// The start offsets of all matches of `\d{17}[\dXx]`.
 pub fn runs(bytes: &[u8]) -> impl Iterator<Item = usize> {
     let mut run = 0;
     bytes.iter().enumerate().filter_map(move |(at, byte)| {
@@ -10,8 +10,8 @@ pub fn runs(bytes: &[u8]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// Where the first of them stands that is not chance. One hash in 750 has eighteen digits in a row, so inside a hash
-/// they count only when they read as a number of Jilin with a birth date.
+/// The offset of the first match that is not a coincidence. One hash in 750 has eighteen digits in a row, so a match inside a
+/// hash counts only if it is a Jilin number with a valid birth date.
 pub fn first(text: &str) -> Option<usize> {
     runs(text.as_bytes()).find(|at| !in_hash(text, *at) || of_jilin(&text[*at..]))
 }
@@ -31,10 +31,10 @@ fn of_jilin(digits: &str) -> bool {
 }
 
 #[test]
-fn digits_of_a_hash_are_no_number_but_a_number_in_a_hash_is() {
+fn digits_in_a_hash_count_only_if_they_form_an_id_number() {
     assert_eq!(first(r#""partitionkey": "d955487995189740774239d35e76c863""#), None);
     assert_eq!(first("d955220171197001010053d35e76c863"), Some(4));
-    // Outside a hash any eighteen count, a mistyped number too.
+    // Outside a hash any eighteen digits count, even a mistyped number.
     assert_eq!(first("id=955487995189740774"), Some(3));
     assert_eq!(first("id95548799518974077X"), Some(2));
     assert_eq!(first("955487995189740774955487995189740774"), Some(0));

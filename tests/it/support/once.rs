@@ -1,4 +1,4 @@
-//! What is made once for a whole run of the suite, by the first test that needs it.
+//! Fixtures that are created once per run of the suite, by the first test that needs them.
 
 use std::{
     env,
@@ -10,13 +10,13 @@ use std::{
 
 use super::unique;
 
-/// A folder of an earlier run is of no use to anybody after this time.
+/// Folders of earlier runs are removed after this time.
 const OLD: Duration = Duration::from_secs(3 * 3600);
 
-/// Each test is a process of its own where the runner names its run.
+/// The id of this run. Nextest starts a process per test, so it provides a shared id.
 static RUN: LazyLock<String> = LazyLock::new(|| env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| unique("run")));
 
-/// The folder of this name, as `fill` has left it; who comes meanwhile waits.
+/// Returns the folder with this name, calling `fill` on first use. Concurrent callers wait.
 pub fn folder(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
     let home = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     fs::create_dir_all(&home).unwrap();
@@ -32,15 +32,15 @@ pub fn folder(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
     folder
 }
 
-/// Runs the checks of a result. A second try is there for limits of time: once these have failed, they fail in every try of the test.
+/// Runs correctness checks. Test retries exist only for timeouts, so once these checks have failed, they fail in every retry.
 pub async fn without_second_try<T>(checks: impl Future<Output = T>) -> T {
     let Ok(test) = env::var("NEXTEST_TEST_NAME") else { return checks.await };
-    let begun = folder("checks", |_| ()).join(test);
-    assert!(!begun.exists(), "the result of an earlier try was wrong");
-    File::create(&begun).unwrap();
-    let found = checks.await;
-    fs::remove_file(begun).unwrap();
-    found
+    let marker = folder("checks", |_| ()).join(test);
+    assert!(!marker.exists(), "the result of an earlier try was wrong");
+    File::create(&marker).unwrap();
+    let result = checks.await;
+    fs::remove_file(marker).unwrap();
+    result
 }
 
 fn tidy(home: &Path) {

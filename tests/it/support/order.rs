@@ -1,4 +1,4 @@
-//! Two pieces of work that overlap on PostgreSQL, in a known order.
+//! Interleaves two operations on PostgreSQL in a known order.
 
 use std::time::Duration;
 
@@ -6,24 +6,27 @@ use store::Store;
 
 use super::eventually;
 
-/// Waits until so many sessions of this database wait for a lock.
+/// Waits until this many sessions of the database are waiting for a lock.
 pub async fn waiting(store: &Store, sessions: i64) {
     let sql = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-    eventually(Duration::from_secs(20), "they wait", async || store.read(sql, &[]).await.unwrap()[0].int(0) == sessions).await;
+    eventually(Duration::from_secs(20), "the sessions wait for a lock", async || {
+        store.read(sql, &[]).await.unwrap()[0].int(0) == sessions
+    })
+    .await;
 }
 
-/// The first goes as far as the rows that `rows` selects, then the second as far as it can; then both go on.
+/// Locks the rows that `rows` selects. Runs `first` until it blocks, then `second` until it blocks, and then releases both.
 pub async fn overlap<A, B>(store: &Store, rows: &str, first: impl Future<Output = A>, second: impl Future<Output = B>) -> (A, B) {
     let mut holder = store.begin().await.unwrap();
     holder.read(&format!("{rows} FOR UPDATE"), &[]).await.unwrap();
-    let behind = async {
+    let delayed_second = async {
         waiting(store, 1).await;
         second.await
     };
-    let lets_go = async {
+    let release = async {
         waiting(store, 2).await;
         holder.commit().await.unwrap();
     };
-    let (one, other, ()) = tokio::join!(Box::pin(first), Box::pin(behind), Box::pin(lets_go));
+    let (one, other, ()) = tokio::join!(Box::pin(first), Box::pin(delayed_second), Box::pin(release));
     (one, other)
 }

@@ -1,4 +1,4 @@
-//! The shipped partners, with agreements that hold on whatever day the tests run.
+//! The shipped partners, with agreements that are valid on any day.
 
 use std::{
     fs,
@@ -16,12 +16,12 @@ pub fn text(file: &str) -> String {
     example::renewed(&fs::read_to_string(shipped().join(file)).unwrap())
 }
 
-/// Puts one file into a folder that is there.
+/// Writes one partner file into an existing folder.
 pub fn put(file: &str, folder: &Path) {
     fs::write(folder.join(file), text(file)).unwrap();
 }
 
-/// Puts all of them into a folder, which is made.
+/// Writes all partner files into a folder, which is created.
 pub fn put_all(folder: &Path) {
     example::copy_all(&shipped(), folder).unwrap();
 }

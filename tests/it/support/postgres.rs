@@ -5,19 +5,19 @@ use tokio::sync::OnceCell;
 
 use super::{script, script_with, signal, tables, unique};
 
-/// A server of one test. It ends with the test, and with the process if that is killed.
+/// A server for one test. It stops when the test ends or its process is killed.
 pub struct Postgres {
     dir: TempDir,
     url: String,
 }
 
 impl Postgres {
-    /// Starts one, with an empty database `hub`; takes some five seconds.
+    /// Starts a private server with an empty database `hub`, which takes about five seconds.
     pub async fn private() -> Self {
         Self::with("").await
     }
 
-    /// One with further lines in its configuration.
+    /// Starts a server with extra configuration lines.
     pub async fn with(settings: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         allow_others(&dir);
@@ -37,7 +37,7 @@ impl Postgres {
         script("postgres.sh", &["database", &url, &name]).await
     }
 
-    /// The same for who migrates it anyway: on the server of the suite it has its tables already.
+    /// Like [`Self::database`], for tests that would migrate anyway. On the suite's server it is already migrated.
     pub async fn for_store() -> String {
         match std::env::var("CIVILHUB_TEST_PG") {
             Ok(server) => tables::postgres(&server).await,
@@ -45,12 +45,12 @@ impl Postgres {
         }
     }
 
-    /// URL of a new database beside another one, with further words of `CREATE DATABASE`.
+    /// Creates a database on the server of another one, with extra `CREATE DATABASE` options, and returns its URL.
     pub async fn made_with(beside: &str, options: &str) -> String {
         script("postgres.sh", &["database", beside, &unique("hub"), options]).await
     }
 
-    /// A standby, for which this server waits at every commit from now on.
+    /// Starts a synchronous standby of this server.
     pub async fn standby(&self) -> Self {
         let dir = tempfile::tempdir().unwrap();
         allow_others(&dir);
@@ -68,7 +68,7 @@ impl Postgres {
         &self.url
     }
 
-    /// Ends it without a chance to tidy up.
+    /// Kills the server without a clean shutdown.
     pub async fn kill(&self) {
         script("postgres.sh", &["kill", &Self::home(&self.dir)]).await;
     }
@@ -78,7 +78,7 @@ impl Postgres {
         script("postgres.sh", &["start", &Self::home(&self.dir)]).await;
     }
 
-    /// Stops the server process in its tracks: new connections hang. Sessions that are open go on.
+    /// Suspends the postmaster. New connections hang, and open sessions continue.
     pub async fn freeze(&self) {
         signal("-STOP", &script("postgres.sh", &["pid", &Self::home(&self.dir)]).await).await;
     }

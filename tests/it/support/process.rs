@@ -1,4 +1,4 @@
-//! Processes of a hub that only the store knows of.
+//! Fake hub processes that exist only as heartbeats in the database.
 
 use base::config::keys::Keys;
 use store::{
@@ -6,7 +6,7 @@ use store::{
     process::{self, Process},
 };
 
-/// Notes that a process with these keys runs. It lives for ten minutes.
+/// Writes the heartbeat of a process with these keys, valid for ten minutes.
 pub async fn runs_with(store: &Store, keys: &Keys) {
     let (id, mut tx) = (process::digest_of(keys), store.begin().await.unwrap());
     let plans = [(process::KEYS.to_owned(), id.clone())].into();

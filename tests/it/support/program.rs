@@ -1,4 +1,4 @@
-//! The program itself as a child process: its answers, its log, its memory.
+//! Runs the binary as a child process and inspects its output, log and memory.
 #![allow(dead_code, reason = "every test file uses its part")]
 
 use std::{
@@ -11,27 +11,27 @@ use std::{
 
 use serde_json::Value;
 
-/// The program under test.
+/// The binary under test.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_civilhub");
 
-/// A command of the program, run in the repository's folder: there are its adapters, schemas and partners.
+/// A command of the binary that runs in the repository's folder, with its adapters, schemas and partners.
 pub fn command(arguments: &[&str]) -> Command {
     command_of(PROGRAM.as_ref(), arguments)
 }
 
-/// The program of a test that measures times: `CIVILHUB_BIN` where it is given, since the one under test is hardly optimised.
+/// The binary for timing tests: `CIVILHUB_BIN` if set, because the binary under test is barely optimised.
 pub fn optimised() -> PathBuf {
     std::env::var_os("CIVILHUB_BIN").map_or_else(|| PROGRAM.into(), PathBuf::from)
 }
 
-/// A command of that one.
+/// A command of the optimised binary.
 pub fn measured(arguments: &[&str]) -> Command {
     command_of(optimised().as_os_str(), arguments)
 }
 
 fn command_of(program: &OsStr, arguments: &[&str]) -> Command {
     let mut command = Command::new(program);
-    // The settings of a developer's own hub.
+    // Ignore the settings of a developer's own hub.
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CIVILHUB__") || name == "CIVILHUB_CONFIG") {
         command.env_remove(name);
     }
@@ -39,7 +39,7 @@ fn command_of(program: &OsStr, arguments: &[&str]) -> Command {
     command
 }
 
-/// What a command left.
+/// The exit code and output of a finished command.
 pub struct Done {
     pub code: Option<i32>,
     pub stdout: String,
@@ -53,12 +53,12 @@ impl From<Output> for Done {
     }
 }
 
-/// Runs the program to its end.
+/// Runs the binary to completion.
 pub fn run(arguments: &[&str]) -> Done {
     command(arguments).output().unwrap().into()
 }
 
-/// Runs the program and fails the test unless it ends with this exit code.
+/// Runs the binary and fails the test unless it exits with this code.
 pub fn expect(code: i32, arguments: &[&str]) -> Done {
     let done = run(arguments);
     assert_eq!(done.code, Some(code), "{arguments:?}\n{}\n{}", tail(&done.stdout), tail(&done.stderr));
@@ -71,10 +71,10 @@ pub fn json(data: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&done.stdout).unwrap_or_else(|error| panic!("{arguments:?}: {error}\n{}", tail(&done.stdout)))
 }
 
-/// The rows of `civilhub books`, all days of a system in one line: system, then name to number.
+/// The columns of `civilhub books` for each system, summed over all days.
 pub fn books(data: &Path) -> BTreeMap<String, BTreeMap<String, i64>> {
     let mut books: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
-    // Beside a running hub the queues were counted up to a second ago: a gap may be seen, and is then exit code 1.
+    // With a running hub the queue depths are up to a second old, so a transient gap may cause exit code 1.
     let done = run(&["books", "-o", "json", "--data", data.to_str().unwrap()]);
     let printed: Value = serde_json::from_str(&done.stdout).unwrap_or_else(|error| panic!("{error}: {}", tail(&done.stderr)));
     for row in printed["rows"].as_array().unwrap() {
@@ -98,14 +98,14 @@ fn tail(text: &str) -> &str {
     (from..text.len()).find_map(|at| text.get(at..)).unwrap_or(text)
 }
 
-/// The program running in the background; killed with the test.
+/// The binary running in the background. It is killed on drop.
 pub struct Running {
     child: Child,
     log: PathBuf,
 }
 
 impl Running {
-    /// Starts it; what it says goes to `log`, standard output to `<log>.out`.
+    /// Starts the command. Standard error goes to `log` and standard output to `<log>.out`.
     pub fn start(mut command: Command, log: &Path) -> Self {
         let file = |path: &Path| std::fs::File::create(path).unwrap();
         let child = command.stdout(file(&log.with_extension("out"))).stderr(file(log)).spawn().unwrap();
@@ -124,36 +124,36 @@ impl Running {
         self.child.try_wait().unwrap().is_none()
     }
 
-    /// The text between `before` and the next white space, once it stands in log or output.
-    pub fn wait_for(&mut self, before: &str, limit: Duration) -> String {
+    /// Waits for `prefix` to appear in the log or output, and returns the text from there to the next white space.
+    pub fn wait_for(&mut self, prefix: &str, limit: Duration) -> String {
         let started = Instant::now();
         loop {
             let text = self.log() + &self.stdout();
-            if let Some((_, after)) = text.split_once(before)
+            if let Some((_, after)) = text.split_once(prefix)
                 && let Some(end) = after.find(char::is_whitespace)
             {
                 return after[..end].to_owned();
             }
             assert!(self.is_alive(), "the program ended: {}", tail(&text));
-            assert!(started.elapsed() < limit, "no `{before}` within {limit:?}: {}", tail(&text));
+            assert!(started.elapsed() < limit, "no `{prefix}` within {limit:?}: {}", tail(&text));
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
-    /// Most memory that was ever resident, in MiB, as the kernel counts it.
+    /// Peak resident memory in MiB, as the kernel reports it.
     pub fn high_water_mib(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let kib = |name: &str| {
             let line = status.lines().find(|line| line.starts_with(name)).unwrap();
             line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap()
         };
-        // Without the program's own text, of which a debug build has several times as much.
+        // Exclude the binary's code, which is several times larger in a debug build.
         (kib("VmHWM:") - kib("RssFile:")) / 1024
     }
 
-    /// Asks it to stop and waits; its exit code.
+    /// Sends SIGTERM, waits, and returns the exit code.
     pub fn stop(mut self) -> Option<i32> {
-        // The number of one that has ended may be another process's by now.
+        // The id of a process that has exited may have been reused.
         if self.is_alive() {
             let _ = Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status();
         }

@@ -13,13 +13,13 @@ use tokio::{
     time::sleep,
 };
 
-/// What happens to bytes on their way, in both directions.
+/// The fault that applies to traffic in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     None,
     /// Every piece of data waits this long.
     Latency(Duration),
-    /// So many bytes a second.
+    /// Limits the rate to this many bytes per second.
     Trickle(usize),
     /// Connections stay open and nothing gets through, until the fault is lifted.
     Blackhole,
@@ -69,7 +69,7 @@ impl Proxy {
         let _ = self.cut.send(Cut::HalfClose);
     }
 
-    /// Nothing passes any more on the connections that are open, and neither side is told; new ones work.
+    /// Silently drops all traffic of the open connections. New connections work.
     pub fn silence(&self) {
         let _ = self.cut.send(Cut::Silence);
     }
@@ -112,8 +112,8 @@ async fn serve(mut client: TcpStream, server: String, fault: watch::Sender<Fault
     }
 }
 
-async fn told(mut orders: broadcast::Receiver<Cut>, cut: Cut) {
-    while orders.recv().await != Ok(cut) {}
+async fn told(mut cuts: broadcast::Receiver<Cut>, cut: Cut) {
+    while cuts.recv().await != Ok(cut) {}
 }
 
 async fn pump(mut from: ReadHalf<'_>, to: &mut WriteHalf<'_>, mut fault: watch::Receiver<Fault>) {
@@ -149,7 +149,7 @@ async fn pump(mut from: ReadHalf<'_>, to: &mut WriteHalf<'_>, mut fault: watch::
 }
 
 #[tokio::test]
-async fn the_proxy_misbehaves_as_told() {
+async fn proxy_injects_the_requested_faults() {
     let echo = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = echo.local_addr().unwrap().to_string();
     tokio::spawn(async move {

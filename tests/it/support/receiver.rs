@@ -1,6 +1,6 @@
-//! A partner's receiver on loopback that misbehaves on demand and counts its effects by `webhook-id`.
+//! A webhook receiver on loopback that misbehaves on demand and counts its effects by `webhook-id`.
 //!
-//! It speaks HTTP/1.1 on a bare socket, because most of its faults cannot be had from a well-behaved server.
+//! It speaks HTTP/1.1 on a raw socket, because a well-behaved server cannot produce most of these faults.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -32,19 +32,19 @@ pub enum Mood {
     Status(u16),
     /// 400 where the body holds one of these texts, else 204.
     Refuse(Vec<String>),
-    /// Reads the request and never answers.
+    /// Reads the request and never responds.
     Hang,
-    /// One byte of the answer every ten seconds.
+    /// Sends one byte of the response every ten seconds.
     Trickle,
-    /// 302 to this place.
+    /// 302 to this location.
     Redirect(String),
     /// 200 with this many bytes of body.
     Huge(usize),
-    /// Half an answer, then the connection closes, after the effect has happened.
+    /// Applies the effect, sends half a response and closes the connection.
     CloseMidAnswer,
-    /// The same without a byte of an answer.
+    /// Applies the effect and closes the connection without a response.
     HangUp,
-    /// As it says for the first calls, then well.
+    /// Uses the given behaviour for the first calls, then responds normally.
     First(usize, Box<Mood>),
 }
 
@@ -81,11 +81,11 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    pub async fn start(mood: Mood, verifier: Verifier) -> Self {
+    pub async fn start(behaviour: Mood, verifier: Verifier) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://127.0.0.1:{}/events", listener.local_addr().unwrap().port());
         let shared = Arc::new(Shared {
-            mood: Mutex::new(mood),
+            mood: Mutex::new(behaviour),
             verifier,
             book: Mutex::default(),
             calls: AtomicUsize::new(0),
@@ -101,8 +101,8 @@ impl Receiver {
         receiver
     }
 
-    pub fn set(&self, mood: Mood) {
-        *self.shared.mood.lock().unwrap() = mood;
+    pub fn set(&self, behaviour: Mood) {
+        *self.shared.mood.lock().unwrap() = behaviour;
     }
 
     /// Requests of any kind.
@@ -110,7 +110,7 @@ impl Receiver {
         self.shared.calls.load(Ordering::SeqCst)
     }
 
-    /// The most requests at one time.
+    /// The peak number of concurrent requests.
     pub fn most_running(&self) -> usize {
         self.shared.most_running.load(Ordering::SeqCst)
     }
@@ -141,25 +141,25 @@ async fn serve(mut stream: TcpStream, shared: Arc<Shared>) {
         let call = shared.calls.fetch_add(1, Ordering::SeqCst);
         let running = shared.running.fetch_add(1, Ordering::SeqCst) + 1;
         shared.most_running.fetch_max(running, Ordering::SeqCst);
-        let mut mood = shared.mood.lock().unwrap().clone();
-        if let Mood::First(calls, inner) = mood {
-            mood = if call < calls { *inner } else { Mood::Ok };
+        let mut behaviour = shared.mood.lock().unwrap().clone();
+        if let Mood::First(calls, inner) = behaviour {
+            behaviour = if call < calls { *inner } else { Mood::Ok };
         }
-        let goes_on = answer(&mut stream, &shared, &request, mood).await;
+        let keep_alive = answer(&mut stream, &shared, &request, behaviour).await;
         shared.running.fetch_sub(1, Ordering::SeqCst);
-        if !goes_on {
+        if !keep_alive {
             return;
         }
     }
 }
 
-/// Answers one request; false closes the connection.
-async fn answer(stream: &mut TcpStream, shared: &Shared, request: &Request, mood: Mood) -> bool {
+/// Responds to one request. Returns false to close the connection.
+async fn answer(stream: &mut TcpStream, shared: &Shared, request: &Request, behaviour: Mood) -> bool {
     if shared.verifier.verify(&request.headers, &request.body, clock::now().unix_timestamp()).is_err() {
         shared.book.lock().unwrap().bad_signatures += 1;
         return status(stream, 401, "").await;
     }
-    match mood {
+    match behaviour {
         Mood::Ok => {}
         Mood::Slow(pause) => tokio::time::sleep(pause).await,
         Mood::Busy(seconds) => return status(stream, 429, &format!("retry-after: {seconds}\r\n")).await,
@@ -220,18 +220,18 @@ async fn status(stream: &mut TcpStream, code: u16, headers: &str) -> bool {
 fn effect(shared: &Shared, request: &Request) {
     let header = |name: &str| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
     let id = header("webhook-id");
-    let mut book = shared.book.lock().unwrap();
-    *book.requests.entry(id.clone()).or_default() += 1;
-    if book.seen.insert(id.clone()) {
+    let mut recorded = shared.book.lock().unwrap();
+    *recorded.requests.entry(id.clone()).or_default() += 1;
+    if recorded.seen.insert(id.clone()) {
         let body = serde_json::from_slice(&request.body).unwrap_or_default();
-        book.effects.push(Effect { id, content_type: header("content-type"), body });
+        recorded.effects.push(Effect { id, content_type: header("content-type"), body });
     }
 }
 
 async fn read(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> Option<Request> {
     let end = loop {
-        if let Some(place) = buffer.windows(4).position(|window| window == b"\r\n\r\n") {
-            break place + 4;
+        if let Some(offset) = buffer.windows(4).position(|window| window == b"\r\n\r\n") {
+            break offset + 4;
         }
         more(stream, buffer).await?;
     };

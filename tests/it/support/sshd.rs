@@ -25,7 +25,7 @@ impl Sshd {
         Self { dir, address }
     }
 
-    /// A server whose program is started with what stands in a file; at first it refuses removals.
+    /// Starts a server whose `sftp-server` reads its flags from a file. Initially it rejects removals.
     pub async fn with_flags(flags: &Path) -> Self {
         std::fs::write(flags, "-P remove").unwrap();
         let more = format!("Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server $(cat {})", flags.display());
@@ -40,7 +40,7 @@ impl Sshd {
         self.dir.path().join("sshd").join(name).display().to_string()
     }
 
-    /// The folder whose files the server gives out.
+    /// The folder that the server serves.
     pub fn files(&self) -> PathBuf {
         self.dir.path().join("files")
     }
@@ -56,7 +56,7 @@ impl Sshd {
         format!("sftp = '{address}{}'\nsftp_key = '{key}'\nsftp_host_key = '{host_key}'", folder.display())
     }
 
-    /// One of its host keys, as it is written into an adapter: whole, and as a fingerprint.
+    /// A host key in the two forms that an adapter accepts: in full and as a fingerprint.
     pub fn host_key(&self, name: &str) -> [String; 2] {
         let whole = std::fs::read_to_string(self.key(&format!("{name}.pub"))).unwrap().trim().to_owned();
         let shown = std::process::Command::new("ssh-keygen").args(["-lf", &self.key(&format!("{name}.pub"))]).output().unwrap();
@@ -64,7 +64,7 @@ impl Sshd {
         [whole, shown.split(' ').nth(1).unwrap().to_owned()]
     }
 
-    /// A key that nobody expects.
+    /// A key that is not the server's host key.
     pub fn other_key(&self) -> String {
         std::fs::read_to_string(self.key("client.pub")).unwrap().trim().to_owned()
     }

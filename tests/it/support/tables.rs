@@ -1,5 +1,5 @@
-//! Stores that have their tables and no rows: copies of one that is migrated once for a run of the suite. Migrating costs more than
-//! most tests do. Who tests the first start of a hub, or the steps themselves, begins without.
+//! Empty, migrated databases, copied from a template that is migrated once per run of the suite. Migrating costs more than most
+//! tests. Tests of the first start or of the migrations do not use these.
 
 use std::{fs, path::Path, thread};
 
@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 
 use super::{once, postgres::Postgres};
 
-/// URL of an SQLite file, which is put there unless it is.
+/// Returns the URL of an SQLite file, creating it from the template if it is missing.
 pub fn sqlite(file: &Path) -> String {
     let url = |file: &Path| format!("sqlite://{}", file.display());
     if !file.exists() {
@@ -19,7 +19,7 @@ pub fn sqlite(file: &Path) -> String {
     url(file)
 }
 
-/// The same for a hub that has its store in its data folder.
+/// Creates the SQLite database in a hub's data folder, unless the hub uses another database.
 pub fn for_hub(config: &Config) {
     if config.store.url.is_empty() {
         fs::create_dir_all(&config.hub.data).unwrap();
@@ -38,7 +38,7 @@ pub async fn postgres(server: &str) -> String {
     Postgres::made_with(server, &options).await
 }
 
-/// Closed at the end: only then is all in SQLite's one file, and PostgreSQL copies no database that is in use.
+/// Closes the database at the end. Only then is SQLite's data in one file, and PostgreSQL cannot copy a database that is in use.
 fn migrate(url: &str) {
     aside(|runtime| {
         let store = runtime.block_on(Store::open(url)).unwrap();
@@ -47,13 +47,13 @@ fn migrate(url: &str) {
     });
 }
 
-/// With a thread and a runtime of its own, since the caller may be inside one.
+/// Runs `work` on a new thread with its own runtime, because the caller may be inside a runtime.
 fn aside<T: Send>(work: impl FnOnce(&Runtime) -> T + Send) -> T {
     thread::scope(|scope| scope.spawn(|| work(&Runtime::new().unwrap())).join().unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_has_every_step_done() {
+async fn template_copy_is_fully_migrated() {
     let dir = tempfile::tempdir().unwrap();
     let mut urls = vec![sqlite(&dir.path().join("hub.db"))];
     if let Ok(server) = std::env::var("CIVILHUB_TEST_PG") {

@@ -36,9 +36,9 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
         let url = api(&store, &partner, Agreements::default()).await;
         let http = http::builder().timeout(Duration::from_secs(10)).build().unwrap();
         let get = async |path: &str, token: &str| {
-            let answer = http.get(format!("{url}/{path}")).bearer_auth(token).send().await.unwrap();
-            let kind = answer.headers()["content-type"].to_str().unwrap().to_owned();
-            (answer.status().as_u16(), kind, answer.json::<Value>().await.unwrap())
+            let response = http.get(format!("{url}/{path}")).bearer_auth(token).send().await.unwrap();
+            let kind = response.headers()["content-type"].to_str().unwrap().to_owned();
+            (response.status().as_u16(), kind, response.json::<Value>().await.unwrap())
         };
         let (status, _, page) = get(&format!("{partner}/events?limit=3"), "old-token").await;
         assert_eq!((status, &page["next"], &page["more"]), (200, &json!(3), &json!(true)));
@@ -47,8 +47,8 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
         assert_eq!((page["events"].as_array().unwrap().len(), &page["next"], &page["more"]), (2, &json!(5), &json!(false)));
         let ack = async |body: &str| {
             let request = http.post(format!("{url}/{partner}/ack")).bearer_auth("old-token").body(body.to_owned());
-            let answer = request.send().await.unwrap();
-            (answer.status().as_u16(), answer.text().await.unwrap())
+            let response = request.send().await.unwrap();
+            (response.status().as_u16(), response.text().await.unwrap())
         };
         assert_eq!(ack(r#"{"cursor": 3}"#).await, (200, r#"{"acknowledged":3}"#.to_owned()));
         assert_eq!(get(&format!("{partner}/events"), "old-token").await.2["events"][0]["cursor"], json!(4));
@@ -77,9 +77,9 @@ async fn a_partner_fetches_and_acknowledges_over_http() {
     }
 }
 
-/// The page was empty, its end was acknowledged, and a renewal a day later found nothing.
+/// Returning an empty page would let the partner acknowledge entries that a renewed agreement should deliver.
 #[tokio::test]
-async fn what_waits_for_a_renewal_is_not_acknowledged_unseen() {
+async fn entries_under_an_expired_agreement_are_not_silently_skipped() {
     let ((store, _dir), dir) = (stores().await.remove(0), tempfile::tempdir().unwrap());
     let (partner, batch) = fresh(2);
     boxes(&store).append(&partner, &batch, 100).await.unwrap();
@@ -94,14 +94,13 @@ async fn what_waits_for_a_renewal_is_not_acknowledged_unseen() {
         let text = format!("slug = \"{partner}\"\nname = \"x\"\n[transport]\nkind = \"mailbox\"\n{ended}{more}");
         std::fs::write(dir.path().join(format!("{partner}.toml")), text).unwrap();
         let url = api(&store, &partner, Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap()).await;
-        let answer = http::client().get(format!("{url}/{partner}/events")).bearer_auth("old-token").send().await.unwrap();
-        assert_eq!((answer.status().as_u16(), &answer.json::<Value>().await.unwrap()["withheld"]), (status, &withheld));
+        let response = http::client().get(format!("{url}/{partner}/events")).bearer_auth("old-token").send().await.unwrap();
+        assert_eq!((response.status().as_u16(), &response.json::<Value>().await.unwrap()["withheld"]), (status, &withheld));
     }
 }
 
-/// Its page was refused for ever, and with it all that lay behind.
 #[tokio::test]
-async fn a_damaged_delivery_stops_only_itself() {
+async fn damaged_entry_does_not_block_the_mailbox() {
     for backend in [Backend::Sqlite, Backend::Postgres] {
         let db = crate::store::Db::new(backend).await;
         let (store, (partner, batch), keys) = (db.open().await, fresh(3), Keys::dry_run());
@@ -109,17 +108,17 @@ async fn a_damaged_delivery_stops_only_itself() {
         let copy = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body, turn) \
                     SELECT delivery_id, partner, '', at, body, 0 FROM mailbox WHERE cursor = 1";
         store.write(copy, &[]).await.unwrap();
-        // They stay fresh however long the test takes.
+        // Date them in the future so that they count as recent however long the test takes.
         store.write("UPDATE mailbox SET body = 'damaged', at = at + 3600000 WHERE cursor < 3", &[]).await.unwrap();
         let is_read = async || boxes(&store).read(&partner, 0, 9).await.is_ok();
         crate::support::process::runs_with(&store, &keys).await;
-        assert!(!is_read().await, "a process with newer keys may not have been heard yet");
+        assert!(!is_read().await, "a process with newer keys may not have sent a heartbeat yet");
         store.write("UPDATE mailbox SET at = 1", &[]).await.unwrap();
         let url = api(&store, &partner, Agreements::default()).await;
-        let answer = http::client().get(format!("{url}/{partner}/events")).bearer_auth("old-token").send().await.unwrap();
-        let page: Value = answer.json().await.unwrap();
+        let response = http::client().get(format!("{url}/{partner}/events")).bearer_auth("old-token").send().await.unwrap();
+        let page: Value = response.json().await.unwrap();
         assert_eq!((&page["withheld"], &page["damaged"], &page["next"]), (&json!([2]), &json!([2]), &json!(3)));
-        let shown = [0, 1].map(|place| page["events"][place]["event"]["deliveryid"].as_str().unwrap());
+        let shown = [0, 1].map(|index| page["events"][index]["event"]["deliveryid"].as_str().unwrap());
         assert_eq!(shown, [batch[0].id.as_str(), batch[2].id.as_str()]);
         assert!(base::telemetry::text().unwrap().contains(r#"civilhub_dead_letters_total{code="CH-6052",stage="deliver"}"#));
         crate::support::process::runs_with(&store, &keys.next().unwrap()).await;

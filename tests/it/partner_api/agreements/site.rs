@@ -187,9 +187,9 @@ impl Site {
     pub fn post(&self, slug: &str, path: &str, body: &Value) -> Value {
         let (url, key, id, body) =
             (format!("{}{path}", self.url), self.path("partner.key"), format!("{slug}/1"), body.to_string());
-        let answer =
+        let response =
             self.run(0, &["partner", "call", "POST", &url, "--key", key.to_str().unwrap(), "--keyid", &id, "--body", &body]);
-        serde_json::from_str(&answer).unwrap()
+        serde_json::from_str(&response).unwrap()
     }
 
     /// Moves a partner and waits until the move is done.

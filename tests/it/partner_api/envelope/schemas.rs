@@ -21,14 +21,14 @@ async fn every_form_a_delete_and_an_event_of_an_earlier_agreement_are_valid() {
     let events = client.events(&site.origin, 2).await;
     assert_eq!(events[1]["type"], "assistance-payment.delete");
     let dataschema = text(&events[0], "dataschema");
-    let own = validator(&site.origin, dataschema).await;
+    let partner_schema = validator(&site.origin, dataschema).await;
     for event in &events {
-        assert_fits(&own, &event["data"]);
-        assert_fits(&own, &event["data"]["record"]);
+        assert_fits(&partner_schema, &event["data"]);
+        assert_fits(&partner_schema, &event["data"]["record"]);
     }
     for wrong in [json!({ "period": "2017-07" }), json!({ "batch_no": "220171UD20170701" }), json!({ "payee_name": "王建国" })]
     {
-        assert!(!own.is_valid(&json!({ "record": wrong })), "{wrong}");
+        assert!(!partner_schema.is_valid(&json!({ "record": wrong })), "{wrong}");
     }
 
     // A stranger finds the dataset's own schema, and no partner's.
@@ -53,8 +53,8 @@ fn examples(plans: &HubDefinitions, agreement: &Agreement, codes: &[String]) -> 
         let mut record: Value = serde_json::from_slice(&fs::read(file.unwrap().path()).unwrap()).unwrap();
         let versions = plans.registry.versions(&agreement.dataset.as_str().into());
         let schema = versions.into_iter().find(|schema| schema.validate(&record).is_empty()).unwrap();
-        let own = agreement.own.iter().zip(codes).map(|(field, code)| (field.clone(), json!(code)));
-        for (field, value) in agreement.filter.iter().cloned().chain(own).filter(|(field, _)| !field.contains('.')) {
+        let own_codes = agreement.own.iter().zip(codes).map(|(field, code)| (field.clone(), json!(code)));
+        for (field, value) in agreement.filter.iter().cloned().chain(own_codes).filter(|(field, _)| !field.contains('.')) {
             record[field] = value;
         }
         let upsert = Event {

@@ -1,8 +1,8 @@
-//! Texts and names that are not ASCII, on every road.
+//! Non-ASCII text and identifiers, with every driver.
 
 use super::*;
 
-pub(super) async fn old_texts_come_as_their_bytes_say(place: &Place, db: &Db) {
+pub(super) async fn old_texts_come_as_their_bytes_say(fixture: &Place, db: &Db) {
     let latin1 = if db.road.server() == Server::MariaDb { "VARCHAR(20) CHARACTER SET latin1" } else { "VARCHAR(20)" };
     // 张 and 王€ in GBK: the second holds a byte that ISO 8859-1 and code page 1252 read differently.
     let bytes = match db.road.server() {
@@ -18,28 +18,28 @@ pub(super) async fn old_texts_come_as_their_bytes_say(place: &Place, db: &Db) {
         db.run(&format!("INSERT INTO t VALUES ({id}, {bytes}, 'å¼\u{a0}ä¸‰', '20170703090000')")).await;
     }
     let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'yyyymmddhh24miss'\ngbk_in_latin1 = ['g']";
-    let (mut source, mut position) = (db.source(place, object), Position::default());
+    let (mut source, mut position) = (db.source(fixture, object), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!(rows.iter().map(|row| &row["g"]).collect::<Vec<_>>(), ["张", "王€"]);
     assert_eq!((faults.len(), faults[0].place.column.as_deref()), (1, Some("g")), "{faults:?}");
     assert_eq!(rows[0]["u"], "å¼\u{a0}ä¸‰", "what no option names stays as it is");
     assert_eq!(base::domain::mojibake::repair(rows[0]["u"].as_str().unwrap()).unwrap(), "张三");
     let wrong = object.replace("['id']", "['g']");
-    assert!(place.open(&format!("kind = 'sql'\n{}", db.source), &wrong).is_err(), "keys are compared in the database");
+    assert!(fixture.open(&format!("kind = 'sql'\n{}", db.source), &wrong).is_err(), "keys are compared in the database");
     if db.road.server() == Server::MariaDb {
-        // The server has no Unicode for FE9F, and gave `王?`.
+        // The server has no Unicode mapping for FE9F and would return `王?`.
         db.run("CREATE TABLE r (id INTEGER PRIMARY KEY, g VARCHAR(9) CHARACTER SET gbk, v VARCHAR(14))").await;
         db.run("INSERT INTO r VALUES (1, _gbk x'CDF5FE9F', '20170703090000')").await;
-        let (mut source, mut position) = (db.source(place, &object.replace("'t'", "'r'")), Position::default());
+        let (mut source, mut position) = (db.source(fixture, &object.replace("'t'", "'r'")), Position::default());
         assert_eq!(drain(&mut *source, &mut position).await.0[0]["g"], "王䶮");
     }
 }
 
-/// Without a locale of UTF-8 the driver of PostgreSQL failed at every Chinese text.
-pub(super) async fn names_may_be_chinese(place: &Place, db: &Db) {
+/// The PostgreSQL ODBC driver needs a UTF-8 locale for this.
+pub(super) async fn names_may_be_chinese(fixture: &Place, db: &Db) {
     db.run("CREATE TABLE 家庭 (编号 VARCHAR(9) PRIMARY KEY, 姓名 VARCHAR(9), v VARCHAR(14))").await;
     db.run("INSERT INTO 家庭 VALUES ('甲', '张伟', '20170703090000')").await;
     let object = "table = '家庭'\nkey = ['编号']\nwatermark = 'v'\nwatermark_format = 'yyyymmddhh24miss'";
-    let rows = drain(&mut *db.source(place, object), &mut Position::default()).await.0;
+    let rows = drain(&mut *db.source(fixture, object), &mut Position::default()).await.0;
     assert_eq!(rows, [json!({ "编号": "甲", "姓名": "张伟", "v": "20170703090000" })]);
 }

@@ -1,19 +1,19 @@
-//! The same of PostgreSQL, which makes other plans of the same text. It is left no join but by loops, so a table that it still
-//! reads whole is one into which it has found no way by a key.
+//! The same check for PostgreSQL, which plans differently. Only nested-loop joins are enabled, so a remaining scan means that no
+//! index fits.
 
 use store::Backend;
 
 use super::{Db, SHARED, SMALL, all_statements, is_listed, may_be_read_whole};
 
-/// Files with tables that are read whole only in a plan for any value, which expects a third of all rows behind a bound.
+/// Files with tables that are scanned only in a generic plan, which expects a range condition to match a third of all rows.
 const BOUNDED: &[(&str, &str)] =
     &[("affairs/community/persons.rs", "service_matter"), ("hub/retention.rs", "dead"), ("store/latest/compact.rs", "latest")];
 
-/// Files with further tables that they read whole.
+/// Further files with tables that they may scan.
 const WHOLE: &[(&str, &str)] = &[
-    // The beginning of a statement.
+    // A statement prefix.
     ("affairs/settlement/processing/reverse.rs", "presettlement"),
-    // Before the ledger is archived, and only beside very many parked records.
+    // Runs before the ledger is archived, and scans only if there are very many parked records.
     ("store/ledger/archive/close.rs", "arrival"),
 ];
 
@@ -21,13 +21,14 @@ const SETTINGS: [&str; 6] = [
     "jit = off",
     "max_parallel_workers_per_gather = 0",
     "plan_cache_mode = force_generic_plan",
-    // With `enable_seqscan = off` the penalty for one small table would drown all other costs of a plan.
+    // With `enable_seqscan = off`, the penalty for one small table would dominate the cost of a plan.
     "seq_page_cost = 1000",
     "enable_hashjoin = off",
     "enable_mergejoin = off",
 ];
 
-/// A table that grows is counted as ten million rows, with fifty values in a shared column and none twice in any other.
+/// Fakes statistics: a growing table has ten million rows, with fifty values in each low-cardinality column and unique values in
+/// the others.
 const LARGE: &str = "DO $$ DECLARE one regclass; shared name; BEGIN
     FOR one IN SELECT oid FROM pg_class WHERE relkind = 'r' AND relnamespace = to_regnamespace(current_schema())
         AND relname <> '_sqlx_migrations' ORDER BY relname LOOP
@@ -42,8 +43,8 @@ const LARGE: &str = "DO $$ DECLARE one regclass; shared name; BEGIN
     END LOOP;
 END $$";
 
-/// The tables that a statement goes through from end to end: by themselves, or by an index without its first column, unless that has
-/// only some rows. NULL of a statement that is not understood, as parts of statements are; an error of one that only SQLite lets pass.
+/// Returns the tables that a statement scans, either directly or through a non-partial index without its first column. Returns
+/// NULL for a statement that cannot be parsed, such as a fragment. Raises an error for a statement that only SQLite accepts.
 const READ_WHOLE: &str = r#"CREATE FUNCTION read_whole(sql text) RETURNS text LANGUAGE plpgsql AS $$ DECLARE plan jsonb; nulls text; BEGIN
     IF EXISTS (SELECT 1 FROM pg_prepared_statements WHERE name = 'asked') THEN DEALLOCATE asked; END IF;
     BEGIN
@@ -62,32 +63,32 @@ const READ_WHOLE: &str = r#"CREATE FUNCTION read_whole(sql text) RETURNS text LA
             AND COALESCE(step ->> 'Index Cond', '') !~ ('[(]' || COALESCE(quote_ident(a.attname) || '[ ,]', ''))));
 END $$"#;
 
-/// Each open question about a number was held against all who were ever told apart, though SQLite found them by their keys.
+/// A statement may use an index on SQLite and still scan on PostgreSQL.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_statement_reads_all_of_a_table_that_grows() {
+async fn no_statement_scans_a_growing_table() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
-    // Within a transaction, where nobody else counts.
+    // Use a transaction, so that autovacuum cannot change the statistics.
     let mut tx = store.begin().await.unwrap();
     tx.execute(&LARGE.replace("{shared}", SHARED).replace("{small}", SMALL), &[]).await.unwrap();
     tx.execute(READ_WHOLE, &[]).await.unwrap();
     for setting in SETTINGS {
         tx.execute(&format!("SET LOCAL {setting}"), &[]).await.unwrap();
     }
-    let (mut planned, mut wrong) = (0, Vec::new());
+    let (mut planned, mut violations) = (0, Vec::new());
     for (file, sql) in all_statements() {
         let unfolded = sql.replace("{rows}", "jsonb_array_elements(CAST($1 AS jsonb)) AS t(value)");
-        let answer = tx.read("SELECT read_whole($1)", &[unfolded.into()]).await;
-        let answer = answer.unwrap_or_else(|error| panic!("{file}: {error}: {sql}"));
-        let Some(tables) = answer[0].optional_str(0) else { continue };
+        let result = tx.read("SELECT read_whole($1)", &[unfolded.into()]).await;
+        let result = result.unwrap_or_else(|error| panic!("{file}: {error}: {sql}"));
+        let Some(tables) = result[0].optional_str(0) else { continue };
         planned += 1;
         for table in tables.split_whitespace() {
-            let is_known = is_listed(BOUNDED, &file, table) || is_listed(WHOLE, &file, table);
-            if !is_known && !may_be_read_whole(&file, table) {
-                wrong.push(format!("{file} reads all of `{table}`: {sql}"));
+            let is_allowed = is_listed(BOUNDED, &file, table) || is_listed(WHOLE, &file, table);
+            if !is_allowed && !may_be_read_whole(&file, table) {
+                violations.push(format!("{file} reads all of `{table}`: {sql}"));
             }
         }
     }
     assert!(planned > 800, "only {planned} statements were understood");
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }

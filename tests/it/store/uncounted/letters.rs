@@ -1,4 +1,5 @@
-//! An adapter gives a whole payroll one key, and it is set aside. Each batch went through all its letters, several times.
+//! An adapter gives a whole payroll one partition key, and it is dead-lettered. A batch must not scan all dead letters of that
+//! key.
 
 use store::{Arg, Backend, Store, dead::hold::BatchDeadLetters};
 
@@ -7,7 +8,7 @@ use super::{Db, most_of, statement};
 const LETTERS: i64 = 6_000;
 const BATCH: i64 = 10;
 
-/// A file, words of its statement, and the parameters behind the batch.
+/// A file, a fragment of its statement, and the parameters after the batch.
 const STATEMENTS: [(&str, &str, &[&str]); 5] = [
     ("store/dead/hold.rs", "event_id NOT IN", &["route", ""]),
     ("store/dead/hold.rs", "AND id NOT IN", &["route", ""]),
@@ -16,7 +17,7 @@ const STATEMENTS: [(&str, &str, &[&str]); 5] = [
     ("pipeline/deliver/skip_delivered.rs", "FROM dead", &[""]),
 ];
 
-/// Half of them have gone through, and the others are on their way.
+/// Half of the dead letters are replayed, and the others are being replayed.
 async fn half_replayed(db: &Db) -> Store {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, event_id, place, state, stage, code, bookdate, system, subscription, partition_key, occurrence, \
@@ -28,36 +29,36 @@ async fn half_replayed(db: &Db) -> Store {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_gets_its_own_letters_and_the_next_that_holds() {
+async fn batch_loads_its_own_dead_letters_and_the_next_blocking_one() {
     for backend in [Backend::Sqlite, Backend::Postgres] {
         let db = Db::new(backend).await;
         let store = half_replayed(&db).await;
         let event = |n: i64| format!("e{}", LETTERS / 2 + n);
         let events: Vec<String> = (0..BATCH).map(event).collect();
         let batch: Vec<(&str, &str)> = events.iter().map(|event| ("payroll", event.as_str())).collect();
-        let mut letters = BatchDeadLetters::look_up(&store, "route", "", &batch).await.unwrap();
+        let mut dead_letters = BatchDeadLetters::look_up(&store, "route", "", &batch).await.unwrap();
         for event in &events {
-            let own = letters.of_event("payroll", event)[0].clone();
-            assert!(!letters.is_held("payroll", Some(&own)));
-            letters.mark_replayed("payroll", &own);
+            let dead_letter = dead_letters.of_event("payroll", event)[0].clone();
+            assert!(!dead_letters.is_held("payroll", Some(&dead_letter)));
+            dead_letters.mark_replayed("payroll", &dead_letter);
         }
-        assert!(letters.is_held("payroll", None));
-        assert_eq!([BATCH, BATCH + 1].map(|n| letters.of_event("payroll", &event(n)).len()), [1, 0]);
+        assert!(dead_letters.is_held("payroll", None));
+        assert_eq!([BATCH, BATCH + 1].map(|n| dead_letters.of_event("payroll", &event(n)).len()), [1, 0]);
     }
 }
 
-/// It has counted one key, and takes any other for as frequent.
+/// The statistics know only one key, so PostgreSQL assumes that every key is as frequent.
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_reads_the_letters_of_a_key_at_their_ends() {
+async fn postgres_reads_only_the_first_and_last_dead_letters_of_a_key() {
     let db = Db::new(Backend::Postgres).await;
     let store = half_replayed(&db).await;
     let mut tx = store.begin().await.unwrap();
-    // So few rows would be joined by reading them all.
+    // A table this small would be joined with a scan.
     for sql in ["ANALYZE dead", "SET LOCAL enable_hashjoin = off", "SET LOCAL enable_mergejoin = off"] {
         tx.execute(sql, &[]).await.unwrap();
     }
-    for (file, words, parameters) in STATEMENTS {
-        let sql = statement(file, words).replace("'deliver'", "'route'");
+    for (file, fragment, parameters) in STATEMENTS {
+        let sql = statement(file, fragment).replace("'deliver'", "'route'");
         for (key, second) in [("payroll", "route"), ("payroll", "payroll"), ("another", "route"), ("another", "another")] {
             let mut args = vec![Arg::rows([(key, second, "", "replaying")])];
             args.extend(parameters.iter().copied().map(Arg::from));
@@ -68,14 +69,14 @@ async fn postgres_reads_the_letters_of_a_key_at_their_ends() {
 }
 
 #[tokio::test]
-async fn sqlite_sorts_no_letters_of_a_key() {
+async fn sqlite_does_not_sort_the_dead_letters_of_a_key() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
-    for (file, words, _) in STATEMENTS {
-        let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", statement(file, words)), &[]).await.unwrap();
+    for (file, fragment, _) in STATEMENTS {
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", statement(file, fragment)), &[]).await.unwrap();
         let by_key = plan.iter().find(|step| step.str(3).contains("dead_key (partition_key=? AND stage=? AND subscription=?"));
         let is_sorted =
             |step: &store::Row| step.str(3) == "USE TEMP B-TREE FOR ORDER BY" && step.int(1) == by_key.unwrap().int(1);
-        assert!(by_key.is_some() && !plan.iter().any(is_sorted), "{words}");
+        assert!(by_key.is_some() && !plan.iter().any(is_sorted), "{fragment}");
     }
 }

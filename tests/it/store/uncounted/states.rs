@@ -1,25 +1,26 @@
-//! Rows in a state that none had when their table was counted: the first sales of a pharmacy, a flood of alerts, a receiver that fails.
+//! Rows in a state that did not occur when their table was analyzed: a pharmacy's first sales, a flood of alerts, a failing
+//! receiver.
 
 use serde_json::{Value, json};
 use store::{Arg, Backend, Tx};
 
 use super::{Db, most_of, statement};
 
-/// Rows of a table, of which the first half is counted.
+/// The number of rows per table. Only the first half is analyzed.
 const ALL: u32 = 400;
 const BATCH: u32 = 10;
-/// What all rows have, unless something else is said. Any other column has the number of its row.
+/// Default column values. Every other column holds the row number.
 const USUAL: &str = "state=ANSWERED stage=decode year=2026 service=inpatient closed_at=1 kind=person gone=0 size=0 due=0";
 
-/// So these few rows are planned for as ten thousand are, which are still read whole,
+/// Settings that plan these few rows like ten thousand, which may still be scanned.
 const MIDDLING: &str = "jit = off, seq_page_cost = 100, random_page_cost = 400";
-/// and so as millions are.
+/// Settings that plan these few rows like millions.
 const LARGE: &str = "jit = off, enable_seqscan = off, enable_mergejoin = off, enable_hashjoin = off";
 
-/// A file, words of its statement, the tables, what their later rows have, and the parameters behind the batch.
+/// A file, a fragment of its statement, the tables, the values of their later rows, and the parameters after the batch.
 type Case = [&'static str; 5];
 
-/// Each row in the state was held against each row of the batch.
+/// Statements that must not compare each row in the state with each row of the batch.
 const HELD: &[Case] = &[
     ["adapter/again/heard.rs", "bookdate, place FROM dead", "dead", "stage=map state=rejected", ""],
     ["adapter/again/work.rs", "DELETE FROM arrival", "arrival", "state=rejected", ""],
@@ -38,7 +39,7 @@ const HELD: &[Case] = &[
     ["web/console/pickup_status.rs", "delivery_id, at FROM mailbox", "mailbox", "size=1", ""],
 ];
 
-/// Each batch went through all rows in the state.
+/// Statements that must not scan all rows in the state for each batch.
 const PASSED: &[Case] = &[
     ["affairs/community/publish.rs", "UPDATE service_telling SET state = value", "service_telling", "state=due", ""],
     ["people/stewardship/notify.rs", "SET published = 1", "identity_event", "published=0", ""],
@@ -47,7 +48,7 @@ const PASSED: &[Case] = &[
     ["people/identity/write.rs", "review_item SET other_key", "review_item", "state=open", ""],
 ];
 
-/// Each look at one row or file went through all rows in the state. With the index that serves it; there is no batch.
+/// Lookups of one row or file, without a batch, and the index that each must use.
 const BY_KEY: &[(Case, &str)] = &[
     (["affairs/correction/compare.rs", "'discarded'", "dead", "stage=deliver state=discarded", "k"], "dead_event"),
     (["affairs/correction/worker.rs", "SET state = 'sent'", "dispute", "state=opened", "k"], "dispute_pkey"),
@@ -71,7 +72,7 @@ const BY_KEY: &[(Case, &str)] = &[
     (["web/console/pages/approvals.rs", "decided_at > $3", "console_request", "state=approved", "k x 0"], "console_request_pkey"),
 ];
 
-/// Within a transaction, where nobody else counts.
+/// Fills a table within a transaction, so that autovacuum cannot analyze it.
 async fn fill(tx: &mut Tx, table: &str, later: &str) {
     // An aggregate of `n` alone would belong to the outer query.
     let add = format!(
@@ -91,12 +92,12 @@ async fn most_rows(tx: &mut Tx, sql: &str, args: &[Arg]) -> u32 {
     u32::try_from(most_of(&plan)).unwrap()
 }
 
-/// With a batch of the last rows.
-async fn most_rows_of(tx: &mut Tx, [file, words, tables, later, parameters]: Case) -> u32 {
+/// Runs a case with a batch of the last rows.
+async fn most_rows_of(tx: &mut Tx, [file, fragment, tables, later, parameters]: Case) -> u32 {
     for table in tables.split(' ') {
         fill(tx, table, later).await;
     }
-    let sql = statement(file, words);
+    let sql = statement(file, fragment);
     let last = ALL - BATCH + 1..=ALL;
     let batch = if sql.contains("->> '") {
         Arg::from(&last.map(|n| json!({ "id": n, "old": n, "new": n, "s": "" })).collect::<Value>())
@@ -119,34 +120,37 @@ async fn set(tx: &mut Tx, settings: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_is_not_looked_for_among_all_rows_of_a_state() {
+async fn batch_does_not_scan_all_rows_of_a_state() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let mut tx = store.begin().await.unwrap();
     set(&mut tx, MIDDLING).await;
     for case in HELD {
-        let most = most_rows_of(&mut tx, *case).await;
-        assert!(most <= ALL, "{most} rows: {case:?}");
+        let rows_read = most_rows_of(&mut tx, *case).await;
+        assert!(rows_read <= ALL, "{rows_read} rows: {case:?}");
     }
     set(&mut tx, LARGE).await;
     for case in PASSED {
-        let most = most_rows_of(&mut tx, *case).await;
-        assert!(most <= 3 * BATCH, "{most} rows: {case:?}");
+        let rows_read = most_rows_of(&mut tx, *case).await;
+        assert!(rows_read <= 3 * BATCH, "{rows_read} rows: {case:?}");
     }
     fill(&mut tx, "service_request", "matter= news=1").await;
-    let heard = statement("affairs/community/unit_of_work/save.rs", "news = CASE");
+    let mark_received = statement("affairs/community/unit_of_work/save.rs", "news = CASE");
     let batch = Arg::rows((ALL - BATCH + 1..=ALL).map(|n| ((n, n, n), (n, n, "", "", n))));
-    assert!(most_rows(&mut tx, &heard, &[batch]).await <= 3 * BATCH, "each new request was held against all that wait");
-    for ([file, words, table, later, parameters], index) in BY_KEY.iter().copied() {
+    assert!(
+        most_rows(&mut tx, &mark_received, &[batch]).await <= 3 * BATCH,
+        "each new request was compared with all waiting ones"
+    );
+    for ([file, fragment, table, later, parameters], index) in BY_KEY.iter().copied() {
         fill(&mut tx, table, later).await;
-        let sql = statement(file, words);
+        let sql = statement(file, fragment);
         let plan = tx.read(&format!("EXPLAIN {sql}"), &args_of(parameters)).await.unwrap();
         assert!(plan.iter().any(|step| step.str(0).contains(&format!(" {index} "))), "{sql}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_join_does_not_go_through_what_nobody_asked_for() {
+async fn joins_do_not_read_unrelated_rows() {
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let mut tx = store.begin().await.unwrap();
@@ -154,13 +158,13 @@ async fn a_join_does_not_go_through_what_nobody_asked_for() {
     fill(&mut tx, "verification", "state=OPEN version=0").await;
     fill(&mut tx, "verification_query", "state=SENT").await;
     let due = statement("affairs/verification/report/mod.rs", "v.appealed = 1");
-    assert!(most_rows(&mut tx, &due, &[]).await <= ALL, "each open request was held against all queries that wait");
+    assert!(most_rows(&mut tx, &due, &[]).await <= ALL, "each open request was compared with all waiting queries");
 
     fill(&mut tx, "disaster_report", "").await;
     let reports = statement("affairs/disaster/report.rs", "ORDER BY division, event_no, seq");
-    assert_eq!(most_rows(&mut tx, &reports, &["7".into(), "".into()]).await, 1, "one disaster was looked for among all");
+    assert_eq!(most_rows(&mut tx, &reports, &["7".into(), "".into()]).await, 1, "the lookup of one disaster scans the table");
 
-    // For a page, two large tables are read side by side.
+    // For a page, two large tables are merge-joined.
     set(&mut tx, "enable_mergejoin = on, enable_nestloop = off").await;
     fill(&mut tx, "fact", "").await;
     fill(&mut tx, "fact_link", "").await;
