@@ -200,7 +200,7 @@ fn record(
     let registry = hub::registry(&context.config).map_err(Faults)?;
     let schema = registry
         .latest(&dataset.into())
-        .ok_or_else(|| Fault::new(NOT_RECEIVED, "there is no such dataset").hint("`civilhub schema list` shows them"))?;
+        .ok_or_else(|| Fault::new(NOT_RECEIVED, "unknown dataset").hint("a dataset that `civilhub schema list` shows"))?;
     Ok(DisputeTarget::Record { source: format!("/systems/{system}"), dataschema: schema.id(), subject, event })
 }
 

@@ -103,7 +103,7 @@ impl SigningClient {
         let status = response.status().as_u16();
         let wait =
             response.headers().get(header::RETRY_AFTER).and_then(|value| clock::retry_after(value.to_str().ok()?, clock::now()));
-        let text = response.text().await.map_err(|_| fault("the answer broke off"))?;
+        let text = response.text().await.map_err(|_| fault("the response was interrupted"))?;
         Ok((status, wait.unwrap_or(Duration::from_secs(1)), serde_json::from_str(&text).unwrap_or_default()))
     }
 }

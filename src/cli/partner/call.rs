@@ -85,7 +85,7 @@ async fn send(method: &str, url: url::Url, headers: HeaderMap, body: Vec<u8>) ->
         .await
         .map_err(|_| fault("the hub cannot be reached").hint("check the URL and that the hub is running"))?;
     let status = response.status();
-    let text = response.text().await.map_err(|_| fault("the answer broke off"))?;
+    let text = response.text().await.map_err(|_| fault("the response was interrupted"))?;
     eprintln!("{status}");
     let pretty =
         serde_json::from_str::<serde_json::Value>(&text).ok().and_then(|value| serde_json::to_string_pretty(&value).ok());

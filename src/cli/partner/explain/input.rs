@@ -80,7 +80,7 @@ pub(super) fn event(
         })?,
     };
     let Some(schema) = definitions.registry.latest(&Dataset::from(dataset.as_str())) else {
-        return Err(fault("there is no such dataset").hint("`civilhub schema list` shows them"));
+        return Err(fault("unknown dataset").hint("a dataset that `civilhub schema list` shows"));
     };
     Ok(as_event(schema.id(), &dataset, record))
 }
