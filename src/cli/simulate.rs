@@ -28,7 +28,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let today = match &args.today {
-        Some(text) => model::china::date::cn_date(text).map_err(|refusal| refusal.fault())?,
+        Some(text) => model::china::date::cn_date(text).map_err(|error| error.fault())?,
         None => clock::today(),
     };
     let options = simulate::Options { persons: args.persons, seed: args.seed, out: args.out, today };

@@ -58,10 +58,10 @@ impl<'a> Pages<'a> {
     ///
     /// # Errors
     /// The given error, unless rows may have caused it.
-    pub fn record_result(&mut self, worked: Result<usize, Error>) -> Result<(), Error> {
-        match worked {
+    pub fn record_result(&mut self, result: Result<usize, Error>) -> Result<(), Error> {
+        match result {
             Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) => self.error = Some(error),
-            worked => self.done += worked?,
+            result => self.done += result?,
         }
         Ok(())
     }
