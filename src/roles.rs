@@ -24,8 +24,8 @@ use tokio::{runtime::Handle, task::JoinSet, time::timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use adapter::{
-    again::{order, stall::Stall},
     ingest::BatchLimiter,
+    reread::{job, stall::Stall},
     spec::CompileMode,
 };
 use control::ControlView;
@@ -40,7 +40,7 @@ use telemetry::{label, record};
 /// The shutdown deadline for closing the database. The Helm chart allows 30 s, of which running batches may use 25 s.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(28);
 /// Extra time for closing the bus, because an unresponsive database may have used up the whole deadline.
-const STOP_BUS: Duration = Duration::from_secs(1);
+const BUS_CLOSE_GRACE: Duration = Duration::from_secs(1);
 
 /// The part of the hub that a process runs. Any number of processes may have the same role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -68,8 +68,8 @@ impl Role {
 
     /// Returns when this role compiles the mapping scripts: at startup if it reads or accepts source rows, otherwise on
     /// demand.
-    pub fn compiles(self) -> CompileMode {
-        if self.covers(Self::Adapters) || self.covers(Self::Api) { AT_START } else { CompileMode::WhenNeeded }
+    pub fn compile_mode(self) -> CompileMode {
+        if self.covers(Self::Adapters) || self.covers(Self::Api) { AT_START } else { CompileMode::Lazy }
     }
 
     fn covers(self, role: Self) -> bool {
@@ -84,7 +84,7 @@ pub struct RunningHub {
     /// The address of the HTTP listener, if there is one.
     pub listen: Option<SocketAddr>,
     /// The address of the TLS listener, if there is one.
-    pub secured: Option<SocketAddr>,
+    pub tls_listen: Option<SocketAddr>,
     /// The TLS certificates in use. They are kept across reloads, so that invalid new files do not stop the process.
     certificates: Option<ActiveCertificates>,
     cancel: CancellationToken,
@@ -100,16 +100,16 @@ pub struct RunningHub {
     /// The number of failed searches for lost deliveries.
     failed_searches: Arc<AtomicU32>,
     /// Whether this process replays dead letters.
-    replays: bool,
+    runs_replays: bool,
     /// Whether this process handles community service requests.
-    serves: bool,
+    runs_community: bool,
     /// The lakes that this process writes.
     lakes: Vec<Arc<LakeTarget>>,
     /// The supervision engine, if this process runs it.
     engine: Option<Arc<RuleEngine>>,
     /// The operator's control requests, such as pauses and rereads.
-    orders: ControlView,
-    hands: BatchLimiter,
+    control: ControlView,
+    limiter: BatchLimiter,
 }
 
 impl RunningHub {
@@ -130,14 +130,14 @@ impl RunningHub {
         if role.covers(Role::Adapters) {
             // Create the post-restore rereads before the control requests are first loaded. A `--once` run would otherwise
             // not wait for them.
-            order::after_restore(&hub.store, &hub.keys, &hub.adapters).await.map_err(|error| vec![error.fault()])?;
+            job::after_restore(&hub.store, &hub.keys, &hub.adapters).await.map_err(|error| vec![error.fault()])?;
         }
         let (control, watch) = ControlView::of(&hub.store).await.map_err(|error| vec![error.fault()])?;
         let mut running = Self {
             hub: Arc::clone(hub),
             role,
             listen: None,
-            secured: None,
+            tls_listen: None,
             certificates,
             cancel: CancellationToken::new(),
             tasks: JoinSet::new(),
@@ -145,12 +145,12 @@ impl RunningHub {
             idle: Vec::new(),
             stalls: BTreeMap::new(),
             failed_searches: Arc::default(),
-            replays: false,
-            serves: false,
+            runs_replays: false,
+            runs_community: false,
             lakes: Vec::new(),
             engine: None,
-            orders: control,
-            hands: BatchLimiter::with_batch_size(hub.config.router.batch),
+            control,
+            limiter: BatchLimiter::with_batch_size(hub.config.router.batch),
         };
         running.spawn_loop(move |_, cancel| {
             let watching = Box::pin(watch.clone().run());
@@ -192,7 +192,7 @@ impl RunningHub {
         }
         self.spawn_loop(move |hub, cancel| exchange::run(hub, providers.clone(), cancel));
         self.spawn_loop(|hub, cancel| publish::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
-        self.serves = true;
+        self.runs_community = true;
         self.spawn_loop(|hub, cancel| community::worker::run(Arc::clone(&hub.bus), hub.services(), cancel));
     }
 
@@ -229,7 +229,7 @@ impl RunningHub {
         let ((), declared) = tokio::join!(self.halt(), outage::declare(hub));
         declared?;
         let (previous, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
-        let (addresses, certificates) = ((self.listen, self.secured), self.certificates.take());
+        let (addresses, certificates) = ((self.listen, self.tls_listen), self.certificates.take());
         drop(self);
         let mut started =
             Box::pin(Self::start_on(&with_listen_addresses(hub, addresses), role, Arc::clone(&bulk), certificates.clone())).await;
@@ -286,8 +286,10 @@ impl RunningHub {
 /// unresponsive server never returns.
 async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
     let deregistered = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).record_shutdown())).await;
-    let (disconnected, closed) =
-        tokio::join!(timeout_at((deadline + STOP_BUS).into(), hub.bus.close()), timeout_at(deadline.into(), hub.store.close()));
+    let (disconnected, closed) = tokio::join!(
+        timeout_at((deadline + BUS_CLOSE_GRACE).into(), hub.bus.close()),
+        timeout_at(deadline.into(), hub.store.close())
+    );
     if disconnected.is_err() {
         tracing::warn!("the bus did not close in time");
     }
@@ -319,7 +321,7 @@ mod tests {
     use super::*;
 
     /// Builds a configuration with empty adapter, partner and policy folders.
-    pub(super) fn bare(dir: &Path) -> Config {
+    pub(super) fn empty_config(dir: &Path) -> Config {
         let mut config = Config::load(None, Some(dir)).unwrap();
         let paths = &mut config.paths;
         for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
@@ -336,7 +338,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn reload_keeps_the_policy_and_reports_only_the_changed_partners() {
         let dir = tempfile::tempdir().unwrap();
-        let config = bare(dir.path());
+        let config = empty_config(dir.path());
         let partner = config.paths.partners.join("bank.toml");
         fs::write(&partner, "unfinished").unwrap();
         let mut watcher = ReloadWatcher::of(&config);
@@ -356,10 +358,10 @@ mod tests {
         hub.bus.close().await;
     }
 
-    struct Silent;
+    struct HangingBus;
 
     #[async_trait::async_trait]
-    impl Bus for Silent {
+    impl Bus for HangingBus {
         async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
             pending().await
         }
@@ -385,14 +387,14 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn unresponsive_database_and_bus_do_not_block_shutdown() {
         let dir = tempfile::tempdir().unwrap();
-        let opened = Hub::open(bare(dir.path()), None).await.unwrap();
+        let opened = Hub::open(empty_config(dir.path()), None).await.unwrap();
         let mut hub = opened.with_definitions(
             opened.config.clone(),
             Arc::clone(&opened.registry),
             Arc::clone(&opened.agreements),
             Vec::new(),
         );
-        hub.bus = Arc::new(Silent);
+        hub.bus = Arc::new(HangingBus);
         let hub = Arc::new(hub);
         let _held = hub.store.begin().await.unwrap();
         let closing = close(&hub, Role::Deliver, Instant::now() + Duration::from_millis(200));
@@ -404,7 +406,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn bulk_runtime_tasks_survive_a_reload() {
         let dir = tempfile::tempdir().unwrap();
-        let hub = Hub::open(bare(dir.path()), None).await.unwrap();
+        let hub = Hub::open(empty_config(dir.path()), None).await.unwrap();
         let running = RunningHub::start(&hub, Role::Deliver).await.unwrap();
         let reloaded = CancellationToken::new();
         let task = running.bulk.handle.spawn(reloaded.clone().cancelled_owned());
@@ -419,7 +421,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn invalid_provider_does_not_block_a_reload() {
         let dir = tempfile::tempdir().unwrap();
-        let config = bare(dir.path());
+        let config = empty_config(dir.path());
         let mut watcher = ReloadWatcher::of(&config);
         let hub = Hub::open(config, None).await.unwrap();
         let running = RunningHub::start(&hub, Role::Exchange).await.unwrap();
@@ -437,7 +439,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn partner_is_removed_even_if_the_other_changes_fail_to_start() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = bare(dir.path());
+        let mut config = empty_config(dir.path());
         let file = config.paths.partners.join("bank-icbc.toml");
         fs::write(&file, bank()).unwrap();
         let mut watcher = ReloadWatcher::of(&config);
@@ -453,7 +455,7 @@ mod tests {
         assert!(running.hub.agreements.partner("bank-icbc").is_some(), "its file may be missing only briefly");
         let changed = tokio::time::timeout(Duration::from_secs(60), watcher.next(&running.hub)).await.unwrap();
         let running = Box::pin(running.reload(&failing(&changed))).await.unwrap();
-        assert!(running.secured.is_none() && running.hub.agreements.partners().is_empty());
+        assert!(running.tls_listen.is_none() && running.hub.agreements.partners().is_empty());
         running.stop().await;
     }
 

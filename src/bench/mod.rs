@@ -2,7 +2,6 @@
 //! known ground truth, and each decoder with its underlying library.
 
 pub mod adapters;
-pub mod crowd;
 pub mod indexing;
 pub mod linking;
 pub mod meter;
@@ -10,6 +9,7 @@ pub mod partners;
 pub mod people;
 pub mod pipeline;
 pub mod relay;
+pub mod skew;
 pub mod soak;
 pub mod trickle;
 pub mod year;

@@ -99,10 +99,10 @@ pub(super) fn start_with(
         store: hub.store.clone(),
         keys: hub.keys.clone(),
         agreements: Arc::clone(&hub.agreements),
-        child: None,
+        probe: None,
         prefetch: hub.config.bus.prefetch,
         linger: Linger::fixed(Duration::from_millis(20)),
-        orders: ControlView::default(),
+        control: ControlView::default(),
     };
     tasks.spawn(worker.run(cancel.clone()));
     let router = Arc::new(hub.router());
@@ -115,16 +115,16 @@ pub(super) fn start_with(
         store,
         keys,
         cancel: cancel.clone(),
-        orders: control,
-        hands: BatchLimiter::with_batch_size(hub.config.router.batch),
+        control,
+        limiter: BatchLimiter::with_batch_size(hub.config.router.batch),
     };
     let poller = Poller {
         objects: vec![(object.to_owned(), source)],
         spec,
         shared,
-        every: Duration::from_secs(3600),
+        interval: Duration::from_secs(3600),
         idle: Arc::new(AtomicBool::new(false)),
-        again: None,
+        rereader: None,
     };
     tasks.spawn(poller.run());
     Ok(BenchPipeline { tasks, cancel, delivered })

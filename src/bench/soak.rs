@@ -112,18 +112,18 @@ pub async fn run(hub: &Arc<Hub>, duration: Duration, records: u64, persons: u64)
     Ok(Report {
         top_rate,
         rate,
-        reached_rate: reached(&samples),
+        reached_rate: achieved_rate(&samples),
         offered: offered.load(Ordering::Acquire),
         delivered: delivered_count(hub).await.saturating_sub(records),
         memory_growth_percent: growth(&samples),
-        descriptor_growth: most(&samples, LATE) - most(&samples, EARLY),
+        descriptor_growth: peak_descriptors(&samples, LATE) - peak_descriptors(&samples, EARLY),
         gap: lines.iter().map(|line| line.gap.abs() + line.in_flight).sum(),
         samples,
     })
 }
 
 #[allow(clippy::cast_precision_loss, reason = "a count of records is far below 2^53")]
-fn reached(samples: &[Sample]) -> f64 {
+fn achieved_rate(samples: &[Sample]) -> f64 {
     samples.last().map_or(0.0, |last| last.records as f64 / last.seconds)
 }
 
@@ -140,7 +140,7 @@ fn growth(samples: &[Sample]) -> f64 {
     (mean(LATE) / mean(EARLY).max(1.0) - 1.0) * 100.0
 }
 
-fn most(samples: &[Sample], range: (f64, f64)) -> i64 {
+fn peak_descriptors(samples: &[Sample], range: (f64, f64)) -> i64 {
     part(samples, range).map(|sample| i64::try_from(sample.descriptors).unwrap_or(i64::MAX)).max().unwrap_or_default()
 }
 
@@ -198,13 +198,13 @@ mod tests {
     fn achieved_rate_counts_delivered_records() {
         let delivered = [(30.0, 3_000), (60.0, 4_200)];
         let samples = delivered.map(|(seconds, records)| Sample { seconds, records, memory_mib: 1.0, descriptors: 1 });
-        assert!((reached(&samples) - 70.0).abs() < 0.1);
+        assert!((achieved_rate(&samples) - 70.0).abs() < 0.1);
     }
 
     #[test]
     fn growth_is_measured_and_ignores_the_warm_up() {
         assert!(growth(&samples(|second| if second < 15.0 { second } else { 100.0 })).abs() < 0.1);
         assert!(growth(&samples(|second| 100.0 + second)) > 15.0);
-        assert_eq!(most(&samples(|_| 1.0), LATE) - most(&samples(|_| 1.0), EARLY), 1);
+        assert_eq!(peak_descriptors(&samples(|_| 1.0), LATE) - peak_descriptors(&samples(|_| 1.0), EARLY), 1);
     }
 }

@@ -9,7 +9,7 @@ use rand::Rng;
 
 use super::{Global, adapter::find, adapter_lint::registry, output};
 use adapter::spec::AdapterSpec;
-use adapter_tools::{docs, play, scaffold::unwritten};
+use adapter_tools::{docs, play, scaffold::write_error};
 use errors::Faults;
 use runtime::{HubDefinitions, SecretsPolicy};
 use settings::keys::Keys;
@@ -25,10 +25,10 @@ pub(super) fn docs(global: &Global, args: &DocsArgs) -> anyhow::Result<ExitCode>
     let definitions = HubDefinitions::load(&global.config()?, &Keys::dry_run(), SecretsPolicy::Optional).map_err(Faults)?;
     let specs: Vec<AdapterSpec> = definitions.adapters.iter().map(|spec| AdapterSpec::clone(spec)).collect();
     let pages = docs::pages(&specs, &definitions.registry, &definitions.agreements);
-    std::fs::create_dir_all(&args.out).map_err(|error| unwritten(&args.out, &error))?;
+    std::fs::create_dir_all(&args.out).map_err(|error| write_error(&args.out, &error))?;
     for (name, text) in &pages {
         let path = args.out.join(name);
-        std::fs::write(&path, text).map_err(|error| unwritten(&path, &error))?;
+        std::fs::write(&path, text).map_err(|error| write_error(&path, &error))?;
     }
     output::say!("{} pages in {}", pages.len(), args.out.display());
     Ok(ExitCode::SUCCESS)

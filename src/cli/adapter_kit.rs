@@ -14,7 +14,7 @@ use errors::{Fault, Faults};
 
 /// Selects one adapter or all adapters.
 #[derive(clap::Args)]
-pub(super) struct Which {
+pub(super) struct AdapterSelection {
     /// Slug of the system. Default: all systems.
     system: Option<String>,
     /// Select all adapters.
@@ -22,7 +22,7 @@ pub(super) struct Which {
     all: bool,
 }
 
-impl Which {
+impl AdapterSelection {
     /// Returns whether all adapters are selected.
     pub(super) fn is_all(&self) -> bool {
         self.all || self.system.is_none()
@@ -39,7 +39,7 @@ impl Which {
 }
 
 /// Returns the folders of the selected adapters, including invalid adapters.
-pub(super) fn folders(dir: &Path, which: &Which) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn folders(dir: &Path, which: &AdapterSelection) -> anyhow::Result<Vec<PathBuf>> {
     if let Some(system) = which.system.as_deref().filter(|_| !which.is_all()) {
         let folder = dir.join(system);
         // For an unknown name, `find` returns an error that suggests the closest name.
@@ -54,7 +54,7 @@ pub(super) fn folders(dir: &Path, which: &Which) -> anyhow::Result<Vec<PathBuf>>
 #[derive(clap::Args)]
 pub(super) struct CoverageArgs {
     #[command(flatten)]
-    which: Which,
+    which: AdapterSelection,
     /// Minimum percentage of fields that must be mapped or ignored with a reason.
     #[arg(long, default_value_t = 95, value_parser = clap::value_parser!(u8).range(0..=100))]
     min: u8,

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{
     Global,
-    adapter_kit::{Which, folders},
+    adapter_kit::{AdapterSelection, folders},
     output,
 };
 use adapter::spec::AdapterSpec;
@@ -19,7 +19,7 @@ use model::schema::SchemaRegistry;
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
-    which: Which,
+    which: AdapterSelection,
     #[command(flatten)]
     format: output::Format,
 }

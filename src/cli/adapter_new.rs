@@ -89,13 +89,13 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
             object.dataset
         );
         let columns = object.columns.iter();
-        let cells = columns.map(|column| [column.path.to_string(), column.sort.text(), format!("{} %", column.share)]);
+        let cells = columns.map(|column| [column.path.to_string(), column.kind.text(), format!("{} %", column.share)]);
         output::say!("{}", output::table(["column", "holds", "share"], cells));
         for name in &object.missing {
             output::say!("to do: the dataset requires `{name}`, but no column matches it");
         }
-        if !object.left.is_empty() {
-            output::say!("to do: not mapped yet: {}", object.left.join(", "));
+        if !object.unmapped.is_empty() {
+            output::say!("to do: not mapped yet: {}", object.unmapped.join(", "));
         }
         object.to_do.iter().for_each(|to_do| output::say!("to do: {to_do}"));
     }
@@ -119,7 +119,7 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
 async fn inspect_live_source(global: &Global, args: &NewArgs) -> anyhow::Result<live::SourceSample> {
     let request = live::SampleRequest {
         slug: &args.slug,
-        address: &args.from,
+        url: &args.from,
         dialect: args.dialect.as_deref(),
         tables: &args.table,
         token: args.token.as_deref(),
@@ -131,11 +131,11 @@ async fn inspect_live_source(global: &Global, args: &NewArgs) -> anyhow::Result<
 fn object_json(object: &scaffold::Object) -> Value {
     let columns = object.columns.iter();
     let columns: Vec<_> = columns
-        .map(|column| json!({ "column": column.path.to_string(), "holds": column.sort.text(), "percent": column.share }))
+        .map(|column| json!({ "column": column.path.to_string(), "holds": column.kind.text(), "percent": column.share }))
         .collect();
     json!({
         "object": object.name, "format": object.form.format, "options": object.form.options, "bom": object.form.bom,
-        "dataset": object.dataset, "columns": columns, "missing": object.missing, "unmapped": object.left,
+        "dataset": object.dataset, "columns": columns, "missing": object.missing, "unmapped": object.unmapped,
         "to_do": object.to_do,
     })
 }

@@ -71,7 +71,7 @@ struct Mapping {
     name: FileNameCache,
     bookdate: String,
     shared: SharedKeys,
-    faulty: bool,
+    has_errors: bool,
 }
 
 impl Mapping {
@@ -86,12 +86,12 @@ impl Mapping {
             name: FileNameCache::default(),
             bookdate: clock::iso_date(clock::today()),
             shared: SharedKeys::default(),
-            faulty: false,
+            has_errors: false,
         }
     }
 
     fn report_errors(&mut self, faults: &[Fault]) {
-        self.faulty |= !faults.is_empty();
+        self.has_errors |= !faults.is_empty();
         output::fault_lines(faults);
     }
 
@@ -109,7 +109,7 @@ impl Mapping {
                     let event = self.maker.make(output, row, &self.bookdate);
                     self.shared.see(&event, row.number);
                     output::say!("{}", String::from_utf8_lossy(&event.to_bytes()));
-                    output::exit_if_stdout_closed(self.faulty);
+                    output::exit_if_stdout_closed(self.has_errors);
                 }
             }
             Err(faults) => self.report_errors(&faults),
@@ -133,7 +133,7 @@ impl Mapping {
             Err(faults) => self.report_errors(&faults),
         };
         match sample::stream(&spec, object, input, each) {
-            Ok(sample::RowCounts { passed_over, hidden }) => {
+            Ok(sample::RowCounts { skipped: passed_over, hidden }) => {
                 let notes = [
                     (
                         passed_over,
@@ -156,7 +156,7 @@ impl Mapping {
                  versions of one record, choose another key";
             output::print_stderr(format_args!("{}", json!({ "shared_keys": self.shared.found(), "message": message })));
         }
-        output::exit_code_for(self.faulty)
+        output::exit_code_for(self.has_errors)
     }
 
     /// Fetches and maps up to `limit` rows of each object, read as in the hub's first poll.
@@ -185,7 +185,8 @@ impl Mapping {
                 }
                 Ok(Err(error)) => self.report_errors(&[error.fault()]),
                 Err(_) => {
-                    let fault = Fault::new(sources::UNREACHABLE,
+                    let fault = Fault::new(
+                        sources::UNREACHABLE,
                         format!("`{name}` returned no row within {} s", SAMPLE_TIMEOUT.as_secs()),
                     );
                     self.report_errors(&[fault.hint("add an index on the watermark column")]);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     Global,
-    adapter_kit::{Which, folders},
+    adapter_kit::{AdapterSelection, folders},
     adapter_lint::registry,
     output,
 };
@@ -26,7 +26,7 @@ const ONLY_FAULTS: &str = "the sample yields only errors and no record. Review i
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
-    which: Which,
+    which: AdapterSelection,
     /// Save the current output as the expected output.
     #[arg(long)]
     accept: bool,
@@ -52,7 +52,7 @@ pub(super) fn run(global: &Global, dir: &Path, args: &Args) -> anyhow::Result<Ex
         if let Ok(spec) = &loaded {
             // An adapter without any case fails, and must say why.
             let counts_cases = args.which.is_all() || rows.is_empty();
-            checks.extend(checked(spec, &registry, counts_cases).iter().map(|check| check_row(&system, check)));
+            checks.extend(derived_checks(spec, &registry, counts_cases).iter().map(|check| check_row(&system, check)));
         }
     }
     let failed = rows.iter().chain(&checks).filter(|row| row["passed"] == false).count();
@@ -77,7 +77,7 @@ fn show(row: &Value) {
     for difference in row["differences"].as_array().into_iter().flatten() {
         output::say!("@@ line {} of the expected file @@", difference["line"]);
         let mut lines = Vec::new();
-        differ("", &difference["expected"], &difference["actual"], &mut lines);
+        diff_values("", &difference["expected"], &difference["actual"], &mut lines);
         lines.iter().for_each(|line| output::say!("{line}"));
     }
     for fault in row["faults"].as_array().into_iter().flatten() {
@@ -86,7 +86,7 @@ fn show(row: &Value) {
 }
 
 /// Appends a line for each difference between two values. A value that only one side has is shown in full.
-fn differ(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<String>) {
+fn diff_values(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<String>) {
     match (expected, found) {
         _ if expected == found => {}
         (Value::Object(old), Value::Object(new)) => {
@@ -103,7 +103,7 @@ fn differ(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<String
 }
 
 /// Runs the checks that are derived from the samples.
-fn checked(spec: &AdapterSpec, registry: &SchemaRegistry, counts_cases: bool) -> Vec<CheckResult> {
+fn derived_checks(spec: &AdapterSpec, registry: &SchemaRegistry, counts_cases: bool) -> Vec<CheckResult> {
     let mut checks = conformance::run_checks(spec, registry);
     if counts_cases {
         checks.push(conformance::check_case_count(spec));
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn diff_shows_only_differing_fields() {
         let (mut lines, old) = (Vec::new(), json!({ "op": "upsert", "record": { "name": "李四", "sex": "1", "a": [1] } }));
-        differ("", &old, &json!({ "op": "upsert", "record": { "name": "李明", "a": [2], "b": "x" } }), &mut lines);
+        diff_values("", &old, &json!({ "op": "upsert", "record": { "name": "李明", "a": [2], "b": "x" } }), &mut lines);
         let expected = [
             "- /record/a [1]",
             "+ /record/a [2]",

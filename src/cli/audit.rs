@@ -14,9 +14,9 @@ use telemetry::log::redact_numbers;
 /// A description of the unmasked data that a command is about to show.
 pub(super) struct DataAccess<'a> {
     /// The kind of data, named as in the console, such as `citizen`.
-    pub(super) what: &'a str,
+    pub(super) kind: &'a str,
     /// Person keys, or the name of a report, event or queue. Each gets its own audit log entry.
-    pub(super) about: &'a [&'a str],
+    pub(super) subjects: &'a [&'a str],
     pub(super) system: &'a str,
     pub(super) dataset: &'a str,
     pub(super) reason: &'a str,
@@ -25,7 +25,7 @@ pub(super) struct DataAccess<'a> {
 /// Records who views unmasked data, in the same ledger chain and format as the console. Callers must show nothing unless this
 /// succeeds.
 pub(super) async fn record_access(store: &Store, keys: &Keys, access: &DataAccess<'_>) -> Result<(), Fault> {
-    let body = json!({ "what": access.what, "by": user(), "role": "command", "reason": redact_numbers(access.reason) });
+    let body = json!({ "what": access.kind, "by": user(), "role": "command", "reason": redact_numbers(access.reason) });
     let entry = |subject: &&str| Entry {
         kind: Kind::Seen,
         event_id: (*subject).to_owned(),
@@ -34,7 +34,7 @@ pub(super) async fn record_access(store: &Store, keys: &Keys, access: &DataAcces
         dataset: access.dataset.to_owned(),
         body: body.clone(),
     };
-    let entries: Vec<Entry> = access.about.iter().map(entry).collect();
+    let entries: Vec<Entry> = access.subjects.iter().map(entry).collect();
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     Box::pin(chain::append_shared(&keys.ledger, &mut tx, "console", &entries)).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())
@@ -53,7 +53,7 @@ pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>,
     let verified = IdentityKeys::of(&keys).verify_against(store).await;
     match verified {
         Ok(()) => Ok(Some(keys)),
-        Err(db::Error::Unfit(_)) => Ok(None),
+        Err(db::Error::Incompatible(_)) => Ok(None),
         Err(error) => Err(error.fault()),
     }
 }
@@ -76,7 +76,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let access =
-            DataAccess { what: "review", about: &["a", "b"], system: "s", dataset: "person", reason: "13800001111 asked" };
+            DataAccess { kind: "review", subjects: &["a", "b"], system: "s", dataset: "person", reason: "13800001111 asked" };
         record_access(&store, &Keys::dry_run(), &access).await.unwrap();
         let sql = "SELECT event_id, body FROM ledger WHERE chain = 'console' AND kind = 'seen' ORDER BY seq";
         let rows = store.read(sql, &[]).await.unwrap();

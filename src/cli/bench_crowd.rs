@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::{Global, bench, output};
 use crate::bench::{
-    crowd::{self, SkewScenario},
     meter::Measure,
+    skew::{self, SkewScenario},
 };
 
 #[derive(clap::Args)]
@@ -37,7 +37,7 @@ pub(super) async fn run(global: &Global, args: &Args, folder: &Path) -> anyhow::
     for (index, crowd) in SkewScenario::ALL.into_iter().enumerate() {
         let folder = folder.join(index.to_string());
         let hub = bench::open(&config, &folder, None, "sqlite").await?;
-        let measured = crowd::run(&hub, crowd, crowd.share(args.records)).await;
+        let measured = skew::run(&hub, crowd, crowd.share(args.records)).await;
         hub.bus.close().await;
         drop(hub);
         let _ = std::fs::remove_dir_all(&folder);

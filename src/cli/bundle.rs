@@ -104,7 +104,7 @@ fn program() -> Value {
 
 fn plans(config: &Config) -> Value {
     // The doctor has already compiled the mapping scripts and reported their errors.
-    match HubDefinitions::load_with(config, &Keys::dry_run(), SecretsPolicy::Optional, CompileMode::WhenNeeded) {
+    match HubDefinitions::load_with(config, &Keys::dry_run(), SecretsPolicy::Optional, CompileMode::Lazy) {
         Err(faults) => json!({ "faults": faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>() }),
         Ok(definitions) => {
             let agreement = |agreement: &model::agreements::agreement::Agreement| json!({ "id": agreement.id, "dataset": agreement.dataset, "from": clock::iso_date(agreement.valid_from), "to": clock::iso_date(agreement.valid_to), "fields": agreement.fields.len() });
@@ -121,7 +121,7 @@ fn plans(config: &Config) -> Value {
 async fn migrations(config: &Config) -> Value {
     match health::inspect(&config.store_url(), PROBE_TIMEOUT).await {
         Ok(inspection) => inspection
-            .steps
+            .migrations
             .iter()
             .map(|step| json!({ "step": step.version, "what": step.description, "state": step.state }))
             .collect(),

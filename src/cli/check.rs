@@ -55,7 +55,7 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
                 let suspicious =
                     [doctor::malformed_addresses(&config), doctor::misleading(&config), doctor::misnamed(&config)].concat();
                 warnings.extend(suspicious.iter().map(ToString::to_string));
-                let ineffective = doctor::moot(&config, &definitions.adapters, definitions.agreements.partners());
+                let ineffective = doctor::ineffective_settings(&config, &definitions.adapters, definitions.agreements.partners());
                 let shared = doctor::shared(&config, &definitions.adapters, definitions.agreements.partners());
                 warnings.extend(ineffective.iter().chain(&shared).map(ToString::to_string));
                 let rules = rule::load(&config.paths.rules).unwrap_or_default();
@@ -64,7 +64,7 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
                 let mut errors = webhook_errors(&definitions);
                 errors.extend(definitions.adapters.iter().flat_map(|spec| spec.missing_schemas(&definitions.registry)));
                 errors.extend(runtime::lake_faults(definitions.agreements.partners(), &definitions.registry));
-                match runtime::connected(definitions.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
+                match runtime::select_adapters(definitions.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
                     Ok(adapters) => warnings.extend(adapters.iter().flat_map(|spec| source_warnings(spec, &store))),
                     Err(faults) => errors.extend(faults),
                 }
@@ -119,7 +119,7 @@ fn warnings(definitions: &HubDefinitions) -> Vec<String> {
     let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &definitions.registry));
     let of_partners = partners.iter().flat_map(|partner| super::partner::warnings(partner, today));
     let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &definitions.registry));
-    let unfit = partners.iter().flat_map(|partner| doctor::unfit(partner, &definitions.registry));
+    let unfit = partners.iter().flat_map(|partner| doctor::unsupported_forms(partner, &definitions.registry));
     let of_schemas = definitions.registry.warnings().into_iter().chain(withheld).chain(unfit).map(|fault| fault.to_string());
     let assignment = [
         community::partners::ambiguous_assignment_warnings(&definitions.agreements, today),

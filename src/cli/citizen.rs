@@ -25,8 +25,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if args.plain {
         let subjects = [citizen.person_key.as_str()];
         let access = audit::DataAccess {
-            what: "citizen",
-            about: &subjects,
+            kind: "citizen",
+            subjects: &subjects,
             system: identity::stewardship::SYSTEM,
             dataset: "person",
             reason: "",

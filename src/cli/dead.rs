@@ -23,7 +23,7 @@ enum Command {
     /// List matching dead letters, without their bodies.
     List {
         #[command(flatten)]
-        which: Which,
+        which: Selection,
         #[arg(long, default_value_t = 50, value_parser = output::limit)]
         limit: i64,
         #[command(flatten)]
@@ -64,7 +64,7 @@ enum Command {
 const STATES: [&str; 6] = ["parked", "rejected", "replaying", "underway", "replayed", "discarded"];
 
 #[derive(clap::Args)]
-struct Which {
+struct Selection {
     #[arg(long)]
     id: Option<String>,
     #[arg(long, value_parser = STATES)]
@@ -89,7 +89,7 @@ fn not_empty(filter: clap::Arg) -> clap::Arg {
 #[command(mut_args(not_empty))]
 struct Decision {
     #[command(flatten)]
-    which: Which,
+    which: Selection,
     /// Confirm with the number of matching dead letters that the command printed before.
     #[arg(long)]
     count: Option<i64>,
@@ -98,7 +98,7 @@ struct Decision {
     reason: String,
 }
 
-impl Which {
+impl Selection {
     fn filter(self, limit: i64) -> Filter {
         Filter {
             id: self.id,
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn code_filter_accepts_lower_case() {
-        let selection = Which { id: None, state: None, system: None, subscription: None, code: Some("ch-4101".to_owned()) };
+        let selection = Selection { id: None, state: None, system: None, subscription: None, code: Some("ch-4101".to_owned()) };
         assert_eq!(selection.filter(1).code.as_deref(), Some("CH-4101"));
     }
 

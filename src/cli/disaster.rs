@@ -66,11 +66,11 @@ enum Command {
         format: output::Format,
     },
     /// Approve reports and forward them one level up. A report with open questions requires a reason.
-    Check(Doing),
+    Check(ReportActionArgs),
     /// Return a report to the office that submitted it.
-    Return(Doing),
+    Return(ReportActionArgs),
     /// Submit reports to the ministry. A county does so when ten or more persons are dead or missing.
-    Report(Doing),
+    Report(ReportActionArgs),
     /// Merge two event numbers that denote the same disaster. Reports of the first event then count for the second.
     Merge {
         event: String,
@@ -99,7 +99,7 @@ enum Command {
 }
 
 #[derive(clap::Args)]
-struct Doing {
+struct ReportActionArgs {
     /// Report keys: event, division and report number, joined by hyphens.
     #[arg(required = true)]
     reports: Vec<String>,
@@ -127,7 +127,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let found = person_lists::read(&store, &keys, &report, full, &reason).await?;
             if full {
                 let (subjects, name) = ([report.as_str()], "disaster-report");
-                let access = audit::DataAccess { what: "lists", about: &subjects, system: name, dataset: name, reason: &reason };
+                let access =
+                    audit::DataAccess { kind: "lists", subjects: &subjects, system: name, dataset: name, reason: &reason };
                 audit::record_access(&store, &keys, &access).await?;
             }
             lists(&found, format)?;
@@ -163,7 +164,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 /// Applies an action to each report independently, so that a failure for one report does not stop the others.
-async fn apply_to_reports(config: &Config, store: &Store, action: ReportAction, args: &Doing) -> anyhow::Result<ExitCode> {
+async fn apply_to_reports(
+    config: &Config,
+    store: &Store,
+    action: ReportAction,
+    args: &ReportActionArgs,
+) -> anyhow::Result<ExitCode> {
     let at = parse_time(args.at.as_deref())?;
     let (name, keys) = (user(), audit::keys(config, store).await?);
     let officer = keys.as_ref().map(|keys| Officer { name: &name, keys, revision: None });

@@ -114,7 +114,7 @@ enum Command {
 /// The configuration, dispute storage and keys that the dispute commands share.
 struct DisputeContext {
     config: Config,
-    books: DisputeStore,
+    disputes: DisputeStore,
     keys: Keys,
 }
 
@@ -129,7 +129,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let context = DisputeContext { config, books: DisputeStore { store, keys: keys.clone(), officer: Some(user()) }, keys };
+    let context = DisputeContext { config, disputes: DisputeStore { store, keys: keys.clone(), officer: Some(user()) }, keys };
     match args.command {
         Command::Open { delivery, system, dataset, subject, event, field, problem, proposed, format } => {
             let target = match (delivery, system.zip(dataset).zip(subject)) {
@@ -146,10 +146,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List { system, state, overdue, limit, format } => {
             let state = (state != "all").then_some(state);
             let filter = Filter { system, state, overdue, limit, ..Filter::default() };
-            queue(&context.books, &context.config.paths.adapters, &filter, format).await
+            queue(&context.disputes, &context.config.paths.adapters, &filter, format).await
         }
         Command::Show { id, plain, reason, format } => {
-            show(&context.books, &id, plain.then(|| reason.unwrap_or_default()), format).await
+            show(&context.disputes, &id, plain.then(|| reason.unwrap_or_default()), format).await
         }
         Command::Answer { id, uphold, reason, by, format, .. } => {
             // Drop the reason for upholding. It is likely to contain the correct value, and would stay in the ledger
@@ -158,7 +158,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             answer_dispute(&context, &id, verdict, &by, &reason.unwrap_or_default(), format).await
         }
         Command::Waive { id, receiver, reason } => {
-            answer::waive(&context.books, &id, &receiver, &reason).await?;
+            answer::waive(&context.disputes, &id, &receiver, &reason).await?;
             output::say!("the dispute no longer waits for `{receiver}`");
             Ok(ExitCode::SUCCESS)
         }
@@ -213,16 +213,16 @@ async fn open_dispute(
     let days = context.config.exchange.dispute_workdays;
     let agreements = context.agreements()?;
     // Try the key as typed first, because a system's keys may really contain spaces.
-    let mut opened = open::open(&context.books, &agreements, &Disputant::Office, target, claim, days).await;
+    let mut opened = open::open(&context.disputes, &agreements, &Disputant::Office, target, claim, days).await;
     let is_unknown = opened.as_ref().is_err_and(|fault| fault.code == NOT_RECEIVED);
     if let Some(plain_target) = ungrouped(target).filter(|_| is_unknown) {
-        opened = open::open(&context.books, &agreements, &Disputant::Office, &plain_target, claim, days).await;
+        opened = open::open(&context.disputes, &agreements, &Disputant::Office, &plain_target, claim, days).await;
     }
     let opened = opened.map_err(reword_for_operator)?;
-    let dispute = list::find(&context.books.store, &opened.id).await?;
+    let dispute = list::find(&context.disputes.store, &opened.id).await?;
     if format.is_json() {
         output::json(&dispute_json(&dispute))?;
-    } else if opened.fresh {
+    } else if opened.created {
         output::say!("{} is assigned to {}, due {}", dispute.id, dispute.system, last_day(&dispute));
     } else {
         output::say!("{} already exists: {}", dispute.id, dispute.state);
@@ -247,7 +247,7 @@ async fn answer_dispute(
     reason: &str,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let outcome = answer::answer(&context.books, &context.agreements()?, id, verdict, by, reason).await?;
+    let outcome = answer::answer(&context.disputes, &context.agreements()?, id, verdict, by, reason).await?;
     if format.is_json() {
         output::json(&json!({ "dispute": id, "done": outcome }))?;
         return Ok(ExitCode::SUCCESS);

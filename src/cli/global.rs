@@ -50,8 +50,10 @@ impl Global {
         }
         let archive = runtime::archive(&config)?;
         let opening = Store::open_with(&url, config.store.connections);
-        let store =
-            notify_if_slow(opening, WAIT_NOTICE_DELAY, say_waiting).await.map_err(|error| error.fault())?.with_archive(archive);
+        let store = notify_if_slow(opening, WAIT_NOTICE_DELAY, print_wait_notice)
+            .await
+            .map_err(|error| error.fault())?
+            .with_archive(archive);
         Ok((config, store))
     }
 }
@@ -67,7 +69,7 @@ async fn notify_if_slow<T>(mut work: impl Future<Output = T> + Unpin, delay: Dur
 }
 
 /// Prints a waiting notice, only on a terminal, because scripts parse standard error for errors.
-fn say_waiting() {
+fn print_wait_notice() {
     if std::io::stderr().is_terminal() {
         eprintln!("waiting for the database. `civilhub doctor` checks whether it is reachable");
     }

@@ -10,7 +10,7 @@ pub(super) struct Hangup {
     signal: Option<Signal>,
     /// Whether the process was started on a terminal. Checked at startup, because a closed terminal is no longer detected as
     /// one.
-    pub is_of_terminal: bool,
+    pub has_terminal: bool,
 }
 
 impl Hangup {
@@ -19,7 +19,7 @@ impl Hangup {
     pub fn listen() -> Self {
         let ignored = std::fs::read_to_string("/proc/self/status").is_ok_and(|status| is_ignored(&status));
         let signal = if ignored { None } else { signal(SignalKind::hangup()).ok() };
-        Self { signal, is_of_terminal: stdin().is_terminal() || stderr().is_terminal() }
+        Self { signal, has_terminal: stdin().is_terminal() || stderr().is_terminal() }
     }
 
     /// Waits for the next SIGHUP. Never returns if the signal is ignored.

@@ -46,7 +46,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let keys = load_checked_keys(&config, &store).await?;
     let out = out.unwrap_or_else(|| file.clone());
     if !finish {
-        if keys.before.is_some() {
+        if keys.previous.is_some() {
             let fault =
                 Fault::new(NOT_ROTATED, "a key rotation was started and is not finished").in_file(file.display().to_string());
             return Err(fault.hint("restart all processes, then run `civilhub keys rotate --finish`").into());
@@ -59,7 +59,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         );
         return Ok(ExitCode::SUCCESS);
     }
-    if keys.before.is_none() {
+    if keys.previous.is_none() {
         return Err(Fault::new(BAD_KEYS, "no key rotation is in progress").hint("`civilhub keys rotate` starts one").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
@@ -95,7 +95,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     // Re-sign first, because once everything is re-encrypted, the new keys pass the check without the old ones.
     let signed = reseal::resign_ledger(&store, &keys).await.map_err(|error| error.fault())?;
     let reencrypted = reseal::reseal(&store, &keys, &PURPOSES, &on_progress).await.map_err(|error| error.fault())?;
-    IdentityKeys::of(&Keys { before: None, ..keys.clone() }).verify_against(&store).await.map_err(|error| error.fault())?;
+    IdentityKeys::of(&Keys { previous: None, ..keys.clone() }).verify_against(&store).await.map_err(|error| error.fault())?;
     let backup_file = out.with_extension(format!("until-{}.toml", model::clock::millis()));
     keys.replace(&backup_file)?;
     retire_old_keys(&store, &keys, &out).await?;
@@ -119,7 +119,7 @@ async fn retire_old_keys(store: &Store, keys: &Keys, out: &Path) -> Result<(), F
         Actor::new(&user(), keys).record_decision(&mut tx, "", body).await.map_err(failed)?;
         tx.commit().await.map_err(failed)?;
     }
-    Keys { before: None, ..keys.clone() }.replace(out)
+    Keys { previous: None, ..keys.clone() }.replace(out)
 }
 
 #[cfg(test)]
@@ -139,7 +139,7 @@ mod tests {
         let args = Args { command: Command::Rotate { finish: false, out: None } };
         let error = Box::pin(run(&global, args)).await.unwrap_err();
         assert_eq!(error.downcast_ref::<Fault>().unwrap().code, WRONG_KEY);
-        assert!(Keys::load(&config.key_file()).unwrap().before.is_none());
+        assert!(Keys::load(&config.key_file()).unwrap().previous.is_none());
     }
 
     /// The ledger entry must survive a kill. An unwritable file simulates a kill between the entry and the file.
@@ -156,7 +156,7 @@ mod tests {
             assert_eq!(retire_old_keys(&store, &keys, &file.join("below-a-file.toml")).await.unwrap_err().code, BAD_KEYS);
             assert_eq!(rows().await, change);
             retire_old_keys(&store, &keys, &file).await.unwrap();
-            assert!(Keys::load(&file).unwrap().before.is_none());
+            assert!(Keys::load(&file).unwrap().previous.is_none());
             assert_eq!(rows().await, change);
         }
     }

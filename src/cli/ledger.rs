@@ -52,9 +52,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let (keys, all_signers) = (keys.signers(), [keys.signers(), keys.retired.to_vec()].concat());
             let roots = root.as_deref().map(roots).transpose()?.unwrap_or_default();
             let mut report = verify::verify_by(&store, &keys).await.map_err(|error| error.fault())?;
-            report
-                .faults
-                .extend(ledger::root::compare(&roots, &store, &all_signers).await.map_err(|error| error.fault())?);
+            report.faults.extend(ledger::root::compare(&roots, &store, &all_signers).await.map_err(|error| error.fault())?);
             if format.is_json() {
                 output::json(&report)?;
             } else {
@@ -74,7 +72,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             export(
                 &store,
                 date.as_deref()
-                    .map(full_chain::DayFilter::OfTheBooks)
+                    .map(full_chain::DayFilter::BookDate)
                     .or_else(|| written.as_deref().map(full_chain::DayFilter::Written)),
             )
             .await
@@ -152,7 +150,7 @@ mod tests {
                    VALUES ('router.0', 1, 1, 'received', 'e', '', '2017-07-03', '', 'gone', '')";
         store.write(sql, &[]).await.unwrap();
         assert_eq!(export(&store, None).await.unwrap(), output::exit_code_for(true));
-        assert_eq!(export(&store, Some(full_chain::DayFilter::OfTheBooks("2017-07-04"))).await.unwrap(), ExitCode::SUCCESS);
+        assert_eq!(export(&store, Some(full_chain::DayFilter::BookDate("2017-07-04"))).await.unwrap(), ExitCode::SUCCESS);
         // These rows could belong to any day, so every export reports them.
         for change in [
             "kind = 'pack', body = '{}'",
@@ -163,7 +161,7 @@ mod tests {
             store.write(&format!("UPDATE ledger SET {change}"), &[]).await.unwrap();
             for date in [None, Some("2017-07-04")] {
                 assert_eq!(
-                    export(&store, date.map(full_chain::DayFilter::OfTheBooks)).await.unwrap(),
+                    export(&store, date.map(full_chain::DayFilter::BookDate)).await.unwrap(),
                     output::exit_code_for(true),
                     "{change}"
                 );

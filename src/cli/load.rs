@@ -106,7 +106,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             "is released: a running hub will delete the records that disappeared",
         )
     } else {
-        (held::give_up(&store, load, &decision.reason, by).await, "is dropped: nothing is deleted")
+        (held::drop_load(&store, load, &decision.reason, by).await, "is dropped: nothing is deleted")
     };
     if found.map_err(|error| error.fault())? {
         output::say!("the load {outcome}");

@@ -67,7 +67,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     // Ignore inspection errors, because the migration itself reports them.
     if let Ok(inspection) = health::inspect(&url, INSPECT_TIMEOUT).await
-        && let Some(notice) = duration_notice(&url, &inspection.steps).await
+        && let Some(notice) = duration_notice(&url, &inspection.migrations).await
     {
         eprintln!("{notice}");
     }
@@ -118,9 +118,9 @@ fn source_open_error(from: &str, error: &db::Error) -> Fault {
 
 async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
     let steps = match health::inspect(url, INSPECT_TIMEOUT).await {
-        Ok(inspection) => inspection.steps,
-        Err(ConnectError::NoFile) => health::fresh(),
-        Err(ConnectError::Hindered(hindrance)) => return Err(hindrance.fault().into()),
+        Ok(inspection) => inspection.migrations,
+        Err(ConnectError::NoFile) => health::all_pending(),
+        Err(ConnectError::Misconfigured(hindrance)) => return Err(hindrance.fault().into()),
         Err(error) => {
             let fault = Fault::new(db::UNREACHABLE, format!("`{}`: {error}", without_secrets(url)));
             return Err(fault.hint("run `civilhub doctor` for details").into());

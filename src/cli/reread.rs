@@ -13,9 +13,9 @@ use super::{
     trace::format_timestamp,
 };
 use adapter::{
-    again::{
-        look::{Sight, look},
-        order::{self, Asked, Order},
+    reread::{
+        dry_run::{DryRunReport, look},
+        job::{self, RereadJob, RereadRequest},
     },
     spec::{AdapterSpec, SourceKind},
 };
@@ -32,7 +32,7 @@ const STATUS_LIMIT: i64 = 50;
 pub(super) struct Args {
     system: String,
     #[command(flatten)]
-    which: Which,
+    which: RereadScope,
     /// Only report what would be sent. Does not need a running hub.
     #[arg(long, conflicts_with_all = ["status", "stop"])]
     dry_run: bool,
@@ -49,7 +49,7 @@ pub(super) struct Args {
 }
 
 #[derive(clap::Args)]
-struct Which {
+struct RereadScope {
     /// Only this adapter object. Default: all objects.
     #[arg(long)]
     object: Option<String>,
@@ -83,13 +83,13 @@ pub(super) async fn audit(global: &Global, dir: &Path, args: AuditArgs) -> anyho
     let spec = Arc::new(find(dir, &args.system)?);
     if spec.kind == SourceKind::HttpPush {
         let fault =
-            Fault::new(order::NOT_ASKED_RIGHT, format!("`{}` pushes its data, so there is no source to compare with", spec.slug));
+            Fault::new(job::INVALID_REQUEST, format!("`{}` pushes its data, so there is no source to compare with", spec.slug));
         return Err(fault.hint("ask the sender for its own count, and compare it with `civilhub books`").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
-    let reports = adapter::again::audit::audit(&spec, args.object, &store, &keys, &context).await.map_err(Faults)?;
+    let reports = adapter::reread::audit::audit(&spec, args.object, &store, &keys, &context).await.map_err(Faults)?;
     show(&reports, args.format)?;
     Ok(output::exit_code_for(reports.iter().any(|report| report.missing > 0)))
 }
@@ -99,14 +99,14 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     store.migrate().await.map_err(|error| error.fault())?;
     // A reread job may outlive its adapter folder. It must remain stoppable, because it prevents a gap from being written
     // off.
-    let latest = order::list(&store, Some(args.system.as_str()), 1).await.map_err(|error| error.fault())?;
+    let latest = job::list(&store, Some(args.system.as_str()), 1).await.map_err(|error| error.fault())?;
     let is_known = latest.iter().any(|one| one.system == args.system);
     // Use the slug as stored in reread jobs, even if the shell completed the argument to `funeral/`.
     let slug = if is_known { args.system.clone() } else { find(dir, &args.system)?.slug.to_string() };
     let (system, keys) = (slug.as_str(), crate::cli::load_checked_keys(&config, &store).await?);
     if args.stop {
         let operator = args.by.operator_name();
-        let stopped = order::stop(&store, system, Actor::new(&operator, &keys)).await.map_err(|error| error.fault())?;
+        let stopped = job::stop(&store, system, Actor::new(&operator, &keys)).await.map_err(|error| error.fault())?;
         if args.format.is_json() {
             output::json(&json!({ "system": system, "stopped": stopped }))?;
         } else {
@@ -115,13 +115,13 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
         return Ok(ExitCode::SUCCESS);
     }
     if args.status {
-        let jobs = order::list(&store, Some(system), STATUS_LIMIT).await.map_err(|error| error.fault())?;
+        let jobs = job::list(&store, Some(system), STATUS_LIMIT).await.map_err(|error| error.fault())?;
         output::warn_if_truncated(jobs.len(), STATUS_LIMIT, "`civilhub ledger export` lists every request");
         return status(&jobs, args.format);
     }
     let spec = Arc::new(find(dir, &args.system)?);
-    let Which { object, since, file, deliver, deletions } = args.which;
-    let request = Asked { object, since, file, deliver, deletions };
+    let RereadScope { object, since, file, deliver, deletions } = args.which;
+    let request = RereadRequest { object, since, file, deliver, deletions };
     if args.dry_run {
         let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
         let reports = look(&spec, &request, &store, &keys, &context).await.map_err(Faults)?;
@@ -135,11 +135,11 @@ async fn request_reread(
     store: &Store,
     keys: &Keys,
     spec: &AdapterSpec,
-    request: &Asked,
+    request: &RereadRequest,
     by: &By,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let id = order::ask(store, keys, spec, request, &by.operator_name()).await?;
+    let id = job::request_reread(store, keys, spec, request, &by.operator_name()).await?;
     if format.is_json() {
         output::json(&json!({ "system": spec.slug, "reread": id, "asked": id.is_some() }))?;
         return Ok(ExitCode::SUCCESS);
@@ -160,7 +160,7 @@ async fn request_reread(
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(reports: &[Sight], format: output::Format) -> anyhow::Result<()> {
+fn show(reports: &[DryRunReport], format: output::Format) -> anyhow::Result<()> {
     for fault in reports.iter().filter_map(below_total) {
         output::print_stderr(format_args!("warning {fault}"));
     }
@@ -182,14 +182,14 @@ fn show(reports: &[Sight], format: output::Format) -> anyhow::Result<()> {
 
 /// Returns a warning if a paged API returned fewer rows than its reported total. Those rows are missing from all counts. It
 /// is not an error, because some correct servers count things other than rows.
-fn below_total(report: &Sight) -> Option<Fault> {
+fn below_total(report: &DryRunReport) -> Option<Fault> {
     report.is_below_total.then(|| {
         Fault::new(BELOW_TOTAL, format!("the pages of `{}` have fewer rows than the server's reported total", report.object))
             .hint("check `first_page`, `page_size` and the parameters")
     })
 }
 
-fn status(jobs: &[Order], format: output::Format) -> anyhow::Result<ExitCode> {
+fn status(jobs: &[RereadJob], format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
         output::json(&jobs)?;
         return Ok(ExitCode::SUCCESS);
@@ -220,7 +220,7 @@ mod tests {
     /// If the pages have 10 of 23 reported rows, the audit must not just say that none is missing.
     #[test]
     fn warns_when_pages_end_below_the_reported_total() {
-        let mut reports = vec![Sight::default(); 2];
+        let mut reports = vec![DryRunReport::default(); 2];
         reports[1].is_below_total = true;
         let codes: Vec<_> = reports.iter().map(|report| below_total(report).map(|fault| fault.code)).collect();
         assert_eq!(codes, [None, Some(BELOW_TOTAL)]);

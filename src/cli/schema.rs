@@ -58,7 +58,7 @@ fn registry(global: &Global) -> anyhow::Result<SchemaRegistry> {
 }
 
 /// Loads partners and adapter settings without compiling mapping scripts. The settings already name each adapter's datasets.
-fn plans(global: &Global) -> anyhow::Result<HubDefinitions> {
+fn load_definitions(global: &Global) -> anyhow::Result<HubDefinitions> {
     let config = global.config()?;
     let definitions = HubDefinitions::of_partners(&config, &Keys::dry_run()).map_err(Faults)?;
     match spec::list_all(&config.paths.adapters) {
@@ -123,7 +123,7 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
     // change.
     let changes =
         inline(&before).zip(inline(&after)).map_or_else(|| schema::diff(&before, &after), |(old, new)| schema::diff(&old, &new));
-    let affected = touched(&plans(global)?, &dataset);
+    let affected = affected_by(&load_definitions(global)?, &dataset);
     if format.is_json() {
         output::json(&json!({ "dataset": dataset, "changes": changes, "adapters": affected.0, "partners": affected.1 }))?;
     } else {
@@ -141,7 +141,7 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
 }
 
 /// Returns the adapters that produce a dataset and the partners that receive it.
-fn touched(definitions: &HubDefinitions, dataset: &str) -> (Vec<String>, Vec<String>) {
+fn affected_by(definitions: &HubDefinitions, dataset: &str) -> (Vec<String>, Vec<String>) {
     let adapters = definitions
         .adapters
         .iter()

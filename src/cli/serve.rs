@@ -34,7 +34,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     #[cfg(feature = "faults")]
     let _leak = leak();
     let mut watcher = ReloadWatcher::of(&config);
-    let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
+    let hub = Hub::open_with(config, global.config.as_deref(), args.role.compile_mode()).await.map_err(Faults)?;
     warn_of_settings(&hub);
     if args.once && args.role != Role::All && hub.config.bus.kind == settings::BusKind::Embedded {
         tracing::warn!("`--once` waits for the queues of all roles, and on the embedded bus no other process drains them");
@@ -55,7 +55,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 () = &mut stop => break,
                 fault = discarded() => return Err(fault.into()),
                 () = hangup.next() => {
-                    if hangup.is_of_terminal {
+                    if hangup.has_terminal {
                         break;
                     }
                     watcher.force_reload();
@@ -107,7 +107,7 @@ fn log_reload(watcher: &ReloadWatcher) {
 /// Logs ineffective settings, and resources that partners or adapters wrongly share, for operators who run neither `check`
 /// nor `doctor`.
 fn warn_of_settings(hub: &Hub) {
-    for fault in doctor::moot(&hub.config, &hub.adapters, hub.agreements.partners()) {
+    for fault in doctor::ineffective_settings(&hub.config, &hub.adapters, hub.agreements.partners()) {
         tracing::warn!(code = %fault.code, reason = %fault, "a setting has no effect");
     }
     for fault in doctor::shared(&hub.config, &hub.adapters, hub.agreements.partners()) {

@@ -185,7 +185,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let stem = model::china::division::stem(&division).to_owned();
             let partners =
                 stranded.then(|| partners_with_files(&config)).flatten().map(|slugs| in_force(&config, &service.keys, slugs));
-            matters(&service, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
+            matters(&service, &list::Filter { dept, state, division_prefix: stem, overdue, stranded, partners, limit }, format)
+                .await
         }
         Command::Show { matter, format } => show(&service, &matter, format).await,
         Command::Act { matter, step, by, reason, department, decision, document, format } => {

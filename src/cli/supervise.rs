@@ -130,7 +130,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 fn unknown_rule(folder: &std::path::Path, id: &str) -> Option<Fault> {
     let is_known = id.is_empty()
         || removed::BUILT_IN_FINDINGS.contains(&id)
-        || rule::load(folder).ok()?.iter().any(|rule| rule.form.id == id);
+        || rule::load(folder).ok()?.iter().any(|rule| rule.definition.id == id);
     (!is_known).then(|| Fault::new(BAD_RULE, "no rule has this id").hint("`civilhub supervise list` shows the rules"))
 }
 
@@ -150,16 +150,16 @@ async fn list(global: &Global, format: output::Format) -> anyhow::Result<()> {
     };
     if format.is_json() {
         let rules = rules.iter().map(|rule| {
-            let mut line = json!(rule.form);
-            line["open"] = json!(count(&rule.form.id, "open"));
-            line["suppressed"] = json!(count(&rule.form.id, "suppressed"));
+            let mut line = json!(rule.definition);
+            line["open"] = json!(count(&rule.definition.id, "open"));
+            line["suppressed"] = json!(count(&rule.definition.id, "suppressed"));
             line
         });
         output::json(&rules.collect::<Vec<_>>())?;
         return counted.map(drop);
     }
     let rows = rules.iter().map(|rule| {
-        let form = &rule.form;
+        let form = &rule.definition;
         [
             form.id.clone(),
             form.name.clone(),
@@ -202,9 +202,9 @@ async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> an
     for warning in rule.warnings(&registry) {
         output::warn_unknown(&warning);
     }
-    let id = rule.form.id.clone();
+    let id = rule.definition.id.clone();
     let (_, engine) = engine(global, vec![rule]).await?;
-    let Findings { alerts, failed, looked: evaluated, .. } = engine.backtest().await.map_err(|error| error.fault())?;
+    let Findings { alerts, failed, evaluated, .. } = engine.backtest().await.map_err(|error| error.fault())?;
     let alerts: Vec<Alert> = alerts.into_values().collect();
     let money: i64 = alerts.iter().map(|alert| alert.amount).sum();
     let failed: Vec<&Fault> = failed.values().collect();

@@ -71,7 +71,7 @@ fn no_such_queue() -> Fault {
 async fn audit_queue_access(global: &Global, queue: &str) -> anyhow::Result<()> {
     let (config, store) = global.store().await?;
     let keys = super::load_checked_keys(&config, &store).await?;
-    let access = audit::DataAccess { what: "queue", about: &[queue], system: "", dataset: "", reason: queue };
+    let access = audit::DataAccess { kind: "queue", subjects: &[queue], system: "", dataset: "", reason: queue };
     let recorded = audit::record_access(&store, &keys, &access).await;
     store.close().await;
     Ok(recorded?)

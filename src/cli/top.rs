@@ -4,7 +4,7 @@
 use std::{io::IsTerminal, process::ExitCode, time::Duration};
 
 use super::{Global, output, serve::stop_signal, trace::format_timestamp};
-use runtime::monitor::throughput::{ThroughputReport, compare, look};
+use runtime::monitor::throughput::{ThroughputReport, compare, take_sample};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -21,14 +21,14 @@ pub(super) struct Args {
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (_, store) = global.store().await?;
     let every = Duration::from_secs(args.interval);
-    let mut previous = look(&store, None).await.map_err(|error| error.fault())?;
+    let mut previous = take_sample(&store, None).await.map_err(|error| error.fault())?;
     let mut stop = std::pin::pin!(stop_signal());
     loop {
         tokio::select! {
             () = &mut stop => return Ok(ExitCode::SUCCESS),
             () = tokio::time::sleep(every) => {}
         }
-        let current = look(&store, Some(&previous)).await.map_err(|error| error.fault())?;
+        let current = take_sample(&store, Some(&previous)).await.map_err(|error| error.fault())?;
         let report = compare(&previous, &current);
         if args.format.is_json() {
             output::json(&report)?;

@@ -38,7 +38,7 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
         has_run = Box::pin(has_real_hub_run(other)).await.map_err(|error| unverifiable_hub_error(&error))?;
     }
     if has_run {
-        return Err(refusal(
+        return Err(real_hub_error(
             "the settings point to a hub that has already run, and fictional records would be mixed with its data",
         )
         .into());
@@ -47,7 +47,7 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
     let (data, partners) = (&config.hub.data, config.hub.data.join("partners"));
     let is_of_a_hub = data.join("keys.toml").exists() || is_same(&config.paths.partners, &partners);
     if !was_used_by_trial(data) && is_of_a_hub && has_partners(&partners) {
-        return Err(refusal("the data folder contains the partner files of a hub, which would be overwritten").into());
+        return Err(real_hub_error("the data folder contains the partner files of a hub, which would be overwritten").into());
     }
     config.settlement.is_trial = true;
     Ok(config)
@@ -83,7 +83,9 @@ async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault
     if let Some(hub) = configured_hub(global, config).filter(|hub| has_addresses && is_installed(hub))
         && Box::pin(has_real_hub_run(&hub)).await.map_err(|error| unverifiable_hub_error(&error))?
     {
-        return Err(refusal("the settings belong to a hub that has already run, and its systems and partners would be called"));
+        return Err(real_hub_error(
+            "the settings belong to a hub that has already run, and its systems and partners would be called",
+        ));
     }
     Ok(())
 }
@@ -100,7 +102,7 @@ pub(super) async fn require_unused_database(url: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-fn refusal(message: &str) -> Fault {
+fn real_hub_error(message: &str) -> Fault {
     Fault::new(REAL_HUB, message).hint(
         "start it in an empty working directory, with an empty file as --config and without the hub's environment variables",
     )
@@ -109,7 +111,7 @@ fn refusal(message: &str) -> Fault {
 /// Builds the error for a configured database that cannot be checked. The trial never opens that database itself, so nothing
 /// else would stop it.
 fn unverifiable_hub_error(error: &db::Error) -> Fault {
-    refusal(&format!("the settings belong to a hub whose database cannot be checked for earlier runs ({error})"))
+    real_hub_error(&format!("the settings belong to a hub whose database cannot be checked for earlier runs ({error})"))
 }
 
 /// Returns the configuration that `serve` would use, if its database differs from the trial's.
@@ -132,12 +134,12 @@ async fn has_real_hub_run(config: &Config) -> Result<bool, db::Error> {
     if (is_marked && config.store.url.is_empty()) || !doctor::has_run(&config.store_url()).await? {
         return Ok(false);
     }
-    Ok(!(is_marked && config.key_file().starts_with(&config.hub.data) && keys_fit(config).await))
+    Ok(!(is_marked && config.key_file().starts_with(&config.hub.data) && keys_match(config).await))
 }
 
 /// Checks, without writing, whether the key file matches the database. Opening a hub checks this too, but only after changing
 /// tables and queues.
-async fn keys_fit(config: &Config) -> bool {
+async fn keys_match(config: &Config) -> bool {
     let Ok(keys) = Keys::load(&config.key_file()) else { return false };
     let Ok(store) = Store::open(&config.store_url()).await else { return false };
     let matches = IdentityKeys::of(&keys).verify_against(&store).await.is_ok();
@@ -197,7 +199,7 @@ mod tests {
         Global { config: Some(file), data: Some(folder.join("own")) }
     }
 
-    async fn is_refused(global: &Global) -> bool {
+    async fn is_rejected(global: &Global) -> bool {
         Box::pin(config(global, "")).await.is_err_and(|error| error.downcast_ref::<Fault>().unwrap().code == REAL_HUB)
     }
 
@@ -211,10 +213,10 @@ mod tests {
         fs::write(data.join(DEMO_LOCK), "").unwrap();
         let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
         IdentityKeys::of(&keys).begin_rotation(&store).await.unwrap();
-        assert!(!is_refused(&global).await);
+        assert!(!is_rejected(&global).await);
         fs::remove_file(data.join("keys.toml")).unwrap();
         Keys::load_or_create(&data.join("keys.toml")).unwrap();
-        assert!(is_refused(&global).await);
+        assert!(is_rejected(&global).await);
     }
 
     /// A sandbox must not sign fictional queries with a real hub's keys or export its partners' data keys.
@@ -223,9 +225,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         Box::pin(has_run_in(dir.path())).await.close().await;
         let data = format!("hub.data = '{}'", dir.path().display());
-        assert!(!is_refused(&global(dir.path(), &data)).await, "the trial creates its own keys");
+        assert!(!is_rejected(&global(dir.path(), &data)).await, "the trial creates its own keys");
         let named = format!("{data}\nkeys.file = '{}'", dir.path().join("keys.toml").display());
-        assert!(is_refused(&global(dir.path(), &named)).await);
+        assert!(is_rejected(&global(dir.path(), &named)).await);
     }
 
     /// A database that cannot be checked must not count as unused.
@@ -237,7 +239,7 @@ mod tests {
         let global = global(dir.path(), &format!("hub.data = '{0}'\nkeys.file = '{0}/keys.toml'", dir.path().display()));
         assert!(Box::pin(config(&global, "")).await.is_ok(), "a first installation");
         fs::write(&file, [7_u8; 8_192]).unwrap();
-        assert!(is_refused(&global).await);
+        assert!(is_rejected(&global).await);
         assert!(Box::pin(require_unused_database(&url)).await.is_err());
         let empty = dir.path().join("empty.db");
         fs::write(&empty, "").unwrap();
@@ -251,14 +253,14 @@ mod tests {
         let (global, data) = (global(dir.path(), ""), dir.path().join("own"));
         fs::create_dir_all(data.join("partners")).unwrap();
         fs::write(data.join("partners/finance.toml"), "").unwrap();
-        assert!(!is_refused(&global).await, "no hub has used this folder");
+        assert!(!is_rejected(&global).await, "no hub has used this folder");
         fs::write(dir.path().join("settings.toml"), format!("paths.partners = '{}'", data.join("partners").display())).unwrap();
-        assert!(is_refused(&global).await, "the files belong to a hub that has not started yet");
+        assert!(is_rejected(&global).await, "the files belong to a hub that has not started yet");
         fs::write(dir.path().join("settings.toml"), "").unwrap();
         fs::write(data.join("keys.toml"), "").unwrap();
-        assert!(is_refused(&global).await);
+        assert!(is_rejected(&global).await);
         fs::create_dir(data.join("adapters")).unwrap();
-        assert!(!is_refused(&global).await, "a sandbox folder is accepted");
+        assert!(!is_rejected(&global).await, "a sandbox folder is accepted");
     }
 
     /// Even with the empty configuration that CH-1045 advises, a demo would find the partners of an installed package.

@@ -121,7 +121,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     } else {
         ProviderRegistry::default()
     };
-    let verifications = VerificationStore { store, keys, roll: providers };
+    let verifications = VerificationStore { store, keys, providers };
     match args.command {
         Command::Authorise { input } => {
             let authorisation: Authorisation = read(&input)?;
@@ -204,7 +204,7 @@ async fn add_reasons(verifications: &VerificationStore, request: &str, found: &m
     let mut reasons = appeal::reasons(verifications, request).await.map_err(|error| error.fault())?;
     if !reasons.is_empty() {
         let access =
-            audit::DataAccess { what: "appeal", about: &[request], system: "exchange", dataset: "asset-query", reason: "" };
+            audit::DataAccess { kind: "appeal", subjects: &[request], system: "exchange", dataset: "asset-query", reason: "" };
         audit::record_access(&verifications.store, &verifications.keys, &access).await?;
     }
     for row in found {
@@ -268,7 +268,7 @@ async fn request_verification(
     let outcome = request::begin(verifications, &request, "operator").await?;
     let answer = match &outcome {
         RequestOutcome::Open { request_no, queries } => json!({ "request_no": request_no, "state": "OPEN", "queries": queries }),
-        RequestOutcome::Known { request_no } => json!({ "request_no": request_no, "state": "KNOWN" }),
+        RequestOutcome::Duplicate { request_no } => json!({ "request_no": request_no, "state": "KNOWN" }),
         RequestOutcome::Refused { request_no, fault } => {
             json!({ "request_no": request_no, "state": "REFUSED", "code": fault.code, "message": fault.message, "queries": 0 })
         }
@@ -295,7 +295,7 @@ fn show(value: &Value, format: output::Format) -> anyhow::Result<ExitCode> {
 }
 
 async fn run_one_pass(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
-    let hub = Hub::open_with(global.config()?, None, CompileMode::WhenNeeded).await.map_err(Faults)?;
+    let hub = Hub::open_with(global.config()?, None, CompileMode::Lazy).await.map_err(Faults)?;
     let providers = exchange::providers(&hub).map_err(Faults)?;
     let done = worker::pass(&hub.books(), &hub.agreements, &providers, clock::millis()).await.map_err(|error| error.fault())?;
     let answer = json!({ "sent": done.sent, "answered": done.answered, "refused": done.refused, "expired": done.expired,
@@ -319,7 +319,7 @@ mod tests {
         let verifications = VerificationStore {
             store: Store::scratch(dir.path()).await.unwrap(),
             keys: Keys::dry_run(),
-            roll: ProviderRegistry::default(),
+            providers: ProviderRegistry::default(),
         };
         let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, \
                    declared, state, version, at) VALUES ('HD1', '', '', '', '', '', '', '', '', '', '', 1, 0)";

@@ -4,8 +4,8 @@ use std::sync::{Arc, atomic::AtomicBool};
 
 use super::RunningHub;
 use adapter::{
-    again::{audit, options_of, run::Again},
     ingest::AdapterContext,
+    reread::{audit, options_of, run::Rereader},
     run::Poller,
     source_status,
     spec::{AdapterSpec, SourceKind},
@@ -18,15 +18,8 @@ use telemetry::record;
 impl RunningHub {
     pub(super) fn shared(&self) -> AdapterContext {
         let hub = &self.hub;
-        let (bus, cancel, control) = (Arc::clone(&hub.bus), self.cancel.clone(), self.orders.clone());
-        AdapterContext {
-            bus,
-            store: hub.store.clone(),
-            keys: hub.keys.clone(),
-            cancel,
-            orders: control,
-            hands: self.hands.clone(),
-        }
+        let (bus, cancel, control) = (Arc::clone(&hub.bus), self.cancel.clone(), self.control.clone());
+        AdapterContext { bus, store: hub.store.clone(), keys: hub.keys.clone(), cancel, control, limiter: self.limiter.clone() }
     }
 
     /// Starts a poller for each adapter. An adapter with invalid options or missing variables is skipped without affecting
@@ -44,15 +37,16 @@ impl RunningHub {
                     if !objects.is_empty() {
                         record::source_schedule(&spec.slug, spec.every);
                     }
-                    let reread = Again::new(context(&self.hub));
+                    let reread = Rereader::new(context(&self.hub));
                     self.stalls.insert(spec.slug.to_string(), reread.stall.clone());
                     if !objects.is_empty() {
                         let (dir, shared) = (spec.dir.clone(), self.shared());
-                        Box::pin(audit::missed_list(&spec, &shared)).await;
+                        Box::pin(audit::catch_up_deletion_scan(&spec, &shared)).await;
                         self.spawn_loop(move |hub, _| audit::nightly(dir.clone(), context(&hub), shared.clone()));
                     }
                     let (shared, every) = (self.shared(), spec.every);
-                    let poller = Poller { objects, spec: Arc::clone(&spec), shared, every, idle, again: Some(reread) };
+                    let poller =
+                        Poller { objects, spec: Arc::clone(&spec), shared, interval: every, idle, rereader: Some(reread) };
                     self.tasks.spawn_on(poller.run(), &self.bulk.handle);
                 }
                 Err(faults) => {
@@ -87,14 +81,14 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::roles::{Role, tests::bare};
+    use crate::roles::{Role, tests::empty_config};
     use control::PauseTarget;
 
     /// Such rereads would stay open, because nothing reads the source, and would all start as soon as its pause ends.
     #[tokio::test(flavor = "multi_thread")]
     async fn no_catch_up_listing_is_created_for_a_paused_or_skipped_source() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = bare(dir.path());
+        let mut config = empty_config(dir.path());
         for system in ["temp-aid", "econ-verify"] {
             let folder = config.paths.adapters.join(system);
             std::fs::create_dir(&folder).unwrap();

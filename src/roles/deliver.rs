@@ -21,7 +21,7 @@ impl RunningHub {
         for partner in hub.agreements.partners() {
             match target(&self.hub, partner, &mut lakes).await {
                 Ok((target, linger)) => {
-                    let worker = worker(&self.hub, partner, target, linger, self.orders.clone());
+                    let worker = worker(&self.hub, partner, target, linger, self.control.clone());
                     Box::pin(self.start_resends(partner, &worker.lane)).await?;
                     self.tasks.spawn_on(worker.run(self.cancel.clone()), &self.bulk.handle);
                     started.push(partner.slug.clone());

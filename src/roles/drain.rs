@@ -3,7 +3,7 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use super::{Role, RunningHub};
-use adapter::again::stall::Stall;
+use adapter::reread::stall::Stall;
 use bus::Queue;
 use control::{ControlView, PauseTarget};
 use dead_letters::replay;
@@ -22,20 +22,20 @@ impl RunningHub {
         if self.pending_rereads(&now).iter().any(|system| !self.is_stalled(system)) {
             return false;
         }
-        if self.replays && !matches!(replay::pending(&self.hub.store).await, Ok(false)) {
+        if self.runs_replays && !matches!(replay::pending(&self.hub.store).await, Ok(false)) {
             return false;
         }
-        if self.replays && !matches!(backfill::pending(&self.hub.store).await, Ok(false)) {
+        if self.runs_replays && !matches!(backfill::pending(&self.hub.store).await, Ok(false)) {
             return false;
         }
-        if self.replays && !matches!(notify::pending(&self.hub.store).await, Ok(false)) {
+        if self.runs_replays && !matches!(notify::pending(&self.hub.store).await, Ok(false)) {
             return false;
         }
-        if self.serves && !matches!(community::worker::pending(&self.hub.store).await, Ok(false)) {
+        if self.runs_community && !matches!(community::worker::pending(&self.hub.store).await, Ok(false)) {
             return false;
         }
         for queue in self.hub.queues() {
-            if matches!(&queue, Queue::Deliver(partner) if self.orders.is_paused(PauseTarget::Partner, partner.as_str())) {
+            if matches!(&queue, Queue::Deliver(partner) if self.control.is_paused(PauseTarget::Partner, partner.as_str())) {
                 continue;
             }
             if !self.is_empty(&queue).await {
@@ -49,14 +49,14 @@ impl RunningHub {
     pub(super) fn pending_rereads(&self, now: &ControlView) -> Vec<String> {
         let systems = self.idle.iter().map(|(system, _)| system);
         systems
-            .filter(|system| now.has_open_reread(system) && !self.orders.is_paused(PauseTarget::Adapter, system))
+            .filter(|system| now.has_open_reread(system) && !self.control.is_paused(PauseTarget::Adapter, system))
             .cloned()
             .collect()
     }
 
     /// Returns whether a system's reread keeps failing.
     pub(super) fn is_stalled(&self, system: &str) -> bool {
-        self.stalls.get(system).is_some_and(Stall::is_lasting)
+        self.stalls.get(system).is_some_and(Stall::is_stalled)
     }
 
     /// Returns whether a queue is empty. A queue that cannot be inspected counts as not empty.
@@ -70,10 +70,10 @@ impl RunningHub {
         let read = self.hub.adapters.iter().filter(|_| self.role.covers(Role::Adapters));
         let mut paused: Vec<(PauseTarget, String)> =
             read.map(|spec| (PauseTarget::Adapter, spec.slug.as_str().to_owned())).collect();
-        paused.retain(|(subject, name)| self.orders.is_paused(*subject, name));
+        paused.retain(|(subject, name)| self.control.is_paused(*subject, name));
         for partner in self.hub.agreements.subscriptions() {
             let name = partner.as_str().to_owned();
-            if !self.orders.is_paused(PauseTarget::Partner, &name) {
+            if !self.control.is_paused(PauseTarget::Partner, &name) {
                 continue;
             }
             let jobs = backfill::list(&self.hub.store, Some(name.as_str())).await;
@@ -100,7 +100,7 @@ mod tests {
     use std::sync::{Arc, atomic::AtomicBool};
 
     use super::*;
-    use crate::roles::tests::{bank, bare};
+    use crate::roles::tests::{bank, empty_config};
     use bus::{Confirm, Message, Route};
     use runtime::Hub;
 
@@ -108,7 +108,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn drain_does_not_wait_for_a_paused_partners_queue() {
         let dir = tempfile::tempdir().unwrap();
-        let config = bare(dir.path());
+        let config = empty_config(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let partner = hub.agreements.subscriptions().remove(0);
@@ -116,7 +116,7 @@ mod tests {
         // This role consumes nothing from the queue.
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
         control::pause(&hub.store, &hub.keys.ledger, PauseTarget::Partner, partner.as_str(), ("li", "")).await.unwrap();
-        running.orders = ControlView::of(&hub.store).await.unwrap().0;
+        running.control = ControlView::of(&hub.store).await.unwrap().0;
         assert!(running.paused().await.is_empty(), "the partner has no pending work");
         let request = backfill::BackfillRequest { partner: partner.as_str().to_owned(), ..backfill::BackfillRequest::default() };
         backfill::create_job(&hub.store, &hub.keys, &request, "li").await.unwrap();
@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
         assert!(running.drained().await);
         assert_eq!(running.paused().await, left);
-        running.orders = ControlView::default();
+        running.control = ControlView::default();
         assert!(!running.drained().await && running.paused().await.is_empty());
         running.stop().await;
     }
@@ -137,7 +137,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn drain_waits_for_a_reread_that_the_source_has_not_noticed() {
         let dir = tempfile::tempdir().unwrap();
-        let hub = Hub::open(bare(dir.path()), None).await.unwrap();
+        let hub = Hub::open(empty_config(dir.path()), None).await.unwrap();
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
         let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
                    refused, reason, asked_at, at) VALUES ('r', 'toy', 'PAY', 0, '', '', 0, 0, 'open', 'null', 0, 0, 0, 0, '', 0, 0)";
@@ -146,7 +146,7 @@ mod tests {
         running.idle.push(("toy".to_owned(), Arc::new(AtomicBool::new(true))));
         assert!(!running.drained().await);
         control::pause(&hub.store, &hub.keys.ledger, PauseTarget::Adapter, "toy", ("li", "")).await.unwrap();
-        running.orders = ControlView::of(&hub.store).await.unwrap().0;
+        running.control = ControlView::of(&hub.store).await.unwrap().0;
         assert!(running.drained().await);
         running.stop().await;
     }

@@ -9,9 +9,9 @@ use super::{
     adapters::{context, report_skipped_source},
 };
 use adapter::{
-    again::options_of,
     ingest::AdapterContext,
     intake::PushIntake,
+    reread::options_of,
     spec::{AdapterSpec, SourceKind},
 };
 use dispatcher::mailbox::{self, routes::Tokens};
@@ -73,7 +73,7 @@ impl RunningHub {
         }
         let listener = TlsListener::open_after(self.certificates.as_ref(), files, &self.cancel).await?;
         self.certificates = Some(listener.in_use());
-        self.secured = Some(listener.address());
+        self.tls_listen = Some(listener.address());
         let app = app.layer(Extension(ListenAddress(listener.address())));
         self.tasks.spawn(server::listen::serve(listener, app, self.cancel.clone()));
         Ok(())

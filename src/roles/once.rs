@@ -41,12 +41,12 @@ impl RunningHub {
             retention::sweep_once(hub).await;
         }
         // Wait again, because the maintenance may have taken minutes during which sources were polled.
-        for system in self.wait_for_readings().await {
+        for system in self.wait_for_rereads().await {
             let fault = Fault::new(LEFT_UNDONE, format!("the listing or another reread of `{system}` has not finished"));
             left.push(fault.hint("see the earlier warnings for the cause: the next run continues it"));
         }
         let is_read = |system: &String| {
-            self.idle.iter().any(|(polled, _)| polled == system) && !self.orders.is_paused(PauseTarget::Adapter, system)
+            self.idle.iter().any(|(polled, _)| polled == system) && !self.control.is_paused(PauseTarget::Adapter, system)
         };
         for system in
             source_status::systems_failing_with(&hub.store, FOLDER).await.unwrap_or_default().into_iter().filter(is_read)
@@ -73,7 +73,7 @@ impl RunningHub {
 
     /// Waits until the hub is drained, and returns the systems whose rereads keep failing. A newly requested reread is
     /// awaited.
-    async fn wait_for_readings(&self) -> Vec<String> {
+    async fn wait_for_rereads(&self) -> Vec<String> {
         loop {
             if self.drained().await
                 && let Ok((now, _)) = ControlView::of(&self.hub.store).await
@@ -116,7 +116,7 @@ impl RunningHub {
 
     fn unpaused(&self) -> Vec<String> {
         let names = self.hub.agreements.subscriptions().into_iter().map(|partner| partner.as_str().to_owned());
-        names.filter(|name| !self.orders.is_paused(PauseTarget::Partner, name)).collect()
+        names.filter(|name| !self.control.is_paused(PauseTarget::Partner, name)).collect()
     }
 }
 
@@ -128,8 +128,8 @@ mod tests {
     };
 
     use super::*;
-    use crate::roles::tests::{bank, bare};
-    use adapter::again::stall::Stall;
+    use crate::roles::tests::{bank, empty_config};
+    use adapter::reread::stall::Stall;
     use runtime::Hub;
     use supervision::{engine::RuleEngine, rule::Rule};
 
@@ -137,7 +137,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn single_run_completes_the_periodic_work() {
         let dir = tempfile::tempdir().unwrap();
-        let config = bare(dir.path());
+        let config = empty_config(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let partner = hub.agreements.subscriptions().remove(0);
@@ -195,7 +195,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn single_run_gives_up_on_work_that_keeps_failing_and_reports_it() {
         let dir = tempfile::tempdir().unwrap();
-        let config = bare(dir.path());
+        let config = empty_config(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let partner = hub.agreements.subscriptions().remove(0);
@@ -208,9 +208,9 @@ mod tests {
         let stall = Stall::default();
         running.idle.push(("toy".to_owned(), Arc::new(AtomicBool::new(true))));
         running.stalls.insert("toy".to_owned(), stall.clone());
-        stall.note(Some(Instant::now()));
+        stall.record(Some(Instant::now()));
         assert!(!running.drained().await, "a single failure may be temporary");
-        stall.note(Some(Instant::now() + Duration::from_secs(600)));
+        stall.record(Some(Instant::now() + Duration::from_secs(600)));
         let failures = Arc::clone(&running.failed_searches);
         let failing = tokio::spawn(async move {
             loop {
@@ -229,7 +229,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn single_run_reports_a_skipped_system_and_invalid_rules() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = bare(dir.path());
+        let mut config = empty_config(dir.path());
         (config.paths.adapters, config.hub.systems) = ("adapters".into(), vec!["funeral".to_owned(), "urban-dibao".to_owned()]);
         config.paths.schemas = "schemas".into();
         config.paths.rules = dir.path().join("rules");

@@ -18,7 +18,7 @@ impl RunningHub {
         tracing::error!(code = %db::UNREACHABLE, "the database no longer accepts writes: all roles are suspended until the hub is restarted");
         self.halt().await;
         (self.cancel, self.tasks) = (CancellationToken::new(), JoinSet::new());
-        self.hub = with_listen_addresses(&self.hub, (self.listen, self.secured));
+        self.hub = with_listen_addresses(&self.hub, (self.listen, self.tls_listen));
         self.start_unavailable().await;
     }
 }
@@ -26,7 +26,7 @@ impl RunningHub {
 /// Returns whether the SQLite file was removed or replaced. This state lasts until the next start.
 pub(super) async fn is_database_file_gone(store: &Store) -> bool {
     store.backend() == Backend::Sqlite
-        && matches!(store.read("SELECT 1", &[]).await, Err(db::Error::Unreachable(why)) if why == db::GONE)
+        && matches!(store.read("SELECT 1", &[]).await, Err(db::Error::Unreachable(why)) if why == db::FILE_GONE)
 }
 
 /// Returns whether a start failed because the database was unavailable, which does not mean that the new configuration is
@@ -54,7 +54,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::roles::{Role, tests::bare};
+    use crate::roles::{Role, tests::empty_config};
     use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
 
     async fn status(address: SocketAddr, path: &str) -> String {
@@ -77,7 +77,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn reload_does_not_fall_back_during_a_database_outage() {
         let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
+        let hub = Box::pin(Hub::open(empty_config(dir.path()), None)).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Api)).await.unwrap();
         let mut changed = copy(&hub);
         changed.store = Box::pin(Store::scratch(other.path())).await.unwrap();
@@ -92,7 +92,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn reload_suspends_the_roles_if_the_wal_file_was_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
+        let hub = Box::pin(Hub::open(empty_config(dir.path()), None)).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Api)).await.unwrap();
         let address = running.listen.unwrap();
         Box::pin(hub.store.write("CREATE TABLE one (n BIGINT)", &[])).await.unwrap();
@@ -105,14 +105,14 @@ mod tests {
         Box::pin(running.stop()).await;
     }
 
-    struct Away;
+    struct UnavailableBus;
 
     fn unreachable() -> bus::Error {
         bus::Error::Unreachable("connection refused".to_owned())
     }
 
     #[async_trait::async_trait]
-    impl Bus for Away {
+    impl Bus for UnavailableBus {
         async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
             Err(unreachable())
         }
@@ -136,10 +136,10 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn reload_succeeds_while_the_broker_is_unavailable() {
         let dir = tempfile::tempdir().unwrap();
-        let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
+        let hub = Box::pin(Hub::open(empty_config(dir.path()), None)).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Api)).await.unwrap();
         let mut changed = copy(&hub);
-        changed.bus = Arc::new(Away);
+        changed.bus = Arc::new(UnavailableBus);
         changed.config.bus.kind = BusKind::Rabbitmq;
         let changed = Arc::new(changed);
         let running = Box::pin(running.reload(&changed)).await.unwrap();

@@ -44,7 +44,7 @@ impl RunningHub {
             // Keep routing without supervision. Unevaluated facts wait in the database.
             Err(faults) => tracing::error!(error = %Faults(faults), "supervision is disabled: the rules are invalid"),
         }
-        self.replays = true;
+        self.runs_replays = true;
         self.spawn_loop(|hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
         self.spawn_loop(|hub, cancel| {
             let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());

@@ -7,7 +7,7 @@ use telemetry::metric::{Kind, Metric};
 use crate::support::script;
 
 mod real;
-mod story;
+mod timeline;
 
 fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()

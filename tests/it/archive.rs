@@ -31,24 +31,24 @@ use crate::{
     store::{Db, on_both},
 };
 
-mod changed;
+mod tampering;
 
 on_both! {
-    what_is_old_leaves_the_store_and_is_found
-    a_death_between_the_steps_loses_and_doubles_nothing
-    a_delivery_on_its_way_holds_its_day_and_later_ones
-    what_leaves_the_store_during_a_verification_is_no_fault
-    an_event_opens_its_own_parts_only
+    old_rows_are_archived_and_still_found
+    crash_while_archiving_loses_and_duplicates_nothing
+    pending_delivery_blocks_archiving_from_its_day_on
+    archiving_during_verification_is_not_an_error
+    tracing_an_event_opens_only_its_own_parts
     an_occurrence_without_a_delivery_is_found_by_its_day
-    an_export_goes_on_behind_a_changed_part
-    an_export_of_a_day_opens_its_own_parts_only
-    a_lost_part_holds_back_only_its_own_records
-    what_was_parked_is_forgotten_once_it_is_delivered_and_old
-    a_store_that_no_newer_program_has_opened_is_read
-    nothing_goes_to_a_folder_that_is_not_the_archive
-    a_share_that_goes_meanwhile_takes_nothing_out_of_the_store
-    rows_that_the_hub_has_not_signed_stay_in_the_store
-    a_change_of_keys_keeps_nothing_from_the_archive
+    export_continues_after_a_modified_part
+    exporting_a_day_opens_only_its_own_parts
+    lost_part_blocks_pruning_of_only_its_own_records
+    parked_arrival_is_pruned_once_delivered_and_old
+    reads_a_database_without_archive_tables
+    refuses_to_archive_to_the_wrong_folder
+    share_unmounted_while_archiving_loses_no_rows
+    rows_not_signed_by_the_hub_are_not_archived
+    key_rotation_does_not_block_archiving
 }
 
 const DAY: u64 = 86_400;
@@ -85,7 +85,7 @@ async fn deliver(store: &Store, records: std::ops::Range<usize>) {
 }
 
 /// A database with 2,500 records that are 450 days old, and five from today.
-async fn with_a_past(db: &Db) -> (Store, TempDir) {
+async fn store_with_history(db: &Db) -> (Store, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().join("archive"))));
     deliver(&store, 0..2_500).await;
@@ -114,8 +114,8 @@ async fn count(store: &Store) -> i64 {
     store.read("SELECT (SELECT COUNT(*) FROM ledger) + (SELECT COUNT(*) FROM ledger_near)", &[]).await.unwrap()[0].int(0)
 }
 
-async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
-    let (store, _folder) = with_a_past(&db).await;
+async fn old_rows_are_archived_and_still_found(db: Db) {
+    let (store, _folder) = store_with_history(&db).await;
     let (event, occurrence, delivery) = ids(777);
     let (root, before) = (Root::take(&store, &keys()).await.unwrap().0, trace::trace(&store, event.as_str()).await.unwrap());
     assert_eq!(before.len(), 2);
@@ -144,8 +144,8 @@ async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
     assert_eq!((verified(&store).await.rows, verified(&store).await.faults.len()), (5_020, 0));
 }
 
-async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
-    let (store, folder) = with_a_past(&db).await;
+async fn crash_while_archiving_loses_and_duplicates_nothing(db: Db) {
+    let (store, folder) = store_with_history(&db).await;
     // A crash or a restore can leave a file that the database does not list. It must not be overwritten.
     let unknown = folder.path().join("archive/router.0/000000000001-000000002500.ndjson.zst");
     std::fs::create_dir_all(folder.path().join("archive/router.0")).unwrap();
@@ -172,8 +172,8 @@ async fn a_death_between_the_steps_loses_and_doubles_nothing(db: Db) {
     assert_eq!((keep_400_days(&store).await.unwrap(), count(&store).await), (0, 10));
 }
 
-async fn a_delivery_on_its_way_holds_its_day_and_later_ones(db: Db) {
-    let (store, _folder) = with_a_past(&db).await;
+async fn pending_delivery_blocks_archiving_from_its_day_on(db: Db) {
+    let (store, _folder) = store_with_history(&db).await;
     let old = clock::day_of(clock::millis() - i64::try_from(450 * DAY * 1000).unwrap());
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ('o', 'fund-payment', $1, 'dispatched', 2, $2)";
     store.write(sql, &[old.into(), 0.into()]).await.unwrap();
@@ -188,7 +188,7 @@ async fn a_delivery_on_its_way_holds_its_day_and_later_ones(db: Db) {
     assert_eq!(keep_400_days(&store).await.unwrap(), 5_000, "the dead letter does not depend on the ledger");
 }
 
-async fn a_store_that_no_newer_program_has_opened_is_read(db: Db) {
+async fn reads_a_database_without_archive_tables(db: Db) {
     let store = db.open().await;
     deliver(&store, 0..3).await;
     for table in ["ledger_mark", "ledger_near", "ledger_part", "ledger_shelf"] {
@@ -211,8 +211,8 @@ async fn faults(store: &Store) -> String {
 }
 
 /// Nearly every part contains events with a similar ID prefix. Tracing a new record must not open them.
-async fn an_event_opens_its_own_parts_only(db: Db) {
-    let (store, folder) = with_a_past(&db).await;
+async fn tracing_an_event_opens_only_its_own_parts(db: Db) {
+    let (store, folder) = store_with_history(&db).await;
     keep_400_days(&store).await.unwrap();
     std::fs::remove_dir_all(folder.path().join("archive")).unwrap();
     for n in 2_500..2_505 {
@@ -223,7 +223,7 @@ async fn an_event_opens_its_own_parts_only(db: Db) {
 }
 
 async fn an_occurrence_without_a_delivery_is_found_by_its_day(db: Db) {
-    let (store, _folder) = with_a_past(&db).await;
+    let (store, _folder) = store_with_history(&db).await;
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'fund-payment', $2, 'duplicate', 0, 0)";
     store.write(sql, &[ids(2_503).1.as_str().into(), clock::iso_date(clock::today()).into()]).await.unwrap();
     assert_eq!(trace::trace(&store, ids(2_503).1.as_str()).await.unwrap().len(), 2);
@@ -232,23 +232,23 @@ async fn an_occurrence_without_a_delivery_is_found_by_its_day(db: Db) {
 }
 
 /// The error codes that an export reports for the router's first part.
-async fn named(store: &Store) -> Vec<Code> {
+async fn export_error_codes(store: &Store) -> Vec<Code> {
     let mut faults = Vec::new();
     full_chain::read_after(store, "router.0", i64::MIN, None, &mut faults).await.unwrap();
     faults.iter().map(|fault| fault.code).collect()
 }
 
-async fn an_export_goes_on_behind_a_changed_part(db: Db) {
-    let (store, folder) = with_a_past(&db).await;
+async fn export_continues_after_a_modified_part(db: Db) {
+    let (store, folder) = store_with_history(&db).await;
     keep_400_days(&store).await.unwrap();
     let part = archive::parts(&store).await.unwrap().into_iter().find(|part| part.chain == "router.0").unwrap();
     change(&folder.path().join("archive").join(&part.file), "\"seq\":2500,", "\"seq\":7,");
     assert!(exported(&store, i64::MIN).await.into_iter().eq((1..2_500).chain([7]).chain(2_501..=2_505)));
-    assert_eq!(named(&store).await, [archive::ARCHIVE_UNAVAILABLE]);
+    assert_eq!(export_error_codes(&store).await, [archive::ARCHIVE_UNAVAILABLE]);
     // It also continues after a lost part.
     std::fs::write(folder.path().join("archive").join(&part.file), "").unwrap();
     assert!(exported(&store, i64::MIN).await.into_iter().eq(2_501..=2_505));
-    assert_eq!(named(&store).await, [archive::ARCHIVE_UNAVAILABLE]);
+    assert_eq!(export_error_codes(&store).await, [archive::ARCHIVE_UNAVAILABLE]);
 }
 
 #[tokio::test]
@@ -265,14 +265,14 @@ async fn search_continues_after_a_lost_part() {
     assert_eq!(done.stdout.matches("router.0").count(), 3, "{}", done.stdout);
 }
 
-async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
+async fn exporting_a_day_opens_only_its_own_parts(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     // The rows have the booking date 2017-07-03 but are written years later.
     write(&store, "router.0", &key(), "true").await;
     assert_eq!(keep_nothing(&store).await.unwrap(), 3);
     let opened = async |day: &str| {
-        full_chain::read_after(&store, "router.0", i64::MIN, Some(full_chain::DayFilter::OfTheBooks(day)), &mut Vec::new())
+        full_chain::read_after(&store, "router.0", i64::MIN, Some(full_chain::DayFilter::BookDate(day)), &mut Vec::new())
             .await
             .unwrap()
             .map(|(lines, last)| (lines.len(), last))
@@ -294,7 +294,7 @@ async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
     assert_eq!(faults(&store).await, "");
 }
 
-async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
+async fn lost_part_blocks_pruning_of_only_its_own_records(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'fund-payment', $2, 'dispatched', 0, 0)";
@@ -314,8 +314,8 @@ async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
     assert_eq!(forget(&store, clock::millis(), &stop).await.unwrap(), 0, "a stopping process must not read archive files");
 }
 
-async fn what_was_parked_is_forgotten_once_it_is_delivered_and_old(db: Db) {
-    let (store, _folder) = with_a_past(&db).await;
+async fn parked_arrival_is_pruned_once_delivered_and_old(db: Db) {
+    let (store, _folder) = store_with_history(&db).await;
     keep_400_days(&store).await.unwrap();
     let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'toy', '2017-07-03', 'dispatched', 1, 1)";
     store.write(sql, &[ids(1).1.as_str().into()]).await.unwrap();
@@ -343,8 +343,8 @@ impl ArchiveStorage for Busy {
 }
 
 /// Rows that are archived after verification has listed the parts must not be reported as deleted.
-async fn what_leaves_the_store_during_a_verification_is_no_fault(db: Db) {
-    let (store, folder) = with_a_past(&db).await;
+async fn archiving_during_verification_is_not_an_error(db: Db) {
+    let (store, folder) = store_with_history(&db).await;
     keep_400_days(&store).await.unwrap();
     clock::advance(Duration::from_secs(450 * DAY));
     deliver(&store, 2_505..2_510).await;
@@ -358,7 +358,7 @@ async fn keep_nothing(store: &Store) -> Result<i64, Error> {
 }
 
 /// If the share is not mounted, rows must not be archived to the local disk.
-async fn nothing_goes_to_a_folder_that_is_not_the_archive(db: Db) {
+async fn refuses_to_archive_to_the_wrong_folder(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Share(Folder(folder.path().join("shared")))));
     deliver(&store, 0..3).await;
@@ -392,7 +392,7 @@ impl ArchiveStorage for Unmounted {
 }
 
 /// Files written to the bare mount point would be hidden once the share is mounted again.
-async fn a_share_that_goes_meanwhile_takes_nothing_out_of_the_store(db: Db) {
+async fn share_unmounted_while_archiving_loses_no_rows(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let shared = folder.path().join("shared");
     let store = db.open().await.with_archive(Arc::new(Folder(shared.clone())));
@@ -413,7 +413,7 @@ async fn write(store: &Store, chain: &str, key: &Arc<SigningKey>, text: &str) {
 }
 
 /// A valid hash chain alone must not be enough for the hub to sign an archive part.
-async fn rows_that_the_hub_has_not_signed_stay_in_the_store(db: Db) {
+async fn rows_not_signed_by_the_hub_are_not_archived(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     let forger = Arc::new(SigningKey::from_bytes(&[8; 32]));
@@ -442,7 +442,7 @@ async fn rows_that_the_hub_has_not_signed_stay_in_the_store(db: Db) {
     assert!(forged.iter().all(|chain| faults.contains(chain)), "{faults}");
 }
 
-async fn a_change_of_keys_keeps_nothing_from_the_archive(db: Db) {
+async fn key_rotation_does_not_block_archiving(db: Db) {
     let folder = tempfile::tempdir().unwrap();
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     let new = keys().next().unwrap();

@@ -2,11 +2,11 @@
 //! files.
 
 mod appeals;
+mod fixture;
+mod invalid_answers;
 mod kills;
-mod overlaps;
-mod street;
+mod races;
 mod truth;
-mod wrong;
 
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
@@ -20,7 +20,7 @@ use verification::{
     worker,
 };
 
-use street::{Banks, Street, household};
+use fixture::{BankFixture, Banks, household};
 
 use crate::support::{eventually, sshd::Sshd};
 
@@ -32,14 +32,14 @@ fn requests(usual: usize) -> usize {
 /// file. The hour passes on a simulated clock.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_household_gets_the_right_report_despite_bank_faults() {
-    let street = Street::open().await;
+    let street = BankFixture::open().await;
     for slow in ["ICBC", "CCB", "CEB"] {
-        street.manners[slow].delay.store(20, Ordering::Relaxed);
+        street.behaviours[slow].delay.store(20, Ordering::Relaxed);
     }
-    street.manners[truth::DOWN].down.store(true, Ordering::Relaxed);
-    street.manners[truth::MISTAKEN].mistaken.store(true, Ordering::Relaxed);
-    street.manners[truth::TWICE].twice.store(true, Ordering::Relaxed);
-    street.manners[truth::HALF].half.store(true, Ordering::Relaxed);
+    street.behaviours[truth::DOWN].down.store(true, Ordering::Relaxed);
+    street.behaviours[truth::MISTAKEN].mistaken.store(true, Ordering::Relaxed);
+    street.behaviours[truth::TWICE].twice.store(true, Ordering::Relaxed);
+    street.behaviours[truth::HALF].half.store(true, Ordering::Relaxed);
     let books = street.hub.books();
     let count = requests(150);
     for number in 0..count {
@@ -49,7 +49,7 @@ async fn every_household_gets_the_right_report_despite_bank_faults() {
         std::assert_matches!(begun, RequestOutcome::Open { .. });
     }
     let start = clock::millis();
-    street.quiet(start).await;
+    street.run_until_idle(start).await;
     let answered = "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED'";
     assert_eq!(street.number(answered, &[truth::DOWN.into()]).await, 0, "it is away");
     assert_eq!(street.number("SELECT COUNT(*) FROM verification_report", &[]).await, 0, "nothing is final yet");
@@ -59,21 +59,21 @@ async fn every_household_gets_the_right_report_despite_bank_faults() {
     let attempts = "SELECT MAX(attempts) FROM verification_query WHERE provider = $1";
     let tries = street.number(attempts, &[truth::DOWN.into()]).await;
     assert!((2..=70).contains(&tries), "retries must back off during the outage: {tries}");
-    street.manners[truth::DOWN].down.store(false, Ordering::Relaxed);
+    street.behaviours[truth::DOWN].down.store(false, Ordering::Relaxed);
     // The backoff is at most five minutes, and each pass sends one batch per bank.
-    street.quiet(start + 66 * 60_000).await;
+    street.run_until_idle(start + 66 * 60_000).await;
     // Online banks have two hours to answer, and file-based banks five workdays.
-    street.quiet(start + 121 * 60_000).await;
-    street.quiet(start + 20 * 86_400_000).await;
+    street.run_until_idle(start + 121 * 60_000).await;
+    street.run_until_idle(start + 20 * 86_400_000).await;
     truth::compare(&street, count).await;
     let packets = street.packets();
-    street.quiet(start + 21 * 86_400_000).await;
+    street.run_until_idle(start + 21 * 86_400_000).await;
     assert_eq!(street.packets(), packets, "no queries are sent after the deadline");
     isolation(&street, count);
 }
 
 /// Asserts that each bank saw only the five allowed fields and its own query number per person, and no household or benefit data.
-fn isolation(street: &Street, count: usize) {
+fn isolation(street: &BankFixture, count: usize) {
     let mut numbers = BTreeSet::new();
     let persons: BTreeSet<String> =
         (0..count).flat_map(|number| household(number).1.members).map(|member| member.id_number).collect();
@@ -103,7 +103,7 @@ fn isolation(street: &Street, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_authorisation_sends_nothing_and_writes_one_ledger_row() {
-    let street = Street::open().await;
+    let street = BankFixture::open().await;
     let books = street.hub.books();
     let cases = [
         ("revoked", json!({}), json!({}), "CH-6703"),
@@ -133,7 +133,7 @@ async fn invalid_authorisation_sends_nothing_and_writes_one_ledger_row() {
         };
         assert_eq!(fault.code.to_string(), code, "{what}");
     }
-    street.quiet(clock::millis()).await;
+    street.run_until_idle(clock::millis()).await;
     assert_eq!(street.packets(), 0);
     let rows = street.number("SELECT COUNT(*) FROM ledger WHERE chain = 'exchange' AND kind = 'refused'", &[]).await;
     assert_eq!(rows, 6, "one row each");
@@ -142,7 +142,7 @@ async fn invalid_authorisation_sends_nothing_and_writes_one_ledger_row() {
 /// The file is built while its folder is unwritable. The household revokes its authorisation before the file is sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn revocation_removes_queries_from_an_unsent_file() {
-    let street = Street::open().await;
+    let street = BankFixture::open().await;
     let books = street.hub.books();
     for number in 0..2 {
         let (consent, mut ask) = household(number);
@@ -164,7 +164,7 @@ async fn revocation_removes_queries_from_an_unsent_file() {
         std::fs::remove_file(folder).unwrap();
         std::fs::rename(folder.with_extension("away"), folder).unwrap();
     }
-    street.quiet(start + 600_000).await;
+    street.run_until_idle(start + 600_000).await;
     for code in ["CITIC", "PSBC"] {
         let queried: BTreeSet<String> =
             street.seen(code).iter().map(|query| query["subject"]["id_number"].as_str().unwrap().to_owned()).collect();
@@ -174,14 +174,14 @@ async fn revocation_removes_queries_from_an_unsent_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn truncated_file_is_resent_and_a_rejected_file_is_reported() {
-    let street = Street::open().await;
+    let street = BankFixture::open().await;
     let books = street.hub.books();
     for (number, code) in ["CITIC", "JLRCU"].into_iter().enumerate() {
         let (consent, mut ask) = household(number);
         ask.providers = vec![code.to_owned()];
         authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
         request::begin(&books, &ask, "operator").await.unwrap();
-        street.manners[code].down.store(true, Ordering::Relaxed);
+        street.behaviours[code].down.store(true, Ordering::Relaxed);
     }
     let start = clock::millis();
     street.pass(start).await;
@@ -198,10 +198,10 @@ async fn truncated_file_is_resent_and_a_rejected_file_is_reported() {
     std::fs::write(&foreign, spoiled).unwrap();
     std::fs::remove_file(other).unwrap();
     for code in ["CITIC", "JLRCU"] {
-        street.manners[code].down.store(false, Ordering::Relaxed);
+        street.behaviours[code].down.store(false, Ordering::Relaxed);
     }
-    street.quiet(start + 1000).await;
-    street.quiet(start + 20 * 86_400_000).await;
+    street.run_until_idle(start + 1000).await;
+    street.run_until_idle(start + 20 * 86_400_000).await;
     let queries: Vec<Value> = street.seen("CITIC");
     let numbers: BTreeSet<String> = queries.iter().map(|query| query["query_no"].to_string()).collect();
     assert_eq!((numbers.len(), queries.len()), (household(0).1.members.len(), household(0).1.members.len()));
@@ -215,7 +215,7 @@ async fn truncated_file_is_resent_and_a_rejected_file_is_reported() {
 /// The query stays open after the first answer, is sent again after three workdays, and expires after five.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bank_that_leaves_a_query_open_is_reminded_once() {
-    let street = Street::open().await;
+    let street = BankFixture::open().await;
     let books = street.hub.books();
     let silent = |place: &usize| household(*place).1.members.iter().any(|member| &member.id_number[14..17] == "908");
     let (consent, mut ask) = household((0..200).find(silent).unwrap());
@@ -223,20 +223,20 @@ async fn a_bank_that_leaves_a_query_open_is_reminded_once() {
     let all = ask.members.len();
     authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
     request::begin(&books, &ask, "operator").await.unwrap();
-    street.quiet(clock::millis()).await;
+    street.run_until_idle(clock::millis()).await;
     assert_eq!(street.seen("JTRCB").len(), all);
     let reminder = street.number("SELECT remind_at FROM verification_file", &[]).await;
-    street.quiet(reminder - 1).await;
+    street.run_until_idle(reminder - 1).await;
     assert_eq!(street.seen("JTRCB").len(), all, "not yet");
-    street.quiet(reminder).await;
-    street.quiet(reminder + 60_000).await;
+    street.run_until_idle(reminder).await;
+    street.run_until_idle(reminder + 60_000).await;
     let seen = street.seen("JTRCB");
     assert!(seen.len() > all, "reminded");
     let numbers: BTreeSet<String> = seen.iter().map(|query| query["query_no"].to_string()).collect();
     assert_eq!(numbers.len(), all, "under the same numbers");
     let due = street.number("SELECT MAX(due_at) FROM verification_query", &[]).await;
     assert!(due > reminder);
-    street.quiet(due).await;
+    street.run_until_idle(due).await;
     let report = verification::report::newest(&books, ask.request_no.as_deref().unwrap()).await.unwrap().unwrap();
     assert_eq!((&report["result"], street.seen("JTRCB").len()), (&json!("PARTIAL"), seen.len()));
 }
@@ -244,7 +244,7 @@ async fn a_bank_that_leaves_a_query_open_is_reminded_once() {
 /// A household disputes one bank's answer. After a second person approves, only that bank is queried again.
 #[tokio::test(flavor = "multi_thread")]
 async fn approved_appeal_queries_only_the_disputed_bank_again() {
-    let street = Street::open().await;
+    let street = BankFixture::open().await;
     let books = street.hub.books();
     let healthy = |place: &usize| household(*place).1.members.iter().all(|member| member.id_number.as_bytes()[14] != b'9');
     let (consent, mut ask) = household((0..50).find(healthy).unwrap());
@@ -255,7 +255,7 @@ async fn approved_appeal_queries_only_the_disputed_bank_again() {
     let input = |by| AppealInput { by, reason: "the account was closed" };
     let early = appeal::file_appeal(&books, &number, "ICBC", input("clerk 1")).await.unwrap_err();
     assert_eq!(early.code, appeal::NO_APPEAL, "there is no report yet");
-    street.quiet(clock::millis()).await;
+    street.run_until_idle(clock::millis()).await;
     let first = verification::report::newest(&books, &number).await.unwrap().unwrap();
     assert_eq!((&first["version"], &first["appeals"]), (&json!(1), &json!([])), "{first}");
     assert_eq!(
@@ -275,11 +275,11 @@ async fn approved_appeal_queries_only_the_disputed_bank_again() {
         "a retry returns the same appeal"
     );
     assert_eq!(appeal::decide(&books, &id, " Clerk 1", true).await.unwrap_err().code, appeal::FOUR_EYES);
-    street.quiet(clock::millis()).await;
+    street.run_until_idle(clock::millis()).await;
     assert_eq!(street.seen("ICBC").len(), persons, "nothing is sent before a second person approves");
     assert_eq!(appeal::decide(&books, &id, "head of office", true).await.unwrap(), persons);
     assert_eq!(appeal::decide(&books, &id, "head of office", true).await.unwrap_err().code, appeal::NO_APPEAL, "once");
-    street.quiet(clock::millis()).await;
+    street.run_until_idle(clock::millis()).await;
     let seen = ["ICBC", "ABC", "CITIC"].map(|code| street.seen(code).len());
     assert_eq!(seen, [2 * persons, persons, persons], "this bank alone");
     let second = verification::report::newest(&books, &number).await.unwrap().unwrap();
@@ -288,7 +288,7 @@ async fn approved_appeal_queries_only_the_disputed_bank_again() {
     assert!(second["appeals"][0]["as_of"].as_str() > second["as_of"].as_str(), "the second answer is about a later day");
     // If the bank does not answer the second query, its first answer remains valid.
     let id = appeal::file_appeal(&books, &number, "CITIC", input("clerk 1")).await.unwrap();
-    street.manners["CITIC"].down.store(true, Ordering::Relaxed);
+    street.behaviours["CITIC"].down.store(true, Ordering::Relaxed);
     appeal::decide(&books, &id, "head of office", true).await.unwrap();
     street.pass(clock::millis()).await;
     street.pass(clock::millis() + 30 * 86_400_000).await;
@@ -315,7 +315,7 @@ async fn exchanges_files_over_sftp() {
     std::fs::create_dir(&partners).unwrap();
     let names = [("CITIC", BankProtocol::Csv), ("PSBC", BankProtocol::Fixed)];
     for (code, protocol) in names {
-        mock_banks::start(&sshd.files(), code, protocol, sims.manners[code].clone()).await.unwrap();
+        mock_banks::start(&sshd.files(), code, protocol, sims.behaviours[code].clone()).await.unwrap();
         let file = format!("bank-{}.toml", code.to_lowercase());
         let old = std::fs::read_to_string(config.paths.partners.join(&file)).unwrap();
         let lines = format!(
@@ -329,7 +329,7 @@ async fn exchanges_files_over_sftp() {
         std::fs::write(partners.join(file), old.replace(&url, &lines)).unwrap();
     }
     config.paths.partners = partners;
-    let street = Street::over(sims, config).await;
+    let street = BankFixture::over(sims, config).await;
     let books = street.hub.books();
     let (consent, mut ask) = household(0);
     ask.providers = names.iter().map(|(code, _)| (*code).to_owned()).collect();

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::program::{Done, command, expect};
+use crate::support::program::{CommandOutput, command, expect};
 
 const FORMATS: [&str; 10] = ["csv", "fixed", "dbf", "zip", "xlsx", "xml", "soap", "json", "ndjson", "sql"];
 
@@ -85,7 +85,7 @@ fn lake_bench_does_not_touch_the_configured_hub() {
     bench.env("CIVILHUB__STORE__URL", format!("sqlite://{}", real.path().join("hub.db").display()));
     bench.env("CIVILHUB__LAKE__URL", real.path().join("lake")).env("CIVILHUB__KEYS__FILE", real.path().join("keys.toml"));
     bench.env("CIVILHUB__BUS__KIND", "rabbitmq").env("CIVILHUB__BUS__URL", "amqp://127.0.0.1:9");
-    let done = Done::from(bench.output().unwrap());
+    let done = CommandOutput::from(bench.output().unwrap());
     assert_eq!(done.code, Some(0), "{}", done.stderr);
     let days: Vec<Value> = serde_json::from_str(&done.stdout).unwrap();
     assert_eq!(days.iter().map(|day| day["records"].as_u64().unwrap()).collect::<Vec<_>>(), [18, 36]);

@@ -17,7 +17,7 @@ mod crash;
 mod faults;
 mod network;
 mod shared;
-mod trust;
+mod tls;
 
 /// Long enough for any expected message to arrive.
 const WAIT: Duration = Duration::from_secs(10);
@@ -28,11 +28,11 @@ const PARTITIONS: u16 = 4;
 /// A bus of one test, with `PARTITIONS` partitions and the subscription `lake`.
 struct Fixture {
     bus: Arc<dyn Bus>,
-    place: Place,
+    backend: BusBackend,
 }
 
 /// The resources to clean up after the bus is closed.
-enum Place {
+enum BusBackend {
     Folder(TempDir),
     Broker { url: String, prefix: String },
 }
@@ -52,16 +52,16 @@ impl Fixture {
         Self::declared(bus, Place::Broker { url, prefix }).await
     }
 
-    async fn declared(bus: Arc<dyn Bus>, backend: Place) -> Self {
+    async fn declared(bus: Arc<dyn Bus>, backend: BusBackend) -> Self {
         bus.declare(&topology()).await.unwrap();
         bus.declare(&topology()).await.unwrap();
-        Self { bus, place: backend }
+        Self { bus, backend }
     }
 
     /// Closes the bus and deletes its queues, because leftover quorum queues slow the broker down.
     async fn finish(self) {
         self.bus.close().await;
-        match self.place {
+        match self.backend {
             Place::Folder(dir) => dir.close().unwrap(),
             Place::Broker { url, prefix } => remove_queues(&url, &prefix).await,
         }

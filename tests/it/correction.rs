@@ -18,10 +18,10 @@ use settings::{Config, keys::Keys};
 use tempfile::TempDir;
 
 use crate::support::{
-    called::Called,
+    api_hub::ApiHub,
     events, eventually,
-    hub::{Backends, HubFolder, Plan, total},
-    meddled::mute,
+    hub::{Backends, HubFolder, HubPlan, total},
+    intercept::without_confirms,
     postgres::Postgres,
 };
 
@@ -49,7 +49,7 @@ struct World {
     dir: TempDir,
     url: String,
     hub: Arc<Hub>,
-    called: Called,
+    called: ApiHub,
 }
 
 const NUMBER: &str = "220171UD2017070100000001";
@@ -71,7 +71,7 @@ impl World {
         for (slug, text) in partners() {
             std::fs::write(config.paths.partners.join(format!("{slug}.toml")), text).unwrap();
         }
-        let (hub, called) = Called::start(config, partners().into_iter().map(|(slug, _)| slug.to_owned()).collect()).await;
+        let (hub, called) = ApiHub::start(config, partners().into_iter().map(|(slug, _)| slug.to_owned()).collect()).await;
         Self { dir, url: url.unwrap_or_default(), hub, called }
     }
 
@@ -80,13 +80,13 @@ impl World {
     }
 
     /// Publishes another version of the payment and returns its event ID.
-    async fn say(&self, sequence: i64, division: &str, change: Value) -> String {
+    async fn publish_version(&self, sequence: i64, division: &str, change: Value) -> String {
         let mut record = json!({ "payment_no": NUMBER, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707",
             "payee_name": "王建国", "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00",
             "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
         record.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         let base_event =
-            events::said("fund-payment", "assistance-payment", (NUMBER, sequence), "2017-07-10T09:00:00+08:00", record);
+            events::source_event("fund-payment", "assistance-payment", (NUMBER, sequence), "2017-07-10T09:00:00+08:00", record);
         let event = Event { division: division.to_owned(), ..base_event };
         // The bus delivers at least once, so publish it twice.
         for _ in 0..2 {
@@ -110,7 +110,7 @@ impl World {
     }
 
     /// Archives the ledger entries written so far.
-    async fn grow_old(&self) {
+    async fn archive_ledger(&self) {
         let (store, later) = (&self.hub.store, clock::millis() + 40 * 86_400_000);
         eventually(Duration::from_secs(20), "all is delivered and archived", async || {
             close(store, &self.hub.keys, later, &self.called.router).await.unwrap();
@@ -168,7 +168,7 @@ impl World {
     }
 
     /// Asserts that no secret appears in plain text in the ledger or the dispute table.
-    async fn hides(&self, secrets: &[&str]) {
+    async fn assert_no_plaintext(&self, secrets: &[&str]) {
         for sql in ["SELECT body FROM ledger", "SELECT said || body || reason || fix_said FROM dispute"] {
             for row in self.hub.store.read(sql, &[]).await.unwrap() {
                 assert!(secrets.iter().all(|secret| !row.text(0).contains(secret)), "{}", row.text(0));
@@ -183,7 +183,7 @@ impl World {
         assert!(report.faults.is_empty(), "{:?}", report.faults);
         let open = store.read("SELECT occurrence FROM arrival WHERE open <> 0 OR state = 'early'", &[]).await.unwrap();
         assert!(open.is_empty(), "something is open in the books");
-        self.hides(secrets).await;
+        self.assert_no_plaintext(secrets).await;
         self.called.stop().await;
     }
 }
@@ -196,11 +196,11 @@ async fn backends() -> Vec<Option<String>> {
 async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
     for backend in backends().await {
         let world = World::new(backend).await;
-        let wrong = world.say(1, "220171000000", json!({})).await;
+        let wrong = world.publish_version(1, "220171000000", json!({})).await;
         let first = world.mail(0, 1).await;
         world.mail(1, 1).await;
         world.mail(2, 1).await;
-        world.grow_old().await;
+        world.archive_ledger().await;
         let claim =
             json!({ "delivery_id": first[0]["deliveryid"], "pointer": "/amount", "problem": "应为五百元", "proposed": "500.00" });
         let (status, opened) = world.dispute(0, claim.clone(), "d1").await;
@@ -217,7 +217,7 @@ async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
         let queue: Vec<Value> = serde_json::from_str(&out).unwrap_or_else(|_| panic!("{err}"));
         assert_eq!((code, queue.len(), &queue[0]["state"], &queue[0]["workdays_left"]), (Some(0), 1, &json!("sent"), &json!(10)));
         // Another change of the record does not answer it.
-        world.say(2, "220171000000", json!({ "period": "201708" })).await;
+        world.publish_version(2, "220171000000", json!({ "period": "201708" })).await;
         world.mail(0, 2).await;
         world.mail(1, 2).await;
         world.mail(2, 2).await;
@@ -227,11 +227,11 @@ async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
         let (_, out, err) = world.program(&["dispute", "answer", id, "--uphold", "--by", "220171"]).await;
         assert!(out.contains("says the same"), "{out}{err}");
         // The fix corrects the amount and moves the payment to another county.
-        let fix = world.say(3, "220172000000", json!({ "amount": "500.00" })).await;
+        let fix = world.publish_version(3, "220172000000", json!({ "amount": "500.00" })).await;
         assert_eq!(world.mail(0, 3).await[2]["data"]["record"]["amount"], "500.00");
         world.mail(2, 3).await;
         // The broker stores the county's withdrawal without confirming it, so it is sent again.
-        assert!(worker::step(&*mute(&world.hub.bus), &world.hub.disputes(), &world.hub.agreements).await.is_err());
+        assert!(worker::step(&*without_confirms(&world.hub.bus), &world.hub.disputes(), &world.hub.agreements).await.is_err());
         let half = world.shown(0, id).await;
         assert_eq!((&half["state"], &half["outcome"]), (&json!("answered"), &json!("corrected")), "{half}");
         eventually(Duration::from_secs(20), "it is closed", async || {
@@ -272,7 +272,7 @@ async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_received_fields_can_be_disputed_and_rejections_need_a_reason() {
     let world = World::new(None).await;
-    let event = world.say(1, "220171000000", json!({})).await;
+    let event = world.publish_version(1, "220171000000", json!({})).await;
     let mail = world.mail(2, 1).await;
     let mine = mail[0]["deliveryid"].clone();
     let other = world.mail(0, 1).await[0]["deliveryid"].clone();
@@ -324,7 +324,7 @@ async fn only_received_fields_can_be_disputed_and_rejections_need_a_reason() {
         assert_eq!(out.contains("13800001111"), arguments.contains(&"--plain"), "{out}");
     }
     // Check before the officer's reason is overwritten below.
-    world.hides(&["户口"]).await;
+    world.assert_no_plaintext(&["户口"]).await;
     // A reason encrypted with newer keys must cause an error, not appear empty.
     let newer = world.hub.keys.next().unwrap().seal(b"{}");
     world.hub.store.write("UPDATE dispute SET reason = $1", &[newer.into()]).await.unwrap();
@@ -337,7 +337,7 @@ async fn only_received_fields_can_be_disputed_and_rejections_need_a_reason() {
 #[tokio::test(flavor = "multi_thread")]
 async fn officer_dispute_closes_after_an_early_fix_and_a_waived_receiver() {
     let world = World::new(None).await;
-    world.say(1, "220171000000", json!({})).await;
+    world.publish_version(1, "220171000000", json!({})).await;
     for index in 0..3 {
         world.mail(index, 1).await;
     }
@@ -350,7 +350,7 @@ async fn officer_dispute_closes_after_an_early_fix_and_a_waived_receiver() {
     assert_eq!(code, Some(0), "{err}");
     let id = serde_json::from_str::<Value>(&out).unwrap()["id"].as_str().unwrap().to_owned();
     // The correct value arrives before the dispute is queued.
-    world.say(2, "220172000000", json!({ "amount": "520.00" })).await;
+    world.publish_version(2, "220172000000", json!({ "amount": "520.00" })).await;
     world.mail(0, 2).await;
     world.mail(2, 2).await;
     // Make the dispute overdue.
@@ -394,7 +394,7 @@ async fn source_fix_closes_the_dispute_despite_kills() {
     simulate::write(&simulate::Options { persons: 60, seed: 7, out: out.clone(), today }, &|_| ()).await.unwrap();
     let dibao = out.join("urban-dibao/urban_dibao.sqlite");
     let folder = dir.path().join("hub");
-    let hub = HubFolder::write(Plan {
+    let hub = HubFolder::write(HubPlan {
         dir: &folder,
         backends: Backends::Embedded,
         dibao: &dibao,

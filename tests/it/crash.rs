@@ -13,19 +13,19 @@ use bus::{
 use tokio::process::Child;
 
 use crate::support::{
-    hub::{Backends, Books, HubFolder, Plan, total},
+    hub::{Backends, Books, HubFolder, HubPlan, total},
     once,
 };
 use province::{Province, rows_of_lake};
 use stub::Stub;
 
-mod astray;
 mod cluster;
 mod faults;
 mod kills;
 #[cfg(feature = "faults")]
 mod poison;
 mod province;
+mod redelivery;
 mod rolling;
 mod stub;
 
@@ -35,16 +35,16 @@ const DRAIN: Duration = Duration::from_secs(400);
 /// A hub in the folder `name` beside the province, with the stub as its partner.
 fn hub(province: &Province, name: &str, backends: Backends, stub: &Stub, rate: u32) -> HubFolder {
     let (dir, dibao) = (province.dir().join(name), province.dibao());
-    HubFolder::write(Plan { dir: &dir, backends, dibao: &dibao, stub: stub.url.clone(), rate })
+    HubFolder::write(HubPlan { dir: &dir, backends, dibao: &dibao, stub: stub.url.clone(), rate })
 }
 
 /// Runs the hub until nothing is left to do.
 async fn drain(hub: &HubFolder) {
     let mut child = hub.start(&["serve", "all", "--once"]);
-    ends_well(hub, &mut child).await;
+    assert_clean_exit(hub, &mut child).await;
 }
 
-async fn ends_well(hub: &HubFolder, child: &mut Child) {
+async fn assert_clean_exit(hub: &HubFolder, child: &mut Child) {
     let Ok(status) = tokio::time::timeout(DRAIN, child.wait()).await else {
         panic!("the hub does not finish: {:?}\n{}", hub.books().await, hub.log_tail());
     };
@@ -53,11 +53,11 @@ async fn ends_well(hub: &HubFolder, child: &mut Child) {
 }
 
 /// Asserts that each record had exactly one effect at each receiver and that all counts agree. Returns the reconciliation totals.
-async fn all_is_well(hub: &HubFolder, stub: &Stub) -> Books {
-    once::without_second_try(Box::pin(all_agree(hub, stub))).await
+async fn assert_exactly_once(hub: &HubFolder, stub: &Stub) -> Books {
+    once::without_retry(Box::pin(assert_counts_agree(hub, stub))).await
 }
 
-async fn all_agree(hub: &HubFolder, stub: &Stub) -> Books {
+async fn assert_counts_agree(hub: &HubFolder, stub: &Stub) -> Books {
     let books = hub.books().await;
     for column in ["gap", "in_flight", "parked"] {
         if total(&books, column) != 0 {

@@ -53,7 +53,7 @@ fn the_file_that_init_writes_works_with_rabbitmq() {
     let text = fs::read_to_string(&file).unwrap().replace("# kind = \"embedded\"", chosen);
     assert!(text.contains(chosen));
     fs::write(&file, text).unwrap();
-    let checked: program::Done = program::command(&["check"]).current_dir(dir.path()).output().unwrap().into();
+    let checked: program::CommandOutput = program::command(&["check"]).current_dir(dir.path()).output().unwrap().into();
     assert_eq!(checked.code, Some(0), "{}", checked.stderr);
     assert!(!checked.stderr.contains("CH-1001"), "{}", checked.stderr);
 }

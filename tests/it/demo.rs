@@ -5,9 +5,9 @@
 
 mod alerts;
 mod commands;
+mod eligibility;
 pub mod lake;
 mod truth;
-mod window;
 
 use std::{
     path::Path,
@@ -83,18 +83,18 @@ async fn a_demo_reconciles_finds_every_planted_fault_and_is_idempotent() {
         println!("{system:16} {line:?}");
         assert_eq!((line["gap"], line["in_flight"], line["parked"]), (0, 0, 0), "{system}: {line:?}");
     }
-    truth::judge(data, &books).await;
-    lake::agrees(data).await;
-    commands::work(data);
+    truth::assert_matches_truth(data, &books).await;
+    lake::assert_matches_ledger(data).await;
+    commands::check_all(data);
     no_source_differs_from_its_adapter(data).await;
-    window::knows_everybody(data).await;
+    eligibility::assert_finds_every_person(data).await;
 
-    let again = program::Done::from(demo().output().unwrap());
+    let again = program::CommandOutput::from(demo().output().unwrap());
     assert_eq!(again.code, Some(0), "{}{}", again.stdout, again.stderr);
     // The DuckDB example must not name the first table, which is empty in a small province.
     assert!(again.stdout.contains("delta_scan(") && !again.stdout.contains("/adoption-registration')"), "{}", again.stdout);
     assert_eq!(program::books(data), books, "a second run changes no count");
-    lake::agrees(data).await;
+    lake::assert_matches_ledger(data).await;
     expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);
 
     alerts::each_rule_finds_what_was_planted_and_nothing_else(data);
@@ -103,7 +103,7 @@ async fn a_demo_reconciles_finds_every_planted_fault_and_is_idempotent() {
     let store = db::Store::open(&settings::sqlite::url(&data.join("hub.db"))).await.unwrap();
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 100000, 0)", &[]).await.unwrap();
     store.close().await;
-    let short = program::Done::from(demo().env("CIVILHUB__HUB__SYSTEMS", "funeral").output().unwrap());
+    let short = program::CommandOutput::from(demo().env("CIVILHUB__HUB__SYSTEMS", "funeral").output().unwrap());
     assert!(short.code == Some(1) && short.stderr.contains("the books have a gap"), "{}", short.stderr);
 }
 

@@ -36,7 +36,7 @@ const TOWNS: usize = 300;
 /// The as-of times of each township's three reports.
 const TIMES: [&str; 3] = ["2017-07-13 19:00:00", "2017-07-14 00:00:00", "2017-07-15 00:00:00"];
 /// The number of second reports with a tenfold typo, which the county returns.
-const SLIPS: usize = 20;
+const TYPOS: usize = 20;
 const SENDERS: usize = 8;
 
 /// One report as a township sends it.
@@ -56,7 +56,7 @@ struct Flood {
 }
 
 /// A deterministic random number generator.
-fn dice(seed: u64) -> impl FnMut(u64) -> u64 {
+fn seeded_rng(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut state = seed;
     move |below| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -75,7 +75,7 @@ fn body(town: &str, seq: usize, kind: &str, submitted: &str, figures: &BTreeMap<
 
 fn flood() -> Flood {
     let towns = division::all().into_iter().filter(|division| division.level == 4).take(TOWNS);
-    let mut dice = dice(20_170_713);
+    let mut dice = seeded_rng(20_170_713);
     let mut flood =
         Flood { reports: Vec::new(), corrections: Vec::new(), truth: vec![BTreeMap::new(); 3], late: BTreeSet::new() };
     for (index, town) in towns.enumerate() {
@@ -95,7 +95,7 @@ fn flood() -> Flood {
         }
         flood.truth[1].insert(town.clone(), figures.clone());
         let right = body(&town, 2, "XB", "2017-07-14 08:50:00", &figures);
-        if index < SLIPS {
+        if index < TYPOS {
             let typo = BTreeMap::from([("A02", figures["A02"] * 10)]);
             flood.reports.push(body(&town, 2, "XB", "2017-07-14 08:00:00", &typo));
             flood.corrections.push(right);
@@ -132,7 +132,7 @@ fn sums(truth: &BTreeMap<String, BTreeMap<&'static str, i64>>, prefix: &str) -> 
     sums
 }
 
-struct Scene {
+struct Fixture {
     dir: TempDir,
     hub: Running,
     client: reqwest::Client,
@@ -140,7 +140,7 @@ struct Scene {
     store: Store,
 }
 
-impl Scene {
+impl Fixture {
     async fn start(backends: &Backends) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -198,7 +198,7 @@ impl Scene {
             let account = format!("{account}{}", numbers::luhn_check(&account));
             file.push(&[card.as_str(), "孙玉兰", &number, &day, "220171001001", "100.0", &account, "正常"]).unwrap();
         }
-        file.finish(Trailer::Right).unwrap();
+        file.finish(Trailer::Valid).unwrap();
         fs::rename(part, inbox.join("GL_full_20170701.csv")).unwrap();
     }
 
@@ -222,14 +222,14 @@ impl Scene {
 
 /// When each revision of a report was sent, and how long it took to appear in the view.
 #[derive(Default)]
-struct Watch {
+struct LatencyTracker {
     sent: Mutex<BTreeMap<(String, i64), Instant>>,
     seen: Mutex<BTreeMap<(String, i64), Duration>>,
 }
 
-impl Watch {
+impl LatencyTracker {
     /// Loads the provincial view and records the latency of newly visible reports.
-    async fn look(&self, store: &Store) {
+    async fn sample(&self, store: &Store) {
         let reports = disaster::load(store, EVENT, "22").await.unwrap();
         let view = view::roll_up(EVENT, &reports, "220000000000", clock::millis());
         assert!(view.places.counted <= TOWNS);
@@ -254,7 +254,7 @@ impl Watch {
     }
 }
 
-async fn send(client: &reqwest::Client, url: &str, index: usize, body: &Body, watch: &Watch) {
+async fn send(client: &reqwest::Client, url: &str, index: usize, body: &Body, watch: &LatencyTracker) {
     let bytes = body.value.to_string().into_bytes();
     let submitted = body.value["submitTime"].as_str().unwrap().replace(' ', "T") + "+08:00";
     let submitted = time::OffsetDateTime::parse(&submitted, &time::format_description::well_known::Rfc3339).unwrap();
@@ -278,7 +278,7 @@ async fn send(client: &reqwest::Client, url: &str, index: usize, body: &Body, wa
 }
 
 /// Sends the reports evenly over `over`, from several senders.
-async fn send_all(fixture: &Scene, reports: &[Body], over: Duration, watch: &Arc<Watch>) {
+async fn send_all(fixture: &Fixture, reports: &[Body], over: Duration, watch: &Arc<LatencyTracker>) {
     let mut senders = JoinSet::new();
     let began = Instant::now();
     for sender in 0..SENDERS {
@@ -295,20 +295,20 @@ async fn send_all(fixture: &Scene, reports: &[Body], over: Duration, watch: &Arc
     }
     while !senders.is_empty() {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        watch.look(&fixture.store).await;
+        watch.sample(&fixture.store).await;
         while let Some(done) = senders.try_join_next() {
             done.unwrap();
         }
     }
     eventually(Duration::from_secs(60), "every report is in the view", async || {
-        watch.look(&fixture.store).await;
+        watch.sample(&fixture.store).await;
         watch.missing() == 0
     })
     .await;
 }
 
 async fn a_flood_during_a_bulk_load(backends: Backends, rows: u32, over: Duration, limit: Duration) {
-    let (flood, fixture, watch) = (flood(), Scene::start(&backends).await, Arc::new(Watch::default()));
+    let (flood, fixture, watch) = (flood(), Fixture::start(&backends).await, Arc::new(LatencyTracker::default()));
     fixture.bulk(rows);
     eventually(Duration::from_secs(120), "the bulk load begins", async || fixture.routed().await > 0).await;
     let before = fixture.routed().await;
@@ -335,7 +335,7 @@ async fn a_flood_during_a_bulk_load(backends: Backends, rows: u32, over: Duratio
     for (county, keys) in &by_county {
         fixture.json(&[&["disaster", "return", "--by", county, "--reason", "ten times as many"][..], keys].concat());
     }
-    assert_eq!(fixture.view("220000", second)["places"]["returned"].as_array().unwrap().len(), SLIPS);
+    assert_eq!(fixture.view("220000", second)["places"]["returned"].as_array().unwrap().len(), TYPOS);
     send_all(&fixture, &flood.corrections, Duration::from_secs(1), &watch).await;
 
     let county = &flood.corrections[0].key[23..29];
@@ -396,7 +396,7 @@ async fn concurrent_revision_makes_the_county_check_fail() {
     let mut router = store.begin().await.unwrap();
     router.execute("UPDATE disaster_report SET revision = 2", &[]).await.unwrap();
     let entered = async {
-        crate::support::order::waiting(&store, 1).await;
+        crate::support::lock_order::waiting(&store, 1).await;
         router.commit().await.unwrap();
     };
     let step = disaster::report_actions::Step {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use settings::Config;
 use time::Duration;
 
-use crate::support::{described, http, program};
+use crate::support::{api_contract, http, program};
 
 fn notice(no: &str, kind: &str, days: (i64, Option<i64>), head: &str) -> Event {
     let day = |days: i64| clock::iso_date(clock::today() + Duration::days(days));
@@ -64,7 +64,7 @@ async fn feed_shows_only_current_notices_without_private_data() {
         assert!(!text.contains(secret), "{secret}: {text}");
     }
     let feed: Value = serde_json::from_str(&text).unwrap();
-    described::check("GET", "/v1/disclosures", b"", 200, &feed);
+    api_contract::check("GET", "/v1/disclosures", b"", 200, &feed);
     let ids = |feed: &Value| {
         feed["items"].as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
@@ -99,7 +99,7 @@ async fn feed_shows_only_current_notices_without_private_data() {
         let response = get(format!("/v1/disclosures?{wrong}"), "").await;
         assert_eq!(response.status(), 400, "{wrong}");
         let problem: Value = response.json().await.unwrap();
-        described::check("GET", "/v1/disclosures", b"", 400, &problem);
+        api_contract::check("GET", "/v1/disclosures", b"", 400, &problem);
         assert_eq!(problem["code"], "CH-6623", "{problem}");
     }
     running.stop().await;

@@ -1,8 +1,8 @@
 //! Runs `civilhub doctor` on deliberately broken set-ups with real servers. Each fault must be reported with the right code and
 //! hint, and nothing else may fail.
 
-mod doors;
-mod rights;
+mod mock_servers;
+mod permissions;
 mod rules;
 mod sftp;
 mod site;
@@ -13,7 +13,7 @@ use futures_util::{StreamExt, stream};
 use serde_json::Value;
 
 use self::{
-    doors::{http, tls},
+    mock_servers::{http, tls},
     site::{Site, fails},
 };
 use crate::support::{broker::Broker, postgres::Postgres};
@@ -25,7 +25,7 @@ struct Case {
     category: &'static str,
     /// Part of the hint.
     hint: &'static str,
-    spoil: fn(&mut Site),
+    inject: fn(&mut Site),
 }
 
 /// Faults of folders, files and the configuration.
@@ -35,100 +35,100 @@ const LOCAL: &[Case] = &[
         code: "CH-1001",
         category: "configuration",
         hint: "bus.partitions",
-        spoil: |site| site.add("[bus]\npartition = 3\n"),
+        inject: |site| site.add("[bus]\npartition = 3\n"),
     },
     Case {
         name: "missing key",
         code: "CH-8241",
         category: "keys",
         hint: "restore it from its copy",
-        spoil: |site| fs::remove_file(site.data().join("keys.toml")).unwrap(),
+        inject: |site| fs::remove_file(site.data().join("keys.toml")).unwrap(),
     },
     Case {
         name: "key for everyone",
         code: "CH-8242",
         category: "keys",
         hint: "chmod 600",
-        spoil: |site| site.chmod("data/keys.toml", 0o644),
+        inject: |site| site.chmod("data/keys.toml", 0o644),
     },
     Case {
         name: "damaged key",
         code: "CH-1002",
         category: "keys",
         hint: "restore",
-        spoil: |site| fs::write(site.data().join("keys.toml"), "x").unwrap(),
+        inject: |site| fs::write(site.data().join("keys.toml"), "x").unwrap(),
     },
     Case {
         name: "data folder not writable",
         code: "CH-8252",
         category: "disk",
         hint: "right to write",
-        spoil: |site| site.chmod("data", 0o555),
+        inject: |site| site.chmod("data", 0o555),
     },
     Case {
         name: "two hubs on one folder",
         code: "CH-8253",
         category: "disk",
         hint: "another `hub.data`",
-        spoil: Site::hold_lock,
+        inject: Site::hold_lock,
     },
-    Case { name: "few files", code: "CH-8291", category: "process", hint: "ulimit -n", spoil: |site| site.files = 256 },
-    Case { name: "address taken", code: "CH-1009", category: "http", hint: "http.listen", spoil: Site::take_address },
+    Case { name: "few files", code: "CH-8291", category: "process", hint: "ulimit -n", inject: |site| site.files = 256 },
+    Case { name: "address taken", code: "CH-1009", category: "http", hint: "http.listen", inject: Site::take_address },
     Case {
         name: "schema folder empty",
         code: "CH-8281",
         category: "schemas",
         hint: "paths.schemas",
-        spoil: |site| site.schemas = site.empty("schemas"),
+        inject: |site| site.schemas = site.empty("schemas"),
     },
     Case {
         name: "broken adapter",
         code: "CH-3021",
         category: "adapters",
         hint: "",
-        spoil: |site| fs::write(site.path("adapters/funeral/adapter.toml"), "[system\n").unwrap(),
+        inject: |site| fs::write(site.path("adapters/funeral/adapter.toml"), "[system\n").unwrap(),
     },
     Case {
         name: "broken program",
         code: "CH-3001",
         category: "adapters",
         hint: "unexpected end",
-        spoil: |site| fs::write(site.path("adapters/funeral/hh.vrl"), ". = [\n").unwrap(),
+        inject: |site| fs::write(site.path("adapters/funeral/hh.vrl"), ". = [\n").unwrap(),
     },
     Case {
         name: "adapter without its file",
         code: "CH-8283",
         category: "adapters",
         hint: "put the file back",
-        spoil: |site| drop(site.empty("adapters/gone")),
+        inject: |site| drop(site.empty("adapters/gone")),
     },
     Case {
         name: "agreement run out",
         code: "CH-8284",
         category: "agreements",
         hint: "valid_to",
-        spoil: |site| site.replace_in_partner("2027-12-31", "2017-12-31"),
+        inject: |site| site.replace_in_partner("2027-12-31", "2017-12-31"),
     },
     Case {
         name: "unreachable partner",
         code: "CH-8261",
         category: "partners",
         hint: "queue waits",
-        spoil: |site| site.partner_url("http://127.0.0.1:9/events"),
+        inject: |site| site.partner_url("http://127.0.0.1:9/events"),
     },
     Case {
         name: "secret of another kind",
         code: "CH-6022",
         category: "partners",
         hint: "",
-        spoil: |site| site.replace_in_partner("\"ed25519\"", "\"hmac-sha256\""),
+        inject: |site| site.replace_in_partner("\"ed25519\"", "\"hmac-sha256\""),
     },
     Case {
         name: "keys of another hub",
         code: "CH-5002",
         category: "keys",
         hint: "key file",
-        spoil: |site| {
+        inject: |site| {
             fs::remove_file(site.data().join("keys.toml")).unwrap();
             settings::keys::Keys::load_or_create(&site.data().join("keys.toml")).unwrap();
         },
@@ -138,14 +138,14 @@ const LOCAL: &[Case] = &[
         code: "CH-1006",
         category: "configuration",
         hint: "",
-        spoil: |site| site.add("[log]\nlevel = \"warning\"\n"),
+        inject: |site| site.add("[log]\nlevel = \"warning\"\n"),
     },
     Case {
         name: "source that is left out",
         code: "CH-2004",
         category: "sources",
         hint: "",
-        spoil: |site| {
+        inject: |site| {
             let file = site.path("adapters/funeral/adapter.toml");
             fs::write(&file, fs::read_to_string(&file).unwrap().replace("\"GBK\"", "\"GBKK\"")).unwrap();
         },
@@ -155,35 +155,35 @@ const LOCAL: &[Case] = &[
         code: "CH-8271",
         category: "sources",
         hint: "network policy",
-        spoil: |site| site.source("postgres://hub:geheim@127.0.0.1:9/dibao"),
+        inject: |site| site.source("postgres://hub:geheim@127.0.0.1:9/dibao"),
     },
     Case {
         name: "source without its address",
         code: "CH-2007",
         category: "sources",
         hint: "environment",
-        spoil: Site::forget_source,
+        inject: Site::forget_source,
     },
     Case {
         name: "database unreachable",
         code: "CH-8201",
         category: "database",
         hint: "host and port",
-        spoil: |site| site.store("postgres://hub:geheim@127.0.0.1:9/hub"),
+        inject: |site| site.store("postgres://hub:geheim@127.0.0.1:9/hub"),
     },
     Case {
         name: "old tables",
         code: "CH-8204",
         category: "database",
         hint: "civilhub migrate",
-        spoil: |site| site.sql("DELETE FROM _sqlx_migrations WHERE version = (SELECT MAX(version) FROM _sqlx_migrations)"),
+        inject: |site| site.sql("DELETE FROM _sqlx_migrations WHERE version = (SELECT MAX(version) FROM _sqlx_migrations)"),
     },
     Case {
         name: "newer tables",
         code: "CH-8205",
         category: "database",
         hint: "newer program",
-        spoil: |site| {
+        inject: |site| {
             site.sql("INSERT INTO _sqlx_migrations (version, description, success, checksum, execution_time) VALUES (9999, 'x', 1, x'00', 1)")
         },
     },
@@ -192,14 +192,14 @@ const LOCAL: &[Case] = &[
         code: "CH-8206",
         category: "database",
         hint: "restore the copy",
-        spoil: |site| site.sql("UPDATE _sqlx_migrations SET checksum = x'00' WHERE version = 1"),
+        inject: |site| site.sql("UPDATE _sqlx_migrations SET checksum = x'00' WHERE version = 1"),
     },
     Case {
         name: "broker unreachable",
         code: "CH-8211",
         category: "broker",
         hint: "bus.url",
-        spoil: |site| site.broker("amqp://hub:geheim@127.0.0.1:9/%2f"),
+        inject: |site| site.broker("amqp://hub:geheim@127.0.0.1:9/%2f"),
     },
 ];
 
@@ -214,7 +214,7 @@ async fn healthy_setup_has_no_findings() {
         keys.sort_unstable();
         assert_eq!(keys, ["category", "code", "hint", "message", "status"]);
     }
-    rules::a_removed_one_is_told_until_it_is_retired(&mut site).await;
+    rules::removed_rule_is_reported_until_retired(&mut site).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

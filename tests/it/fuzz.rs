@@ -19,7 +19,7 @@ use mutate::Mutator;
 const RUNS: usize = 600;
 const SEED: u64 = 20_170_703;
 /// As libFuzzer's `-max_len`.
-const MOST_BYTES: usize = 65_536;
+const MAX_BYTES: usize = 65_536;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -30,7 +30,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// Reads a target's checked-in inputs: regressions or handwritten seeds.
-fn kept(folder: &str, target: &str) -> Vec<(String, Vec<u8>)> {
+fn checked_in_inputs(folder: &str, target: &str) -> Vec<(String, Vec<u8>)> {
     let Ok(entries) = fs::read_dir(root().join("fuzz").join(folder).join(target)) else { return Vec::new() };
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()).collect();
     files.sort();
@@ -40,8 +40,8 @@ fn kept(folder: &str, target: &str) -> Vec<(String, Vec<u8>)> {
 /// A target's initial corpus.
 fn inputs(target: &Target) -> Vec<(String, Vec<u8>)> {
     let mut all = seeds::of(target.name);
-    all.extend(kept("seeds", target.name));
-    all.extend(kept("regressions", target.name));
+    all.extend(checked_in_inputs("seeds", target.name));
+    all.extend(checked_in_inputs("regressions", target.name));
     all
 }
 
@@ -83,7 +83,7 @@ fn fuzz(name: &str) {
     let seed = number("CIVILHUB_FUZZ_SEED").unwrap_or(SEED);
     let runs = number("CIVILHUB_FUZZ_RUNS").map_or(RUNS, |runs| usize::try_from(runs).unwrap()) / target.cost;
     let corpus: Vec<&[u8]> = inputs.iter().map(|(_, bytes)| bytes.as_slice()).collect();
-    let mut mutator = Mutator::new(seed, target.words, MOST_BYTES);
+    let mut mutator = Mutator::new(seed, target.dictionary, MAX_BYTES);
     let mut slowest = std::time::Duration::ZERO;
     for round in 0..runs {
         let bytes = mutator.next(&corpus);

@@ -21,7 +21,7 @@ mod xlsx;
 use hub::Hub;
 
 /// The memory budget of the whole process for any input.
-const MOST_MIB: u64 = 256;
+const MAX_MIB: u64 = 256;
 
 /// One hub per source gets all its inputs, so leftovers of one input must not affect the next.
 macro_rules! sources {
@@ -31,11 +31,11 @@ macro_rules! sources {
             let mut hub = Hub::start($system).await;
             let idle = hub.high_water_mib();
             $source::all(&mut hub).await;
-            hub.names_no_citizen();
+            hub.assert_no_personal_data();
             let most = hub.high_water_mib();
             println!("{}: most resident memory {idle} MiB idle, {most} MiB after all", stringify!($source));
-            hub.ends_well().await;
-            assert!(most <= MOST_MIB, "{most} MiB resident");
+            hub.stop_and_verify().await;
+            assert!(most <= MAX_MIB, "{most} MiB resident");
         }
     )*};
 }

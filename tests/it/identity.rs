@@ -56,20 +56,20 @@ fn keys(seed: u8) -> IdentityKeys {
 }
 
 mod cases;
-mod chance;
+mod changing_records;
 mod commands;
 mod corrected;
 mod crowd;
+mod decisions;
 mod files;
 mod kills;
-mod lasting;
 mod linking;
 mod lists;
 mod model;
-mod province;
+mod properties;
+mod random_updates;
+mod scale;
 mod shifted;
-mod turning;
-mod years;
 mod zeros;
 
 /// Runs each test on every available database backend.
@@ -87,19 +87,19 @@ macro_rules! on_every_store {
 
 on_every_store! {
     linking:
-    evidence_links_asks_or_parts
-    twins_stay_two
-    two_routers_make_a_new_citizen_once
-    an_accepted_review_joins
-    who_is_told_apart_stays_apart
+    evidence_decides_between_link_review_and_new_person
+    twins_stay_distinct
+    two_routers_create_a_person_without_a_number_once
+    accepted_review_merges_the_persons
+    rejected_pair_merges_only_with_an_override
     golden_records_follow_their_records
-    receivers_of_an_old_key_are_told
-    routers_hear_what_humans_decide
-    a_merge_is_taken_back_as_it_was
-    an_answer_is_taken_back_and_asked_again
-    a_split_is_taken_back
-    receivers_hear_of_a_merge_and_of_its_end
-    families_that_share_half_are_one_household
+    receivers_of_an_old_key_are_notified
+    routers_pick_up_manual_decisions
+    undoing_a_merge_restores_both_persons
+    undoing_a_decision_reopens_its_review
+    undoing_a_split_rejoins_the_records
+    receivers_are_notified_of_a_merge_and_its_undo
+    families_that_share_half_their_members_are_one_household
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,76 +110,76 @@ async fn kills_during_linking_do_not_change_the_result() {
 
 on_every_store! {
     lasting:
-    what_a_human_joined_stays_joined
-    what_a_human_parted_stays_parted
-    a_rejected_record_does_not_come_by_itself
-    an_answer_leaves_a_later_word_alone
-    who_moves_keeps_the_records_of_the_old_home
-    who_moves_keeps_the_record_that_tells_of_it
-    who_moves_keeps_two_records_that_said_the_same
-    two_numbers_are_asked_about_once
-    the_records_of_a_namesake_leave_together
-    a_question_ends_when_the_twin_shows_her_own_number
-    what_a_batch_answers_itself_is_not_asked
-    a_record_that_fits_both_twins_waits_for_a_human
+    accepted_review_survives_later_records
+    manual_split_survives_later_records
+    rejected_review_survives_later_records
+    review_decision_keeps_a_newer_record_version
+    person_who_moves_keeps_records_with_the_old_address
+    person_who_moves_keeps_the_first_record_with_the_new_address
+    person_who_moves_keeps_two_formerly_identical_records
+    two_conflicting_numbers_open_one_review
+    records_of_a_namesake_are_split_off_together
+    review_closes_when_the_twin_gets_her_own_number
+    doubt_resolved_within_a_batch_opens_no_review
+    record_that_matches_both_twins_waits_for_review
     a_record_that_gains_its_own_number_leaves_the_namesake
-    earlier_decisions_last_too
-    a_record_that_fits_two_whom_a_human_parted_waits_for_one
-    a_doubt_ends_when_records_show_that_the_name_changed
+    decisions_from_before_the_migration_still_hold
+    record_that_matches_both_sides_of_a_split_waits_for_review
+    review_closes_when_records_prove_a_name_change
 }
 
 on_every_store! {
     corrected:
-    payees_without_a_name_are_several
-    a_record_that_turns_into_the_baby_is_not_believed
-    a_number_that_is_only_masked_stays
-    more_systems_win_a_number_once_a_human_has_parted_the_two
-    more_systems_win_a_number_from_a_stranger
-    no_majority_gives_a_number_to_whom_it_does_not_fit
+    unnamed_payees_of_one_account_stay_distinct
+    record_that_changes_to_a_babys_birthday_opens_a_review
+    masked_number_stays_with_its_owner
+    majority_wins_a_number_after_a_reviewer_separates_the_two
+    majority_of_systems_wins_a_number_from_a_stranger
+    majority_cannot_win_a_number_that_contradicts_the_person
     a_number_that_is_filled_in_later_is_claimed_too
-    a_child_without_a_birthday_takes_no_parents_number
-    a_question_goes_with_the_record_that_raised_it
-    a_number_goes_back_with_the_correction
-    a_number_goes_back_when_its_owner_comes_later
+    child_without_a_birthday_does_not_take_a_parents_number
+    review_follows_its_record_in_a_split
+    correction_returns_the_number_to_its_owner
+    corrected_number_goes_to_an_owner_who_arrives_later
 }
 
 on_every_store! {
     zeros:
-    a_number_that_ends_in_zeros_finds_who_alone_has_no_other
-    a_start_finds_stored_persons_whose_number_ends_in_zeros
+    number_ending_in_zeros_finds_its_only_possible_holder
+    startup_indexes_stored_numbers_that_end_in_zeros
 }
 
 on_every_store! {
     cases:
-    records_that_come_one_by_one_are_linked_by_the_table
+    streaming_matching_agrees_with_the_case_table
 }
 
 on_every_store! {
     province:
-    strangers_with_numbers_of_their_own_are_not_read
-    a_namesake_is_read_where_a_record_has_no_number
-    a_brother_is_read_when_his_name_stands_beside_the_number
-    a_start_reads_what_is_said_of_a_person_once
-    one_new_record_does_not_bring_in_the_persons_of_the_known
-    a_router_that_stands_by_keeps_up
-    routers_forget_whom_the_store_has_lost
+    candidates_with_a_different_valid_number_are_not_loaded
+    namesake_with_a_numberless_record_is_loaded
+    brother_is_loaded_when_his_name_comes_with_the_holders_number
+    startup_reads_each_distinct_statement_once
+    new_record_does_not_load_the_persons_of_known_records
+    standby_router_keeps_its_index_current
+    routers_drop_persons_lost_in_a_failover
     known_records_are_recalled_without_the_hot_index
 }
 
 on_every_store! {
     checks:
-    an_account_is_no_person
+    payees_who_share_an_account_stay_distinct
     one_number_is_one_person
-    old_and_new_numbers_meet
-    a_number_under_another_name_proves_nothing
+    links_15_digit_and_18_digit_numbers
+    same_number_with_another_name_does_not_link
     a_reference_that_gains_a_number_joins_two_persons
     two_valid_numbers_never_become_one_person
-    persons_of_one_batch_are_made_once
-    routers_at_once_make_each_citizen_once
-    merging_routers_agree
+    persons_in_one_batch_are_created_once
+    concurrent_routers_create_each_person_once
+    concurrent_merges_agree_on_the_surviving_key
     keys_survive_a_restart
-    other_keys_are_refused
-    no_number_and_no_name_in_plain_text
+    rejects_different_hashing_keys
+    stores_no_number_or_name_in_plain_text
 }
 
 pub(crate) fn query(system: &str, reference: &str, name: &str, number: &str) -> PersonQuery {
@@ -197,7 +197,7 @@ pub(crate) fn query(system: &str, reference: &str, name: &str, number: &str) -> 
     }
 }
 
-async fn one(index: &StoreIndex, query: PersonQuery) -> Resolution {
+async fn resolve_one(index: &StoreIndex, query: PersonQuery) -> Resolution {
     let mut resolutions = index.resolve(&[query]).await.unwrap();
     assert_eq!(resolutions.len(), 1);
     resolutions.remove(0)
@@ -225,24 +225,24 @@ mod checks {
 
     pub(super) async fn one_number_is_one_person(database: &Database) {
         let index = database.index().await;
-        let first = one(&index, query("urban-dibao", "m:1", "王喆", &number(1))).await;
+        let first = resolve_one(&index, query("urban-dibao", "m:1", "王喆", &number(1))).await;
         assert!(first.created && first.evidence == Evidence::New);
         // Run twice to check that the first lookup does not change the result.
         for _ in 0..2 {
-            let second = one(&index, query("funeral", "f:9", "王 哲", &number(1))).await;
+            let second = resolve_one(&index, query("funeral", "f:9", "王 哲", &number(1))).await;
             assert_eq!((second.key.clone(), second.created), (first.key.clone(), false));
             assert_eq!(second.evidence, Evidence::Number);
         }
-        let third = one(&index, query("funeral", "f:9", "", "")).await;
+        let third = resolve_one(&index, query("funeral", "f:9", "", "")).await;
         assert_eq!((third.key, third.evidence), (first.key.clone(), Evidence::Reference));
-        let wild = one(&index, query("tekun", "t:1", "王?", &number(1))).await;
+        let wild = resolve_one(&index, query("tekun", "t:1", "王?", &number(1))).await;
         assert_eq!(wild.key, first.key);
-        let other = one(&index, query("funeral", "f:10", "王喆", &number(2))).await;
+        let other = resolve_one(&index, query("funeral", "f:10", "王喆", &number(2))).await;
         assert_ne!(other.key, first.key);
     }
 
     /// Three payees share one account, as with a guardian, a village or a care home.
-    pub(super) async fn an_account_is_no_person(database: &Database) {
+    pub(super) async fn payees_who_share_an_account_stay_distinct(database: &Database) {
         let index = database.index().await;
         let names = ["王喆", "李秀英", "赵小梅"];
         let batch = names.map(|name| query("fund-payment", "account:1", name, ""));
@@ -264,7 +264,7 @@ mod checks {
         // A typo, or text that the bank cuts off or adds, does not create another payee.
         for name in ["王哲", "王 喆", "王喆（户主）"] {
             assert_eq!(
-                one(&database.index().await, query("fund-payment", "account:1", name, "")).await.key,
+                resolve_one(&database.index().await, query("fund-payment", "account:1", name, "")).await.key,
                 first[0].key,
                 "{name}"
             );
@@ -273,7 +273,7 @@ mod checks {
         let brothers = [query("a", "family:1", "张国强", &number(1)), query("a", "family:1", "张国伟", "")];
         let brothers = index_of(&database.index().await, &brothers).await;
         assert_ne!(brothers[0], brothers[1]);
-        let renamed = one(&database.index().await, query("a", "family:1", "张小宝", &number(1))).await;
+        let renamed = resolve_one(&database.index().await, query("a", "family:1", "张小宝", &number(1))).await;
         assert_eq!(
             (&renamed.key, rules(&renamed)),
             (&brothers[0], vec![OTHER]),
@@ -285,24 +285,24 @@ mod checks {
         index.resolve(batch).await.unwrap().into_iter().map(|answer| answer.key).collect()
     }
 
-    pub(super) async fn old_and_new_numbers_meet(database: &Database) {
+    pub(super) async fn links_15_digit_and_18_digit_numbers(database: &Database) {
         let index = database.index().await;
-        let old = one(&index, query("tekun", "t:1", "张建国", "220105800315004")).await;
-        let new = one(&index, query("urban-dibao", "m:1", "张建国", "２２０１０５１９８００３１５００４２")).await;
+        let old = resolve_one(&index, query("tekun", "t:1", "张建国", "220105800315004")).await;
+        let new = resolve_one(&index, query("urban-dibao", "m:1", "张建国", "２２０１０５１９８００３１５００４２")).await;
         assert_eq!(old.key, new.key);
-        let bad = one(&index, query("urban-dibao", "m:2", "张建国", "220105198003150041")).await;
+        let bad = resolve_one(&index, query("urban-dibao", "m:2", "张建国", "220105198003150041")).await;
         assert_eq!(bad.key, new.key, "a wrong check digit still links with the same name and birthday");
         assert_eq!(rules(&bad), ["number-bad"]);
-        let stranger = one(&index, query("urban-dibao", "m:3", "李秀英", "220105198003150041")).await;
+        let stranger = resolve_one(&index, query("urban-dibao", "m:3", "李秀英", "220105198003150041")).await;
         assert_ne!(stranger.key, new.key);
     }
 
-    pub(super) async fn a_number_under_another_name_proves_nothing(database: &Database) {
+    pub(super) async fn same_number_with_another_name_does_not_link(database: &Database) {
         let index = database.index().await;
-        let holder = one(&index, query("urban-dibao", "m:1", "王喆", &number(1))).await;
+        let holder = resolve_one(&index, query("urban-dibao", "m:1", "王喆", &number(1))).await;
         let mut seen = HashSet::new();
         for _ in 0..3 {
-            let clash = one(&index, query("rural-dibao", "r:1", "李秀英", &number(1))).await;
+            let clash = resolve_one(&index, query("rural-dibao", "r:1", "李秀英", &number(1))).await;
             assert_ne!(clash.key, holder.key);
             assert_eq!(rules(&clash), ["number-held-by-other-name"]);
             seen.insert(clash.key);
@@ -310,23 +310,23 @@ mod checks {
         assert_eq!(seen.len(), 1, "the reference finds the second person again");
         let store = database.open().await;
         assert_eq!(count(&store, "review_item WHERE reason = 'number-held-by-other-name' AND state = 'open'").await, 1);
-        let again = one(&index, query("funeral", "f:1", "王喆", &number(1))).await;
+        let again = resolve_one(&index, query("funeral", "f:1", "王喆", &number(1))).await;
         assert_eq!(again.key, holder.key, "the number stays with its first holder");
     }
 
     pub(super) async fn a_reference_that_gains_a_number_joins_two_persons(database: &Database) {
         let (here, elsewhere) = (database.index().await, database.index().await);
-        let older = one(&here, query("shelter", "s:1", "赵六", "")).await;
-        assert_eq!(one(&elsewhere, query("shelter", "s:1", "赵六", "")).await.key, older.key);
+        let older = resolve_one(&here, query("shelter", "s:1", "赵六", "")).await;
+        assert_eq!(resolve_one(&elsewhere, query("shelter", "s:1", "赵六", "")).await.key, older.key);
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        let younger = one(&here, query("urban-dibao", "m:1", "赵六", &number(1))).await;
+        let younger = resolve_one(&here, query("urban-dibao", "m:1", "赵六", &number(1))).await;
         assert_ne!(older.key, younger.key);
-        assert_eq!(one(&elsewhere, query("urban-dibao", "m:1", "赵六", &number(1))).await.key, younger.key);
+        assert_eq!(resolve_one(&elsewhere, query("urban-dibao", "m:1", "赵六", &number(1))).await.key, younger.key);
 
-        let joined = one(&here, query("shelter", "s:1", "赵六", &number(1))).await;
+        let joined = resolve_one(&here, query("shelter", "s:1", "赵六", &number(1))).await;
         assert_eq!(joined.key, older.key, "the older key survives");
         // The other router has already returned the retired key once.
-        let seen = one(&elsewhere, query("urban-dibao", "m:1", "赵六", &number(1))).await;
+        let seen = resolve_one(&elsewhere, query("urban-dibao", "m:1", "赵六", &number(1))).await;
         assert_eq!(seen.key, older.key);
         assert_eq!(here.current(&younger.key).await.unwrap(), older.key);
 
@@ -339,24 +339,24 @@ mod checks {
 
     pub(super) async fn two_valid_numbers_never_become_one_person(database: &Database) {
         let index = database.index().await;
-        let one_key = one(&index, query("urban-dibao", "m:1", "孙八", &number(1))).await.key;
-        let two_key = one(&index, query("rural-dibao", "r:1", "孙八", &number(2))).await.key;
+        let one_key = resolve_one(&index, query("urban-dibao", "m:1", "孙八", &number(1))).await.key;
+        let two_key = resolve_one(&index, query("rural-dibao", "r:1", "孙八", &number(2))).await.key;
         assert_ne!(one_key, two_key);
         // The number of the first appears under the reference of the second.
-        let crossed = one(&index, query("rural-dibao", "r:1", "孙八", &number(1))).await;
+        let crossed = resolve_one(&index, query("rural-dibao", "r:1", "孙八", &number(1))).await;
         assert_eq!(crossed.key, one_key);
         assert_eq!(rules(&crossed), ["two-valid-numbers"]);
         // A number nobody holds appears under the reference of the first.
-        let changed = one(&index, query("urban-dibao", "m:1", "孙八", &number(3))).await;
+        let changed = resolve_one(&index, query("urban-dibao", "m:1", "孙八", &number(3))).await;
         assert_eq!((changed.key.clone(), rules(&changed)), (one_key.clone(), vec!["two-valid-numbers"]));
-        assert_eq!(one(&index, query("rural-dibao", "r:1", "孙八", &number(2))).await.key, two_key);
+        assert_eq!(resolve_one(&index, query("rural-dibao", "r:1", "孙八", &number(2))).await.key, two_key);
         let store = database.open().await;
         assert_eq!(count(&store, "person WHERE state = 'merged'").await, 0);
         // One review task for the pair, and one for each of the two contradictions.
         assert_eq!(count(&store, "review_item WHERE reason = 'two-valid-numbers'").await, 3);
     }
 
-    pub(super) async fn persons_of_one_batch_are_made_once(database: &Database) {
+    pub(super) async fn persons_in_one_batch_are_created_once(database: &Database) {
         let index = database.index().await;
         let batch = [
             query("shelter", "s:1", "周九", ""),
@@ -379,12 +379,12 @@ mod checks {
         let after = database.index().await.resolve(&batch).await.unwrap();
         assert!(answers.iter().zip(&after).all(|(before, after)| before.key == after.key && !after.created));
         let clash = PersonQuery { event: "third".into(), ..query("shelter", "", "李秀英", &number(1)) };
-        let first = one(&index, clash.clone()).await;
-        assert_eq!(one(&database.index().await, clash).await.key, first.key);
+        let first = resolve_one(&index, clash.clone()).await;
+        assert_eq!(resolve_one(&database.index().await, clash).await.key, first.key);
         assert_eq!(count(&store, "person").await, 4);
     }
 
-    pub(super) async fn routers_at_once_make_each_citizen_once(database: &Database) {
+    pub(super) async fn concurrent_routers_create_each_person_once(database: &Database) {
         let indexes = [Arc::new(database.index().await), Arc::new(database.index().await)];
         let tasks = (0..8_u32).map(|task| {
             let index = Arc::clone(&indexes[task as usize % 2]);
@@ -415,7 +415,7 @@ mod checks {
     }
 
     /// Persons known only by reference get their ID numbers in two routers at once.
-    pub(super) async fn merging_routers_agree(database: &Database) {
+    pub(super) async fn concurrent_merges_agree_on_the_surviving_key(database: &Database) {
         let indexes = [Arc::new(database.index().await), Arc::new(database.index().await)];
         let seed: Vec<_> = (0..40).map(|n| query("shelter", &format!("s:{n}"), "郑一", "")).collect();
         let known = indexes[0].resolve(&seed).await.unwrap();
@@ -437,7 +437,7 @@ mod checks {
         assert_eq!(count(&store, "source_record s JOIN person p ON p.person_key = s.person_key AND p.state = 'merged'").await, 0);
         for (n, known) in known.iter().enumerate() {
             for index in &indexes {
-                let now = one(index, query("funeral", "", "郑一", &number(u32::try_from(n).unwrap()))).await;
+                let now = resolve_one(index, query("funeral", "", "郑一", &number(u32::try_from(n).unwrap()))).await;
                 assert_eq!(now.key, known.key, "the first key of citizen {n} survives");
             }
         }
@@ -454,24 +454,24 @@ mod checks {
         }
     }
 
-    pub(super) async fn other_keys_are_refused(database: &Database) {
-        let first = one(&database.index().await, query("urban-dibao", "m:1", "陈三", &number(1))).await;
+    pub(super) async fn rejects_different_hashing_keys(database: &Database) {
+        let first = resolve_one(&database.index().await, query("urban-dibao", "m:1", "陈三", &number(1))).await;
         let wrong = StoreIndex::new(database.open().await, keys(2)).unwrap();
         let error = wrong.resolve(&[query("urban-dibao", "m:1", "陈三", &number(1))]).await.unwrap_err();
         assert!(error.to_string().contains("CH-5002"), "{error}");
         let store = database.open().await;
         assert_eq!(count(&store, "person").await, 1);
-        assert_eq!(one(&database.index().await, query("urban-dibao", "m:1", "陈三", &number(1))).await.key, first.key);
+        assert_eq!(resolve_one(&database.index().await, query("urban-dibao", "m:1", "陈三", &number(1))).await.key, first.key);
     }
 
-    pub(super) async fn no_number_and_no_name_in_plain_text(database: &Database) {
+    pub(super) async fn stores_no_number_or_name_in_plain_text(database: &Database) {
         let index = database.index().await;
         let mut person = query("urban-dibao", &format!("id:{}", number(1)), "褚四", &number(1));
         person.phone = Some("13800000000".to_owned());
-        one(&index, person).await;
-        one(&index, query("rural-dibao", "r:1", "卫五", &number(1))).await;
-        one(&index, query("shelter", "s:1", "褚四", "")).await;
-        one(&index, query("shelter", "s:1", "褚四", &number(1))).await;
+        resolve_one(&index, person).await;
+        resolve_one(&index, query("rural-dibao", "r:1", "卫五", &number(1))).await;
+        resolve_one(&index, query("shelter", "s:1", "褚四", "")).await;
+        resolve_one(&index, query("shelter", "s:1", "褚四", &number(1))).await;
         let store = database.open().await;
         let tables = "person person_redirect source_record person_identifier review_item identity_event statement said";
         for table in tables.split(' ') {

@@ -31,13 +31,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     store::{Db, on_both},
-    support::{eventually, meddled::meddled},
+    support::{eventually, intercept::intercepted},
 };
 
 on_both! {
-    deliveries_that_wait_go_together
-    one_that_fails_fails_alone
-    what_a_sender_has_given_up_is_not_kept
+    waiting_deliveries_are_published_together
+    failing_delivery_does_not_fail_its_batch
+    abandoned_requests_are_dropped
 }
 
 const ADAPTER: &str = "[system]\nslug = \"bell\"\nname = \"x\"\nowner = \"y\"\n[source]\nkind = \"http_push\"\n\
@@ -49,7 +49,7 @@ const PROGRAM: &str = r#"
 const POISON: usize = 13;
 
 /// A slow bus that counts its round trips.
-async fn far(trips: Arc<AtomicUsize>, bus: Arc<dyn Bus>, batch: Vec<Message>) -> Vec<Confirm> {
+async fn slow_publish(trips: Arc<AtomicUsize>, bus: Arc<dyn Bus>, batch: Vec<Message>) -> Vec<Confirm> {
     trips.fetch_add(1, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(300)).await;
     let poison = format!("\"no\":\"N{POISON}\"");
@@ -57,7 +57,7 @@ async fn far(trips: Arc<AtomicUsize>, bus: Arc<dyn Bus>, batch: Vec<Message>) ->
     bus.publish(batch).await
 }
 
-struct Place {
+struct Fixture {
     trips: Arc<AtomicUsize>,
     store: Store,
     intake: PushIntake,
@@ -66,7 +66,7 @@ struct Place {
     _db: Db,
 }
 
-impl Place {
+impl Fixture {
     async fn new(db: Db) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let adapter = dir.path().join("bell");
@@ -79,12 +79,12 @@ impl Place {
         let trips = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&trips);
         let shared = AdapterContext {
-            bus: meddled(bus, move |bus, batch| far(Arc::clone(&counted), bus, batch)),
+            bus: intercepted(bus, move |bus, batch| slow_publish(Arc::clone(&counted), bus, batch)),
             store: store.high_priority(),
             keys: Keys::dry_run(),
             cancel: CancellationToken::new(),
-            orders: ControlView::default(),
-            hands: BatchLimiter::default(),
+            control: ControlView::default(),
+            limiter: BatchLimiter::default(),
         };
         let mut tasks = JoinSet::new();
         let intake = PushIntake::start(&[spec], &shared, &mut tasks).await.unwrap();
@@ -122,8 +122,8 @@ fn delivery(number: usize) -> Batch {
     Batch { rows: vec![row], ..Batch::default() }
 }
 
-async fn deliveries_that_wait_go_together(db: Db) {
-    let mut fixture = Place::new(db).await;
+async fn waiting_deliveries_are_published_together(db: Db) {
+    let mut fixture = Fixture::new(db).await;
     assert!(fixture.push(POISON).await.is_empty());
     assert_eq!(fixture.counted().await, 13);
     assert!(fixture.trips.load(Ordering::SeqCst) <= 3, "each delivery went alone");
@@ -134,15 +134,15 @@ async fn deliveries_that_wait_go_together(db: Db) {
     assert!(fixture.tasks.join_next().await.unwrap().is_ok(), "the task outlives the intake");
 }
 
-async fn one_that_fails_fails_alone(db: Db) {
-    let fixture = Place::new(db).await;
+async fn failing_delivery_does_not_fail_its_batch(db: Db) {
+    let fixture = Fixture::new(db).await;
     assert_eq!(fixture.push(20).await, [POISON]);
     assert_eq!(fixture.counted().await, 19);
 }
 
 /// Otherwise each retry during an outage would stay in memory.
-async fn what_a_sender_has_given_up_is_not_kept(db: Db) {
-    let (fixture, system) = (Place::new(db).await, "bell".into());
+async fn abandoned_requests_are_dropped(db: Db) {
+    let (fixture, system) = (Fixture::new(db).await, "bell".into());
     let impatient = async {
         eventually(Duration::from_secs(20), "the first is on its way", async || fixture.trips.load(Ordering::SeqCst) == 1).await;
         for number in 1..10 {

@@ -16,7 +16,7 @@ use tokio::net::TcpSocket;
 use crate::support::{
     eventually,
     folders::copy,
-    look::{Look, sum},
+    inspector::{Inspector, sum},
     mariadb::MariaDb,
     postgres::Postgres,
     program, reserved_port, script,
@@ -112,7 +112,7 @@ impl Machine {
 
     /// Waits until the totals fit. Closes the database afterwards, because the next job may replace it.
     async fn until(&self, what: &str, fit: impl Fn([i64; 4]) -> bool) {
-        let inspector = Look::in_folder(&self.home().join("data")).await;
+        let inspector = Inspector::in_folder(&self.home().join("data")).await;
         eventually(Duration::from_secs(60), what, async || {
             let books = inspector.books().await;
             fit([
@@ -326,13 +326,13 @@ async fn keys_are_rotated_while_the_hub_runs() {
     );
     assert!(output.contains(" 0 faults") && output.contains("sealed anew"), "{output}");
     let new = Keys::load(&data.join("keys.toml")).unwrap();
-    assert!(new.before.is_none() && new.aes != old.aes && new.hmac == old.hmac);
+    assert!(new.previous.is_none() && new.aes != old.aes && new.hmac == old.hmac);
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
     let columns = "SELECT m.name, c.name FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.type = 'table' AND c.type = 'TEXT' AND m.name NOT GLOB '_sqlx_*'";
     let (mut sealed, mut left) = (0, Vec::new());
     let reseals =
-        Keys { before: Some(settings::keys::PreviousKeys { aes: old.aes, ledger: old.ledger.verifying_key() }), ..new.clone() };
-    let reads = Keys { before: Some(settings::keys::PreviousKeys { aes: new.aes, ledger: new.ledger.verifying_key() }), ..old };
+        Keys { previous: Some(settings::keys::PreviousKeys { aes: old.aes, ledger: old.ledger.verifying_key() }), ..new.clone() };
+    let reads = Keys { previous: Some(settings::keys::PreviousKeys { aes: new.aes, ledger: new.ledger.verifying_key() }), ..old };
     for column in store.read(columns, &[]).await.unwrap() {
         let (table, name) = (column.text(0), column.text(1));
         for row in store.read(&format!("SELECT \"{name}\" FROM \"{table}\""), &[]).await.unwrap() {
@@ -351,7 +351,7 @@ async fn keys_are_rotated_while_the_hub_runs() {
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .find(|path| path.to_string_lossy().contains("until-"));
-    assert_eq!(Keys::load(&old_key_file.unwrap()).unwrap().before.map(|before| before.aes), Some(reads.aes));
+    assert_eq!(Keys::load(&old_key_file.unwrap()).unwrap().previous.map(|before| before.aes), Some(reads.aes));
     // A machine with the old key file cannot sign anything. A rotation cannot be finished on a database that no hub uses.
     let refused = machine.follow("CIVILHUB__KEYS__FILE=old.toml civilhub adapter pause funeral --reason x 2>&1 || true", &[]);
     assert!(refused.contains("CH-5002"), "{refused}");

@@ -13,15 +13,15 @@ use super::support::{
 };
 
 mod every;
+mod file_encodings;
 mod formats;
 mod live;
 mod new_townships;
 mod play;
 mod quirks;
 mod rows;
-mod saved;
-mod spelled;
-mod walk;
+mod tutorial;
+mod value_forms;
 
 /// The conformance checks that run in addition to the golden samples.
 const CHECKS: [&str; 5] = ["schema", "idempotence", "order", "bad-rows", "cases"];
@@ -29,7 +29,7 @@ const CHECKS: [&str; 5] = ["schema", "idempotence", "order", "bad-rows", "cases"
 /// Runs the `--all` commands on a small folder. The module `every` checks all shipped adapters.
 #[test]
 fn coverage_lint_and_test_pass_for_a_whole_folder() {
-    let dir = room_of(&["assist-hall", "fund-payment"]);
+    let dir = workspace_with(&["assist-hall", "fund-payment"]);
     let json = |command: &str| -> Value {
         let done = program::command(&["adapter", command, "--all", "-o", "json"]).current_dir(dir.path()).output().unwrap();
         assert!(done.status.success(), "{command}: {done:?}");
@@ -51,7 +51,7 @@ fn coverage_lint_and_test_pass_for_a_whole_folder() {
 /// The adapters embedded in the binary have no samples, so users do run into this.
 #[test]
 fn an_adapter_without_samples_says_why_it_fails() {
-    let dir = room_of(&["funeral"]);
+    let dir = workspace_with(&["funeral"]);
     fs::remove_dir_all(dir.path().join("adapters/funeral/samples")).unwrap();
     let (code, output) = run_in(dir.path(), &["adapter", "test", "funeral"]);
     assert!(code == Some(1) && output.contains("CH-3557") && output.contains("1 failed"), "{output}");
@@ -59,7 +59,7 @@ fn an_adapter_without_samples_says_why_it_fails() {
 
 #[test]
 fn docs_have_lineage_and_catalogue() {
-    let dir = room_of(&["funeral", "urban-dibao"]);
+    let dir = workspace_with(&["funeral", "urban-dibao"]);
     let (code, output) = run_in(dir.path(), &["adapter", "docs", "--out", "."]);
     assert_eq!(code, Some(0), "{output}");
     let page = fs::read_to_string(dir.path().join("urban-dibao.md")).unwrap();
@@ -71,7 +71,7 @@ fn docs_have_lineage_and_catalogue() {
 }
 
 /// A folder with the hub's schemas and configuration, and one adapter of its own.
-fn room(adapter: &[(&str, &str)]) -> tempfile::TempDir {
+fn workspace(adapter: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for folder in ["schemas", "config"] {
         copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &dir.path().join(folder));
@@ -86,8 +86,8 @@ fn room(adapter: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 /// A workspace with these shipped adapters.
-fn room_of(systems: &[&str]) -> tempfile::TempDir {
-    let dir = room(&[]);
+fn workspace_with(systems: &[&str]) -> tempfile::TempDir {
+    let dir = workspace(&[]);
     for system in systems {
         copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system), &dir.path().join("adapters").join(system));
     }
@@ -128,7 +128,7 @@ const SAMPLE: &str = "BH,XM,SFZH\nR1,张三,220171197001010053\n";
 
 #[test]
 fn lint_reports_the_location_and_suggests_a_name() {
-    let dir = room(&[("adapter.toml", TOML), ("rz.vrl", PROGRAM), ("samples/rz.a.csv", SAMPLE)]);
+    let dir = workspace(&[("adapter.toml", TOML), ("rz.vrl", PROGRAM), ("samples/rz.a.csv", SAMPLE)]);
     let (code, output) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
     assert_eq!(code, Some(1), "{output}");
     for expected in [
@@ -162,7 +162,7 @@ fn trimming_is_not_coverage_and_a_misspelt_dataset_is_reported() {
     let program = PROGRAM.replace(".BHH", ".BH").replace("\"person\"", "\"persons\"");
     let program = format!(". = map_values(.) -> |value| {{ strip_whitespace(to_string!(value)) }}\n{program}");
     let sample = "BH,XM,SFZH,ZZ\nR1,张三,220171197001010053,某路\n";
-    let dir = room(&[("adapter.toml", &toml), ("rz.vrl", &program), ("samples/rz.a.csv", sample)]);
+    let dir = workspace(&[("adapter.toml", &toml), ("rz.vrl", &program), ("samples/rz.a.csv", sample)]);
     let (code, output) = run_in(dir.path(), &["adapter", "coverage", "shelter"]);
     assert!(code == Some(1) && output.contains("ZZ") && !output.contains("SFZH"), "{output}");
     let (_, output) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
@@ -172,7 +172,7 @@ fn trimming_is_not_coverage_and_a_misspelt_dataset_is_reported() {
 /// All receivers see the key, so a name in it would leak.
 #[test]
 fn draft_keeps_names_out_of_keys_and_lint_warns_of_them() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let sample =
         "姓名,联系电话,性别,行政区划\n王芳,13805802577,女,220105\n李建国,13809299299,男,220105\n赵秀英,13807316408,女,220105\n";
     fs::write(dir.path().join("RY_201707.csv"), sample).unwrap();
@@ -191,7 +191,7 @@ fn draft_keeps_names_out_of_keys_and_lint_warns_of_them() {
 
 #[test]
 fn lint_warns_of_an_id_number_in_a_reference() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     fs::write(dir.path().join("ry.csv"), "姓名,身份证号\n郭建军,220171197001010053\n何秀兰,220171197211050029\n").unwrap();
     run_in(dir.path(), &["adapter", "new", "own", "--from", "ry.csv", "--dataset", "person"]);
     let warns = || run_in(dir.path(), &["adapter", "lint", "own"]).1.contains("CH-3565");
@@ -213,7 +213,7 @@ fn careless_mapping_fails_the_conformance_checks() {
   "record": { "person_ref": "s:" + to_string!(%row), "id_type": "99", "id_number": string(.SFZH) ?? "00000", "name": nfkc(.XM), "sex": "1", "birth_date": "1970-01-01" } }]
 "#;
     let sample = format!("{SAMPLE}R2,李四,220171198502020022\n");
-    let dir = room(&[("adapter.toml", &toml), ("rz.vrl", careless), ("samples/rz.a.csv", &sample)]);
+    let dir = workspace(&[("adapter.toml", &toml), ("rz.vrl", careless), ("samples/rz.a.csv", &sample)]);
     let (code, output) = run_in(dir.path(), &["adapter", "test", "shelter", "--accept"]);
     assert_eq!(code, Some(1));
     for expected in
@@ -225,7 +225,7 @@ fn careless_mapping_fails_the_conformance_checks() {
 
 #[test]
 fn new_adapter_contains_no_values_of_the_real_file() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let real = "BH,XM,SFZH,LXDH,ZZ,RZSJ\nRZ9001,司马相如,220171196512230010,13843119876,吉林省某市某路7号,2016-01-09 08:05:00\nRZ9002,诸葛孔明,220171195803120116,13843119877,吉林省某市某路9号,2016-02-10 09:05:00\n";
     fs::write(dir.path().join("rz.csv"), real).unwrap();
     let (code, output) = run_in(dir.path(), &["adapter", "new", "shelter", "--from", "rz.csv", "--dataset", "person"]);
@@ -272,7 +272,7 @@ fn a_first_draft_from_any_usual_file_passes_its_own_test() {
         ("名册201707.csv", GB18030.encode(&titled).0.into_owned()),
         ("名册.xlsx", bytes(&[sheet]).unwrap()),
     ];
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     for (at, (name, bytes)) in files.iter().enumerate() {
         let slug = format!("list-{at}");
         fs::write(dir.path().join(name), bytes).unwrap();

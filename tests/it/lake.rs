@@ -27,25 +27,25 @@ use tokio::sync::OnceCell;
 
 use crate::support::postgres::Postgres;
 
+mod maintenance;
 mod mount;
-mod neighbours;
 mod objects;
+mod other_engines;
 mod readers;
 mod shares;
-mod years;
 
 /// A database in a temporary folder, and a lake in the same folder or in an object store.
-struct Bench {
+struct LakeFixture {
     folder: tempfile::TempDir,
     /// The URL and credentials of an object store.
-    elsewhere: Option<(String, HashMap<String, String>)>,
+    object_store: Option<(String, HashMap<String, String>)>,
     /// A PostgreSQL database to use instead of SQLite, created on first use.
     postgres: Option<OnceCell<String>>,
 }
 
-impl Bench {
+impl LakeFixture {
     fn new() -> Self {
-        Self { folder: tempfile::tempdir().unwrap(), elsewhere: None, postgres: None }
+        Self { folder: tempfile::tempdir().unwrap(), object_store: None, postgres: None }
     }
 
     fn on_postgres() -> Self {
@@ -70,17 +70,17 @@ impl Bench {
     }
 
     async fn open(&self, options: LakeOptions) -> LakeTarget {
-        let (address, storage) = self.place();
+        let (address, storage) = self.location();
         LakeTarget::open(&address, self.store().await, &schemas(), LakeOptions { storage, ..options }).await.unwrap()
     }
 
     async fn counts(&self) -> HashMap<String, u64> {
-        let (address, storage) = self.place();
+        let (address, storage) = self.location();
         lake::counts(&address, &storage).await.unwrap().into_iter().collect()
     }
 
-    fn place(&self) -> (String, HashMap<String, String>) {
-        self.elsewhere.clone().unwrap_or_else(|| (self.root().display().to_string(), HashMap::new()))
+    fn location(&self) -> (String, HashMap<String, String>) {
+        self.object_store.clone().unwrap_or_else(|| (self.root().display().to_string(), HashMap::new()))
     }
 
     fn parquet_files(&self, dataset: &str) -> usize {
@@ -156,14 +156,14 @@ impl StepHook for StopAfter {
 
 #[tokio::test]
 async fn one_row_per_delivery_after_a_crash_at_any_step() {
-    steps_end_early(Bench::new).await;
+    crash_after_each_step(LakeFixture::new).await;
 }
 
-async fn steps_end_early(make: impl Fn() -> Bench) {
+async fn crash_after_each_step(make: impl Fn() -> LakeFixture) {
     for step in WriteStep::ALL {
         let bench = make();
         let batch = people(0..20);
-        let dying = bench.open(LakeOptions { watch: StopAfter::new(step), ..LakeOptions::default() }).await;
+        let dying = bench.open(LakeOptions { step_hook: StopAfter::new(step), ..LakeOptions::default() }).await;
         let outcomes = dying.deliver(&batch).await;
         assert!(
             outcomes.iter().all(|outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == lake::STOPPED))
@@ -181,10 +181,10 @@ async fn steps_end_early(make: impl Fn() -> Bench) {
 #[tokio::test]
 async fn another_writer_resolves_the_batch_of_a_crashed_one() {
     for step in WriteStep::ALL {
-        let bench = Bench::new();
+        let bench = LakeFixture::new();
         let options = |writer: &str| LakeOptions { writer: writer.to_owned(), ..LakeOptions::default() };
         let other = bench.open(options("b")).await;
-        let dying = bench.open(LakeOptions { watch: StopAfter::new(step), ..options("a") }).await;
+        let dying = bench.open(LakeOptions { step_hook: StopAfter::new(step), ..options("a") }).await;
         dying.deliver(&people(0..5)).await;
         assert_eq!(delivered(&other.deliver(&people(0..8)).await), 8, "after {step:?}");
         // The first writer restarts under the same name.
@@ -213,9 +213,9 @@ impl StepHook for Interloper {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn fenced_writer_that_is_still_alive_does_not_write_twice() {
     for step in [WriteStep::Claimed, WriteStep::FileWritten, WriteStep::Committed] {
-        let bench = Bench::new();
+        let bench = LakeFixture::new();
         let (sender, mut paused) = tokio::sync::mpsc::unbounded_channel();
-        let slow = LakeOptions { writer: "a".into(), watch: Arc::new(Interloper(step, sender)), ..LakeOptions::default() };
+        let slow = LakeOptions { writer: "a".into(), step_hook: Arc::new(Interloper(step, sender)), ..LakeOptions::default() };
         let fast = bench.open(LakeOptions { writer: "b".into(), checkpoint_every: 1, ..LakeOptions::default() }).await;
         // A cleaned log without `_last_checkpoint` is reloaded for each batch. That reload must not bypass the fence.
         for number in 5..7 {
@@ -234,7 +234,7 @@ async fn fenced_writer_that_is_still_alive_does_not_write_twice() {
         if step == WriteStep::FileWritten {
             // New columns make the commit retry on the latest version. The retry must not bypass the fence either.
             let wider = [LakeSchema::new("person", json!({ "properties": { "remark": { "type": "string" } } }))];
-            LakeTarget::open(&bench.place().0, bench.store().await, &wider, LakeOptions::default()).await.unwrap();
+            LakeTarget::open(&bench.location().0, bench.store().await, &wider, LakeOptions::default()).await.unwrap();
         }
         assert_eq!(delivered(&fast.deliver(&people(0..5)).await), 5);
         drop(paused);
@@ -247,7 +247,7 @@ async fn fenced_writer_that_is_still_alive_does_not_write_twice() {
 
 #[tokio::test]
 async fn duplicates_are_recognised_and_get_the_first_receipt() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     let target = bench.open(LakeOptions::default()).await;
     let first = target.deliver(&people(0..3)).await;
     let mut mixed = people(2..5);
@@ -262,7 +262,7 @@ async fn duplicates_are_recognised_and_get_the_first_receipt() {
 
 #[tokio::test]
 async fn bad_record_does_not_fail_its_batch() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     let target = bench.open(LakeOptions::default()).await;
     let batch = [
         person("good"),
@@ -273,7 +273,7 @@ async fn bad_record_does_not_fail_its_batch() {
     let outcomes = target.deliver(&batch).await;
     assert_eq!(delivered(&outcomes), 2);
     let Outcome::Refused(fault) = &outcomes[1] else { panic!("{:?}", outcomes[1]) };
-    assert_eq!((fault.code, fault.place.pointer.as_deref()), (lake::MISFIT, Some("/data/record/birth_date")));
+    assert_eq!((fault.code, fault.place.pointer.as_deref()), (lake::TYPE_MISMATCH, Some("/data/record/birth_date")));
     let Outcome::Refused(fault) = &outcomes[2] else { panic!("{:?}", outcomes[2]) };
     assert_eq!(fault.code, lake::UNKNOWN_DATASET);
     assert_eq!(bench.counts().await, HashMap::from([("person".into(), 1), ("assistance-payment".into(), 1)]));
@@ -283,17 +283,17 @@ async fn bad_record_does_not_fail_its_batch() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_writers_share_a_table() {
-    writers_meet(Bench::new()).await;
+    concurrent_writers(LakeFixture::new()).await;
 }
 
 /// Unlike SQLite, PostgreSQL lets two writers claim a delivery concurrently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_row_per_delivery_on_postgresql_too() {
-    steps_end_early(Bench::on_postgres).await;
-    writers_meet(Bench::on_postgres()).await;
+    crash_after_each_step(LakeFixture::on_postgres).await;
+    concurrent_writers(LakeFixture::on_postgres()).await;
 }
 
-async fn writers_meet(bench: Bench) {
+async fn concurrent_writers(bench: LakeFixture) {
     let mut tasks = Vec::new();
     for writer in ["a", "b", "a"] {
         let target = bench.open(LakeOptions { writer: writer.to_owned(), ..LakeOptions::default() }).await;
@@ -318,10 +318,10 @@ async fn writers_meet(bench: Bench) {
 
 #[tokio::test]
 async fn compaction_keeps_every_row() {
-    files_are_merged(Bench::new()).await;
+    files_are_merged(LakeFixture::new()).await;
 }
 
-async fn files_are_merged(bench: Bench) {
+async fn files_are_merged(bench: LakeFixture) {
     let target = bench.open(LakeOptions { small_files: 4, checkpoint_every: 10, ..LakeOptions::default() }).await;
     for round in 0..12 {
         target.deliver(&people(round * 5..round * 5 + 5)).await;
@@ -344,7 +344,7 @@ async fn files_are_merged(bench: Bench) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_compaction_and_delivery_keep_every_row() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     let open = |writer: &str| LakeOptions { writer: writer.to_owned(), small_files: 2, ..LakeOptions::default() };
     let first = Arc::new(bench.open(open("a")).await);
     let second = Arc::new(bench.open(open("b")).await);
@@ -371,9 +371,9 @@ async fn concurrent_compaction_and_delivery_keep_every_row() {
 
 #[tokio::test]
 async fn unreferenced_files_are_removed() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     let options = || LakeOptions { file_retention: Duration::ZERO, sweep_every: Duration::ZERO, ..LakeOptions::default() };
-    let dying = bench.open(LakeOptions { watch: StopAfter::new(WriteStep::FileWritten), ..options() }).await;
+    let dying = bench.open(LakeOptions { step_hook: StopAfter::new(WriteStep::FileWritten), ..options() }).await;
     dying.deliver(&people(0..5)).await;
     assert_eq!(bench.parquet_files("person"), 1, "the file of the batch that was not committed");
     let next = bench.open(options()).await;
@@ -386,7 +386,7 @@ async fn unreferenced_files_are_removed() {
 
 #[tokio::test]
 async fn a_table_grows_new_columns_and_refuses_new_types() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     bench.open(LakeOptions::default()).await.deliver(&people(0..3)).await;
     let open = |schema: Value| {
         let root = bench.root();
@@ -415,7 +415,7 @@ async fn a_table_grows_new_columns_and_refuses_new_types() {
 
 #[tokio::test]
 async fn rejects_an_unusable_lake_url() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     for root in ["nowhere://bucket/lake", "/proc/nothing/lake", "s3 ://x"] {
         let opened = LakeTarget::open(root, bench.store().await, &schemas(), LakeOptions::default()).await;
         assert_eq!(opened.err().unwrap().fault().code, lake::LOCATION, "{root}");
@@ -424,7 +424,7 @@ async fn rejects_an_unusable_lake_url() {
 
 #[tokio::test]
 async fn a_lake_that_fails_is_unavailable_and_loses_nothing() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     let target = bench.open(LakeOptions::default()).await;
     let table = bench.root().join("person");
     let moved = bench.root().join("aside");
@@ -467,7 +467,7 @@ async fn child_of_the_kill_test() {
 
 #[tokio::test]
 async fn sigkill_at_any_point_keeps_batches_atomic() {
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     for pause in [3_u64, 11, 17, 29, 41, 53] {
         let mut child = Command::new(std::env::current_exe().unwrap());
         child.args(["child_of_the_kill_test", "--nocapture"]).env(CHILD, bench.folder.path());

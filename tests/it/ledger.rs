@@ -16,19 +16,19 @@ use settings::keys::{Keys, PreviousKeys};
 use crate::store::{Db, on_both};
 
 on_both! {
-    a_chain_goes_on_over_transactions_and_restarts
-    a_rollback_leaves_the_chain_whole
-    a_chain_begins_at_its_first_row_after_an_outage
+    chain_continues_across_transactions_and_restarts
+    rollback_leaves_the_chain_intact
+    chain_starts_at_row_one_after_a_failed_first_commit
     two_writers_do_not_fork_a_chain
     every_tampering_is_found_at_its_row
-    a_tail_that_is_cut_is_found
-    a_chain_that_was_removed_with_its_head_is_missed
-    a_root_does_not_outvote_a_head
-    a_root_leaves_out_a_forged_head_and_no_other
-    the_next_writer_does_not_vouch_for_a_forged_end
-    writers_with_old_and_new_keys_take_turns
-    roots_of_the_store_outlast_a_change_of_keys
-    a_verification_beside_a_writer_finds_nothing
+    detects_a_truncated_chain
+    detects_a_chain_removed_with_its_head
+    root_does_not_override_a_mismatching_head
+    root_omits_only_forged_heads
+    next_writer_does_not_legitimise_a_forged_head
+    writers_with_old_and_new_keys_can_alternate
+    stored_roots_survive_a_key_rotation
+    verification_during_writes_finds_no_faults
 }
 
 pub fn key() -> Arc<SigningKey> {
@@ -77,7 +77,7 @@ pub fn found(report: &Report) -> Vec<String> {
     report.faults.iter().map(fault).collect()
 }
 
-async fn a_chain_goes_on_over_transactions_and_restarts(db: Db) {
+async fn chain_continues_across_transactions_and_restarts(db: Db) {
     let store = db.open().await;
     let mut chain = Chain::open(&store, "router.0", key()).await.unwrap();
     append(&store, &mut chain, &entries(0, 3)).await.unwrap();
@@ -101,7 +101,7 @@ async fn a_chain_goes_on_over_transactions_and_restarts(db: Db) {
     assert_eq!(report.faults.len(), 3, "two heads and a checkpoint are not signed with another hub's key");
 }
 
-async fn a_rollback_leaves_the_chain_whole(db: Db) {
+async fn rollback_leaves_the_chain_intact(db: Db) {
     let store = db.open().await;
     let mut chain = Chain::open(&store, "c", key()).await.unwrap();
     append(&store, &mut chain, &entries(0, 2)).await.unwrap();
@@ -123,7 +123,7 @@ async fn a_rollback_leaves_the_chain_whole(db: Db) {
 
 /// The database fails during the first commit, so the head cannot be reloaded either. The chain must not continue after rows that
 /// were never stored.
-async fn a_chain_begins_at_its_first_row_after_an_outage(db: Db) {
+async fn chain_starts_at_row_one_after_a_failed_first_commit(db: Db) {
     let store = db.open().await;
     let mut chain = Chain::open(&store, "c", key()).await.unwrap();
     let mut tx = store.draft();
@@ -143,7 +143,7 @@ async fn two_writers_do_not_fork_a_chain(db: Db) {
         let mut two = Chain::open(&store, "c", key()).await.unwrap();
         append(&store, &mut one, &entries(first_row, 1)).await.unwrap();
         let lost = append(&store, &mut two, &entries(90, 1)).await.unwrap_err();
-        std::assert_matches!(lost, Error::Taken(_), "{lost}");
+        std::assert_matches!(lost, Error::Conflict(_), "{lost}");
         append(&store, &mut two, &entries(first_row + 1, 1)).await.unwrap();
         assert!(append(&store, &mut one, &entries(91, 1)).await.is_err());
     }
@@ -224,7 +224,7 @@ async fn every_tampering_is_found_at_its_row(db: Db) {
     }
 }
 
-async fn a_tail_that_is_cut_is_found(db: Db) {
+async fn detects_a_truncated_chain(db: Db) {
     let store = db.open().await;
     let mut chain = Chain::open(&store, "c", key()).await.unwrap();
     append(&store, &mut chain, &entries(0, 600)).await.unwrap();
@@ -234,9 +234,7 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     assert_eq!(saved_root.key, hex::encode(key().verifying_key().as_bytes()), "others verify the signature with this key");
     assert_eq!(
         found(&Report {
-            faults: ledger::root::compare(std::slice::from_ref(&saved_root), &store, &[key().verifying_key()])
-                .await
-                .unwrap(),
+            faults: ledger::root::compare(std::slice::from_ref(&saved_root), &store, &[key().verifying_key()]).await.unwrap(),
             ..Report::default()
         }),
         [""; 0]
@@ -263,7 +261,7 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     assert_eq!(found(&against(&saved_root).await), ["CH-8103 :0"], "a root that was changed");
 }
 
-async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
+async fn detects_a_chain_removed_with_its_head(db: Db) {
     let store = db.open().await;
     let write = async |name: &str, from: usize| {
         append(&store, &mut Chain::open(&store, name, key()).await.unwrap(), &entries(from, 3)).await.unwrap();
@@ -295,7 +293,7 @@ async fn a_chain_that_was_removed_with_its_head_is_missed(db: Db) {
 }
 
 /// Forged rows must be detected even if a valid root covers them and the genuine head is put back.
-async fn a_root_does_not_outvote_a_head(db: Db) {
+async fn root_does_not_override_a_mismatching_head(db: Db) {
     let store = db.open().await;
     good(&store).await;
     let head = store.read("SELECT hash, signature FROM ledger_head", &[]).await.unwrap();
@@ -305,13 +303,13 @@ async fn a_root_does_not_outvote_a_head(db: Db) {
     let other = Arc::new(SigningKey::from_bytes(&[8; 32]));
     let before = Some(PreviousKeys { aes: [0; 32], ledger: other.verifying_key() });
     append(&store, &mut Chain::open(&store, "c", other).await.unwrap(), &entries(50, 12)).await.unwrap();
-    assert_eq!(root::store_if_due(&store, &Keys { before, ..keys() }).await.unwrap(), [], "the key before is ours");
+    assert_eq!(root::store_if_due(&store, &Keys { previous: before, ..keys() }).await.unwrap(), [], "the key before is ours");
     let args = [head[0].text(0).into(), head[0].text(1).into()];
     store.write("UPDATE ledger_head SET hash = $1, signature = $2", &args).await.unwrap();
     assert_eq!(found(&verified(&store).await), ["CH-8101 c:12"]);
 }
 
-async fn a_root_leaves_out_a_forged_head_and_no_other(db: Db) {
+async fn root_omits_only_forged_heads(db: Db) {
     let store = db.open().await;
     for (name, key) in [("forged", Arc::new(SigningKey::from_bytes(&[8; 32]))), ("true", key())] {
         append(&store, &mut Chain::open(&store, name, key).await.unwrap(), &entries(0, 3)).await.unwrap();
@@ -326,14 +324,14 @@ async fn a_root_leaves_out_a_forged_head_and_no_other(db: Db) {
 }
 
 /// Appends one row to a chain that several processes share.
-async fn noted(store: &Store, chain: &str, key: &Arc<SigningKey>) {
+async fn append_one_shared(store: &Store, chain: &str, key: &Arc<SigningKey>) {
     let mut tx = store.begin().await.unwrap();
     append_shared(key, &mut tx, chain, &entries(0, 1)).await.unwrap();
     tx.commit().await.unwrap();
 }
 
 /// The next writer's signature must not make forged rows verify.
-async fn the_next_writer_does_not_vouch_for_a_forged_end(db: Db) {
+async fn next_writer_does_not_legitimise_a_forged_head(db: Db) {
     let store = db.open().await;
     let forger = Arc::new(SigningKey::from_bytes(&[8; 32]));
     for name in ["own", "shared"] {
@@ -345,7 +343,7 @@ async fn the_next_writer_does_not_vouch_for_a_forged_end(db: Db) {
     own.rolled_back();
     for _ in 0..2 {
         append(&store, &mut own, &entries(3, 40)).await.unwrap();
-        noted(&store, "shared", &key()).await;
+        append_one_shared(&store, "shared", &key()).await;
     }
     assert_eq!(root::store_if_due(&store, &keys()).await.unwrap(), [], "the hub has gone on");
     for _ in 0..2 {
@@ -358,11 +356,11 @@ async fn the_next_writer_does_not_vouch_for_a_forged_end(db: Db) {
     }
 }
 
-async fn writers_with_old_and_new_keys_take_turns(db: Db) {
+async fn writers_with_old_and_new_keys_can_alternate(db: Db) {
     let store = db.open().await;
     let (old, new) = (keys(), keys().next().unwrap());
     for signer in [&old, &new, &old, &new] {
-        noted(&store, "shared", &signer.ledger).await;
+        append_one_shared(&store, "shared", &signer.ledger).await;
     }
     good(&store).await;
     let mut idle = Chain::open(&store, "c", Arc::clone(&new.ledger)).await.unwrap();
@@ -373,17 +371,17 @@ async fn writers_with_old_and_new_keys_take_turns(db: Db) {
     let only = new.ledger.verifying_key();
     assert_eq!(found(&verify::verify(&store, &only).await.unwrap()), [""; 0]);
     for signer in [&old, &new] {
-        noted(&store, "shared", &signer.ledger).await;
+        append_one_shared(&store, "shared", &signer.ledger).await;
     }
     assert_eq!(found(&verify::verify(&store, &only).await.unwrap()), ["CH-8103 shared:9"], "the old key is no longer accepted");
 }
 
-async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {
+async fn stored_roots_survive_a_key_rotation(db: Db) {
     let store = db.open().await;
     good(&store).await;
     root::store_if_due(&store, &keys()).await.unwrap();
     let before = Some(PreviousKeys { aes: [0; 32], ledger: key().verifying_key() });
-    let keys = Keys { ledger: Arc::new(SigningKey::from_bytes(&[8; 32])), before, ..Keys::dry_run() };
+    let keys = Keys { ledger: Arc::new(SigningKey::from_bytes(&[8; 32])), previous: before, ..Keys::dry_run() };
     assert_eq!(control::reseal::resign_ledger(&store, &keys).await.unwrap(), 2, "the head and the root");
     let new = keys.ledger.verifying_key();
     assert_eq!(found(&verify::verify(&store, &new).await.unwrap()), [""; 0]);
@@ -391,7 +389,7 @@ async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {
     assert_eq!(found(&verify::verify(&store, &new).await.unwrap()), ["CH-8103 ledger_root:1"]);
 }
 
-async fn a_verification_beside_a_writer_finds_nothing(db: Db) {
+async fn verification_during_writes_finds_no_faults(db: Db) {
     let store = db.open().await;
     let writer = store.clone();
     let writing = tokio::spawn(async move {

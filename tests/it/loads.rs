@@ -1,10 +1,10 @@
 //! Full loads: missing keys are deleted only if the file is complete and few keys are missing.
 
+mod bad_rows;
 mod damaged_keys;
 mod paused_uploads;
-mod slips;
+mod shared_files;
 mod struck_out;
-mod twins;
 
 use std::{
     collections::BTreeSet,
@@ -42,17 +42,17 @@ use crate::{
 };
 
 on_both! {
-    what_vanished_is_deleted_and_nothing_newer
-    a_backlog_is_read_by_its_days
-    no_object_overtakes_one_at_which_store_or_folder_fails
-    a_late_file_undoes_no_later_one
-    a_name_alone_deletes_nothing
-    a_large_drop_is_held_until_somebody_decides
-    a_file_that_is_not_whole_deletes_nothing
-    deletions_that_are_made_again_are_the_same
-    a_load_waits_for_the_routers_and_a_small_file_does_not
-    a_great_load_goes_in_batches
-    a_parent_that_its_child_brings_again_counts_once
+    full_load_deletes_missing_keys_but_not_newer_ones
+    backlog_is_read_in_date_order
+    later_object_waits_when_an_earlier_one_hits_a_local_failure
+    late_file_does_not_undo_a_later_one
+    misleading_date_in_a_file_name_deletes_nothing
+    large_drop_is_held_until_released_or_dropped
+    incomplete_file_deletes_nothing
+    repeated_deletions_have_the_same_ids
+    backpressure_slows_a_load_but_not_a_small_file
+    large_load_is_deleted_in_batches
+    parent_reread_for_its_child_is_counted_once
 }
 
 const ADAPTER: &str = "[system]\nslug = \"card\"\nname = \"x\"\nowner = \"y\"\n[source]\nkind = \"file\"\nsettle = \"10ms\"\n\
@@ -127,11 +127,12 @@ impl Cards {
             store: self.store.clone(),
             keys: Keys::dry_run(),
             cancel: cancel.clone(),
-            orders: ControlView::default(),
-            hands: BatchLimiter::default(),
+            control: ControlView::default(),
+            limiter: BatchLimiter::default(),
         };
         let every = Duration::from_secs(3600);
-        let poller = Poller { objects, spec: Arc::clone(&self.spec), shared, every, idle: Arc::clone(&idle), again: None };
+        let poller =
+            Poller { objects, spec: Arc::clone(&self.spec), shared, interval: every, idle: Arc::clone(&idle), rereader: None };
         let running = tokio::spawn(poller.run());
         eventually(Duration::from_secs(60), "the files are read", async || is_over(idle.load(Ordering::Acquire)).await).await;
         cancel.cancel();
@@ -167,7 +168,7 @@ fn names<const N: usize>(names: [&str; N]) -> BTreeSet<String> {
     names.map(str::to_owned).into_iter().collect()
 }
 
-async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
+async fn full_load_deletes_missing_keys_but_not_newer_ones(db: Db) {
     let system = Cards::new(db).await;
     system.put("full20170601.csv", cards(0..20));
     // One is added, one deleted by a delta.
@@ -215,7 +216,7 @@ async fn what_vanished_is_deleted_and_nothing_newer(db: Db) {
 
 /// Full and delta files are read in date order, whether they belong to two objects or one. On the same day the full file comes
 /// first.
-async fn a_backlog_is_read_by_its_days(db: Db) {
+async fn backlog_is_read_in_date_order(db: Db) {
     let mut system = Cards::new(db).await;
     let (first, _) = ADAPTER.split_once("[[object]]\nname = \"DELTA\"").unwrap();
     let one = first.replace("full*.csv", "*.csv").replace("load = \"full\"", "full = \"full*\"").replace("CARD", "ONE");
@@ -246,7 +247,7 @@ async fn a_backlog_is_read_by_its_days(db: Db) {
 }
 
 /// A late delta must not add a key that a later full file lacks. A late full file must not supersede a later one that is held.
-async fn a_late_file_undoes_no_later_one(db: Db) {
+async fn late_file_does_not_undo_a_later_one(db: Db) {
     let system = Cards::new(db).await;
     let read = async |name: &str, rows: Vec<String>| {
         system.put(name, rows);
@@ -276,7 +277,7 @@ async fn a_late_file_undoes_no_later_one(db: Db) {
 }
 
 /// A number in a file name that only looks like an old date must not cause deletions.
-async fn a_name_alone_deletes_nothing(db: Db) {
+async fn misleading_date_in_a_file_name_deletes_nothing(db: Db) {
     let mut system = Cards::new(db).await;
     // Each row has a day of its own.
     let adapter = system.dir.path().join("card");
@@ -308,7 +309,7 @@ async fn a_name_alone_deletes_nothing(db: Db) {
     assert!(system.loads("held").await.is_empty());
 }
 
-async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
+async fn large_drop_is_held_until_released_or_dropped(db: Db) {
     let system = Cards::new(db).await;
     system.put("full20170601.csv", cards(0..20));
     system.read().await;
@@ -339,7 +340,7 @@ async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
     system.put("full20170801_13800001111.csv", cards(19..20));
     system.read().await;
     let held = system.loads("held").await;
-    assert!(held::give_up(&system.store, &held[0], "broken, says 13800001111", by).await.unwrap());
+    assert!(held::drop_load(&system.store, &held[0], "broken, says 13800001111", by).await.unwrap());
     let noted = system.store.read("SELECT body FROM ledger WHERE kind = 'decided' ORDER BY seq", &[]).await.unwrap();
     assert!(noted.len() == 2 && noted[0].str(0).contains("load-release") && noted[1].str(0).contains("says ***"));
     let dropped = system.loads("dropped").await;
@@ -348,7 +349,7 @@ async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
     assert_eq!(system.deleted().await.len(), 7);
 }
 
-async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {
+async fn incomplete_file_deletes_nothing(db: Db) {
     let system = Cards::new(db).await;
     system.put("full20170601.csv", cards(0..20));
     system.read().await;
@@ -378,7 +379,7 @@ async fn a_file_that_is_not_whole_deletes_nothing(db: Db) {
     assert_eq!(system.loads("held").await[0].vanished, 2);
 }
 
-async fn deletions_that_are_made_again_are_the_same(db: Db) {
+async fn repeated_deletions_have_the_same_ids(db: Db) {
     let system = Cards::new(db).await;
     system.put("full20170601.csv", cards(0..20));
     system.read().await;
@@ -400,7 +401,7 @@ async fn deletions_that_are_made_again_are_the_same(db: Db) {
     assert_eq!((again.len(), &again[first.len()..]), (2 * first.len(), &first[..]), "the same ids for the same keys");
 }
 
-async fn a_great_load_goes_in_batches(db: Db) {
+async fn large_load_is_deleted_in_batches(db: Db) {
     let system = Cards::new(db).await;
     system.put("full20170601.csv", cards(0..4000));
     system.read().await;
@@ -412,7 +413,7 @@ async fn a_great_load_goes_in_batches(db: Db) {
 }
 
 /// Otherwise later records would wait on the bus behind a whole load.
-async fn a_load_waits_for_the_routers_and_a_small_file_does_not(db: Db) {
+async fn backpressure_slows_a_load_but_not_a_small_file(db: Db) {
     let system = Cards::new(db).await;
     let on_the_bus = async || system.bus.depth(&Queue::Records(0)).await.unwrap().ready;
     system.sql("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.1', 1000000, 0)").await;
@@ -440,7 +441,7 @@ fn senior_allowance_declares_full_and_delta_loads() {
     assert_eq!(of("GL_FULL", "keys"), of("GL_DELTA", "keys"));
 }
 
-async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
+async fn parent_reread_for_its_child_is_counted_once(db: Db) {
     let mut system = Cards::new(db).await;
     let (adapter, url) = (system.dir.path().join("card"), format!("sqlite://{}/legacy.db", system.dir.path().display()));
     let legacy = Store::open(&url).await.unwrap();
@@ -465,7 +466,7 @@ async fn a_parent_that_its_child_brings_again_counts_once(db: Db) {
 }
 
 /// If a bank's replies were read before the payments, the payments would be dropped as stale.
-async fn no_object_overtakes_one_at_which_store_or_folder_fails(db: Db) {
+async fn later_object_waits_when_an_earlier_one_hits_a_local_failure(db: Db) {
     let mut system = Cards::new(db).await;
     let adapter = system.dir.path().join("card");
     fs::write(adapter.join("adapter.toml"), ADAPTER.replace("load = \"delta\"\nkeys = \"CARD\"\n", "")).unwrap();

@@ -1,17 +1,17 @@
 //! The partner API of a running hub, called as a partner calls it.
 
 mod agreements;
-mod answers;
+mod backfills;
 mod batches;
 mod calls;
 mod envelope;
 mod files;
-mod foreign;
-mod keys_of_others;
-mod late;
+mod interop;
+mod lookups;
+mod openssl_keys;
 mod pages;
 mod program;
-mod questions;
+mod responses;
 mod sandbox;
 mod signed;
 mod tls;
@@ -37,7 +37,7 @@ use serde_json::{Value, json};
 use settings::Config;
 use tempfile::TempDir;
 
-use crate::support::{described, events, eventually};
+use crate::support::{api_contract, events, eventually};
 
 const PARTNER: &str = "\
 slug = \"finance\"\nname = \"财政厅\"\nmay = [\"verification\"]\nrequests_per_second = 1000\nendpoint_networks = [\"127.0.0.0/8\"]\n\
@@ -113,7 +113,7 @@ impl Call {
         let text = String::from_utf8_lossy(&response.bytes().await.unwrap()).into_owned();
         let value = serde_json::from_str(&text).unwrap_or(Value::String(text));
         if !is_compressed {
-            described::check(self.method, &path, &self.body, status, &value);
+            api_contract::check(self.method, &path, &self.body, status, &value);
         }
         (status, value, headers)
     }
@@ -149,7 +149,7 @@ impl Side {
     async fn publish(&self, number: &str) {
         let record = json!({ "payment_no": number, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707", "payee_name": "王建国",
             "account_no": "6228650220171234568", "bank_code": "JLBANK", "amount": "480.00", "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
-        let event = events::said("fund-payment", "assistance-payment", (number, 0), "2017-07-10T09:00:00+08:00", record);
+        let event = events::source_event("fund-payment", "assistance-payment", (number, 0), "2017-07-10T09:00:00+08:00", record);
         events::publish(&self.running.hub, &Event { division: "220171000000".to_owned(), sequence: 1, ..event }).await;
     }
 

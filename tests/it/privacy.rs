@@ -127,7 +127,7 @@ fn commands(data: &Path, number: &str) -> Vec<(String, String)> {
     }
     let show = |line: &Vec<&str>| {
         let mut process = command(&[line.as_slice(), &["--data", folder]].concat());
-        let done = program::Done::from(process.env("CIVILHUB__PATHS__ADAPTERS", &adapters).output().unwrap());
+        let done = program::CommandOutput::from(process.env("CIVILHUB__PATHS__ADAPTERS", &adapters).output().unwrap());
         // A command that fails to parse or prints nothing would pass the scan vacuously.
         let may_find_nothing = line[0] == "trace" || line.contains(&number) || line.contains(&"/no/such/file");
         assert!(matches!(done.code, Some(0 | 1)) && (may_find_nothing || !done.stdout.is_empty()), "{line:?}: {}", done.stderr);
@@ -180,16 +180,16 @@ fn file_names(folder: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_demo_exposes_no_personal_data() {
-    Box::pin(shows_no_citizen("text", None)).await;
+    Box::pin(assert_no_personal_data("text", None)).await;
 }
 
 /// Also covers the JSON log format and the names of queues and exchanges.
 #[tokio::test(flavor = "multi_thread")]
 async fn demo_on_rabbitmq_exposes_no_personal_data() {
-    Box::pin(shows_no_citizen("json", Some(&Broker::private().await))).await;
+    Box::pin(assert_no_personal_data("json", Some(&Broker::private().await))).await;
 }
 
-async fn shows_no_citizen(format: &str, broker: Option<&Broker>) {
+async fn assert_no_personal_data(format: &str, broker: Option<&Broker>) {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("demo");
     let mut running = demo(&data, format, broker);

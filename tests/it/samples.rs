@@ -48,7 +48,7 @@ fn samples() -> BTreeMap<String, Vec<u8>> {
     all
 }
 
-type Books = Vec<(&'static str, Vec<Sheet>)>;
+type Workbooks = Vec<(&'static str, Vec<Sheet>)>;
 
 const FILING: [&str; 9] = ["序号", "备案人姓名", "身份证号", "单位及职务", "低保户主", "低保证号", "关系", "备案日期", "备注"];
 
@@ -59,7 +59,7 @@ fn filing(texts: [&str; 7], id: Cell, day: Cell) -> Vec<Cell> {
     vec![serial, text(name), id, text(unit), text(head), text(certificate), text(relation), day, text(remark)]
 }
 
-fn filings() -> Books {
+fn filings() -> Workbooks {
     let titles = ["长春经济技术开发区低保经办人员、村（居）委会干部近亲属享受低保备案表", "填报单位：开发区民政局　　2017年7月"];
     let sheet = || Sheet::new("近亲属备案", &titles, &FILING);
     let official = Cell::text(id("19700101", 5));
@@ -129,7 +129,7 @@ fn filings() -> Books {
     ]
 }
 
-fn inspections() -> Books {
+fn inspections() -> Workbooks {
     const COLUMNS: [&str; 5] = ["巡查日期", "巡查人", "户主姓名", "问题", "整改时限"];
     let sheet = || Sheet::new("低保巡查", &["低保巡查台账"], &COLUMNS);
     let row =
@@ -161,7 +161,7 @@ fn inspections() -> Books {
     ]
 }
 
-fn centres() -> Books {
+fn centres() -> Workbooks {
     const COLUMNS: [&str; 6] = ["中心名称", "乡镇", "床位数", "入住人数", "特困人数", "负责人"];
     let sheet = || Sheet::new("中心", &["农村社会福利服务中心基本情况"], &COLUMNS);
     let row = |name: &str, town: &str, beds: Cell, residents: Cell, head: &str| {
@@ -189,7 +189,7 @@ fn centres() -> Books {
     ]
 }
 
-fn residents() -> Books {
+fn residents() -> Workbooks {
     const COLUMNS: [&str; 5] = ["序号", "中心名称", "姓名", "身份证号", "入住日期"];
     let sheet = || Sheet::new("入住", &["农村社会福利服务中心入住人员名册"], &COLUMNS);
     let row = |serial: &str, home: &str, name: &str, id: Cell, day: Cell| vec![number(serial), text(home), text(name), id, day];
@@ -217,7 +217,7 @@ fn unit(code: Cell, name: &str, rest: [Cell; 7]) -> Vec<Cell> {
     [vec![code, text(name)], rest.to_vec()].concat()
 }
 
-fn units() -> Books {
+fn units() -> Workbooks {
     const COLUMNS: [&str; 9] =
         ["代码", "名称", "户数", "用房面积", "两委人数", "平均年龄", "大专以上比例", "任期届满", "培训班次 / 人次"];
     let titles = ["城乡社区基本情况统计表", "　　　　　　　　队伍　　　　　　　培训"];

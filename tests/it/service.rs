@@ -1,9 +1,9 @@
 //! Community services on a running hub. Platforms submit citizens' requests, and departments respond through the partner API.
 
+mod delays;
 mod departments;
-mod held_up;
+mod isolation;
 mod matters;
-mod strangers;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use settings::Config;
 use tempfile::TempDir;
 
-use crate::support::{called::Called, events, eventually, postgres::Postgres};
+use crate::support::{api_hub::ApiHub, events, eventually, postgres::Postgres};
 
 /// Gets every record, so that none is without an agreement.
 const STATISTICS: &str = "slug = \"statistics\"\nname = \"测试\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"all\"\n\
@@ -34,7 +34,7 @@ struct World {
     dir: TempDir,
     url: String,
     hub: Arc<Hub>,
-    called: Called,
+    called: ApiHub,
 }
 
 impl World {
@@ -67,12 +67,12 @@ impl World {
             }
         }
         std::fs::write(config.paths.partners.join("statistics.toml"), STATISTICS).unwrap();
-        let (hub, called) = Called::start(config, slugs).await;
+        let (hub, called) = ApiHub::start(config, slugs).await;
         Self { dir, url: url.unwrap_or_default(), hub, called }
     }
 
     /// Publishes a version of a request and waits until the hub has stored it. Hours count from 08:00 two days ago.
-    async fn say(&self, system: &str, number: &str, item: &str, (hour, status): (i64, &str), change: Value) {
+    async fn submit_request(&self, system: &str, number: &str, item: &str, (hour, status): (i64, &str), change: Value) {
         let start = clock::today().midnight().assume_offset(clock::CHINA) - time::Duration::days(2);
         let at = clock::rfc3339(start + time::Duration::hours(8 + hour));
         let mut record = json!({ "request_no": number, "item_code": item, "dept": &item[..2], "channel": "window",
@@ -90,7 +90,7 @@ impl World {
     }
 
     async fn publish(&self, system: &str, dataset: &str, (subject, sequence): (&str, i64), at: &str, record: Value) {
-        let base_event = events::said(system, dataset, (subject, sequence), at, record);
+        let base_event = events::source_event(system, dataset, (subject, sequence), at, record);
         let event = Event { division: "220171001001".to_owned(), bookdate: "2017-07-10".to_owned(), ..base_event };
         // The bus delivers at least once, so publish it twice.
         for _ in 0..2 {
@@ -136,7 +136,7 @@ impl World {
     }
 
     /// The statuses that a partner was notified of, in order.
-    async fn told(&self, partner: &str, count: usize) -> Vec<String> {
+    async fn statuses(&self, partner: &str, count: usize) -> Vec<String> {
         let text = |event: &Value| event["data"]["record"]["status"].as_str().unwrap_or("gone").to_owned();
         self.mail(partner, count).await.iter().map(text).collect()
     }

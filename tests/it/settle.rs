@@ -29,20 +29,20 @@ use crate::{
 };
 
 on_both! {
-    what_was_settled_is_answered_again
-    a_stay_is_settled_as_it_was_presettled
-    a_reversal_gives_the_cap_back
+    repeated_settlement_returns_the_same_result
+    inpatient_stay_must_match_its_presettlement
+    reversal_restores_the_cap
     two_hospitals_never_exceed_a_cap_together
     reconciliation_finds_every_difference_and_no_other
     the_home_county_pays
-    what_was_cleared_is_put_right_by_the_next_statement
-    the_loss_of_a_sale_waits_with_its_line
+    cleared_settlement_is_adjusted_on_the_next_statement
+    loss_of_an_offline_sale_is_cleared_with_its_line
     a_difference_is_disputed_and_decided
-    the_window_is_told_who_is_entitled
-    the_window_finds_a_number_that_ends_in_zeros
+    eligibility_follows_cases_and_households
+    eligibility_finds_a_number_that_ends_in_zeros
 }
 
-fn desk(store: &Store) -> SettlementService {
+fn settlement_service(store: &Store) -> SettlementService {
     SettlementService::new(store.clone(), Keys::dry_run(), Arc::new(Policy::built_in().unwrap()))
 }
 
@@ -59,9 +59,9 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> errors::Code {
     result.unwrap_err().fault().code
 }
 
-async fn what_was_settled_is_answered_again(db: Db) {
+async fn repeated_settlement_returns_the_same_result(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let bill = request("v1", json!({}));
     assert!(service.query(&bill.idem_key()).await.unwrap().is_none(), "nothing was done: it may be sent");
     let first = service.settle(&bill).await.unwrap();
@@ -83,9 +83,9 @@ async fn what_was_settled_is_answered_again(db: Db) {
     assert_eq!(code(service.settle(&request("v4", json!({}))).await), settlement::NO_RULE);
 }
 
-async fn a_stay_is_settled_as_it_was_presettled(db: Db) {
+async fn inpatient_stay_must_match_its_presettlement(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let stay = |more: Value| {
         request(
             "z1",
@@ -106,9 +106,9 @@ async fn a_stay_is_settled_as_it_was_presettled(db: Db) {
     assert_eq!(service.settle(&stay(json!({}))).await.unwrap().aid_pay, presettled.aid_pay);
 }
 
-async fn a_reversal_gives_the_cap_back(db: Db) {
+async fn reversal_restores_the_cap(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let whole = request("v1", json!({ "total": "9000", "in_scope": "9000" }));
     let settled = service.settle(&whole).await.unwrap();
     assert_eq!(settled.aid_pay, "2000.00");
@@ -130,7 +130,7 @@ async fn a_reversal_gives_the_cap_back(db: Db) {
 
 async fn two_hospitals_never_exceed_a_cap_together(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let mut racers = tokio::task::JoinSet::new();
     for number in 0..24 {
         let service = service.clone();
@@ -157,7 +157,7 @@ async fn two_hospitals_never_exceed_a_cap_together(db: Db) {
 
 async fn reconciliation_finds_every_difference_and_no_other(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let mut keys = Vec::new();
     for number in 0..5 {
         let bill = request(&format!("v{number}"), json!({ "id_number": format!("invented-{number}") }));
@@ -203,7 +203,7 @@ async fn reconciled(service: &SettlementService, store: &Store, visit: &str, hom
 
 async fn the_home_county_pays(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     for (visit, home) in [("v1", "220105"), ("v2", "222403"), ("v3", "222403004")] {
         reconciled(&service, &store, visit, home).await;
     }
@@ -244,9 +244,9 @@ async fn the_home_county_pays(db: Db) {
     assert_eq!(statuses.map(|line| line.status), ["RECONCILED", "CLEARED"]);
 }
 
-async fn what_was_cleared_is_put_right_by_the_next_statement(db: Db) {
+async fn cleared_settlement_is_adjusted_on_the_next_statement(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let wrong = reconciled(&service, &store, "v1", "220105").await;
     assert_eq!(
         code(service.adjust(&wrong, "early", None).await),
@@ -274,9 +274,9 @@ async fn what_was_cleared_is_put_right_by_the_next_statement(db: Db) {
 }
 
 /// Otherwise the loss would stay paid if the sale were reversed.
-async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
+async fn loss_of_an_offline_sale_is_cleared_with_its_line(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let ready = reconciled(&service, &store, "v1", "220105").await;
     let waiting = service.settle(&request("v2", json!({}))).await.unwrap().settle_no;
     // A reversed sale as an earlier version stored it.
@@ -311,7 +311,7 @@ async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
 
 async fn a_difference_is_disputed_and_decided(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     for visit in ["v1", "v2", "v3"] {
         service.settle(&request(visit, json!({ "id_number": visit }))).await.unwrap();
     }
@@ -361,7 +361,7 @@ async fn fact(store: &Store, object: &str, links: &[(&str, &str)], body: Value) 
     }
 }
 
-async fn the_window_is_told_who_is_entitled(db: Db) {
+async fn eligibility_follows_cases_and_households(db: Db) {
     let store = db.open().await;
     let (keys, number) = (Keys::dry_run(), "220171197001010053");
     let hash = IdentityKeys::new(keys.derive("identity"), keys.aes).number_hash(number);
@@ -376,9 +376,9 @@ async fn the_window_is_told_who_is_entitled(db: Db) {
     fact(&store, "household", &[("person", "old-key"), ("household", "h1")], json!({})).await;
     fact(&store, "case", &[("household", "h1"), ("person", "p9")], case("RD", "IN_BENEFIT")).await;
     let day = |text: &str| model::china::date::cn_date(text).unwrap();
-    let before = desk(&store).eligibility(number, day("2015-07-03")).await.unwrap();
+    let before = settlement_service(&store).eligibility(number, day("2015-07-03")).await.unwrap();
     assert!(!before.eligible && before.reason.is_some() && before.cap_left.is_empty());
-    let service = desk(&store);
+    let service = settlement_service(&store);
     let first = service.eligibility(number, day("2017-07-03")).await.unwrap();
     assert_eq!((first.category.as_deref(), first.cap_left["outpatient_chronic"].as_str()), (Some("DB"), "2000.00"));
     // Settlements count immediately, while changed records count only after the cache expires.
@@ -387,15 +387,15 @@ async fn the_window_is_told_who_is_entitled(db: Db) {
     let again = service.eligibility(number, day("2017-07-03")).await.unwrap();
     assert_eq!((again.category.as_deref(), again.cap_left["outpatient_chronic"].as_str()), (Some("DB"), "1400.00"));
     assert_eq!(again.snapshot, first.snapshot);
-    let uncached = desk(&store).eligibility(number, day("2017-07-03")).await.unwrap();
+    let uncached = settlement_service(&store).eligibility(number, day("2017-07-03")).await.unwrap();
     assert_eq!(uncached.category.as_deref(), Some("TK"));
     assert_ne!(uncached.snapshot, first.snapshot);
-    assert_eq!(code(desk(&store).eligibility("220171197001010054", day("2017-07-03")).await), BAD_REQUEST);
-    assert!(!desk(&store).eligibility("22017119700101007X", day("2017-07-03")).await.unwrap().eligible);
+    assert_eq!(code(settlement_service(&store).eligibility("220171197001010054", day("2017-07-03")).await), BAD_REQUEST);
+    assert!(!settlement_service(&store).eligibility("22017119700101007X", day("2017-07-03")).await.unwrap().eligible);
 }
 
 /// Such a number must not be assumed to be truncated by a spreadsheet.
-async fn the_window_finds_a_number_that_ends_in_zeros(db: Db) {
+async fn eligibility_finds_a_number_that_ends_in_zeros(db: Db) {
     let (store, number) = (db.open().await, "220171195006013000");
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&Keys::dry_run())).unwrap();
     let day = model::china::date::cn_date("2017-07-03").unwrap();
@@ -415,7 +415,7 @@ async fn the_window_finds_a_number_that_ends_in_zeros(db: Db) {
         let key = index.resolve(&[query]).await.unwrap().remove(0).key;
         let case = json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
         fact(&store, key.as_str(), &[("person", key.as_str())], case).await;
-        assert_eq!(desk(&store).eligibility(number, day).await.unwrap().eligible, is_eligible, "{name}");
+        assert_eq!(settlement_service(&store).eligibility(number, day).await.unwrap().eligible, is_eligible, "{name}");
     }
 }
 

@@ -28,13 +28,13 @@ async fn export(seed: u64, persons: u64) -> (tempfile::TempDir, Summary) {
 async fn a_province_of_twenty_thousand_reads_back() {
     let (dir, summary) = export(5, 20_000).await;
     systems::all_systems_are_written_and_named_in_the_truth(dir.path(), &summary);
-    Box::pin(systems::mysql_has_its_accidents_with_text_and_dates(dir.path())).await;
+    Box::pin(systems::mysql_exports_have_zero_dates_and_mojibake(dir.path())).await;
     Box::pin(systems::couples_marry_on_working_days_and_are_old_enough(dir.path())).await;
-    systems::notices_and_veterans_are_in_the_bytes_of_their_time(dir.path(), &summary);
-    systems::archives_workbooks_and_answers_have_their_shape(dir.path(), &summary);
-    systems::four_vendors_speak_four_dialects(dir.path(), &summary);
+    systems::notices_and_veterans_files_have_their_legacy_formats(dir.path(), &summary);
+    systems::archives_workbooks_and_soap_responses_are_well_formed(dir.path(), &summary);
+    systems::four_vendors_use_four_formats(dir.path(), &summary);
     tables::funeral_tables_read_back_with_deleted_rows_and_both_code_pages(dir.path(), &summary);
-    lines::senior_allowance_trailers_hold_except_the_planted_ones(dir.path(), &summary);
+    lines::senior_allowance_trailers_are_valid_except_the_planted_ones(dir.path(), &summary);
     lines::fund_files_balance_except_the_planted_one(dir.path(), &summary);
     whole::a_demo_has_tens_of_thousands_of_records(&summary);
 }

@@ -17,18 +17,18 @@ use model::event::{Event, PartitionKey};
 use runtime::Hub;
 use serde_json::json;
 use settings::Config;
-use stub::{Mood, Stub};
+use stub::{Behaviour, Stub};
 
-use crate::support::{events::said, eventually, once::without_second_try};
+use crate::support::{events::source_event, eventually, once::without_retry};
 
 /// The deliveries per measurement and their spacing: a steady stream below the machine's capacity.
 const RECORDS: usize = 400;
-const APART: Duration = Duration::from_millis(5);
+const SPACING: Duration = Duration::from_millis(5);
 /// The number of alternating measurements with and without the slow partner.
 const ROUNDS: usize = 5;
 const TRIES: usize = 3;
 /// The allowed growth of the quick partner's p99, and the timing noise of a busy machine.
-const MOST: f64 = 1.2;
+const MAX_RATIO: f64 = 1.2;
 const NOISE: Duration = Duration::from_millis(5);
 
 fn event(number: usize) -> Event {
@@ -43,7 +43,7 @@ fn event(number: usize) -> Event {
         division: "220171000000".to_owned(),
         sequence: 1,
         partitionkey: PartitionKey::new(format!("case:{}", number % 64)),
-        ..said("fund-payment", dataset, (&number.to_string(), 0), "2017-07-10T09:00:00+08:00", record)
+        ..source_event("fund-payment", dataset, (&number.to_string(), 0), "2017-07-10T09:00:00+08:00", record)
     }
 }
 
@@ -79,7 +79,7 @@ async fn open(data: &Path, partners: &[(&str, &str)]) -> Arc<Hub> {
 /// Publishes a steady stream of payments and returns the time of each.
 async fn publish(hub: &Hub, first: usize, count: usize) -> Vec<Instant> {
     let mut moments = Vec::with_capacity(count);
-    let mut tick = tokio::time::interval(APART);
+    let mut tick = tokio::time::interval(SPACING);
     for number in first..first + count {
         tick.tick().await;
         let message = Message::record(&event(number));
@@ -104,7 +104,7 @@ fn number_of(number: usize) -> String {
 }
 
 /// A running hub with its partners.
-struct Side {
+struct Fixture {
     hub: Arc<Hub>,
     running: RunningHub,
     quick: Stub,
@@ -112,10 +112,10 @@ struct Side {
     _folder: tempfile::TempDir,
 }
 
-impl Side {
+impl Fixture {
     /// With `slow`, a second partner gets the same payments.
     async fn start(slow: Option<&Stub>) -> Self {
-        let (quick, folder) = (Stub::start(Mood::Well).await, tempfile::tempdir().unwrap());
+        let (quick, folder) = (Stub::start(Mood::Healthy).await, tempfile::tempdir().unwrap());
         let mut partners = vec![("quick", quick.url.as_str())];
         partners.extend(slow.map(|stub| ("slow", stub.url.as_str())));
         let hub = open(folder.path(), &partners).await;
@@ -133,7 +133,7 @@ impl Side {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_slow_partner_slows_only_itself() {
     let slow = Stub::start(Mood::Trickle).await;
-    let (mut alone, mut beside) = (Side::start(None).await, Side::start(Some(&slow)).await);
+    let (mut alone, mut beside) = (Fixture::start(None).await, Fixture::start(Some(&slow)).await);
     // Warm up pools, caches and database pages before measuring.
     alone.measure().await;
     beside.measure().await;
@@ -149,11 +149,11 @@ async fn a_slow_partner_slows_only_itself() {
     let waiting = beside.hub.bus.depth(&Queue::Deliver("slow".into())).await.unwrap();
     assert_eq!(waiting.ready + waiting.unsettled, beside.next as u64, "the slow one's queue waits: {waiting:?}");
     alone.running.stop().await;
-    without_second_try(Box::pin(recovers(beside, &slow))).await;
+    without_retry(Box::pin(recovers(beside, &slow))).await;
 }
 
 /// Measures both alternately. Returns whether the quick partner's p99 stays within bounds.
-async fn compare(alone: &mut Side, beside: &mut Side) -> bool {
+async fn compare(alone: &mut Fixture, beside: &mut Fixture) -> bool {
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         for (fixture, label, into) in [(&mut *alone, "alone", &mut without), (&mut *beside, "beside the slow one", &mut with)] {
@@ -167,12 +167,12 @@ async fn compare(alone: &mut Side, beside: &mut Side) -> bool {
         "p99 of the quick partner: {without:?} alone, {with:?} beside the slow one, ratio {:.2}",
         with.as_secs_f64() / without.as_secs_f64()
     );
-    with <= without.mul_f64(MOST) + NOISE
+    with <= without.mul_f64(MAX_RATIO) + NOISE
 }
 
 /// Once the slow partner recovers, it gets everything in key order.
-async fn recovers(fixture: Side, slow: &Stub) {
-    slow.set(Mood::Well);
+async fn recovers(fixture: Fixture, slow: &Stub) {
+    slow.set(Mood::Healthy);
     let (next, quick) = (fixture.next, &fixture.quick);
     eventually(Duration::from_secs(180), "the slow partner has all", async || slow.arrivals() >= next).await;
     for number in 0..next {

@@ -22,37 +22,37 @@ mod altered;
 mod column_types;
 pub mod databases;
 mod dialects;
-mod edges;
+mod duplicate_content;
+mod failing_pages;
 mod failing_servers;
 mod families;
 mod file;
-mod guest;
 mod handshakes;
-mod holes;
 pub mod http;
 mod links;
 mod mariadb;
 mod memory;
 mod missing_columns;
 mod missing_schema;
+mod page_boundaries;
 mod removed_rows;
-mod renamed;
-mod returned;
+mod renamed_xml_rows;
 mod sftp;
 mod site;
-mod small;
+mod small_files;
 mod soap;
+mod source_load;
 mod sql;
 mod tokens;
 mod unfinished;
 
 /// A temporary database and inbox.
-pub struct Place {
+pub struct Fixture {
     folder: TempDir,
     context: SourceContext,
 }
 
-impl Place {
+impl Fixture {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&crate::support::tables::sqlite(&folder.path().join("hub.db"))).await.unwrap();
@@ -98,7 +98,7 @@ fn origins(batch: &Batch) -> Vec<String> {
 
 #[tokio::test]
 async fn wrong_options_of_all_objects_are_listed_at_once() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let object =
         |name: &str, options: &str| ObjectOptions { name: name.into(), key: Vec::new(), options: options.parse().unwrap() };
     let objects = [object("A", "files = '*.csv'\nformat = 'cvs'"), object("B", "files = '../x'\nformat = 'csv'\ndelimitr = ';'")];
@@ -116,7 +116,7 @@ async fn wrong_options_of_all_objects_are_listed_at_once() {
 /// `civilhub check` opens every source without a runtime and without a network.
 #[test]
 fn options_are_checked_without_a_runtime() {
-    let fixture = tokio::runtime::Runtime::new().unwrap().block_on(Place::new());
+    let fixture = tokio::runtime::Runtime::new().unwrap().block_on(Fixture::new());
     let sql = "table = 't'\nkey = ['id']\nwatermark = 'w'";
     for url in ["sqlite:///no/such.db", "postgres://u:secret@127.0.0.1:1/x", "mysql://u@127.0.0.1:1/x"] {
         assert!(fixture.open(&format!("kind = 'sql'\nurl = '{url}'"), sql).is_ok(), "{url}");

@@ -8,18 +8,18 @@ use serde_json::{Value, json};
 use settings::keys::Keys;
 use tempfile::TempDir;
 
-use crate::support::{eventually, order::waiting, postgres::Postgres, script, tables};
+use crate::support::{eventually, lock_order::waiting, postgres::Postgres, script, tables};
 
-mod abandoned;
+mod cancellation;
 mod dead_tally;
-mod due;
 mod expiry;
+mod fact_locks;
 mod packs;
+mod reconciliation_history;
 mod rows;
 mod scans;
 mod setup;
-mod uncounted;
-mod years;
+mod stale_statistics;
 
 /// A private database.
 pub(crate) struct Db {
@@ -65,16 +65,16 @@ macro_rules! on_both {
 pub(crate) use on_both;
 
 on_both! {
-    a_batch_is_one_parameter
-    conflicts_are_settled_in_the_statement
-    an_update_takes_its_values_from_rows
-    a_transaction_that_is_dropped_leaves_nothing
-    writers_at_once_lose_no_count
-    errors_name_no_values
-    any_text_comes_back
-    kinds_of_failures_that_are_as_many_have_one_order
-    the_tally_is_the_count_of_all_records
-    texts_of_every_sort_of_table_are_sealed_anew
+    batch_of_rows_is_one_parameter
+    on_conflict_clauses_work_with_batches
+    update_takes_its_values_from_a_batch
+    dropped_transaction_is_rolled_back
+    concurrent_writers_lose_no_updates
+    errors_do_not_contain_values
+    any_string_round_trips
+    dead_letter_groups_of_equal_size_have_a_stable_order
+    tally_equals_a_full_count_under_concurrent_writes
+    every_kind_of_table_is_reencrypted
 }
 
 fn rows(rows: impl IntoIterator<Item = Value>) -> Arg {
@@ -111,7 +111,7 @@ async fn race(db: Db) {
 }
 
 /// A truncated list must hold the same groups on PostgreSQL and SQLite.
-async fn kinds_of_failures_that_are_as_many_have_one_order(db: Db) {
+async fn dead_letter_groups_of_equal_size_have_a_stable_order(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                code, faults, body, at, note, place) SELECT value ->> 0, 'parked', 'deliver', value ->> 1, '', '', '', '', '', '', \
@@ -125,7 +125,7 @@ async fn kinds_of_failures_that_are_as_many_have_one_order(db: Db) {
     }
 }
 
-async fn a_batch_is_one_parameter(db: Db) {
+async fn batch_of_rows_is_one_parameter(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO attempt (message_id, stage, attempts) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT) FROM {rows}";
     let batch = rows((0..5000).map(|n| json!([format!("m{n}"), n])));
@@ -137,7 +137,7 @@ async fn a_batch_is_one_parameter(db: Db) {
     assert_eq!(found.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["m42", "m7"]);
 }
 
-async fn conflicts_are_settled_in_the_statement(db: Db) {
+async fn on_conflict_clauses_work_with_batches(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, 's', 1, value ->> 1 FROM {rows} WHERE true \
                ON CONFLICT DO NOTHING RETURNING delivery_id";
@@ -159,7 +159,7 @@ async fn conflicts_are_settled_in_the_statement(db: Db) {
     );
 }
 
-async fn an_update_takes_its_values_from_rows(db: Db) {
+async fn update_takes_its_values_from_a_batch(db: Db) {
     let store = db.open().await;
     let make = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) SELECT value ->> 0, 's', 'd', 'dispatched', 2, 2 FROM {rows}";
     store.write(make, &[rows([json!(["a"]), json!(["b"]), json!(["c"])])]).await.unwrap();
@@ -169,7 +169,7 @@ async fn an_update_takes_its_values_from_rows(db: Db) {
     assert_eq!(parked.iter().map(|row| row.int(0)).collect::<Vec<_>>(), [1, 0, 2]);
 }
 
-async fn a_transaction_that_is_dropped_leaves_nothing(db: Db) {
+async fn dropped_transaction_is_rolled_back(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO push_counted (occurrence, at) VALUES ($1, 1)";
     let mut tx = store.begin().await.unwrap();
@@ -190,7 +190,7 @@ async fn add(tx: &mut Tx, occurrence: &str, state: &str, (open, parked): (i64, i
     tx.execute(sql, &[occurrence.into(), state.into(), open.into(), parked.into()]).await.unwrap();
 }
 
-async fn writers_at_once_lose_no_count(db: Db) {
+async fn concurrent_writers_lose_no_updates(db: Db) {
     let store = db.open().await;
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..8 {
@@ -211,7 +211,7 @@ async fn writers_at_once_lose_no_count(db: Db) {
     assert_eq!((row.int(0), row.int(1)), (8 * 20, 0));
 }
 
-async fn errors_name_no_values(db: Db) {
+async fn errors_do_not_contain_values(db: Db) {
     const SECRET: &str = "220171197001010053";
     let store = db.open().await;
     let insert = "INSERT INTO push_counted (occurrence, at) VALUES ($1, 1)";
@@ -228,13 +228,13 @@ async fn errors_name_no_values(db: Db) {
         ("INSERT INTO push_counted (no_such_column) VALUES ($1)", vec![SECRET.into()]),
     ] {
         let error = store.write(sql, &args).await.unwrap_err();
-        std::assert_matches!(error, Error::Failed(_) | Error::Taken(_), "{sql}: {error}");
+        std::assert_matches!(error, Error::Failed(_) | Error::Conflict(_), "{sql}: {error}");
         assert!(!format!("{error:?} {}", error.fault()).contains(SECRET), "{error:?}");
         assert_eq!(error.is_infrastructure_error(), sql.contains("no_such"), "{sql}: {error}");
     }
 }
 
-async fn any_text_comes_back(db: Db) {
+async fn any_string_round_trips(db: Db) {
     let store = db.open().await;
     let texts =
         ["it's \"quoted\" \\ back", "张伟·李娜", "👨‍👩‍👧 𠮷", "", " \t\r\n ", "$1 {rows} %_ ;--", "\\u0000", "\u{1}\u{7f}\u{feff}"];
@@ -280,7 +280,7 @@ async fn an_unknown_database_is_unreachable() {
 }
 
 /// Router, delivery lanes and dead-letter handling update the same records concurrently. The tally must equal a full count.
-async fn the_tally_is_the_count_of_all_records(db: Db) {
+async fn tally_equals_a_full_count_under_concurrent_writes(db: Db) {
     let store = db.open().await;
     let mut workers = tokio::task::JoinSet::new();
     for worker in 0..6_i64 {
@@ -329,7 +329,7 @@ async fn the_tally_is_the_count_of_all_records(db: Db) {
 }
 
 /// Covers tables with text keys, integer keys and no key, with more rows than one batch holds.
-async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
+async fn every_kind_of_table_is_reencrypted(db: Db) {
     let store = db.open().await;
     let old = Keys::dry_run();
     let new = old.next().unwrap();
@@ -358,7 +358,7 @@ async fn texts_of_every_sort_of_table_are_sealed_anew(db: Db) {
         index_of("verification_query") < index_of("verification_earlier"),
         "a result that is corrected meanwhile is copied to verification_earlier"
     );
-    let new = Keys { before: None, ..new };
+    let new = Keys { previous: None, ..new };
     for (table, column, key) in
         [("latest", "body", "pack"), ("review_item", "evidence", "id"), ("person_identifier", "number", "number_hash")]
     {

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{events::said, http};
+use crate::support::{events::source_event, http};
 use async_trait::async_trait;
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Route, Topology};
 use civilhub::roles::{Role, RunningHub};
@@ -71,7 +71,7 @@ fn request(number: u32, source: &str) -> Event {
         division: "220171001001".to_owned(),
         sequence: 1,
         partitionkey: PartitionKey::from(format!("{number:032x}")),
-        ..said(source, "service-request", (&number.to_string(), 0), "2017-07-03T09:00:00+08:00", record)
+        ..source_event(source, "service-request", (&number.to_string(), 0), "2017-07-03T09:00:00+08:00", record)
     }
 }
 
@@ -187,14 +187,14 @@ async fn every_role_responds_to_probes() {
         assert_eq!(get(&running, "/readyz").await, (200, "store: ready\nbus: ready\n".to_owned()), "{role:?}");
         assert_eq!(get(&running, "/metrics").await.0, 200, "{role:?}");
         if matches!(role, Role::Api) {
-            misses_its_files(&running, &folder.path().join("data")).await;
+            assert_not_ready_without_its_files(&running, &folder.path().join("data")).await;
         }
         running.stop().await;
     }
 }
 
 /// A hub whose files were removed must not stay ready and confirm writes that no restart would read.
-async fn misses_its_files(running: &RunningHub, data: &Path) {
+async fn assert_not_ready_without_its_files(running: &RunningHub, data: &Path) {
     std::fs::rename(data.join("bus"), data.join("aside")).unwrap();
     std::fs::remove_file(data.join("hub.db-wal")).unwrap();
     // The probe relies on the results of recent writes.
@@ -309,7 +309,7 @@ async fn a_short_soak_at_half_of_the_top_speed() {
         assert_eq!((report["gap"].as_i64(), report["offered"].as_i64()), (Some(0), report["delivered"].as_i64()), "{report}");
         report
     };
-    let report = crate::support::once::without_second_try(balanced).await;
+    let report = crate::support::once::without_retry(balanced).await;
     assert_eq!(done.code, Some(0), "{report}");
     assert!(report["offered"].as_i64().unwrap() > 1_000, "{report}");
 }

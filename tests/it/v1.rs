@@ -11,7 +11,7 @@ use crate::{
     demo::lake,
     support::{
         postgres::Postgres,
-        program::{self, Done, expect},
+        program::{self, CommandOutput, expect},
     },
 };
 
@@ -48,7 +48,7 @@ async fn killed_hub_of_the_first_release_resumes() {
     assert!(total("received") >= 2_246 && total("rejected") >= 14, "{books:?}");
     assert_eq!((total("gap"), total("in_flight"), total("parked")), (0, 0, 0), "{books:?}");
     // No delivery is in the lake twice, and none is missing.
-    lake::agrees(&data).await;
+    lake::assert_matches_ledger(&data).await;
     let verified = expect(0, &["ledger", "verify", "--data", folder]).stdout;
     assert!(verified.contains(" 0 faults"), "{verified}");
     let store = db::Store::open(&settings::sqlite::url(&data.join("hub.db"))).await.unwrap();
@@ -98,7 +98,7 @@ async fn sqlite_hub_moves_to_postgresql_and_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let data = unpacked(dir.path());
     let (old, new) = (format!("sqlite://{}", data.join("hub.db").display()), Postgres::database().await);
-    let on_new = |arguments: &[&str]| -> Done {
+    let on_new = |arguments: &[&str]| -> CommandOutput {
         let arguments = [arguments, &["--data", data.to_str().unwrap()]].concat();
         program::command(&arguments).env("CIVILHUB__STORE__URL", &new).output().unwrap().into()
     };

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::support::{
     postgres::Postgres,
-    program::{self, Done},
+    program::{self, CommandOutput},
 };
 
 struct Fixture {
@@ -37,7 +37,7 @@ impl Fixture {
     fn run(&self, arguments: &[&str]) -> String {
         let mut command = program::command(arguments);
         command.arg("--data").arg(&self.data).env("CIVILHUB__STORE__URL", &self.database);
-        let done: Done = command.output().unwrap().into();
+        let done: CommandOutput = command.output().unwrap().into();
         assert_eq!(done.code, Some(0), "{arguments:?}\n{}\n{}", done.stdout, done.stderr);
         done.stdout
     }

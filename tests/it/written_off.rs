@@ -8,7 +8,7 @@ use crate::support::{process::runs_with, program::expect, tables};
 
 const DAY: &str = "2017-07-03";
 
-async fn hand_over(store: &Store, records: i64) {
+async fn count_at_source(store: &Store, records: i64) {
     let mut tx = store.begin().await.unwrap();
     source_counts::add(&mut tx, "toy", DAY, (records, 0)).await.unwrap();
     tx.commit().await.unwrap();
@@ -21,7 +21,7 @@ async fn gap_is_written_off_once_and_hides_no_later_gap() {
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     let run = |code, arguments: &[&str]| expect(code, &[arguments, &["--data", dir.path().to_str().unwrap()]].concat());
     let write_off = |code, reason: &str| run(code, &["books", "write-off", "toy", "--date", DAY, "--by", "", "--reason", reason]);
-    hand_over(&store, 5).await;
+    count_at_source(&store, 5).await;
     assert!(!run(1, &["books"]).stdout.contains("lost"));
     assert!(write_off(1, "restored").stderr.contains("no hub runs"));
     runs_with(&store, &keys).await;
@@ -32,11 +32,11 @@ async fn gap_is_written_off_once_and_hides_no_later_gap() {
     run(0, &["ledger", "verify"]);
     let row = run(0, &["ledger", "export"]).stdout;
     assert!(row.contains(r#""reason":"restored""#) && !row.contains(r#""who":"""#), "{row}");
-    late_records_cover_no_loss(&store).await;
+    assert_late_records_hide_no_loss(&store).await;
 }
 
 /// Three of the five records arrive after all. The next three lost records must still show as a gap.
-async fn late_records_cover_no_loss(store: &Store) {
+async fn assert_late_records_hide_no_loss(store: &Store) {
     let mut late = LateArrivals::default();
     let mut lost_and_gap = async || {
         let lines = books(store, None, 0).await.unwrap();
@@ -52,12 +52,12 @@ async fn late_records_cover_no_loss(store: &Store) {
     // A batch that its source counts just after the router does not reverse the write-off.
     arrive(4).await;
     assert_eq!(lost_and_gap().await, (1, 0));
-    hand_over(store, 4).await;
+    count_at_source(store, 4).await;
     assert_eq!(lost_and_gap().await, (5, 0));
     arrive(3).await;
     for _ in 0..2 {
         assert_eq!(lost_and_gap().await, (2, 0));
     }
-    hand_over(store, 3).await;
+    count_at_source(store, 3).await;
     assert_eq!(lost_and_gap().await, (2, 3));
 }

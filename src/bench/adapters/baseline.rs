@@ -11,10 +11,10 @@ use encoding_rs::GB18030;
 use quick_xml::{Reader, events::Event};
 use serde_json::Value;
 
-use super::{Counted, not_measured};
+use super::{RowCount, not_measured};
 
 /// Reads every row as a byte record with the `csv` crate.
-pub fn csv(bytes: &[u8]) -> Counted {
+pub fn csv(bytes: &[u8]) -> RowCount {
     let mut rows = 0;
     // Allow varying lengths, because the trailer line has different fields from the rows.
     for record in csv::ReaderBuilder::new().flexible(true).from_reader(bytes).byte_records() {
@@ -26,7 +26,7 @@ pub fn csv(bytes: &[u8]) -> Counted {
 }
 
 /// Slices each fixed-width line into strings at the given byte ranges, without any library.
-pub fn fixed(bytes: &[u8], fields: &[(usize, usize)]) -> Counted {
+pub fn fixed(bytes: &[u8], fields: &[(usize, usize)]) -> RowCount {
     let mut rows = 0;
     for line in bytes.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"D")) {
         let text = |(start, end): &(usize, usize)| {
@@ -40,7 +40,7 @@ pub fn fixed(bytes: &[u8], fields: &[(usize, usize)]) -> Counted {
 }
 
 /// Reads every row as a record with the `dbase` crate.
-pub fn dbf(bytes: &[u8]) -> Counted {
+pub fn dbf(bytes: &[u8]) -> RowCount {
     let failed = |_| not_measured("the dbase crate failed");
     let mut reader =
         dbase::ReaderBuilder::new().with_encoding(dbase::encoding::UnicodeLossy).build(Cursor::new(bytes)).map_err(failed)?;
@@ -53,7 +53,7 @@ pub fn dbf(bytes: &[u8]) -> Counted {
 }
 
 /// Reads every table in an archive with the `zip` and `dbase` crates.
-pub fn zip(bytes: &[u8]) -> Counted {
+pub fn zip(bytes: &[u8]) -> RowCount {
     let failed = |_| not_measured("the zip crate failed");
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(failed)?;
     let mut rows = 0;
@@ -68,7 +68,7 @@ pub fn zip(bytes: &[u8]) -> Counted {
 }
 
 /// Reads a table with its memo columns treated as plain text, because the `dbase` crate would look for a memo file on disk.
-fn dbf_without_memos(bytes: &[u8]) -> Counted {
+fn dbf_without_memos(bytes: &[u8]) -> RowCount {
     let mut bytes = bytes.to_vec();
     for descriptor in
         bytes.get_mut(32..).unwrap_or_default().as_chunks_mut::<32>().0.iter_mut().take_while(|field| field[0] != b'\r')
@@ -81,7 +81,7 @@ fn dbf_without_memos(bytes: &[u8]) -> Counted {
 }
 
 /// Reads all cells of a sheet with `calamine`, skipping the first `skip_rows` rows.
-pub fn xlsx(bytes: &[u8], sheet: &str, skip_rows: usize) -> Counted {
+pub fn xlsx(bytes: &[u8], sheet: &str, skip_rows: usize) -> RowCount {
     let failed = |_| not_measured("calamine failed");
     let mut workbook = calamine::Xlsx::new(Cursor::new(bytes)).map_err(failed)?;
     let range = workbook.worksheet_range(sheet).map_err(failed)?;
@@ -94,7 +94,7 @@ pub fn xlsx(bytes: &[u8], sheet: &str, skip_rows: usize) -> Counted {
 }
 
 /// Reads every event with `quick-xml`, and counts the elements named `row`.
-pub fn xml(text: &str, row: &str) -> Counted {
+pub fn xml(text: &str, row: &str) -> RowCount {
     let mut reader = Reader::from_str(text);
     let mut rows = 0;
     loop {
@@ -108,7 +108,7 @@ pub fn xml(text: &str, row: &str) -> Counted {
 }
 
 /// Parses a SOAP envelope with `quick-xml`, and then the XML document embedded in it.
-pub fn soap(bytes: &[u8], row: &str) -> Counted {
+pub fn soap(bytes: &[u8], row: &str) -> RowCount {
     let text = std::str::from_utf8(bytes).map_err(|_| not_measured("a page is not UTF-8"))?;
     let mut reader = Reader::from_str(text);
     loop {
@@ -121,7 +121,7 @@ pub fn soap(bytes: &[u8], row: &str) -> Counted {
 }
 
 /// Parses a JSON document with `serde_json`, and counts the array at the pointer `items`.
-pub fn json(bytes: &[u8], items: &str) -> Counted {
+pub fn json(bytes: &[u8], items: &str) -> RowCount {
     let document: Value = serde_json::from_slice(bytes).map_err(|_| not_measured("serde_json failed"))?;
     let rows = document.pointer(items).and_then(Value::as_array).map_or(0, Vec::len);
     black_box(document);
@@ -129,7 +129,7 @@ pub fn json(bytes: &[u8], items: &str) -> Counted {
 }
 
 /// Parses each line as JSON with `serde_json`.
-pub fn ndjson(bytes: &[u8]) -> Counted {
+pub fn ndjson(bytes: &[u8]) -> RowCount {
     let mut rows = 0;
     for line in bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         black_box(serde_json::from_slice::<Value>(line).map_err(|_| not_measured("serde_json failed"))?);

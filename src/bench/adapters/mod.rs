@@ -72,9 +72,9 @@ pub struct FormatResult {
     pub slowest: bool,
 }
 
-type Counted = Result<u64, Fault>;
+type RowCount = Result<u64, Fault>;
 /// A baseline reader, which reads the whole input and returns the row count.
-type Bare = Box<dyn Fn() -> Counted + Send>;
+type BaselineReader = Box<dyn Fn() -> RowCount + Send>;
 /// A decoder run, which reads the whole input and passes each row to a callback.
 type Decode = Box<dyn Fn(&mut dyn FnMut(Row) -> Result<(), Fault>) -> Result<(), Fault> + Send>;
 
@@ -86,7 +86,7 @@ struct Subject {
     object: ObjectSpec,
     rows: u64,
     bytes: u64,
-    bare: Bare,
+    bare: BaselineReader,
     decode: Decode,
 }
 
@@ -117,7 +117,7 @@ fn measure(subjects: &[Subject], rounds: usize) -> Result<Vec<FormatResult>, Fau
         }
     }
     let mut results: Vec<FormatResult> =
-        subjects.iter().zip(speeds).map(|(subject, speeds)| subject.line(speeds.map(Speed::of))).collect();
+        subjects.iter().zip(speeds).map(|(subject, speeds)| subject.result(speeds.map(Speed::of))).collect();
     let lowest_ratio = results.iter().map(|result| result.ratio).fold(f64::INFINITY, f64::min);
     results.iter_mut().for_each(|result| result.slowest = result.ratio <= lowest_ratio);
     Ok(results)
@@ -125,7 +125,7 @@ fn measure(subjects: &[Subject], rounds: usize) -> Result<Vec<FormatResult>, Fau
 
 impl Subject {
     /// Runs one reader and returns its rows per CPU second.
-    fn timed(&self, reader: impl Fn(&Self) -> Counted) -> Result<f64, Fault> {
+    fn timed(&self, reader: impl Fn(&Self) -> RowCount) -> Result<f64, Fault> {
         let started = cpu_time();
         let rows = reader(self)?;
         let spent = cpu_time().saturating_sub(started).max(std::time::Duration::from_nanos(1));
@@ -137,11 +137,11 @@ impl Subject {
         Ok(rows / spent.as_secs_f64())
     }
 
-    fn bare(&self) -> Counted {
+    fn bare(&self) -> RowCount {
         (self.bare)()
     }
 
-    fn decoder(&self) -> Counted {
+    fn decoder(&self) -> RowCount {
         let mut rows = 0;
         (self.decode)(&mut |row| {
             // Do not access the row's data. That would convert a flat row to JSON, which the mapping avoids.
@@ -152,7 +152,7 @@ impl Subject {
         Ok(rows)
     }
 
-    fn full_pipeline(&self) -> Counted {
+    fn full_pipeline(&self) -> RowCount {
         let hash = KeyedHash::new(b"bench");
         let maker = EventMaker::new(self.spec.slug.clone(), hash.clone());
         let mut runtime = MapRuntime::new(&hash, clock::now());
@@ -169,7 +169,7 @@ impl Subject {
         Ok(rows)
     }
 
-    fn line(&self, [bare, decoder, road]: [Speed; 3]) -> FormatResult {
+    fn result(&self, [bare, decoder, road]: [Speed; 3]) -> FormatResult {
         FormatResult {
             format: self.format,
             adapter: self.spec.slug.to_string(),

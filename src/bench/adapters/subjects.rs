@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::{
-    Bare, Decode, FormatBenchOptions, Subject, baseline, first_or,
+    BaselineReader, Decode, FormatBenchOptions, Subject, baseline, first_or,
     fixtures::{self, File},
     not_measured, tables,
 };
@@ -46,7 +46,7 @@ struct FixtureContext<'a> {
 }
 
 /// The row count, byte count, baseline reader and decoder of a prepared format.
-type Parts = (u64, u64, Bare, Decode);
+type Parts = (u64, u64, BaselineReader, Decode);
 
 const fn plan(
     [format, library]: [&'static str; 2],
@@ -189,7 +189,7 @@ fn sql(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
     let names = ["id", "updated_at"];
     let rows = runtime.block_on(tables::create(&path, "subsidy", &data, names, context.rows))?;
     let bytes = fs::metadata(&path).map_or(0, |file| file.len());
-    let bare: Bare = {
+    let bare: BaselineReader = {
         let (path, runtime) = (path.clone(), runtime.clone());
         Box::new(move || runtime.block_on(tables::bare(&path, "SELECT * FROM subsidy ORDER BY updated_at, id")))
     };
@@ -210,7 +210,7 @@ fn file_of(
     context: &FixtureContext<'_>,
     (bytes, rows): File,
     format: Arc<dyn Format>,
-    bare: impl FnOnce(Bytes) -> Bare,
+    bare: impl FnOnce(Bytes) -> BaselineReader,
 ) -> Result<Parts, Fault> {
     let (bytes, object) = (Bytes::from(bytes), context.object.name.clone());
     let name = context.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -241,14 +241,14 @@ type PageRows = Vec<Result<Value, Vec<Fault>>>;
 fn pages_of(
     context: &FixtureContext<'_>,
     pages: Vec<File>,
-    bare: impl Fn(&[u8]) -> super::Counted + Send + 'static,
+    bare: impl Fn(&[u8]) -> super::RowCount + Send + 'static,
     read: impl Fn(&[u8]) -> Result<PageRows, Vec<Fault>> + Send + 'static,
 ) -> Parts {
     let rows = pages.iter().map(|(_, rows)| rows).sum();
     let size = pages.iter().map(|(bytes, _)| bytes.len() as u64).sum();
     let (pages, object) = (Arc::new(pages), context.object.name.clone());
     let all = Arc::clone(&pages);
-    let bare: Bare = Box::new(move || all.iter().map(|(page, _)| bare(page)).sum());
+    let bare: BaselineReader = Box::new(move || all.iter().map(|(page, _)| bare(page)).sum());
     let decode: Decode = Box::new(move |each| {
         let first = first_or("a page was rejected");
         for (page, _) in pages.iter() {

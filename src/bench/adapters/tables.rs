@@ -7,7 +7,7 @@ use serde_json::Value;
 use sqlx::{ConnectOptions, Row as _, sqlite::SqliteConnectOptions};
 use time::{Duration, macros::datetime};
 
-use super::{Counted, first_or, not_measured};
+use super::{RowCount, first_or, not_measured};
 use adapter::spec::AdapterSpec;
 use errors::Fault;
 use mapping::Row;
@@ -19,7 +19,7 @@ use sources::{Error, ObjectOptions, Position, sql};
 const BATCH: usize = 2048;
 
 /// Creates the table by repeating the sample's rows, each with a unique key and modification time.
-pub async fn create(path: &Path, table: &str, data: &[Value], [key, changed]: [&str; 2], rows: u64) -> Counted {
+pub async fn create(path: &Path, table: &str, data: &[Value], [key, changed]: [&str; 2], rows: u64) -> RowCount {
     let failed = |_| not_measured("cannot create the database");
     let first = data.first().and_then(Value::as_object).ok_or_else(|| not_measured("a sample has no rows"))?;
     let columns: Vec<&str> = first.keys().map(String::as_str).collect();
@@ -53,7 +53,7 @@ fn moment(number: u64) -> String {
 }
 
 /// Reads every column of every row as a string with `sqlx` alone, and returns the row count.
-pub async fn bare(path: &Path, statement: &str) -> Counted {
+pub async fn bare(path: &Path, statement: &str) -> RowCount {
     let failed = |_| not_measured("sqlx failed");
     let mut connection = SqliteConnectOptions::new().filename(path).read_only(true).connect().await.map_err(failed)?;
     let mut rows = sqlx::query(sqlx::AssertSqlSafe(statement)).fetch(&mut connection);

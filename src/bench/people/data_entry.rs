@@ -24,40 +24,40 @@ pub(super) struct QualityProfile {
     no_address: u64,
     no_phone: u64,
     /// The system's data entry error rate, as a percentage of the average.
-    slips: u64,
+    error_percent: u64,
 }
 
 /// The six simulated systems, with varying data quality.
 pub(super) const SYSTEMS: [(&str, QualityProfile); 6] = [
-    ("urban-dibao", habits([300, 300, 300, 100, 300, 1_500, 60])),
-    ("senior-allowance", habits([500, 1_200, 500, 600, 1_500, 3_000, 100])),
-    ("marriage", habits([200, 500, 200, 50, 2_500, 4_000, 60])),
-    ("funeral", habits([2_500, 600, 1_500, 500, 2_000, 5_000, 160])),
-    ("assist-hall", habits([1_500, 200, 2_000, 100, 3_000, 500, 130])),
-    ("village-register", habits([3_500, 800, 600, 1_200, 200, 3_500, 150])),
+    ("urban-dibao", profile([300, 300, 300, 100, 300, 1_500, 60])),
+    ("senior-allowance", profile([500, 1_200, 500, 600, 1_500, 3_000, 100])),
+    ("marriage", profile([200, 500, 200, 50, 2_500, 4_000, 60])),
+    ("funeral", profile([2_500, 600, 1_500, 500, 2_000, 5_000, 160])),
+    ("assist-hall", profile([1_500, 200, 2_000, 100, 3_000, 500, 130])),
+    ("village-register", profile([3_500, 800, 600, 1_200, 200, 3_500, 150])),
 ];
 
-const fn habits(values: [u64; 7]) -> QualityProfile {
+const fn profile(values: [u64; 7]) -> QualityProfile {
     let [no_number, old_number, no_birth, lunar, no_address, no_phone, error_percent] = values;
-    QualityProfile { no_number, old_number, no_birth, lunar, no_address, no_phone, slips: error_percent }
+    QualityProfile { no_number, old_number, no_birth, lunar, no_address, no_phone, error_percent }
 }
 
 /// A generator of records with one system's data quality.
 pub(super) struct Clerk {
     system: &'static str,
-    habits: &'static QualityProfile,
+    profile: &'static QualityProfile,
 }
 
 impl Clerk {
     pub(super) fn of(system: &'static str) -> Self {
         static TABLE: [(&str, QualityProfile); 6] = SYSTEMS;
         let quality = TABLE.iter().find(|(name, _)| *name == system).map_or(&TABLE[0].1, |(_, quality)| quality);
-        Self { system, habits: quality }
+        Self { system, profile: quality }
     }
 
     /// Generates this system's record of a person. `index` is the person's index in the family.
     pub(super) fn write(&self, person: &Person, index: usize, family: &Family, home: &Home, random: &mut Random) -> Entry {
-        let quality = self.habits;
+        let quality = self.profile;
         Entry {
             system: self.system,
             name: Some(self.name(&person.who.name, random)),
@@ -72,7 +72,7 @@ impl Clerk {
 
     /// Randomly decides whether an error occurs, at `per_10k` in ten thousand, scaled by this system's error rate.
     fn makes_error(&self, per_10k: u64, random: &mut Random) -> bool {
-        random.below(1_000_000) < per_10k * self.habits.slips
+        random.below(1_000_000) < per_10k * self.profile.error_percent
     }
 
     fn name(&self, name: &str, random: &mut Random) -> String {
@@ -119,7 +119,7 @@ impl Clerk {
             return family.members[other].who.number.clone();
         }
         let adult = person.who.birth.year() < 1985;
-        if adult && random.chance(self.habits.old_number) {
+        if adult && random.chance(self.profile.old_number) {
             let old = numbers::old_form(number);
             return if self.makes_error(150, random) { one_digit(&old, random) } else { old };
         }
@@ -144,7 +144,7 @@ impl Clerk {
     }
 
     fn birth(&self, birth: Date, random: &mut Random) -> String {
-        let day = if birth.year() < 1975 && random.chance(self.habits.lunar) { lunar(birth, random) } else { birth };
+        let day = if birth.year() < 1975 && random.chance(self.profile.lunar) { lunar(birth, random) } else { birth };
         let text = iso_date(day);
         if self.makes_error(60, random) && day.day() <= 12 {
             return format!("{}-{}-{}", &text[..4], &text[8..], &text[5..7]);

@@ -45,8 +45,8 @@ struct AddressParts {
 /// A family's current address, its previous address if it moved, and its phone number.
 #[derive(Debug, Clone)]
 pub(super) struct Home {
-    now: AddressParts,
-    before: Option<AddressParts>,
+    current: AddressParts,
+    previous: Option<AddressParts>,
     pub(super) phone: String,
 }
 
@@ -60,14 +60,14 @@ impl Home {
             AddressParts::draw(homes, place.code, place.urban, &mut random)
         });
         let phone = family.members.first().map(|head| head.mobile.clone()).unwrap_or_default();
-        Self { now: current, before: previous, phone }
+        Self { current, previous, phone }
     }
 
     /// Formats the address as a system might record it, sometimes using the previous address.
     pub(super) fn write(&self, random: &mut Random) -> String {
-        let address = match &self.before {
+        let address = match &self.previous {
             Some(previous) if random.chance(4_000) => previous,
-            _ => &self.now,
+            _ => &self.current,
         };
         address.write(random)
     }

@@ -6,7 +6,7 @@ use super::{
     super::{books, dead, output, trace},
     failed,
 };
-use crate::{demo::verdict, roles::RunningHub};
+use crate::{demo::detection_score, roles::RunningHub};
 use dead_letters::Filter;
 use runtime::Hub;
 
@@ -16,7 +16,7 @@ pub(super) async fn summary(running: &RunningHub, elapsed: Duration, dir: &Path)
     let hub = &running.hub;
     let lines = ledger::books::books(&hub.store, None, 0).await.map_err(|error| error.fault())?;
     output::say!("\nReconciliation after {:.1} s\n{}", elapsed.as_secs_f32(), books::table(&lines));
-    let verdicts = verdict::score_detection(hub, dir).await.map_err(|error| failed(&error))?;
+    let verdicts = detection_score::score_detection(hub, dir).await.map_err(|error| failed(&error))?;
     output::say!("\nRejected rows compared with the errors that the simulator planted\n{}", verdict_table(&verdicts));
     let filter = Filter { state: Some("rejected".to_owned()), limit: 3, ..Filter::default() };
     let dead_letters = dead_letters::list(&hub.store, &filter).await.map_err(|error| error.fault())?;
@@ -29,7 +29,7 @@ pub(super) async fn summary(running: &RunningHub, elapsed: Duration, dir: &Path)
     show_lake(hub).await
 }
 
-fn verdict_table(verdicts: &[verdict::DetectionScore]) -> comfy_table::Table {
+fn verdict_table(verdicts: &[detection_score::DetectionScore]) -> comfy_table::Table {
     let percent = |part: usize, whole: usize| {
         if whole == 0 { "-".to_owned() } else { format!("{:.2} %", 100.0 * part as f64 / whole as f64) }
     };
@@ -37,8 +37,8 @@ fn verdict_table(verdicts: &[verdict::DetectionScore]) -> comfy_table::Table {
         [
             verdict.system.clone(),
             verdict.planted.to_string(),
-            verdict.refused.to_string(),
-            percent(verdict.just, verdict.refused),
+            verdict.rejected.to_string(),
+            percent(verdict.true_positives, verdict.rejected),
             percent(verdict.found, verdict.planted),
         ]
     });

@@ -57,7 +57,7 @@ pub(super) struct Undo {
 }
 
 #[derive(clap::Args)]
-pub(super) struct Home {
+pub(super) struct HouseholdArgs {
     /// Key of a household.
     key: String,
     #[command(flatten)]
@@ -122,7 +122,7 @@ pub(super) async fn undo(global: &Global, args: Undo) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn household(global: &Global, args: Home) -> anyhow::Result<ExitCode> {
+pub(super) async fn household(global: &Global, args: HouseholdArgs) -> anyhow::Result<ExitCode> {
     let (_, store) = global.store().await?;
     let found = household::one(&store, &args.key).await.map_err(|error| error.fault())?;
     let Some(entry) = found else {

@@ -44,7 +44,7 @@ enum Command {
     /// Undo a merge or split. Receivers are notified.
     Undo(decide::Undo),
     /// Show a household with its head, members and source systems.
-    Household(decide::Home),
+    Household(decide::HouseholdArgs),
 }
 
 /// Options that describe the input records.
@@ -202,8 +202,8 @@ impl Source {
         for fault in input.faults.into_iter().chain(names.unused_mapping_warnings(&input.raws)) {
             eprintln!("{}", fault.in_file(&file));
         }
-        if input.left_out > 0 {
-            eprintln!("{} lines were skipped, and the others are matched", input.left_out);
+        if input.skipped > 0 {
+            eprintln!("{} lines were skipped, and the others are matched", input.skipped);
         }
         Ok((rules, input.raws))
     }

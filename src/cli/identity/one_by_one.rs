@@ -37,7 +37,7 @@ pub(super) async fn run(
     let folder = private.map_err(|error| fault(&std::env::temp_dir(), &error))?;
     let url = settings::sqlite::url(&folder.path().join("index.db"));
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
-    let DryRunResult { persons, questions } = simulate_linking(&store, rules, model, raws).await?;
+    let DryRunResult { persons, reviews: questions } = simulate_linking(&store, rules, model, raws).await?;
     store.close().await;
     let mut members = Members::new();
     for (raw, person) in raws.iter().zip(&persons) {

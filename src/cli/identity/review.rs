@@ -44,7 +44,7 @@ struct List {
 
 impl List {
     /// Returns whether these options allow interactive mode. Only open review tasks can be answered.
-    fn is_for_answers(&self) -> bool {
+    fn allows_interactive(&self) -> bool {
         self.state == "open" && !self.list && !self.format.is_json()
     }
 }
@@ -63,14 +63,14 @@ enum Command {
         format: output::Format,
     },
     /// Confirm that both sides are the same person, or that a record that contradicts its person is correct.
-    Accept(Joining),
+    Accept(MergeDecision),
     /// Mark the two sides permanently as different persons, or mark the record as wrong.
     Reject(Decision),
     /// Mark the record's earlier ID number as a mistake, and move the record to the person with its new ID number.
     ///
     /// If one ID number appears under two names, this moves the number from its current holder to the other person. That also
     /// works after `reject`, and `reject` undoes it.
-    Correct(Joining),
+    Correct(MergeDecision),
     /// Move the review task to the end of the queue.
     Later(Decision),
 }
@@ -84,7 +84,7 @@ struct Decision {
 }
 
 #[derive(clap::Args)]
-struct Joining {
+struct MergeDecision {
     #[command(flatten)]
     decision: Decision,
     /// Proceed even if an operator previously marked the two as different persons.
@@ -97,16 +97,16 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     match args.command {
         None => {
             let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-            if is_terminal && args.list.is_for_answers() {
+            if is_terminal && args.list.allows_interactive() {
                 return review_interactively(&service, args.list.about.as_deref(), args.list.plain).await;
             }
             list(&service, &args.list).await
         }
         Some(Command::List(args)) => list(&service, &args).await,
         Some(Command::Show { id, plain, format }) => show(&service, &id, plain, format).await,
-        Some(Command::Accept(Joining { decision, despite })) => decide(&service, decision, Answer::Accept, despite).await,
+        Some(Command::Accept(MergeDecision { decision, despite })) => decide(&service, decision, Answer::Accept, despite).await,
         Some(Command::Reject(decision)) => decide(&service, decision, Answer::Reject, false).await,
-        Some(Command::Correct(Joining { decision, despite })) => decide(&service, decision, Answer::Correct, despite).await,
+        Some(Command::Correct(MergeDecision { decision, despite })) => decide(&service, decision, Answer::Correct, despite).await,
         Some(Command::Later(decision)) => decide(&service, decision, Answer::Later, false).await,
     }
 }
@@ -163,7 +163,7 @@ async fn show(service: &StewardshipService, id: &str, plain: bool, format: outpu
 async fn audit_review_access(service: &StewardshipService, item: &ReviewTask) -> anyhow::Result<()> {
     let keys = [item.person_key.as_str(), item.other_key.as_str()];
     let subjects = if item.is_about_one() { &keys[..1] } else { &keys[..] };
-    let access = audit::DataAccess { what: "review", about: subjects, system: &item.system, dataset: "person", reason: "" };
+    let access = audit::DataAccess { kind: "review", subjects, system: &item.system, dataset: "person", reason: "" };
     Ok(audit::record_access(&service.store, &service.keys, &access).await?)
 }
 
@@ -271,6 +271,6 @@ mod tests {
     fn only_open_review_tasks_are_interactive() {
         let format = output::Format { output: output::Kind::Table };
         let of = |state: &str| List { state: state.to_owned(), about: None, limit: 50, list: false, plain: false, format };
-        assert_eq!(["open", "closed", "all"].map(|state| of(state).is_for_answers()), [true, false, false]);
+        assert_eq!(["open", "closed", "all"].map(|state| of(state).allows_interactive()), [true, false, false]);
     }
 }

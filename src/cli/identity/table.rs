@@ -19,7 +19,7 @@ use mapping::data::Cells;
 /// Number of leading bytes used to detect a CSV file.
 const HEAD: usize = 64 << 10;
 /// Maximum row size in bytes, the same as for a JSON line.
-const LONGEST_ROW: i64 = 1 << 20;
+const MAX_ROW_BYTES: i64 = 1 << 20;
 
 /// The detected format of a CSV input, and the leading text from which it was detected.
 pub(super) struct Table {
@@ -39,7 +39,7 @@ impl Table {
         let mut form = sniff(head.as_bytes(), None).ok().filter(|form| form.format == "csv")?;
         // Ignore a trailing digest, which covers the original bytes from before transcoding.
         form.options.remove("trailer");
-        form.options.insert("row_limit".to_owned(), LONGEST_ROW.into());
+        form.options.insert("row_limit".to_owned(), MAX_ROW_BYTES.into());
         Some(Self { form, head })
     }
 

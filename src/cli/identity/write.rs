@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::fault;
 use files::durable::is_same_file;
 use identity::{
-    index::explain::why,
+    index::explain::explain_review,
     linkage::{MatchMethod, RawRecord, batch::Clusters, score::Score},
 };
 use model::china::text::is_formula;
@@ -133,8 +133,8 @@ pub(super) fn questions(path: &Path, raws: &[RawRecord], clusters: &Clusters) ->
     };
     let lines = clusters.engine.questions.iter().map(|question| {
         let (left, right) = (ids(question.person), ids(question.other));
-        let (reason, weighed) = (question.reason.as_str(), clusters.engine.judge.explain(&question.score));
-        let why = why(reason, weighed.iter().map(|(field, level, bits)| (field.as_str(), *level, *bits > 0.0)));
+        let (reason, weighed) = (question.reason.as_str(), clusters.engine.scorer.explain(&question.score));
+        let why = explain_review(reason, weighed.iter().map(|(field, level, bits)| (field.as_str(), *level, *bits > 0.0)));
         json!({"reason": reason, "why": why, "bits": bits(question.score.bits), "records": left, "other": right,
             "fields": fields(clusters, &question.score)})
     });
@@ -146,12 +146,12 @@ pub(super) fn explanations(output: &Path, raws: &[RawRecord], clusters: &Cluster
     let path = explanations_beside(output);
     let ids = clusters.ids(raws);
     let lines = raws.iter().zip(&clusters.linked).zip(ids).map(|((raw, linked), cluster)| {
-        let method = match linked.way {
+        let method = match linked.method {
             MatchMethod::Number => "number",
             MatchMethod::Evidence => "evidence",
             MatchMethod::New => "new",
         };
-        let score = linked.score.as_ref().filter(|_| linked.way == MatchMethod::Evidence);
+        let score = linked.score.as_ref().filter(|_| linked.method == MatchMethod::Evidence);
         json!({"record_id": raw.id, "cluster_id": cluster, "way": method, "bits": score.map(|score| bits(score.bits)),
             "fields": score.map(|score| fields(clusters, score))})
     });
@@ -159,7 +159,7 @@ pub(super) fn explanations(output: &Path, raws: &[RawRecord], clusters: &Cluster
 }
 
 fn fields(clusters: &Clusters, score: &Score) -> Vec<Value> {
-    let fields = clusters.engine.judge.explain(score).into_iter();
+    let fields = clusters.engine.scorer.explain(score).into_iter();
     fields.map(|(field, level, weight)| json!({"field": field, "level": level, "bits": bits(weight)})).collect()
 }
 

@@ -15,7 +15,7 @@ use errors::Fault;
 use model::clock;
 
 /// Maximum number of attempts for a request that the hub marks as retryable.
-const TRIES: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
 #[derive(clap::Args)]
 pub(super) struct Access {
@@ -69,7 +69,7 @@ impl SigningClient {
             if (200..300).contains(&status) {
                 return Ok(response);
             }
-            if response["retryable"] != true || attempt == TRIES {
+            if response["retryable"] != true || attempt == MAX_ATTEMPTS {
                 return Err(response_error(status, &response));
             }
             attempt += 1;

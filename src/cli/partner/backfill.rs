@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
-use super::{Global, ensure_partner_exists, no_such_partner, output, plans};
+use super::{Global, ensure_partner_exists, load_definitions, no_such_partner, output};
 use crate::cli::{audit, control::By, trace::format_timestamp};
 use backfill::{BackfillJob, BackfillRequest, Counts};
 use errors::{Code, Fault};
@@ -67,7 +67,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         output::warn_if_truncated(jobs.len(), backfill::MAX_LISTED, "`civilhub ledger export` lists every request");
         return status(&jobs, args.format);
     }
-    let (keys, definitions) = (crate::cli::load_checked_keys(&config, &store).await?, plans(&config, slug)?);
+    let (keys, definitions) = (crate::cli::load_checked_keys(&config, &store).await?, load_definitions(&config, slug)?);
     let partner = definitions.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &definitions.agreements))?;
     let in_force = partner.agreements.iter().filter(|one| one.when == DisclosureMode::Recorded && one.is_valid(clock::today()));
     let known: Vec<&str> = in_force.map(|one| one.id.as_str()).collect();

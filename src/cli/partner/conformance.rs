@@ -34,14 +34,14 @@ pub(super) struct Args {
 /// A conformance requirement that a partner must meet.
 struct Check {
     name: &'static str,
-    what: &'static str,
+    description: &'static str,
     hint: &'static str,
     /// A query that returns a count. `$1` is the partner's slug, or its provider code for provider checks. `$2` is the
     /// current time.
     sql: &'static str,
-    of: CheckScope,
+    scope: CheckScope,
     /// Whether the count must be zero.
-    none: bool,
+    expects_zero: bool,
 }
 
 impl Check {
@@ -65,86 +65,86 @@ enum CheckScope {
 const CHECKS: [Check; 10] = [
     Check {
         name: "key",
-        what: "a public key is registered and not retired",
+        description: "a public key is registered and not retired",
         hint: "`partner sandbox --public` with a new key",
         sql: "SELECT COUNT(*) FROM partner_key WHERE partner = $1 AND (valid_to = 0 OR valid_to > $2)",
-        of: CheckScope::Everybody,
-        none: false,
+        scope: CheckScope::Everybody,
+        expects_zero: false,
     },
     Check {
         name: "signature",
-        what: "a signed request was taken in the last 20 minutes",
+        description: "a signed request was taken in the last 20 minutes",
         hint: "`partner call GET …/v1/meta/allowed`",
         sql: "SELECT COUNT(*) FROM api_nonce WHERE partner = $1",
-        of: CheckScope::Fetching,
-        none: false,
+        scope: CheckScope::Fetching,
+        expects_zero: false,
     },
     Check {
         name: "idempotency",
-        what: "a POST with an Idempotency-Key was done",
+        description: "a POST with an Idempotency-Key was done",
         hint: "acknowledge an event with /v1/events/ack",
         sql: "SELECT COUNT(*) FROM api_answer WHERE partner = $1 AND state <> 'open'",
-        of: CheckScope::Fetching,
-        none: false,
+        scope: CheckScope::Fetching,
+        expects_zero: false,
     },
     Check {
         name: "delivery",
-        what: "a delivery was fetched and acknowledged",
+        description: "a delivery was fetched and acknowledged",
         hint: "read /v1/events, then /v1/events/ack",
         sql: "SELECT COUNT(*) FROM mailbox_head WHERE partner = $1 AND acknowledged > skipped",
-        of: CheckScope::Fetching,
-        none: false,
+        scope: CheckScope::Fetching,
+        expects_zero: false,
     },
     Check {
         name: "answer",
-        what: "a query was answered",
+        description: "a query was answered",
         hint: "POST /v1/answers, or reply to the call or the file",
         sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED'",
-        of: CheckScope::Provider,
-        none: false,
+        scope: CheckScope::Provider,
+        expects_zero: false,
     },
     Check {
         name: "found",
-        what: "somebody was found, with accounts or things",
+        description: "somebody was found, with accounts or things",
         hint: "`partner trigger outcome found`, then answer FOUND",
         sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED' AND outcome = 'FOUND'",
-        of: CheckScope::Provider,
-        none: false,
+        scope: CheckScope::Provider,
+        expects_zero: false,
     },
     Check {
         name: "none",
-        what: "somebody was not known",
+        description: "somebody was not known",
         hint: "`partner trigger outcome none`, then answer NONE",
         sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED' AND outcome = 'NONE'",
-        of: CheckScope::Provider,
-        none: false,
+        scope: CheckScope::Provider,
+        expects_zero: false,
     },
     Check {
         name: "refusal",
-        what: "an answer was refused, and a right one followed",
+        description: "an answer was refused, and a right one followed",
         hint: "send an answer without a balance, read which field is wrong, then answer again",
         sql: "SELECT COUNT(*) FROM verification_refusal r JOIN verification_query q ON q.query_no = r.query_no \
               WHERE r.provider = $1 AND q.state = 'ANSWERED' AND q.answered_at >= r.at",
-        of: CheckScope::Provider,
-        none: false,
+        scope: CheckScope::Provider,
+        expects_zero: false,
     },
     Check {
         name: "correction",
-        what: "an answer was corrected",
+        description: "an answer was corrected",
         hint: "answer the same query once more, with another balance",
         sql: "SELECT COUNT(*) FROM verification_earlier e JOIN verification_query q ON q.query_no = e.query_no WHERE q.provider = $1",
-        of: CheckScope::Provider,
-        none: false,
+        scope: CheckScope::Provider,
+        expects_zero: false,
     },
     Check {
         name: "right answers",
-        what: "no refused answer is left without a right one",
+        description: "no refused answer is left without a right one",
         hint: "`verify status` shows the code",
         // Exclude requests that were closed by advancing the sandbox clock, because they no longer accept answers.
         sql: "SELECT COUNT(*) FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
               WHERE q.provider = $1 AND q.state <> 'ANSWERED' AND q.fault IN ('CH-6710', 'CH-6711') AND v.state <> 'CLOSED'",
-        of: CheckScope::Provider,
-        none: true,
+        scope: CheckScope::Provider,
+        expects_zero: true,
     },
 ];
 
@@ -191,15 +191,15 @@ async fn run_checks(store: &Store, providers: &ProviderRegistry, partner: &str, 
     let fetches = provider.is_none() || !store.read(mailbox_sql, &[partner.into()]).await?.is_empty();
     let mut checks = Vec::new();
     for check in &CHECKS {
-        let subject = match (&provider, check.of) {
+        let subject = match (&provider, check.scope) {
             (Some(provider), CheckScope::Provider) => provider.code(),
             (None, CheckScope::Provider) => continue,
             (_, CheckScope::Fetching) if !fetches => continue,
             _ => partner,
         };
         let count = check.count(store, subject, now).await?;
-        let passed = (count == 0) == check.none;
-        let mut line = json!({ "check": check.name, "what": check.what, "passed": passed, "count": count });
+        let passed = (count == 0) == check.expects_zero;
+        let mut line = json!({ "check": check.name, "what": check.description, "passed": passed, "count": count });
         if !passed {
             line["hint"] = check.hint.into();
         }
@@ -236,7 +236,7 @@ mod tests {
         ] {
             store.write(sql, &[]).await.unwrap();
         }
-        let sql = CHECKS.iter().find(|check| check.none).unwrap().sql;
+        let sql = CHECKS.iter().find(|check| check.expects_zero).unwrap().sql;
         for (state, count) in [("REPORTED", 1), ("CLOSED", 0)] {
             store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
             assert_eq!(store.read(sql, &["B".into()]).await.unwrap()[0].int(0), count, "{state}");

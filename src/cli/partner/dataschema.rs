@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::json;
 
-use super::{Global, no_such_partner, output, plans};
+use super::{Global, load_definitions, no_such_partner, output};
 use crate::cli::control::By;
 use control::dataschema;
 use ledger::actor::Actor;
@@ -39,7 +39,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(failed)?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
-    let (slug, definitions) = (args.partner.as_str(), plans(&config, &args.partner)?);
+    let (slug, definitions) = (args.partner.as_str(), load_definitions(&config, &args.partner)?);
     let current =
         &definitions.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &definitions.agreements))?.schemas_url;
     FormerFiles::read(&config).store_prefixes(&config, &store).await.map_err(failed)?;

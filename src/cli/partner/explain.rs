@@ -80,7 +80,7 @@ fn explain(definitions: &HubDefinitions, partner: &Partner, event: &Event, today
         "legal_basis": chosen.map(|(agreement, _)| agreement.legal_basis.clone()),
         "agreements": verdicts,
     });
-    let reason = refusal(&of_dataset, &dataset);
+    let reason = no_delivery_reason(&of_dataset, &dataset);
     let (shown, withheld) = match (&outgoing, chosen) {
         (Some(outgoing), Some((agreement, _))) => describe_fields(definitions, &dataset, outgoing, agreement),
         _ => (Vec::new(), all_withheld(definitions, &dataset, &event.data.record, &reason)),
@@ -95,7 +95,7 @@ fn explain(definitions: &HubDefinitions, partner: &Partner, event: &Event, today
 }
 
 /// Explains why no agreement allows the record to be delivered.
-fn refusal(evaluated: &[&(&Agreement, AgreementVerdict)], dataset: &str) -> String {
+fn no_delivery_reason(evaluated: &[&(&Agreement, AgreementVerdict)], dataset: &str) -> String {
     match evaluated {
         [] => format!("the partner has no agreement on `{dataset}`"),
         evaluated => evaluated

@@ -11,7 +11,7 @@ use std::{
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};
 
-use super::{Global, conformance, ensure_partner_exists, no_such_partner, output, plans, sandbox};
+use super::{Global, conformance, ensure_partner_exists, load_definitions, no_such_partner, output, sandbox};
 use crate::cli::{audit, control::user};
 use api::v1::keys;
 use crypto::signature::algorithm::{self, Algorithm, BAD_KEY};
@@ -103,12 +103,12 @@ async fn data_key(global: &Global, partner: &str, out: &Path) -> anyhow::Result<
     // Opening the identity service rejects another hub's key file, which would yield a key that decrypts nothing.
     let (service, mut config) = (global.identity_service().await?, global.config()?);
     sandbox::use_sandbox_partners(&mut config);
-    let definitions = plans(&config, partner)?;
+    let definitions = load_definitions(&config, partner)?;
     definitions.agreements.partner(partner).ok_or_else(|| no_such_partner(partner, &definitions.agreements))?;
     let (file, operator) = (create(out)?, user());
     let recorded =
         record_key_export(&service.store, Actor::new(&operator, &service.keys), partner).await.map_err(|error| error.fault());
-    let written = recorded.and_then(|()| write(&file, out, &runtime::govern_keys(&service.keys).data_key(partner)));
+    let written = recorded.and_then(|()| write(&file, out, &runtime::agreement_keys(&service.keys).data_key(partner)));
     if written.is_err() {
         // Remove the file, because it would block a retry.
         let _ = fs::remove_file(out);
@@ -138,7 +138,7 @@ async fn public_keys(global: &Global, command: Public) -> anyhow::Result<ExitCod
     let by = Actor { name: &operator, keys: signing.as_ref() };
     match command {
         Public::Add { public, certificate, format, .. } => {
-            let definitions = plans(&config, &partner)?;
+            let definitions = load_definitions(&config, &partner)?;
             let settings =
                 definitions.agreements.partner(&partner).ok_or_else(|| no_such_partner(&partner, &definitions.agreements))?;
             let text = files::text_file::read(&public).unwrap_or(public);

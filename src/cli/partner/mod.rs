@@ -63,7 +63,7 @@ enum Command {
     Trigger(trigger::Args),
     /// Resend one delivery by its id, or all deliveries in a time range.
     #[command(aliases = ["r", "re", "res"])]
-    Resend(trigger::Again),
+    Resend(trigger::ResendArgs),
     /// Pause deliveries to a partner. They wait in its queue until it is resumed.
     Pause(control::Decision),
     /// Resume deliveries to a partner.
@@ -134,7 +134,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::Explain { partner, record, dataset, on, format } => {
             let config = global.config()?;
-            let mut definitions = plans(&config, &partner)?;
+            let mut definitions = load_definitions(&config, &partner)?;
             match doctor::stored_schemes(&config).await {
                 Ok(schemes) => definitions.agreements = definitions.agreements.with_schemes(schemes),
                 Err(error) => eprintln!("warning: keys are shown as a new partner would receive them: {}", error.fault()),
@@ -149,14 +149,14 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 fn ensure_partner_exists(global: &Global, name: &str) -> anyhow::Result<()> {
     let config = global.config()?;
     if name.contains('/') || !config.paths.partners.join(format!("{name}.toml")).is_file() {
-        let definitions = plans(&config, name)?;
+        let definitions = load_definitions(&config, name)?;
         definitions.agreements.partner(name).ok_or_else(|| no_such_partner(name, &definitions.agreements))?;
     }
     Ok(())
 }
 
 /// Loads the schemas and partners for a command about one partner.
-fn plans(config: &Config, partner: &str) -> anyhow::Result<HubDefinitions> {
+fn load_definitions(config: &Config, partner: &str) -> anyhow::Result<HubDefinitions> {
     Ok(HubDefinitions::of_partner(config, &keys_if_any(config)?, partner).map_err(Faults)?)
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, process::ExitCode};
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
-use super::{Global, no_such_partner, output, plans};
+use super::{Global, load_definitions, no_such_partner, output};
 use crate::cli::control::By;
 use backfill::rekey::{self, Counts};
 
@@ -26,7 +26,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
     let slug = args.partner.as_str();
-    let (keys, definitions) = (crate::cli::load_checked_keys(&config, &store).await?, plans(&config, slug)?);
+    let (keys, definitions) = (crate::cli::load_checked_keys(&config, &store).await?, load_definitions(&config, slug)?);
     let partner = definitions.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &definitions.agreements))?;
     let hash_only = versions::latest::count_hash_only(&store).await.map_err(|error| error.fault())?;
     let (result, has_work) = if args.dry_run {

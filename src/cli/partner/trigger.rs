@@ -9,7 +9,7 @@ use crypto::signature::sign::nonce;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    what: What,
+    what: Scenario,
     /// The dataset, the outcome (found, none, mismatch, stranger, foreign, away, slow, refused, late, junk), the time to
     /// advance (3d, 2h), or the bank code.
     which: String,
@@ -22,7 +22,7 @@ pub(super) struct Args {
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
-enum What {
+enum Scenario {
     /// Send an event from a dataset in your agreements.
     Event,
     /// Start a verification with a forced outcome at the simulated banks.
@@ -34,7 +34,7 @@ enum What {
 }
 
 #[derive(clap::Args)]
-pub(super) struct Again {
+pub(super) struct ResendArgs {
     /// Id of the delivery to resend.
     #[arg(required_unless_present = "from", conflicts_with = "from")]
     delivery: Option<String>,
@@ -59,7 +59,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     post(args.access, "/v1/sandbox/trigger", &body).await
 }
 
-pub(super) async fn resend(args: Again) -> anyhow::Result<ExitCode> {
+pub(super) async fn resend(args: ResendArgs) -> anyhow::Result<ExitCode> {
     let range = json!({ "from": args.from, "to": args.to });
     match args.delivery {
         Some(id) => {

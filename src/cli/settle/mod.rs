@@ -37,9 +37,9 @@ enum Command {
     /// Advance a statement: confirmed by the institution, approved by the county, or paid by finance.
     Statement(office::Statement),
     /// Reverse a reconciled settlement, with the county's approval.
-    Reverse(office::TakeBack),
+    Reverse(office::ReversalArgs),
     /// Reverse a settlement that is already in a statement. The next statement carries the difference.
-    Adjust(office::TakeBack),
+    Adjust(office::ReversalArgs),
     /// Connect or disconnect hospitals and pharmacies.
     Site(site::Args),
     /// Start a sandbox for hospital engineers, with fictional patients, two hospitals and a pharmacy.

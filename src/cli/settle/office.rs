@@ -80,7 +80,7 @@ enum Steps {
 }
 
 #[derive(clap::Args)]
-pub(super) struct TakeBack {
+pub(super) struct ReversalArgs {
     /// Number of the settlement.
     settle_no: String,
     #[arg(long)]
@@ -166,7 +166,7 @@ fn show(statements: &[clearing::ClearingStatement], format: output::Format) -> a
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn reverse_or_adjust(global: &Global, args: &TakeBack, adjust: bool) -> anyhow::Result<ExitCode> {
+pub(super) async fn reverse_or_adjust(global: &Global, args: &ReversalArgs, adjust: bool) -> anyhow::Result<ExitCode> {
     let service = open(global).await?;
     let on = args.date.as_deref().and_then(model::clock::parse_day);
     let reversal = if adjust {

@@ -112,7 +112,7 @@ fn to_json(value: &impl Serialize) -> Value {
 
 async fn execute_request(api: &InstitutionApi, request: &Value) -> Result<Value, Fault> {
     let object = request.as_object().ok_or_else(|| Fault::new(BAD_REQUEST, "the request is not an object"))?;
-    let service = &api.desk;
+    let service = &api.settlements;
     let text = |field: &str| text(object, field);
     let day = |field: &str| {
         date::cn_date(&text(field)?).map_err(|error| {
@@ -308,7 +308,7 @@ mod tests {
         let api = InstitutionApi::new(Box::pin(open(&global)).await.unwrap(), 0);
         let bill = json!({ "op": "settle", "institution": "H1", "visit_no": "V1", "id_number": "220171197001010053", "category": "TK",
             "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 });
-        let (service, settled) = (&api.desk, Box::pin(execute_request(&api, &bill)).await.unwrap());
+        let (service, settled) = (&api.settlements, Box::pin(execute_request(&api, &bill)).await.unwrap());
         let line = Box::pin(service.find(settled["settle_no"].as_str().unwrap())).await.unwrap().unwrap();
         Box::pin(service.reconcile("H1", &line.settled_on, &[])).await.unwrap();
         let (month, mut statement) = (&line.settled_on[..7], String::new());

@@ -97,7 +97,7 @@ pub(super) async fn unmoved_objects(store: &Store, slug: &str, objects: &[String
     if objects.is_empty() {
         return Ok(Vec::new());
     }
-    let holders = Box::pin(holders::of(store, objects)).await?.map_err(|fault| Error::Unfit(Box::new(fault)))?;
+    let holders = Box::pin(holders::of(store, objects)).await?.map_err(|fault| Error::Incompatible(Box::new(fault)))?;
     let unmoved = holders.into_iter().filter(|(_, holders)| holders.get(slug).is_some_and(|holder| !holder.is_opaque));
     Ok(unmoved.map(|(object, _)| object).collect())
 }

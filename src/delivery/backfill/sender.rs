@@ -33,7 +33,7 @@ use versions::{latest, subjects};
 const PAUSE: Duration = Duration::from_millis(10);
 const JOB_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of idle polls between two compactions of the stored latest versions.
-const TIDY_EVERY: u32 = 600;
+const COMPACT_EVERY: u32 = 600;
 /// How long after the last live record the hub still counts as having live traffic.
 const LIVE_TRAFFIC_WINDOW: Duration = Duration::from_secs(10);
 /// Lease time in milliseconds: how long a job belongs to the process that last advanced it.
@@ -54,7 +54,7 @@ pub struct BackfillSender {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum StepOutcome {
     /// The next step can run immediately.
-    On,
+    Continue,
     /// The last batch is still in flight.
     Busy,
     /// There is no job that can make progress now.
@@ -71,12 +71,12 @@ impl BackfillSender {
                 StepOutcome::Idle
             });
             match step {
-                StepOutcome::On => {}
+                StepOutcome::Continue => {}
                 StepOutcome::Busy => clock::pause(PAUSE, &cancel).await,
                 StepOutcome::Idle => {
                     idle_polls = idle_polls.wrapping_add(1);
-                    if idle_polls.is_multiple_of(TIDY_EVERY)
-                        && let Err(error) = self.tidy(&cancel).await
+                    if idle_polls.is_multiple_of(COMPACT_EVERY)
+                        && let Err(error) = self.compact(&cancel).await
                     {
                         tracing::debug!(%error, "compaction of the latest versions failed, will retry");
                     }
@@ -86,7 +86,7 @@ impl BackfillSender {
         }
     }
 
-    async fn tidy(&self, cancel: &CancellationToken) -> Result<(), Error> {
+    async fn compact(&self, cancel: &CancellationToken) -> Result<(), Error> {
         let mut round = latest::CompactionRound::begin(&self.store).await?;
         while !cancel.is_cancelled() && round.step(&self.store, &self.keys).await? > 0 {
             clock::pause(PAUSE, cancel).await;
@@ -111,7 +111,7 @@ impl BackfillSender {
         }
         for job in jobs {
             let progress = progress_by_job.entry(job.id.clone()).or_default();
-            if progress.stood.is_none_or(|since| since.elapsed() >= JOB_POLL_INTERVAL) {
+            if progress.stalled_at.is_none_or(|since| since.elapsed() >= JOB_POLL_INTERVAL) {
                 let partner = job.partner.clone();
                 match self.step(job, progress).await {
                     Ok(StepOutcome::Idle) => {}
@@ -119,7 +119,7 @@ impl BackfillSender {
                     // Continue with the other jobs, because the error may affect only this one, for example its current pack.
                     Err(error) => tracing::warn!(%partner, %error, "backfill step failed"),
                 }
-                progress.stood = Some(Instant::now());
+                progress.stalled_at = Some(Instant::now());
             }
         }
         Ok(StepOutcome::Idle)
@@ -130,7 +130,7 @@ impl BackfillSender {
             return Box::pin(self.await_routing(batch, progress)).await;
         }
         let abort_reason = job.abort_reason(&self.agreements, clock::today());
-        if let Some((since, sent)) = &progress.under_way {
+        if let Some((since, sent)) = &progress.undelivered {
             // Do not wait for delivery if the job must be aborted. A paused partner accepts nothing, and a renewed agreement
             // would later hide the reason.
             if abort_reason.is_none() && !self.are_settled(sent).await? {
@@ -138,16 +138,16 @@ impl BackfillSender {
             }
             progress.record_latency(since.elapsed());
         }
-        let is_mine = progress.mine == Some((job.pack, job.slot));
+        let is_mine = progress.own_position == Some((job.pack, job.slot));
         if !is_mine && clock::millis() - job.at < LEASE_MS {
             return Ok(StepOutcome::Idle);
         }
         if job.last == 0 {
-            let wait_reason = self.begin(&job, &mut progress.replaced).await?;
-            if let Some(reason) = wait_reason.filter(|_| wait_reason != progress.told) {
+            let wait_reason = self.begin(&job, &mut progress.sweep).await?;
+            if let Some(reason) = wait_reason.filter(|_| wait_reason != progress.logged_reason) {
                 tracing::info!(partner = %job.partner, reason, "backfill is waiting to start");
             }
-            progress.told = wait_reason;
+            progress.logged_reason = wait_reason;
             // The next step reloads the job from its updated row.
             return Ok(StepOutcome::Idle);
         }
@@ -158,12 +158,12 @@ impl BackfillSender {
             return self.end(&job, "stopped").await;
         }
         if !is_mine {
-            progress.open = None;
+            progress.buffer = None;
         }
         // Take the buffer, and put it back only when the batch is counted. After any failure, the packs are then read again.
-        let mut buffer = progress.open.take().unwrap_or_else(|| RecordBuffer::at(&job));
-        progress.beside_live = latest::quiet_for(&self.store).await? < LIVE_TRAFFIC_WINDOW;
-        let size = if progress.beside_live { progress.portion } else { IDLE_BATCH };
+        let mut buffer = progress.buffer.take().unwrap_or_else(|| RecordBuffer::at(&job));
+        progress.has_live_traffic = latest::quiet_for(&self.store).await? < LIVE_TRAFFIC_WINDOW;
+        let size = if progress.has_live_traffic { progress.batch_size } else { IDLE_BATCH };
         if !buffer.fill(&self.store, &self.keys, size, job.last).await? {
             self.record_gap(&job).await?;
         }
@@ -177,8 +177,8 @@ impl BackfillSender {
         let began = Instant::now();
         self.publish(selected.iter().map(Message::record).collect()).await?;
         let sent = selected.into_iter().map(|event| event.occurrence).collect();
-        progress.unrouted = Some(InFlightBatch { order: job, open: buffer, seen: scanned, sent, moving, began });
-        Ok(StepOutcome::On)
+        progress.unrouted = Some(InFlightBatch { job, buffer, scanned, sent, moving, began });
+        Ok(StepOutcome::Continue)
     }
 
     /// Returns the records of a batch that the job sends, addressed to its partner.
@@ -266,7 +266,7 @@ impl BackfillSender {
     }
 
     async fn end(&self, job: &BackfillJob, state: &str) -> Result<StepOutcome, Error> {
-        self.advance(job, (job.pack, job.slot), [0, 0], state).await.map(|_| StepOutcome::On)
+        self.advance(job, (job.pack, job.slot), [0, 0], state).await.map(|_| StepOutcome::Continue)
     }
 
     /// Saves the job's new position and counts. Returns false if another process advanced it first, in which case the router
@@ -337,7 +337,7 @@ mod tests {
     }
 
     /// Inserts a started job that has read up to `pack` and ends at pack 9.
-    async fn begun(sender: &BackfillSender, id: &str, [partner, agreement, day]: [&str; 3], pack: i64) {
+    async fn insert_started_job(sender: &BackfillSender, id: &str, [partner, agreement, day]: [&str; 3], pack: i64) {
         let sql = format!("INSERT INTO backfill ({COLUMNS}) VALUES ($1, $2, $3, '', 'open', 4, 4, $4, 0, 9, $5, 0)");
         let args = [id.into(), partner.into(), agreement.into(), clock::beginning_of(day).unwrap().into(), pack.into()];
         sender.store.write(&sql, &args).await.unwrap();
@@ -359,7 +359,7 @@ mod tests {
             ("no agreement", ["office", "removed", "2002-01-01"], "stopped"),
             ("no file", ["gone", "", "2002-01-01"], "stopped"),
         ] {
-            begun(&sender, id, request, 1).await;
+            insert_started_job(&sender, id, request, 1).await;
             Box::pin(sender.step_oldest_job(&mut BTreeMap::new())).await.unwrap();
             assert_eq!(state(&sender, id).await, expected, "{id}");
         }
@@ -374,9 +374,9 @@ mod tests {
         let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'backfill', '', 'dispatched', 1, 0)";
         sender.store.write(sql, &[sent.as_str().into()]).await.unwrap();
         for (id, day, expected) in [("run out", "2001-12-31", "stopped"), ("in force", "2002-01-01", "open")] {
-            begun(&sender, id, ["office", "", day], 1).await;
+            insert_started_job(&sender, id, ["office", "", day], 1).await;
             let mut progress_by_job = BTreeMap::from([(id.to_owned(), JobProgress::default())]);
-            progress_by_job.get_mut(id).unwrap().under_way = Some((Instant::now(), vec![sent.clone()]));
+            progress_by_job.get_mut(id).unwrap().undelivered = Some((Instant::now(), vec![sent.clone()]));
             Box::pin(sender.step_oldest_job(&mut progress_by_job)).await.unwrap();
             assert_eq!(state(&sender, id).await, expected, "{id}");
         }
@@ -406,12 +406,12 @@ mod tests {
             ),
         ] {
             sender.store.write("DELETE FROM backfill WHERE partner <> ''", &[]).await.unwrap();
-            begun(&sender, id, ["office", "", "2002-01-01"], 1).await;
+            insert_started_job(&sender, id, ["office", "", "2002-01-01"], 1).await;
             let listed = async || crate::list(&sender.store, None).await.unwrap().remove(0);
             let (job, sent) = (listed().await, Occurrence::derive(&id.into(), "late"));
             sender.store.write(&meanwhile.replace("{}", sent.as_str()), &[]).await.unwrap();
             let (buffer, began) = (RecordBuffer::at(&job), Instant::now().checked_sub(STALL_TIMEOUT).unwrap());
-            let unrouted = Some(InFlightBatch { order: job, open: buffer, seen: 1, sent: vec![sent], moving: Vec::new(), began });
+            let unrouted = Some(InFlightBatch { job, buffer, scanned: 1, sent: vec![sent], moving: Vec::new(), began });
             let mut progress_by_job = BTreeMap::from([(id.to_owned(), JobProgress::default())]);
             let progress = progress_by_job.get_mut(id).unwrap();
             (progress.unrouted, progress.resends) = (unrouted, if id == "never arrives" { MAX_RESENDS } else { 0 });
@@ -432,8 +432,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let sender = sender(dir.path()).await;
         sender.store.write("INSERT INTO latest (pack, records, body) VALUES (5, 1, 'damaged')", &[]).await.unwrap();
-        begun(&sender, "before", ["office", "", "2002-01-01"], 1).await;
-        begun(&sender, "behind", ["office", "", "2002-01-02"], 5).await;
+        insert_started_job(&sender, "before", ["office", "", "2002-01-01"], 1).await;
+        insert_started_job(&sender, "behind", ["office", "", "2002-01-02"], 5).await;
         Box::pin(sender.step_oldest_job(&mut BTreeMap::new())).await.unwrap();
         assert_eq!([state(&sender, "before").await, state(&sender, "behind").await], ["open", "done"]);
         // The heartbeat now shows that different keys are not the cause.
@@ -445,7 +445,7 @@ mod tests {
         assert_eq!(state(&sender, "before").await, "stopped");
         assert_eq!(crate::list(&sender.store, None).await.unwrap().len(), 2);
         // The pack holds no latest version, so the next job does not read it.
-        begun(&sender, "later", ["office", "", "2002-01-03"], 0).await;
+        insert_started_job(&sender, "later", ["office", "", "2002-01-03"], 0).await;
         sender.store.write("UPDATE backfill SET last = 0 WHERE id = 'later'", &[]).await.unwrap();
         for _ in 0..2 {
             Box::pin(sender.step_oldest_job(&mut BTreeMap::new())).await.unwrap();

@@ -69,41 +69,41 @@ impl RecordBuffer {
 /// This process's in-memory progress and batch size for one backfill job.
 pub(super) struct JobProgress {
     /// The position (pack and slot) to which this process last advanced the job.
-    pub(super) mine: Option<(i64, i64)>,
-    pub(super) open: Option<RecordBuffer>,
+    pub(super) own_position: Option<(i64, i64)>,
+    pub(super) buffer: Option<RecordBuffer>,
     /// Whether live records would wait behind a large batch. `batch_size` is the size that barely delays them.
-    pub(super) beside_live: bool,
-    pub(super) portion: usize,
+    pub(super) has_live_traffic: bool,
+    pub(super) batch_size: usize,
     /// The last published batch, until the routers have processed it.
     pub(super) unrouted: Option<InFlightBatch>,
     /// How many times that batch was republished.
     pub(super) resends: u8,
     /// The send time and occurrences of the last batch, after routing and until it is delivered.
-    pub(super) under_way: Option<(Instant, Vec<Occurrence>)>,
+    pub(super) undelivered: Option<(Instant, Vec<Occurrence>)>,
     /// The shortest delivery time of any batch, used as the pipeline's baseline latency.
-    quickest: Duration,
+    baseline: Duration,
     /// When the job last failed to make progress.
-    pub(super) stood: Option<Instant>,
+    pub(super) stalled_at: Option<Instant>,
     /// The last logged reason why the job has not started.
-    pub(super) told: Option<&'static str>,
+    pub(super) logged_reason: Option<&'static str>,
     /// The progress of the search, done before the job starts, for replacements of the records in damaged packs.
-    pub(super) replaced: latest::DamagedPackSweep,
+    pub(super) sweep: latest::DamagedPackSweep,
 }
 
 impl Default for JobProgress {
     fn default() -> Self {
         Self {
-            mine: None,
-            open: None,
-            beside_live: true,
-            portion: MIN_BATCH,
+            own_position: None,
+            buffer: None,
+            has_live_traffic: true,
+            batch_size: MIN_BATCH,
             unrouted: None,
             resends: 0,
-            under_way: None,
-            quickest: Duration::MAX,
-            stood: None,
-            told: None,
-            replaced: latest::DamagedPackSweep::default(),
+            undelivered: None,
+            baseline: Duration::MAX,
+            stalled_at: None,
+            logged_reason: None,
+            sweep: latest::DamagedPackSweep::default(),
         }
     }
 }
@@ -112,12 +112,12 @@ impl JobProgress {
     /// Adapts the batch size after a batch was delivered. With live traffic, the size is halved if the batch took noticeably
     /// longer than the baseline, because it then delays live records. Otherwise the size grows.
     pub(super) fn record_latency(&mut self, took: Duration) {
-        self.under_way = None;
-        if self.beside_live {
-            self.quickest = self.quickest.min(took);
-            let tolerated = self.quickest + (self.quickest / 4).max(NEGLIGIBLE_DELAY);
-            let next = if took > tolerated { self.portion / 2 } else { self.portion + self.portion / 4 + 1 };
-            self.portion = next.clamp(MIN_BATCH, MAX_BATCH);
+        self.undelivered = None;
+        if self.has_live_traffic {
+            self.baseline = self.baseline.min(took);
+            let tolerated = self.baseline + (self.baseline / 4).max(NEGLIGIBLE_DELAY);
+            let next = if took > tolerated { self.batch_size / 2 } else { self.batch_size + self.batch_size / 4 + 1 };
+            self.batch_size = next.clamp(MIN_BATCH, MAX_BATCH);
         }
     }
 }

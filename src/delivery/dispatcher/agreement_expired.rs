@@ -38,8 +38,8 @@ impl Worker {
             return Ok(());
         }
         let ids = Arg::rows(items.iter().map(|item| &item.delivery.id));
-        let attempts = Box::pin(noted(&self.store, ids)).await?;
-        let dead_letter_ids = json_ids(items.iter().filter_map(|item| Some(item.letter.as_ref()?.id.as_str())));
+        let attempts = Box::pin(earlier_attempts(&self.store, ids)).await?;
+        let dead_letter_ids = json_ids(items.iter().filter_map(|item| Some(item.dead_letter.as_ref()?.id.as_str())));
         let unconfirmed_ids = Box::pin(unconfirmed_dead_letters(&self.store, dead_letter_ids)).await?;
         let mut held = FxHashSet::default();
         for (index, item) in items.iter_mut().enumerate().filter(|(_, item)| matches!(item.state, ItemState::Due)) {
@@ -48,8 +48,8 @@ impl Worker {
                 item.state = ItemState::Delivered(receipt.clone());
             } else if let Some(fault) = stopped.remove(&index).or_else(|| held.contains(key).then(blocked_error)) {
                 held.insert(key.clone());
-                let was_tried =
-                    item.was_tried || item.letter.as_ref().is_some_and(|dead_letter| unconfirmed_ids.contains(&dead_letter.id));
+                let was_tried = item.was_tried
+                    || item.dead_letter.as_ref().is_some_and(|dead_letter| unconfirmed_ids.contains(&dead_letter.id));
                 item.is_unconfirmed = attempt.is_some() || was_tried && !self.records_every_attempt();
                 item.state = ItemState::Parked(fault);
             }
@@ -78,7 +78,7 @@ async fn unconfirmed_dead_letters(store: &Store, ids: String) -> Result<FxHashSe
 
 /// Looks up earlier attempts in the lake, file and mailbox tables. Maps each delivery id to the receipt that a retry would
 /// return, or to `None` if the attempt began but is not known to have arrived.
-async fn noted(store: &Store, deliveries: Arg) -> Result<FxHashMap<String, Option<String>>, Error> {
+async fn earlier_attempts(store: &Store, deliveries: Arg) -> Result<FxHashMap<String, Option<String>>, Error> {
     let (args, mut attempts) = ([deliveries], FxHashMap::default());
     let sql = "SELECT d.delivery_id, b.state, b.app_id, b.txn_version FROM lake_delivery d JOIN lake_batch b ON b.batch_id = d.batch_id \
                WHERE d.delivery_id IN (SELECT value ->> 0 FROM {rows})";

@@ -50,7 +50,7 @@ impl Worker {
             return Ok(());
         }
         // Do the expensive preparation before the transaction blocks other writers.
-        let (parked, dead_letters): (Vec<_>, Vec<_>) = items.iter().filter_map(|item| self.letter(item)).unzip();
+        let (parked, dead_letters): (Vec<_>, Vec<_>) = items.iter().filter_map(|item| self.dead_letter(item)).unzip();
         let mut tx = self.store.draft();
         orphans::lock_if_followers(&mut tx, &dead_letters).await?;
         let entries: Vec<_> = items.iter().filter_map(|item| self.entry(item)).collect();
@@ -75,7 +75,7 @@ impl Worker {
         let ended: Vec<(&Item, &KeyedDeadLetter)> = items
             .iter()
             .filter(|item| item.is_completed_replay())
-            .filter_map(|item| Some((item, item.letter.as_ref()?)))
+            .filter_map(|item| Some((item, item.dead_letter.as_ref()?)))
             .collect();
         if ended.is_empty() {
             return Ok(Vec::new());
@@ -103,7 +103,7 @@ impl Worker {
         Ok(delivered.iter().map(|item| (&*item.delivery.event, (-1, 0))).collect())
     }
 
-    fn letter<'a>(&self, item: &'a Item) -> Option<(&'a Event<RawRecord>, DeadLetter)> {
+    fn dead_letter<'a>(&self, item: &'a Item) -> Option<(&'a Event<RawRecord>, DeadLetter)> {
         let ItemState::Parked(fault) = &item.state else { return None };
         let (event, faults) =
             (&*item.delivery.event, [fault.clone()].into_iter().chain(item.is_unconfirmed.then(unconfirmed)).collect());

@@ -15,7 +15,7 @@ pub(super) struct Item {
     pub delivery: Delivery,
     pub state: ItemState,
     /// The delivery's dead letter, if it was dead-lettered before.
-    pub letter: Option<KeyedDeadLetter>,
+    pub dead_letter: Option<KeyedDeadLetter>,
     /// Whether the delivery was, or may have been, attempted without a receipt. It is set for redelivered messages.
     pub was_tried: bool,
     /// Whether the delivery is parked although the receiver may already have it.
@@ -44,7 +44,7 @@ impl Item {
 
     /// Returns whether this is a replayed dead letter that the receiver now has.
     pub fn is_completed_replay(&self) -> bool {
-        self.letter.as_ref().is_some_and(KeyedDeadLetter::is_underway)
+        self.dead_letter.as_ref().is_some_and(KeyedDeadLetter::is_underway)
             && matches!(self.state, ItemState::Known | ItemState::Delivered(_))
     }
 
@@ -72,5 +72,5 @@ pub(super) fn open(received: Received, poison: Option<Fault>) -> Item {
     // Identify a malformed message by its content, because its message id is arbitrary and may repeat.
     let id = event.deliveryid.clone().unwrap_or_else(|| DeliveryId::new(event.occurrence.as_str()));
     let was_tried = received.redelivered;
-    Item { delivery: Delivery { id, event: event.into() }, received, state, letter: None, was_tried, is_unconfirmed: false }
+    Item { delivery: Delivery { id, event: event.into() }, received, state, dead_letter: None, was_tried, is_unconfirmed: false }
 }

@@ -25,7 +25,7 @@ const WORTHWHILE_BATCH: usize = 256;
 pub struct Linger {
     first: Duration,
     /// The rate limiter for small batches, and the longest wait that it can impose.
-    small: Option<(DefaultDirectRateLimiter, Duration)>,
+    small_batches: Option<(DefaultDirectRateLimiter, Duration)>,
     /// Whether the consumer failed while collecting the last batch. The `redelivered` flag cannot show this, because after a
     /// crash the embedded bus sets it on thousands of new messages.
     lost: AtomicBool,
@@ -34,7 +34,7 @@ pub struct Linger {
 impl Linger {
     /// Creates a policy in which every batch waits for the same time.
     pub fn fixed(time: Duration) -> Self {
-        Self { first: time.min(MAX_LINGER), small: None, lost: AtomicBool::new(false) }
+        Self { first: time.min(MAX_LINGER), small_batches: None, lost: AtomicBool::new(false) }
     }
 
     /// Creates a policy for a receiver that stores something for every call. Up to `quick` small batches are sent after
@@ -43,11 +43,11 @@ impl Linger {
     pub fn rate_limited(time: Duration, quick: u32, every: Duration) -> Self {
         let quick = NonZeroU32::new(quick).unwrap_or(NonZeroU32::MIN);
         let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));
-        Self { small, ..Self::fixed(time) }
+        Self { small_batches: small, ..Self::fixed(time) }
     }
 
     pub(super) fn longest(&self) -> Duration {
-        self.first + self.small.as_ref().map_or(Duration::ZERO, |(_, every)| *every)
+        self.first + self.small_batches.as_ref().map_or(Duration::ZERO, |(_, every)| *every)
     }
 
     /// Collects the next batch of at most `size` messages. It is empty if none arrived.
@@ -65,7 +65,7 @@ impl Linger {
             self.lost.store(gathered.is_err(), Ordering::Relaxed);
         }
         let (mut batch, mut before) = (gathered?, 0);
-        let Some((limiter, _)) = &self.small else { return Ok(batch) };
+        let Some((limiter, _)) = &self.small_batches else { return Ok(batch) };
         while batch.len() - before >= WORTHWHILE_BATCH {
             before = batch.len();
             batch = batcher.fill(batch, consumer, cancel).await?;

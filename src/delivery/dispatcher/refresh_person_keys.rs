@@ -18,7 +18,7 @@ impl Worker {
     pub(super) async fn refresh_keys(&self, items: &mut [Item]) -> Result<(), Error> {
         let (mut late, mut events) = (Vec::new(), Vec::new());
         for item in items {
-            if item.letter.is_some()
+            if item.dead_letter.is_some()
                 && matches!(item.state, ItemState::Due)
                 && let Ok(event) = serde_json::from_slice::<Event>(&item.received.body)
             {

@@ -194,11 +194,11 @@ impl Verifier {
         }
         let content = content(id, timestamp, body);
         // Check at most sixteen signatures. That is enough for any rotation, and bounds the cost of a hostile header.
-        let is_valid = signatures.split(' ').take(16).any(|signature| self.fits(signature, &content));
+        let is_valid = signatures.split(' ').take(16).any(|signature| self.is_valid_signature(signature, &content));
         if is_valid { Ok(()) } else { Err(Error::Signature) }
     }
 
-    fn fits(&self, signature: &str, content: &[u8]) -> bool {
+    fn is_valid_signature(&self, signature: &str, content: &[u8]) -> bool {
         let Some((version, text)) = signature.split_once(',') else { return false };
         let Ok(bytes) = STANDARD.decode(text) else { return false };
         match version {

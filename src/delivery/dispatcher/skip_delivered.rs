@@ -9,14 +9,14 @@ use super::{
     worker::Worker,
 };
 use db::{Arg, Error};
-use dead_letters::{hold::BatchDeadLetters, letter_id};
+use dead_letters::{dead_letter_id, hold::BatchDeadLetters};
 use model::event::DeliveryId;
 
 /// The stored receipts and dead letters that are relevant to a batch.
 #[derive(Default)]
 struct PriorOutcomes {
     receipts: FxHashSet<DeliveryId>,
-    letters: BatchDeadLetters,
+    dead_letters: BatchDeadLetters,
     /// The partition keys with a parked delivery in this batch, each with the earliest dead letter ordinal among them.
     parked: FxHashMap<String, i64>,
 }
@@ -39,7 +39,7 @@ impl Worker {
         if !blocked_keys.is_empty() {
             let batch = items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str()));
             let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| blocked_keys.contains(key)).collect();
-            prior.letters = BatchDeadLetters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
+            prior.dead_letters = BatchDeadLetters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
         }
         for item in items {
             self.classify_item(item, &mut prior);
@@ -52,25 +52,27 @@ impl Worker {
     fn classify_item(&self, item: &mut Item, prior: &mut PriorOutcomes) {
         let event = &item.delivery.event;
         let key = event.partitionkey.as_str();
-        let mut dead_letters = prior.letters.of_event(key, event.id.as_str()).iter();
-        item.letter = dead_letters.find(|held| held.id == letter_id(event, "deliver", self.subscription.as_str())).cloned();
+        let mut dead_letters = prior.dead_letters.of_event(key, event.id.as_str()).iter();
+        item.dead_letter =
+            dead_letters.find(|held| held.id == dead_letter_id(event, "deliver", self.subscription.as_str())).cloned();
         // Inserting the id also deduplicates a delivery that occurs twice in the batch.
         let received = !prior.receipts.insert(item.delivery.id.clone());
         // Either the message was dead-lettered but its acknowledgement was lost, or its replay was stopped after publishing.
         let is_dead_lettered =
-            item.letter.as_ref().is_some_and(|dead_letter| matches!(dead_letter.state.as_str(), "parked" | "discarded"));
+            item.dead_letter.as_ref().is_some_and(|dead_letter| matches!(dead_letter.state.as_str(), "parked" | "discarded"));
         // A dead letter must not wait for a newer one that precedes it in the queue. The newer one waits for it, so they
         // would deadlock.
-        let ordinal = item.letter.as_ref().map_or(i64::MAX, |dead_letter| dead_letter.place);
+        let ordinal = item.dead_letter.as_ref().map_or(i64::MAX, |dead_letter| dead_letter.ordinal);
         if received || is_dead_lettered {
             item.state = ItemState::Known;
         } else if matches!(item.state, ItemState::Due)
-            && (prior.parked.get(key).is_some_and(|first| *first <= ordinal) || prior.letters.is_held(key, item.letter.as_ref()))
+            && (prior.parked.get(key).is_some_and(|first| *first <= ordinal)
+                || prior.dead_letters.is_held(key, item.dead_letter.as_ref()))
         {
             item.state = ItemState::Parked(blocked_error());
         }
-        if let Some(dead_letter) = item.letter.as_ref().filter(|_| !is_dead_lettered) {
-            prior.letters.mark_replayed(key, dead_letter);
+        if let Some(dead_letter) = item.dead_letter.as_ref().filter(|_| !is_dead_lettered) {
+            prior.dead_letters.mark_replayed(key, dead_letter);
         }
         if matches!(item.state, ItemState::Parked(_)) {
             let first = prior.parked.entry(key.to_owned()).or_insert(ordinal);

@@ -40,7 +40,7 @@ use telemetry::{
 };
 
 /// The maximum delay between retries, even if `Retry-After` asks for more.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const MAX_PAUSE: Duration = Duration::from_secs(300);
 
 /// How long a batch waits for an unavailable receiver before it is requeued. Brokers take back messages that stay
 /// unacknowledged too long (RabbitMQ after 30 minutes), which would look like a crash.
@@ -61,12 +61,12 @@ pub struct Worker {
     pub keys: Keys,
     /// The agreements, checked before each attempt because one may expire while a delivery waits.
     pub agreements: Arc<Agreements>,
-    pub child: Option<ProbeCommand>,
+    pub probe: Option<ProbeCommand>,
     pub prefetch: u16,
     /// How long a batch waits for more deliveries.
     pub linger: Linger,
     /// The operator's pause requests, which say whether this receiver is paused.
-    pub orders: ControlView,
+    pub control: ControlView,
 }
 
 /// A worker's state for one consumer connection, with the ledger chain for its receipts.
@@ -114,7 +114,7 @@ impl Worker {
     }
 
     fn is_paused(&self) -> bool {
-        self.orders.is_paused(PauseTarget::Partner, self.subscription.as_str())
+        self.control.is_paused(PauseTarget::Partner, self.subscription.as_str())
     }
 
     async fn session(&self, cancel: &CancellationToken) -> Result<(), String> {
@@ -124,7 +124,7 @@ impl Worker {
             .packing(self.keys.packs());
         let mut session = Session { worker: self, chain, cancel };
         let mut tracker =
-            PoisonTracker::open(&self.store, "deliver", self.child.as_ref()).await.map_err(|error| error.to_string())?;
+            PoisonTracker::open(&self.store, "deliver", self.probe.as_ref()).await.map_err(|error| error.to_string())?;
         let mut consumer = self
             .bus
             .consume(&Queue::Deliver(self.subscription.clone()), self.prefetch)
@@ -179,7 +179,8 @@ impl Worker {
         triage: &BatchTriage<'_>,
         cancel: &CancellationToken,
     ) -> Result<Vec<(Tag, Settle)>, Error> {
-        let mut items: Vec<Item> = part.clone().map(|index| open(batch[index].clone(), triage.culprit(index).cloned())).collect();
+        let mut items: Vec<Item> =
+            part.clone().map(|index| open(batch[index].clone(), triage.poison_fault(index).cloned())).collect();
         self.skip_known(&mut items).await?;
         self.refresh_keys(&mut items).await?;
         let (held_since, mut waited) = (Instant::now(), false);
@@ -191,7 +192,7 @@ impl Worker {
             self.commit(chain, &items).await?;
             self.trace_receipts(&items, timing.end());
             match wait {
-                Some(wait) if !cancel.is_cancelled() && !self.is_paused() && held_since.elapsed() < self.hold(&items) => {
+                Some(wait) if !cancel.is_cancelled() && !self.is_paused() && held_since.elapsed() < self.max_hold(&items) => {
                     // Mark committed items, so that the next round does not commit them again.
                     mark_committed(&mut items);
                     if !std::mem::replace(&mut waited, true) {
@@ -208,7 +209,7 @@ impl Worker {
         Ok(items.iter().map(|item| (item.received.tag, verdict(item))).collect())
     }
 
-    fn hold(&self, items: &[Item]) -> Duration {
+    fn max_hold(&self, items: &[Item]) -> Duration {
         let mut due = items.iter().filter(|item| matches!(item.state, ItemState::Due));
         let all_suspect = due.all(|item| self.lane.is_suspect(&item.delivery.event.partitionkey));
         if all_suspect { MAX_HOLD_SUSPECT } else { MAX_HOLD - self.linger.longest() }
@@ -241,7 +242,7 @@ impl Worker {
                 Outcome::Unavailable { fault, retry_after } => {
                     items[index].was_tried = true;
                     tracing::debug!(subscription = %self.subscription, code = %fault.code, "the receiver is not available");
-                    wait = wait.max(Some(retry_after.unwrap_or(RETRY_DELAY).min(LONGEST_PAUSE)));
+                    wait = wait.max(Some(retry_after.unwrap_or(RETRY_DELAY).min(MAX_PAUSE)));
                 }
             }
         }
@@ -266,6 +267,6 @@ fn verdict(item: &Item) -> Settle {
 fn mark_committed(items: &mut [Item]) {
     for item in items.iter_mut().filter(|item| !matches!(item.state, ItemState::Due)) {
         item.state = ItemState::Known;
-        item.letter = None;
+        item.dead_letter = None;
     }
 }

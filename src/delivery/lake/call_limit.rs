@@ -18,16 +18,16 @@ const MAX_HUNG_CALLS: usize = 4;
 pub(super) struct HungCallLimiter {
     limit: Duration,
     /// The start time of each call. A call keeps its entry alive until it returns.
-    begun: Arc<Mutex<Vec<Weak<Instant>>>>,
+    started: Arc<Mutex<Vec<Weak<Instant>>>>,
 }
 
 impl HungCallLimiter {
     pub(super) fn within(limit: Duration) -> Self {
-        Self { limit, begun: Arc::default() }
+        Self { limit, started: Arc::default() }
     }
 
     /// Runs a call to completion, even if the caller stops waiting. Fails at once if too many calls are hung.
-    pub(super) async fn make<T: Send + 'static>(&self, call: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+    pub(super) async fn run<T: Send + 'static>(&self, call: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
         let started = self.begin()?;
         let done = tokio::spawn(async move {
             let _begun = started;
@@ -37,7 +37,7 @@ impl HungCallLimiter {
     }
 
     fn begin(&self) -> Result<Arc<Instant>> {
-        let mut all = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|call| call.strong_count() > 0);
         if all.iter().filter_map(Weak::upgrade).filter(|started| started.elapsed() >= self.limit).count() >= MAX_HUNG_CALLS {
             return Err(Error::Generic {

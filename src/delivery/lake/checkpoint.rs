@@ -12,7 +12,7 @@ use super::{
 };
 
 /// The checkpoint interval grows by one commit for each this many files in the last checkpoint.
-const ACTIONS_A_COMMIT: u64 = 500;
+const ACTIONS_PER_COMMIT: u64 = 500;
 /// The number of newest checkpoints kept for active readers. Of older ones, one in this many is kept.
 const ONE_IN: usize = 16;
 
@@ -37,7 +37,7 @@ pub(super) async fn deletable_checkpoints(table: &Table, min_interval: u64, vers
 }
 
 fn distance(last: LastCheckpoint, min_interval: u64) -> u64 {
-    min_interval.max(last.actions / ACTIONS_A_COMMIT)
+    min_interval.max(last.actions / ACTIONS_PER_COMMIT)
 }
 
 fn thinned(mut versions: Vec<u64>, distance: u64) -> Vec<u64> {

@@ -169,7 +169,7 @@ impl Columns {
 
     /// Returns whether a field's column has a non-text type: date, time, money, integer or boolean. Nested fields have no
     /// column.
-    pub fn refuses_text(&self, field: &str) -> bool {
+    pub fn rejects_text(&self, field: &str) -> bool {
         self.record.iter().any(|column| column.field == field && !matches!(column.kind, Kind::Text | Kind::Json))
     }
 

@@ -104,7 +104,7 @@ impl fmt::Display for DiskStorage {
 impl ObjectStore for DiskStorage {
     fn list_with_offset(&self, prefix: Option<&Path>, offset: &Path) -> BoxStream<'static, Result<ObjectMeta>> {
         let (calls, list) = (self.calls.clone(), self.clone().list_from(prefix.cloned(), offset.clone()));
-        let listed = stream::once(async move { calls.make(list).await });
+        let listed = stream::once(async move { calls.run(list).await });
         listed.map_ok(|entries| stream::iter(entries).map(Ok)).try_flatten().boxed()
     }
 
@@ -118,7 +118,7 @@ impl ObjectStore for DiskStorage {
 
     async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         let (files, location) = (self.files.clone(), location.clone());
-        self.calls.make(async move { files.put_opts(&location, payload, options).await }).await
+        self.calls.run(async move { files.put_opts(&location, payload, options).await }).await
     }
 
     async fn put_multipart_opts(&self, location: &Path, options: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
@@ -127,7 +127,7 @@ impl ObjectStore for DiskStorage {
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let (files, location) = (self.files.clone(), location.clone());
-        self.calls.make(async move { files.get_opts(&location, options).await }).await
+        self.calls.run(async move { files.get_opts(&location, options).await }).await
     }
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {

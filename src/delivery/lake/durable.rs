@@ -19,19 +19,19 @@ use files::durable::flush_folder;
 pub(super) struct FileSyncer {
     root: Option<PathBuf>,
     /// Directories whose entries in their parents have already been flushed.
-    entered: Arc<Mutex<HashSet<PathBuf>>>,
+    synced_dirs: Arc<Mutex<HashSet<PathBuf>>>,
 }
 
 impl FileSyncer {
     pub(super) fn of(table: &Url) -> Self {
         let root = if table.scheme() == "file" { table.to_file_path().ok() } else { None };
-        Self { root, entered: Arc::default() }
+        Self { root, synced_dirs: Arc::default() }
     }
 
     /// Fsyncs a new file and its directory. For a new directory, also its ancestors up to the lake's root.
     pub(super) async fn flush(&self, path: &Path) -> io::Result<()> {
         let Some(root) = self.root.clone() else { return Ok(()) };
-        let (path, synced_dirs) = (path.clone(), Arc::clone(&self.entered));
+        let (path, synced_dirs) = (path.clone(), Arc::clone(&self.synced_dirs));
         let work = move || {
             let file = root.join(path.as_ref());
             File::open(&file)?.sync_all()?;

@@ -22,7 +22,7 @@ pub const NOT_MOUNTED: Code = Code::new(6306);
 /// A delivery is of a dataset for which the lake has no table.
 pub const UNKNOWN_DATASET: Code = Code::new(6310);
 /// A value does not fit the column of its field.
-pub const MISFIT: Code = Code::new(6311);
+pub const TYPE_MISMATCH: Code = Code::new(6311);
 /// The lake's storage failed.
 pub const UNREACHABLE: Code = Code::new(6320);
 /// The lake's storage timed out.

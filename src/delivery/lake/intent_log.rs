@@ -21,7 +21,7 @@ const DELIVERIES_AT_ONCE: i64 = 8_192;
 /// The number of batches marked as missing or recovered per statement.
 const MARKS_AT_ONCE: i64 = 10_000;
 /// The time budget of one [`IntentLog::prune`] call.
-const PRUNING: Duration = Duration::from_secs(5);
+const PRUNE_BUDGET: Duration = Duration::from_secs(5);
 /// The `version` of a committed batch that its table has since lost.
 pub(super) const NO_VERSION: i64 = -2;
 
@@ -94,7 +94,7 @@ impl IntentLog {
         // `ON CONFLICT` would look up each delivery a second time.
         let sql = "INSERT INTO lake_delivery (delivery_id, batch_id) SELECT value ->> 0, CAST($2 AS BIGINT) FROM {rows}";
         match tx.execute(sql, &[Arg::rows(deliveries), id.into()]).await {
-            Err(db::Error::Taken(_)) => return Ok(None),
+            Err(db::Error::Conflict(_)) => return Ok(None),
             done => done?,
         };
         tx.commit().await?;
@@ -196,7 +196,7 @@ impl IntentLog {
     /// Deletes committed batches older than `millis`. A delivery that is repeated after that would be written again.
     pub(super) async fn prune(&self, millis: i64) -> Result<u64, Error> {
         let (began, mut pruned) = (Instant::now(), 0);
-        while began.elapsed() < PRUNING {
+        while began.elapsed() < PRUNE_BUDGET {
             let old = self.oldest(millis).await?;
             if old.is_empty() {
                 break;

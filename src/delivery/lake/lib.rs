@@ -65,8 +65,8 @@ pub use bucket::files;
 pub use compact::Compacted;
 pub use counts::counts;
 pub use error::{
-    CONFLICT, Error, FOREIGN_FEATURE, INCOMPATIBLE, LOCATION, MISFIT, MISSING, NO_ACCESS, NOT_MOUNTED, OVERWRITES, SCHEMA,
-    STOPPED, TIMED_OUT, UNKNOWN_DATASET, UNREACHABLE,
+    CONFLICT, Error, FOREIGN_FEATURE, INCOMPATIBLE, LOCATION, MISSING, NO_ACCESS, NOT_MOUNTED, OVERWRITES, SCHEMA, STOPPED,
+    TIMED_OUT, TYPE_MISMATCH, UNKNOWN_DATASET, UNREACHABLE,
 };
 pub use intent_log::busiest;
 pub use maintain::MaintenanceReport;
@@ -93,10 +93,10 @@ impl LakeSchema {
 pub struct LakeTarget {
     writers: BTreeMap<String, Arc<Mutex<Writer>>>,
     options: Arc<LakeOptions>,
-    book: IntentLog,
+    intent_log: IntentLog,
     sweep: Mutex<SweepSchedule>,
     /// Serializes maintenance, because two runs would merge the same files.
-    upkeep: Mutex<()>,
+    maintenance_lock: Mutex<()>,
 }
 
 impl LakeTarget {
@@ -126,7 +126,7 @@ impl LakeTarget {
             return Err(Faults(faults).into());
         }
         mount::record_tables(&intent_log.0, writers.keys().map(String::as_str)).await?;
-        Ok(Self { writers, options, book: intent_log, sweep: Mutex::default(), upkeep: Mutex::default() })
+        Ok(Self { writers, options, intent_log, sweep: Mutex::default(), maintenance_lock: Mutex::default() })
     }
 
     async fn writer(
@@ -143,13 +143,13 @@ impl LakeTarget {
         let mut writer = Writer {
             table,
             columns,
-            book: intent_log.clone(),
+            intent_log: intent_log.clone(),
             options: Arc::clone(options),
             app_id,
             transaction: 0,
             known_at: None,
             taken_by: 0,
-            history: 0,
+            history_bytes: 0,
         };
         writer.recover().await?;
         Ok(writer)
@@ -172,7 +172,7 @@ impl LakeTarget {
     /// Every failure is passed to `on_error`. A failed table is skipped until the next call, because it would fail, perhaps
     /// slowly, in every round.
     pub async fn run_maintenance(&self, should_continue: impl Fn() -> bool, mut on_error: impl FnMut(Error)) {
-        let _guard = self.upkeep.lock().await;
+        let _guard = self.maintenance_lock.lock().await;
         let mut failed = Vec::new();
         while should_continue() {
             let (done, failures) = self.round(&mut failed).await;
@@ -205,8 +205,8 @@ impl LakeTarget {
         if sweeps && !failed.is_empty() {
             self.sweep.lock().await.retry_soon();
         }
-        let remember = i64::try_from(self.options.remember.as_millis()).unwrap_or(i64::MAX);
-        round.end(self.book.prune(clock::millis().saturating_sub(remember).max(0)).await)
+        let remember = i64::try_from(self.options.dedup_window.as_millis()).unwrap_or(i64::MAX);
+        round.end(self.intent_log.prune(clock::millis().saturating_sub(remember).max(0)).await)
     }
 
     /// Returns the size of all tables in bytes: their data, plus their logs and replaced files as of the last sweep.
@@ -214,7 +214,7 @@ impl LakeTarget {
         let mut bytes = 0;
         for writer in self.writers.values() {
             let writer = writer.lock().await;
-            bytes += writer.table.bytes().await + writer.history;
+            bytes += writer.table.bytes().await + writer.history_bytes;
         }
         bytes
     }

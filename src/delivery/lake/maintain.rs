@@ -27,20 +27,20 @@ pub struct MaintenanceReport {
     /// Files removed because no version within the retention refers to them.
     pub removed: usize,
     /// The number of old batches pruned from the intent log.
-    pub forgotten: u64,
+    pub pruned: u64,
 }
 
 /// One maintenance round over all tables.
 pub(super) struct MaintenanceRound<'a> {
     options: &'a LakeOptions,
     sweeps: bool,
-    done: MaintenanceReport,
+    report: MaintenanceReport,
     failures: Vec<Error>,
 }
 
 impl<'a> MaintenanceRound<'a> {
     pub(super) fn new(options: &'a LakeOptions, sweeps: bool) -> Self {
-        Self { options, sweeps, done: MaintenanceReport::default(), failures: Vec::new() }
+        Self { options, sweeps, report: MaintenanceReport::default(), failures: Vec::new() }
     }
 
     /// Maintains one table. Returns false if any step failed.
@@ -52,29 +52,31 @@ impl<'a> MaintenanceRound<'a> {
 
     /// Checkpoints, compacts and, if due, sweeps a table. Skips a table that was never written to.
     async fn maintain_table(&mut self, writer: &Mutex<Writer>) {
-        let Some(table) = self.collect_error(fresh(writer).await).filter(|table| table.version() > Some(0)) else { return };
+        let Some(table) = self.collect_error(refreshed_table(writer).await).filter(|table| table.version() > Some(0)) else {
+            return;
+        };
         if self.collect_error(checkpoint::write(&table, self.options.checkpoint_every).await) == Some(true) {
-            self.done.checkpoints.push(table.dataset.clone());
+            self.report.checkpoints.push(table.dataset.clone());
         }
         let files = self.collect_error(table.files().await).unwrap_or_default();
         for day in compaction_plan::due(files, self.options) {
             if let Some(merged) = self.collect_error(compact::compact(writer, &day, self.options.target_bytes).await).flatten() {
-                self.done.compacted.push(merged);
+                self.report.compacted.push(merged);
                 break;
             }
         }
         if self.sweeps {
-            let swept = swept(writer, self.options).await;
+            let swept = sweep_table(writer, self.options).await;
             let Some(swept) = self.collect_error(swept) else { return };
-            self.done.removed += swept.removed;
-            writer.lock().await.history = swept.history;
+            self.report.removed += swept.removed;
+            writer.lock().await.history_bytes = swept.history;
         }
     }
 
     /// Finishes the round with the result of pruning the intent log.
     pub(super) fn end(mut self, pruned: Result<u64, Error>) -> (MaintenanceReport, Vec<Error>) {
-        self.done.forgotten = self.collect_error(pruned).unwrap_or_default();
-        (self.done, self.failures)
+        self.report.pruned = self.collect_error(pruned).unwrap_or_default();
+        (self.report, self.failures)
     }
 
     fn collect_error<T>(&mut self, result: Result<T, Error>) -> Option<T> {
@@ -83,7 +85,7 @@ impl<'a> MaintenanceRound<'a> {
 }
 
 /// Returns a refreshed snapshot of the table. Holding it does not block deliveries.
-async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
+async fn refreshed_table(writer: &Mutex<Writer>) -> Result<Table, Error> {
     let mut writer = writer.lock().await;
     writer.reopen_if_replaced().await?;
     writer.table.refresh().await?;
@@ -93,12 +95,12 @@ async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
 
 /// Sweeps a table based on its freshly read log. Spares the days with missing rows, because unreferenced files may be their
 /// only copy.
-async fn swept(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::SweepResult, Error> {
+async fn sweep_table(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::SweepResult, Error> {
     // Move the writer to this round's checkpoint, because the sweep may delete the log entries that its state is based on.
-    let mut table = fresh(writer).await?;
+    let mut table = refreshed_table(writer).await?;
     let (intent_log, app_id) = {
         let writer = writer.lock().await;
-        (writer.book.clone(), writer.app_id.clone())
+        (writer.intent_log.clone(), writer.app_id.clone())
     };
     // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
     let (done, _) = intent_log.last_done(&app_id).await?;

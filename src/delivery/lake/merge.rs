@@ -38,14 +38,14 @@ pub(super) struct Merge {
 impl Merge {
     /// Runs the merge and returns the output's statistics and size in bytes.
     pub(super) async fn run(self) -> Result<(Stats, u64), Error> {
-        self.whole_or_aborted(None).await
+        self.stream_or_abort(None).await
     }
 
-    async fn whole_or_aborted(&self, mut upload: Upload) -> Result<(Stats, u64), Error> {
+    async fn stream_or_abort(&self, mut upload: Upload) -> Result<(Stats, u64), Error> {
         let merged = self.stream(&mut upload).await;
         if merged.is_err()
             && let Some(mut upload) = upload
-            && self.ask(upload.abort()).await.is_err()
+            && self.request(upload.abort()).await.is_err()
         {
             tracing::warn!(dataset = %self.dataset, "cannot abort the upload of a failed merge, so its parts may remain in the storage");
         }
@@ -59,7 +59,7 @@ impl Merge {
             ArrowWriter::try_new(Vec::<u8>::new(), Arc::clone(&self.schema), Some(file::properties())).map_err(failed)?;
         let mut stats = Stats::default();
         for path in &self.inputs {
-            let bytes = self.ask(async { self.store.get(path).await?.bytes().await }).await?;
+            let bytes = self.request(async { self.store.get(path).await?.bytes().await }).await?;
             let opened = parquet_compat::open(bytes).map_err(failed)?;
             for batch in opened.with_batch_size(ROWS_AT_ONCE).build().map_err(failed)? {
                 let batch =
@@ -79,23 +79,23 @@ impl Merge {
         while bytes.len() > PART {
             let started = match upload.take() {
                 Some(started) => started,
-                None => self.ask(self.store.put_multipart(&self.output)).await?,
+                None => self.request(self.store.put_multipart(&self.output)).await?,
             };
             let part: Vec<u8> = bytes.drain(..PART).collect();
-            self.ask(upload.insert(started).put_part(part.into())).await?;
+            self.request(upload.insert(started).put_part(part.into())).await?;
         }
         Ok(())
     }
 
     async fn finish(&self, upload: &mut Upload, mut rest: Vec<u8>) -> Result<(), Error> {
         self.send_parts(upload, &mut rest).await?;
-        let Some(upload) = upload else { return self.ask(self.store.put(&self.output, rest.into())).await.map(drop) };
-        self.ask(upload.put_part(rest.into())).await?;
-        self.ask(upload.complete()).await.map(drop)
+        let Some(upload) = upload else { return self.request(self.store.put(&self.output, rest.into())).await.map(drop) };
+        self.request(upload.put_part(rest.into())).await?;
+        self.request(upload.complete()).await.map(drop)
     }
 
     /// Awaits one storage request with the timeout.
-    async fn ask<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> Result<T, Error> {
+    async fn request<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> Result<T, Error> {
         limited(&self.dataset, self.limit, work).await?.map_err(|error| Error::reason(&self.dataset, error))
     }
 }
@@ -123,10 +123,10 @@ mod tests {
 
     /// An upload that accepts parts, never completes, and records whether it was aborted.
     #[derive(Debug)]
-    struct Silent(Arc<AtomicBool>);
+    struct HangingUpload(Arc<AtomicBool>);
 
     #[async_trait::async_trait]
-    impl MultipartUpload for Silent {
+    impl MultipartUpload for HangingUpload {
         fn put_part(&mut self, _: PutPayload) -> UploadPart {
             Box::pin(std::future::ready(Ok(())))
         }
@@ -145,7 +145,7 @@ mod tests {
     #[tokio::test]
     async fn a_timed_out_upload_is_aborted() {
         let aborted = Arc::new(AtomicBool::new(false));
-        let merged = merge(Duration::from_millis(10)).whole_or_aborted(Some(Box::new(Silent(Arc::clone(&aborted))))).await;
+        let merged = merge(Duration::from_millis(10)).stream_or_abort(Some(Box::new(HangingUpload(Arc::clone(&aborted))))).await;
         assert!(matches!(merged, Err(Error::TimedOut { .. })) && aborted.load(Ordering::SeqCst));
     }
 

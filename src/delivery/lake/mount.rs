@@ -23,7 +23,7 @@ const MARKER: &str = ".civilhub";
 /// [`NOT_MOUNTED`], an invalid `root`, or a database failure.
 pub async fn check_mounted(root: &str, store: &Store) -> Result<(), Error> {
     let Some(folder) = local_folder(&parse(root)?) else { return Ok(()) };
-    let datasets = store.read_if_there("lake_table", "SELECT dataset FROM lake_table", &[]).await?;
+    let datasets = store.read_if_exists("lake_table", "SELECT dataset FROM lake_table", &[]).await?;
     if datasets.is_empty() || exists(&folder.join(MARKER)).await {
         return Ok(());
     }

@@ -32,9 +32,9 @@ pub struct LakeOptions {
     /// The interval between sweeps for unreferenced files.
     pub sweep_every: Duration,
     /// How long a delivery id is remembered for deduplication.
-    pub remember: Duration,
+    pub dedup_window: Duration,
     /// Stops the writer between two steps, in tests.
-    pub watch: Arc<dyn StepHook>,
+    pub step_hook: Arc<dyn StepHook>,
 }
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -54,8 +54,8 @@ impl Default for LakeOptions {
             file_retention: 30 * 24 * HOUR,
             sets_retention: false,
             sweep_every: 12 * HOUR,
-            remember: 90 * 24 * HOUR,
-            watch: Arc::new(NoopHook),
+            dedup_window: 90 * 24 * HOUR,
+            step_hook: Arc::new(NoopHook),
         }
     }
 }

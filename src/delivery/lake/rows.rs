@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::{
     cell::{Builder, Cell, micros, read},
     columns::{Columns, EVENT_COLUMNS, Kind},
-    error::MISFIT,
+    error::TYPE_MISMATCH,
 };
 use errors::Fault;
 use model::{clock, event::Delivery};
@@ -56,12 +56,12 @@ impl<'c> Rows<'c> {
     /// Appends one delivery.
     ///
     /// # Errors
-    /// [`MISFIT`], pointing at the first field that does not fit and listing the others. Nothing is appended then.
+    /// [`TYPE_MISMATCH`], pointing at the first field that does not fit and listing the others. Nothing is appended then.
     pub(super) fn push(&mut self, delivery: &Delivery) -> Result<(), Box<Fault>> {
         // Parse one record at a time, because a whole batch of JSON trees would take ten times its text size.
         let record: Value = serde_json::from_str(delivery.event.data.record.get()).map_err(|_| {
             Box::new(
-                Fault::new(MISFIT, "the record is nested too deeply, or has a number or an escape that cannot be read")
+                Fault::new(TYPE_MISMATCH, "the record is nested too deeply, or has a number or an escape that cannot be read")
                     .at_pointer("/data/record"),
             )
         })?;
@@ -113,7 +113,7 @@ impl InvalidFields {
         }
         let hint = "correct the record at its source, or deliver the field to the lake in plain form (or not at all) and run a \
              backfill. Then discard this delivery";
-        Some(Fault::new(MISFIT, message).at_pointer(pointer).expected(kind.expected()).hint(hint))
+        Some(Fault::new(TYPE_MISMATCH, message).at_pointer(pointer).expected(kind.expected()).hint(hint))
     }
 }
 

@@ -28,11 +28,11 @@ pub(super) const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
 const TOKEN: &str = "AWS_SESSION_TOKEN";
 const ENDPOINTS: [&str; 2] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"];
 const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
-const AUTHORITIES: &str = "AWS_CA_BUNDLE";
+const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
 const VIRTUAL_HOSTED: &str = "AWS_VIRTUAL_HOSTED_STYLE_REQUEST";
 
 /// The default region, which most non-Amazon servers accept.
-const ANY_REGION: &str = "us-east-1";
+const DEFAULT_REGION: &str = "us-east-1";
 /// The HTTP timeout for one request. A merged file has up to 128 MiB.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// The name of a temporary probe object at the lake's root. No dataset can have this name.
@@ -41,7 +41,7 @@ const PROBE_OBJECT: &str = "_civilhub";
 /// Collects the S3 options by looking up each known variable. Values are trimmed, because a secret made from a file often
 /// ends with a line break.
 pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String> {
-    let names = [KEY, SECRET, TOKEN, AUTHORITIES, VIRTUAL_HOSTED].into_iter().chain(ENDPOINTS).chain(REGIONS);
+    let names = [KEY, SECRET, TOKEN, CA_BUNDLE, VIRTUAL_HOSTED].into_iter().chain(ENDPOINTS).chain(REGIONS);
     let values = names.filter_map(|name| Some((name.to_owned(), value(name)?.trim().to_owned())));
     values.filter(|(_, value)| !value.is_empty()).collect()
 }
@@ -121,14 +121,14 @@ pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<Amaz
     let endpoint = endpoint(access);
     let mut client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT);
     client = client.with_allow_http(endpoint.is_some_and(|address| address.starts_with("http://")));
-    if let Some(file) = value(AUTHORITIES) {
+    if let Some(file) = value(CA_BUNDLE) {
         let bad = |error: String| Fault::new(NO_ACCESS, format!("the certificates cannot be read: {error}")).in_file(file);
         let pem = files::text_file::bytes(file).map_err(|error| bad(error.kind().to_string()))?;
         for ca in Certificate::from_pem_bundle(&pem).map_err(|error| bad(error.to_string()))? {
             client = client.with_root_certificate(ca);
         }
     }
-    let region = REGIONS.iter().find_map(|name| value(name)).unwrap_or(ANY_REGION);
+    let region = REGIONS.iter().find_map(|name| value(name)).unwrap_or(DEFAULT_REGION);
     let mut server = AmazonS3Builder::new()
         .with_url(url.as_str())
         .with_access_key_id(key)
@@ -158,7 +158,7 @@ pub(super) async fn probe_conditional_writes(root: &Url, access: &HashMap<String
         match limited(PROBE_OBJECT, limit, put).await? {
             Ok(_) => Ok(true),
             Err(StorageError::AlreadyExists { .. } | StorageError::Precondition { .. }) => Ok(false),
-            Err(error) => Err(refused(root, &error)),
+            Err(error) => Err(access_error(root, &error)),
         }
     };
     if !is_written().await? {
@@ -175,11 +175,11 @@ pub(super) async fn probe_conditional_writes(root: &Url, access: &HashMap<String
     Err(Faults(vec![fault.in_file(root.as_str()).hint(hint)]).into())
 }
 
-fn refused(root: &Url, error: &StorageError) -> Error {
+fn access_error(root: &Url, error: &StorageError) -> Error {
     let reason = match error {
         StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => "the access key has no write permission",
         StorageError::NotFound { .. } => "there is no such bucket",
-        _ => return Error::reason(PROBE_OBJECT, distrust(error).unwrap_or_else(|| error.to_string())),
+        _ => return Error::reason(PROBE_OBJECT, certificate_error(error).unwrap_or_else(|| error.to_string())),
     };
     let fault = Fault::new(NO_ACCESS, format!("the object store denied access: {reason}")).in_file(root.as_str());
     Faults(vec![fault.hint(format!("create the bucket, and give {KEY} permission to read, write, list and delete in it"))]).into()
@@ -187,11 +187,11 @@ fn refused(root: &Url, error: &StorageError) -> Error {
 
 /// Searches the error's source chain for a rejected certificate, because the library's own message ends at "error sending
 /// request".
-fn distrust(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+fn certificate_error(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     let message = error.to_string();
     match multi_host::certificate_rejection(&message) {
         Some(reason) => {
-            Some(format!("the server's certificate was rejected: {reason} (set {AUTHORITIES} to a PEM file of trusted CAs)"))
+            Some(format!("the server's certificate was rejected: {reason} (set {CA_BUNDLE} to a PEM file of trusted CAs)"))
         }
         None => distrust(error.source()?),
     }
@@ -201,7 +201,7 @@ fn distrust(error: &(dyn std::error::Error + 'static)) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn told(variables: &[(&str, &str)]) -> Result<AmazonS3, Fault> {
+    fn server_with(variables: &[(&str, &str)]) -> Result<AmazonS3, Fault> {
         let variables: HashMap<&str, &str> = variables.iter().copied().collect();
         server(&Url::parse("s3://lake/civil/").unwrap(), &access(|name| variables.get(name).map(|value| (*value).to_owned())))
     }
@@ -221,17 +221,17 @@ mod tests {
 
     #[test]
     fn an_object_store_needs_access_keys() {
-        assert_eq!(told(&[]).unwrap_err().code, NO_ACCESS);
-        assert_eq!(told(&[(KEY, "k"), (SECRET, "")]).unwrap_err().code, NO_ACCESS);
-        assert!(told(&[(KEY, "k"), (SECRET, "s"), ("AWS_ENDPOINT_URL", "http://127.0.0.1:9")]).is_ok());
-        let nowhere = [(KEY, "k"), (SECRET, "s"), (AUTHORITIES, "/nowhere.pem")];
-        assert_eq!(told(&nowhere).unwrap_err().code, NO_ACCESS);
+        assert_eq!(server_with(&[]).unwrap_err().code, NO_ACCESS);
+        assert_eq!(server_with(&[(KEY, "k"), (SECRET, "")]).unwrap_err().code, NO_ACCESS);
+        assert!(server_with(&[(KEY, "k"), (SECRET, "s"), ("AWS_ENDPOINT_URL", "http://127.0.0.1:9")]).is_ok());
+        let nowhere = [(KEY, "k"), (SECRET, "s"), (CA_BUNDLE, "/nowhere.pem")];
+        assert_eq!(server_with(&nowhere).unwrap_err().code, NO_ACCESS);
     }
 
     /// Cloud consoles show the endpoint without a scheme. That, or a line break after a key, would make the library panic.
     #[test]
     fn invalid_options_are_trimmed_or_reported_by_name() {
-        let with = |name: &str, value: &str| told(&[(KEY, "k"), (SECRET, "s"), (name, value)]).map(drop);
+        let with = |name: &str, value: &str| server_with(&[(KEY, "k"), (SECRET, "s"), (name, value)]).map(drop);
         for address in ["127.0.0.1:9", "localhost:9", "localhost", "https://127.0.0.1：9", "https://127.0.0.1/a b"] {
             assert!(with("AWS_ENDPOINT_URL", address).unwrap_err().message.contains("AWS_ENDPOINT_URL"), "{address}");
         }
@@ -247,7 +247,8 @@ mod tests {
         struct Sending(#[source] std::io::Error);
 
         let source = Box::new(Sending(std::io::Error::other("invalid peer certificate: UnknownIssuer")));
-        let message = refused(&Url::parse("s3://lake/").unwrap(), &StorageError::Generic { store: "S3", source }).to_string();
-        assert!(message.contains("UnknownIssuer") && message.contains(AUTHORITIES), "{message}");
+        let message =
+            access_error(&Url::parse("s3://lake/").unwrap(), &StorageError::Generic { store: "S3", source }).to_string();
+        assert!(message.contains("UnknownIssuer") && message.contains(CA_BUNDLE), "{message}");
     }
 }

@@ -34,8 +34,8 @@ pub(super) async fn sweep(
     options: &LakeOptions,
     spared: Option<RangeInclusive<String>>,
 ) -> Result<SweepResult, Error> {
-    table.refuse_misread_retention()?;
-    refuse_missing_files(table).await?;
+    table.check_retention_is_parsable()?;
+    check_no_missing_files(table).await?;
     let min_age = MIN_FILE_AGE.min(options.file_retention);
     let mut files = unreferenced(table, min_age).await?;
     if let Some(days) = spared {
@@ -66,7 +66,7 @@ pub(super) async fn sweep(
 
 /// Fails if the log refers to missing files, as after a copy that took the files before the log. Readers fail on them, and
 /// the files they replaced may be the only copy of their rows.
-async fn refuse_missing_files(table: &Table) -> Result<(), Error> {
+async fn check_no_missing_files(table: &Table) -> Result<(), Error> {
     let mut missing: HashSet<Path> = table.files().await?.iter().map(|file| file.object_store_path()).collect();
     let mut files = table.delta.object_store().list(None);
     while let Some(file) = table.limited(files.try_next()).await?.map_err(|error| Error::reason(&table.dataset, error))? {

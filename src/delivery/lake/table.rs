@@ -45,8 +45,8 @@ pub(super) struct Table {
     /// apply its state to any other log.
     ///
     /// Device and inode cannot be used: they change on some shares, and a new directory can reuse them.
-    end: Option<(u64, Bytes)>,
-    limit: Duration,
+    last_commit: Option<(u64, Bytes)>,
+    timeout: Duration,
 }
 
 /// Awaits a storage operation with a timeout.
@@ -89,31 +89,31 @@ impl Table {
     /// Returns whether the log at the table's path is still the one that was read. Mounting or unmounting a share replaces
     /// it.
     pub(super) async fn is_in_place(&self) -> Result<bool, Error> {
-        let Some((version, text)) = &self.end else { return Ok(true) };
+        let Some((version, text)) = &self.last_commit else { return Ok(true) };
         Ok(self.entry(*version).await?.as_ref() == Some(text))
     }
 
     /// Checks before a commit that the new file and the log are both still in place. A copy of the table may have only the
     /// log.
     pub(super) async fn confirm(&self, file: &Path) -> Result<(), Error> {
-        if self.end.is_none() {
+        if self.last_commit.is_none() {
             return Ok(());
         }
         let store = self.delta.object_store();
         self.limited(store.head(file)).await?.map_err(|error| Error::reason(&self.dataset, error))?;
-        self.refuse_other_log().await
+        self.check_log_not_replaced().await
     }
 
     async fn remember_last_commit(&mut self, version: Option<u64>) -> Result<(), Error> {
         let Some(version) = version.filter(|_| self.delta.table_url().scheme() == "file") else { return Ok(()) };
         let text = self.entry(version).await?;
         // Check afterwards, so that the old and the new commit are known to be from the same log.
-        self.refuse_other_log().await?;
-        self.end = text.map(|text| (version, text));
+        self.check_log_not_replaced().await?;
+        self.last_commit = text.map(|text| (version, text));
         Ok(())
     }
 
-    async fn refuse_other_log(&self) -> Result<(), Error> {
+    async fn check_log_not_replaced(&self) -> Result<(), Error> {
         if self.is_in_place().await? { Ok(()) } else { Err(Error::reason(&self.dataset, "its log was replaced by another one")) }
     }
 
@@ -256,11 +256,11 @@ impl Table {
     }
 
     pub(super) async fn with_long_timeout<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
-        limited(&self.dataset, self.limit * LONG_TIMEOUT_FACTOR, work).await
+        limited(&self.dataset, self.timeout * LONG_TIMEOUT_FACTOR, work).await
     }
 
     pub(super) async fn limited<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
-        limited(&self.dataset, self.limit, work).await
+        limited(&self.dataset, self.timeout, work).await
     }
 
     pub(super) fn error(&self, error: DeltaTableError) -> Error {

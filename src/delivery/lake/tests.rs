@@ -8,7 +8,7 @@ use deltalake_core::arrow::{
 };
 use serde_json::{Value, json};
 
-use super::{LakeSchema, MISFIT, SCHEMA, columns::*, file, rows::Rows};
+use super::{LakeSchema, SCHEMA, TYPE_MISMATCH, columns::*, file, rows::Rows};
 use model::event::{Delivery, DeliveryId, Event};
 
 fn event(record: Value) -> Event {
@@ -40,7 +40,7 @@ fn one_row(columns: &Columns, record: Value) -> RecordBatch {
     rows.finish().unwrap()
 }
 
-fn misfit(columns: &Columns, record: Value) -> errors::Fault {
+fn rejection(columns: &Columns, record: Value) -> errors::Fault {
     let mut rows = Rows::new(columns, 1);
     let fault = rows.push(&Delivery::new(DeliveryId::from("d1"), event(record))).unwrap_err();
     assert_eq!(rows.finish().unwrap().num_rows(), 0, "a rejected row appends nothing");
@@ -162,12 +162,12 @@ fn an_invalid_value_is_reported_by_pointer_and_not_quoted() {
         ("alive", json!("true.")),
     ];
     for (field, value) in cases {
-        let fault = misfit(&all_kinds(), json!({ field: value }));
-        assert_eq!((fault.code, fault.place.pointer.as_deref()), (MISFIT, Some(format!("/data/record/{field}").as_str())));
+        let fault = rejection(&all_kinds(), json!({ field: value }));
+        assert_eq!((fault.code, fault.place.pointer.as_deref()), (TYPE_MISMATCH, Some(format!("/data/record/{field}").as_str())));
         let quoted = value.to_string();
         assert!(quoted.len() < 5 || !fault.to_string().contains(quoted.trim_matches('"')), "{fault}");
     }
-    let several = misfit(&all_kinds(), json!({ "alive": 1, "born": "x", "count": "y" }));
+    let several = rejection(&all_kinds(), json!({ "alive": 1, "born": "x", "count": "y" }));
     assert!(several.message.contains("/data/record/born") && several.message.contains("/data/record/count"), "{several}");
 }
 

@@ -41,7 +41,7 @@ const ROWS_AT_ONCE: usize = 512;
 pub(super) struct Writer {
     pub table: Table,
     pub columns: Columns,
-    pub book: IntentLog,
+    pub intent_log: IntentLog,
     pub options: Arc<LakeOptions>,
     /// `civilhub-<writer>/<dataset>`.
     pub app_id: String,
@@ -53,7 +53,7 @@ pub(super) struct Writer {
     /// An upper bound on the `row_taken_at` of written rows, in Unix milliseconds. It may come from another machine's clock.
     pub taken_by: i64,
     /// Bytes of the log and of replaced files, when they were last counted.
-    pub history: i64,
+    pub history_bytes: i64,
 }
 
 /// A batch converted to Arrow columns.
@@ -67,11 +67,12 @@ impl Writer {
     /// Resolves a pending batch from an earlier run, and loads the last transaction number.
     pub(super) async fn recover(&mut self) -> Result<(), Error> {
         // No fence can be written to a table with unsupported features. Leave its batch pending, so that the hub can start.
-        if let Some(pending) = self.book.pending(&self.app_id).await?.filter(|_| self.table.reject_unsupported_features().is_ok())
+        if let Some(pending) =
+            self.intent_log.pending(&self.app_id).await?.filter(|_| self.table.reject_unsupported_features().is_ok())
         {
             self.resolve(&pending).await?;
         }
-        let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;
+        let (last, taken_by) = self.intent_log.last_transaction(&self.app_id).await?;
         self.transaction = self.sync_with_table(&self.app_id.clone()).await?.max(last);
         self.known_at = self.table.version();
         self.taken_by = self.taken_by.max(taken_by);
@@ -95,10 +96,10 @@ impl Writer {
     /// possible only before the next commit raises the number.
     async fn sync_with_table(&mut self, app_id: &str) -> Result<i64, Error> {
         // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
-        let (done, was_missing) = self.book.last_done(app_id).await?;
+        let (done, was_missing) = self.intent_log.last_done(app_id).await?;
         self.table.refresh().await?;
         let found = self.table.transaction(app_id).await?;
-        if (found < done || was_missing) && self.book.mark_missing(app_id, found, done).await? > 0 {
+        if (found < done || was_missing) && self.intent_log.mark_missing(app_id, found, done).await? > 0 {
             tracing::error!(dataset = %self.table.dataset, code = %MISSING, "the table lacks rows that have a receipt");
         }
         Ok(found)
@@ -112,13 +113,13 @@ impl Writer {
                 // The process may have died between the commit and its flush.
                 self.table.flush_commit(self.table.version().unwrap_or_default()).await?;
                 tracing::info!(dataset = %pending.dataset, transaction = pending.txn_version, "a pending batch was found in the table");
-                return self.book.finish(pending, -1).await;
+                return self.intent_log.finish(pending, -1).await;
             }
             let fence = Transaction::new(&pending.app_id, found);
             match self.table.append(Vec::new(), fence).await {
                 Ok(_) => {
                     tracing::info!(dataset = %pending.dataset, transaction = pending.txn_version, "a pending batch is not in the table and was discarded");
-                    return self.book.forget(pending).await;
+                    return self.intent_log.forget(pending).await;
                 }
                 Err(Error::Conflict { .. }) => {}
                 Err(error) => return Err(error),
@@ -128,13 +129,13 @@ impl Writer {
     }
 
     fn reached(&self, step: WriteStep) -> Result<(), Error> {
-        if self.options.watch.goes_on(step) { Ok(()) } else { Err(Error::Stopped) }
+        if self.options.step_hook.goes_on(step) { Ok(()) } else { Err(Error::Stopped) }
     }
 
     /// Returns the batches that already contain some of the deliveries, after resolving pending ones.
     async fn existing_batches(&mut self, batch: &[&Delivery]) -> Result<HashMap<String, Batch>, Error> {
         for _ in 0..ATTEMPTS {
-            let existing = self.book.batches_of(batch.iter().map(|delivery| delivery.id.as_str())).await?;
+            let existing = self.intent_log.batches_of(batch.iter().map(|delivery| delivery.id.as_str())).await?;
             let mut pending: Vec<&Batch> = existing.values().filter(|batch| !batch.done).collect();
             pending.sort_by_key(|batch| batch.id);
             pending.dedup();
@@ -192,7 +193,7 @@ impl Writer {
         }
         let number = self.transaction + 1;
         let Some(batch) =
-            self.book.claim(&self.table.dataset, &self.app_id, number, &encoded.deliveries, encoded.taken_by).await?
+            self.intent_log.claim(&self.table.dataset, &self.app_id, number, &encoded.deliveries, encoded.taken_by).await?
         else {
             self.recover().await?;
             return Ok(None);
@@ -205,14 +206,14 @@ impl Writer {
             Ok(bytes) => bytes,
             Err(error) => {
                 // No commit was attempted, so none can arrive late.
-                self.book.forget(&batch).await?;
+                self.intent_log.forget(&batch).await?;
                 return Err(error);
             }
         };
         self.reached(WriteStep::FileWritten)?;
         if let Err(error) = self.table.confirm(&path).await {
             // If left pending, the batch would be looked up in the other table, which may already be past its number.
-            self.book.forget(&batch).await?;
+            self.intent_log.forget(&batch).await?;
             return Err(error);
         }
         let mut stats = Stats::default();
@@ -226,7 +227,7 @@ impl Writer {
         self.transaction = number;
         self.known_at = Some(version);
         self.reached(WriteStep::Committed)?;
-        self.book.finish(&batch, i64::try_from(version).unwrap_or(-1)).await?;
+        self.intent_log.finish(&batch, i64::try_from(version).unwrap_or(-1)).await?;
         self.reached(WriteStep::Marked)?;
         Ok(Some(batch))
     }

@@ -4,14 +4,14 @@
 //! The database counts the outstanding deliveries of each receiver. If a queue holds fewer, the missing ones are looked up in the
 //! ledger and resent. The same queue samples reveal records created by the hub that were lost before they reached the router.
 
+mod decide;
+mod depth_age;
 mod missed;
-mod noted;
 pub mod on_request;
 mod resend;
 mod search;
 mod uncounted;
 mod unrouted;
-mod way;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,32 +27,32 @@ use tokio_util::sync::CancellationToken;
 pub use resend::LOST;
 pub use unrouted::has_unrouted;
 
-use self::noted::Noted;
+use self::depth_age::DepthAges;
 use bus::Queue;
 use db::{Error, Row, Store};
 use ledger::outstanding;
 use model::clock;
 use runtime::Hub;
 
-const EVERY: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of consecutive samples in which a delivery must be missing to count as lost.
-const LOOKS: u32 = 20;
+const WINDOW_SAMPLES: u32 = 20;
 /// A queue depth that has not been updated for this long is ignored.
 const STALE_MS: i64 = 10_000;
 /// How long a search lease keeps other processes from running the same search.
-const TURN_MS: i64 = 120_000;
+const LEASE_MS: i64 = 120_000;
 /// The interval between searches for deliveries that only reconciliation shows as open.
-const BY_BOOKS_MS: i64 = clock::DAY_MS;
+const FULL_SEARCH_INTERVAL_MS: i64 = clock::DAY_MS;
 
 /// Runs until cancelled. `failures` counts the searches that failed or could not start.
 pub async fn run(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: CancellationToken) {
-    let (mut window, mut ages, mut steps) = (Window::default(), Noted::default(), Steps::default());
+    let (mut window, mut ages, mut steps) = (SampleWindow::default(), DepthAges::default(), StepCounter::default());
     while !cancel.is_cancelled() {
-        clock::pause(EVERY, &cancel).await;
-        let samples = window.looks;
+        clock::pause(SAMPLE_INTERVAL, &cancel).await;
+        let samples = window.samples;
         let result = step(&hub, &mut window, &mut ages, &cancel).await;
         // The sample count only drops when a window ends.
-        let counts = steps.note(window.looks < samples, result.is_err());
+        let counts = steps.record(window.samples < samples, result.is_err());
         let Err(error) = result else { continue };
         if counts {
             tracing::warn!(%error, "the search for lost deliveries failed, will retry");
@@ -60,20 +60,20 @@ pub async fn run(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: CancellationTo
         } else {
             tracing::debug!(%error, "cannot sample the queues, the search for lost deliveries is postponed");
         }
-        window = Window::default();
+        window = SampleWindow::default();
     }
 }
 
 /// The number of steps since a window ended or a failure was counted.
 #[derive(Default)]
-struct Steps(u32);
+struct StepCounter(u32);
 
-impl Steps {
+impl StepCounter {
     /// Records a step and returns whether it counts as a failed search. Sampling fails occasionally, for example at startup, so
     /// it only counts after no window has ended for three window lengths.
-    fn note(&mut self, window_ended: bool, failed: bool) -> bool {
+    fn record(&mut self, window_ended: bool, failed: bool) -> bool {
         self.0 += 1;
-        let counts = failed && (window_ended || self.0 >= 3 * LOOKS);
+        let counts = failed && (window_ended || self.0 >= 3 * WINDOW_SAMPLES);
         if window_ended || counts {
             self.0 = 0;
         }
@@ -81,35 +81,43 @@ impl Steps {
     }
 }
 
-async fn step(hub: &Hub, window: &mut Window, ages: &mut Noted, cancel: &CancellationToken) -> Result<(), Error> {
+async fn step(hub: &Hub, window: &mut SampleWindow, ages: &mut DepthAges, cancel: &CancellationToken) -> Result<(), Error> {
     let receivers = hub.agreements.subscriptions();
     let partitions: Vec<String> = Queue::records(hub.config.bus.partitions).map(|queue| queue.name()).collect();
-    window.look(&Look::take(&hub.store, ages, &partitions, receivers.iter().map(|receiver| receiver.as_str())).await?);
-    if window.looks < LOOKS {
+    window
+        .add_sample(&QueueSample::take(&hub.store, ages, &partitions, receivers.iter().map(|receiver| receiver.as_str())).await?);
+    if window.samples < WINDOW_SAMPLES {
         return Ok(());
     }
     let front = window.front.unwrap_or_default();
     let (mut missing, idle, open) = window.end();
     Box::pin(unrouted::sweep(&hub.store)).await?;
-    Box::pin(unrouted::again(hub.bus.as_ref(), &hub.store, &hub.keys, front, cancel)).await?;
+    Box::pin(unrouted::republish(hub.bus.as_ref(), &hub.store, &hub.keys, front, cancel)).await?;
     outstanding::merge_rows(&hub.store, &idle.iter().flatten().collect::<Vec<_>>()).await?;
-    let (heads, now) = (window.before.as_ref().map(|sample| sample.heads.clone()).unwrap_or_default(), clock::millis());
+    let (heads, now) = (window.previous.as_ref().map(|sample| sample.heads.clone()).unwrap_or_default(), clock::millis());
     // Skip receivers with an old backlog. They lose nothing by waiting, and each search would scan their whole backlog.
-    missing.retain(|receiver, _| heads.get(receiver).is_none_or(|head| now - head < TURN_MS));
+    missing.retain(|receiver, _| heads.get(receiver).is_none_or(|head| now - head < LEASE_MS));
     if let Some(idle) = &idle {
-        search::letters(&hub.store, idle).await?;
+        search::replay_lost_dead_letters(&hub.store, idle).await?;
     }
     if !missing.is_empty() {
         // Without the lease, another router is searching, and no other search may run concurrently.
-        return if turn(&hub.store, "", TURN_MS).await? { search::search(hub, missing, &heads, cancel).await } else { Ok(()) };
+        return if try_lease(&hub.store, "", LEASE_MS).await? {
+            search::search(hub, missing, &heads, cancel).await
+        } else {
+            Ok(())
+        };
     }
     if let Some(idle) = &idle
-        && Box::pin(uncounted::look(hub, idle, cancel)).await?
+        && Box::pin(uncounted::search_once(hub, idle, cancel)).await?
     {
         return Ok(());
     }
     // A process of an earlier version may have sent more deliveries without counting them.
-    if idle.is_some_and(|idle| idle.len() == receivers.len()) && open > 0 && turn(&hub.store, "*", BY_BOOKS_MS).await? {
+    if idle.is_some_and(|idle| idle.len() == receivers.len())
+        && open > 0
+        && try_lease(&hub.store, "*", FULL_SEARCH_INTERVAL_MS).await?
+    {
         let all = receivers.iter().map(|receiver| (receiver.as_str().to_owned(), i64::MAX)).collect();
         return search::search(hub, all, &heads, cancel).await;
     }
@@ -117,18 +125,18 @@ async fn step(hub: &Hub, window: &mut Window, ages: &mut Noted, cancel: &Cancell
 }
 
 /// Tries to take the named search lease, and returns whether this process got it.
-async fn turn(store: &Store, name: &str, interval_ms: i64) -> Result<bool, Error> {
+async fn try_lease(store: &Store, name: &str, interval_ms: i64) -> Result<bool, Error> {
     let sql = "INSERT INTO astray (subscription, at, sent, past, lost) VALUES ($1, $2, 0, 0, 0) \
                ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at NOT BETWEEN $3 AND $4";
     let now = clock::millis();
     // A lease far in the future was taken before the clock was set back.
-    Ok(store.write(sql, &[name.into(), now.into(), (now - interval_ms + 1).into(), (now + TURN_MS).into()]).await? > 0)
+    Ok(store.write(sql, &[name.into(), now.into(), (now - interval_ms + 1).into(), (now + LEASE_MS).into()]).await? > 0)
 }
 
 /// One sample of the outstanding deliveries and queue depths, by receiver.
 #[derive(Debug, Clone, Default)]
-struct Look {
-    owed: BTreeMap<String, i64>,
+struct QueueSample {
+    outstanding: BTreeMap<String, i64>,
     queued: BTreeMap<String, i64>,
     /// For each non-empty queue, when its oldest message arrived, by this process's clock.
     heads: BTreeMap<String, i64>,
@@ -140,10 +148,10 @@ struct Look {
     open: i64,
 }
 
-impl Look {
+impl QueueSample {
     async fn take(
         store: &Store,
-        ages: &mut Noted,
+        ages: &mut DepthAges,
         partitions: &[String],
         receivers: impl Iterator<Item = &str>,
     ) -> Result<Self, Error> {
@@ -175,8 +183,9 @@ impl Look {
             }
         }
         sample.front = partitions.iter().map(|name| fronts.get(name).copied().unwrap_or_default()).min().unwrap_or_default();
-        sample.owed = receivers.map(|receiver| (receiver.to_owned(), all.get(receiver).copied().unwrap_or_default())).collect();
-        if sample.owed.keys().any(|receiver| !sample.queued.contains_key(receiver)) {
+        sample.outstanding =
+            receivers.map(|receiver| (receiver.to_owned(), all.get(receiver).copied().unwrap_or_default())).collect();
+        if sample.outstanding.keys().any(|receiver| !sample.queued.contains_key(receiver)) {
             return Err(Error::Unreachable("not every queue has a recent depth sample".to_owned()));
         }
         Ok(sample)
@@ -186,9 +195,9 @@ impl Look {
 /// A series of consecutive samples. Messages come and go between them, so a delivery is lost only if it is missing in every
 /// sample.
 #[derive(Debug, Default)]
-struct Window {
-    looks: u32,
-    before: Option<Look>,
+struct SampleWindow {
+    samples: u32,
+    previous: Option<QueueSample>,
     /// The smallest number of messages that each receiver's queue was missing.
     missing: Option<BTreeMap<String, i64>>,
     /// Whether any sample had records queued for the router.
@@ -201,17 +210,17 @@ struct Window {
     front: Option<i64>,
 }
 
-impl Window {
-    fn look(&mut self, sample: &Look) {
+impl SampleWindow {
+    fn add_sample(&mut self, sample: &QueueSample) {
         // The queue depths were measured between the previous sample and this one. A delivery that was outstanding in both must
         // have been on a queue then.
-        if let Some(previous) = &self.before {
+        if let Some(previous) = &self.previous {
             let shortfall_of = |(receiver, outstanding): (&String, &i64)| {
-                let outstanding = previous.owed.get(receiver).copied().unwrap_or_default().min(*outstanding);
+                let outstanding = previous.outstanding.get(receiver).copied().unwrap_or_default().min(*outstanding);
                 let shortfall = outstanding - sample.queued.get(receiver).copied().unwrap_or_default();
                 (shortfall > 0).then(|| (receiver.clone(), shortfall))
             };
-            let now: BTreeMap<String, i64> = sample.owed.iter().filter_map(shortfall_of).collect();
+            let now: BTreeMap<String, i64> = sample.outstanding.iter().filter_map(shortfall_of).collect();
             self.missing = Some(match self.missing.take() {
                 None => now,
                 Some(least) => {
@@ -225,9 +234,9 @@ impl Window {
             self.busy.extend(sample.queued.iter().filter(|(_, messages)| **messages > 0).map(|(receiver, _)| receiver.clone()));
             self.open = Some(self.open.map_or(sample.open, |open| open.min(sample.open)));
             self.front = Some(self.front.map_or(sample.front, |front| front.min(sample.front)));
-            self.looks += 1;
+            self.samples += 1;
         }
-        self.before = Some(sample.clone());
+        self.previous = Some(sample.clone());
     }
 
     /// Ends the window and starts a new one. Returns:
@@ -237,9 +246,9 @@ impl Window {
     /// - the number of open records
     fn end(&mut self) -> (BTreeMap<String, i64>, Option<BTreeSet<String>>, i64) {
         let ended = std::mem::take(self);
-        let receivers = ended.before.iter().flat_map(|sample| sample.owed.keys());
+        let receivers = ended.previous.iter().flat_map(|sample| sample.outstanding.keys());
         let idle = (!ended.routing).then(|| receivers.filter(|receiver| !ended.busy.contains(*receiver)).cloned().collect());
-        self.before = ended.before;
+        self.previous = ended.previous;
         (ended.missing.unwrap_or_default(), idle, ended.open.unwrap_or_default())
     }
 }
@@ -248,14 +257,14 @@ impl Window {
 mod tests {
     use super::*;
 
-    fn look(outstanding: i64, queued: i64) -> Look {
+    fn sample(outstanding: i64, queued: i64) -> QueueSample {
         let of = |number| BTreeMap::from([("bank".to_owned(), number)]);
-        Look { owed: of(outstanding), queued: of(queued), open: outstanding, ..Look::default() }
+        QueueSample { outstanding: of(outstanding), queued: of(queued), open: outstanding, ..QueueSample::default() }
     }
 
     fn missing(samples: &[(i64, i64)]) -> i64 {
-        let mut window = Window::default();
-        samples.iter().for_each(|(outstanding, queued)| window.look(&look(*outstanding, *queued)));
+        let mut window = SampleWindow::default();
+        samples.iter().for_each(|(outstanding, queued)| window.add_sample(&sample(*outstanding, *queued)));
         window.end().0.get("bank").copied().unwrap_or_default()
     }
 
@@ -281,18 +290,18 @@ mod tests {
 
     #[test]
     fn search_failures_count_at_once_and_sampling_failures_later() {
-        let mut steps = Steps::default();
-        assert_eq!([steps.note(false, true), steps.note(true, true), steps.note(true, false)], [false, true, false]);
-        assert_eq!((0..6 * LOOKS).filter(|_| steps.note(false, true)).count(), 2);
+        let mut steps = StepCounter::default();
+        assert_eq!([steps.record(false, true), steps.record(true, true), steps.record(true, false)], [false, true, false]);
+        assert_eq!((0..6 * WINDOW_SAMPLES).filter(|_| steps.record(false, true)).count(), 2);
     }
 
     #[test]
     fn a_new_window_keeps_the_last_sample_of_the_previous_one() {
-        let mut window = Window::default();
-        [(3, 0), (3, 0)].iter().for_each(|(owed, queued)| window.look(&look(*owed, *queued)));
+        let mut window = SampleWindow::default();
+        [(3, 0), (3, 0)].iter().for_each(|(owed, queued)| window.add_sample(&sample(*owed, *queued)));
         assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 3)]), Some(["bank".to_owned()].into()), 3));
-        assert_eq!((window.looks, window.before.is_some()), (0, true));
-        window.look(&look(3, 1));
+        assert_eq!((window.samples, window.previous.is_some()), (0, true));
+        window.add_sample(&sample(3, 1));
         assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 2)]), Some(BTreeSet::new()), 3));
     }
 
@@ -304,17 +313,17 @@ mod tests {
         let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
                    VALUES ('records.0', 0, 900000, 0, 900000), ('records.1', 5, 900000, 0, 600000), ('records.9', 5, 900000, 0, 1)";
         store.write(sql, &[]).await.unwrap();
-        let mut window = Window::default();
+        let mut window = SampleWindow::default();
         for (names, minutes) in [(["records.0"; 2], 0), (["records.0", "records.1"], 5), (["records.0"; 2], 0)] {
-            let (partitions, mut ages) = (names.map(str::to_owned), Noted::default());
-            let sample = Look::take(&store, &mut ages, &partitions, std::iter::empty()).await.unwrap();
+            let (partitions, mut ages) = (names.map(str::to_owned), DepthAges::default());
+            let sample = QueueSample::take(&store, &mut ages, &partitions, std::iter::empty()).await.unwrap();
             assert_eq!((clock::millis() - sample.front) / 60_000, minutes);
-            window.look(&sample);
+            window.add_sample(&sample);
         }
         let behind = clock::millis() - window.front.unwrap();
         assert!(behind >= 310_000, "without a margin, the oldest queued record would count as lost");
-        let (unseen, mut ages) = (["records.2".to_owned()], Noted::default());
-        assert_eq!(Look::take(&store, &mut ages, &unseen, std::iter::empty()).await.unwrap().front, 0);
+        let (unseen, mut ages) = (["records.2".to_owned()], DepthAges::default());
+        assert_eq!(QueueSample::take(&store, &mut ages, &unseen, std::iter::empty()).await.unwrap().front, 0);
     }
 
     /// An unavailable partner must not block retries of the other partners' dead letters.
@@ -322,8 +331,11 @@ mod tests {
     fn a_receiver_is_idle_despite_the_backlog_of_another() {
         let of = |bank, lake| BTreeMap::from([("bank".to_owned(), bank), ("lake".to_owned(), lake)]);
         for (records, idle) in [(0, Some(["lake".to_owned()].into())), (1, None)] {
-            let (mut window, look) = (Window::default(), Look { owed: of(9, 0), queued: of(9, 0), records, ..Look::default() });
-            (0..2).for_each(|_| window.look(&look));
+            let (mut window, look) = (
+                SampleWindow::default(),
+                QueueSample { outstanding: of(9, 0), queued: of(9, 0), records, ..QueueSample::default() },
+            );
+            (0..2).for_each(|_| window.add_sample(&look));
             assert_eq!(window.end().1, idle);
         }
     }

@@ -10,14 +10,14 @@ use model::event::{DeliveryId, Event, Occurrence, PartitionKey, SubscriptionId, 
 use runtime::Hub;
 
 /// A record that was routed to a receiver and never arrived.
-pub(super) struct Missed {
+pub(super) struct MissedDelivery {
     pub(super) to: String,
     /// The purpose under which the record was routed.
     pub(super) purpose: String,
     pub(super) delivery: DeliveryId,
     pub(super) object: String,
     /// A stub event with the attributes that the ledger has, without the record's content.
-    pub(super) stands: Event,
+    pub(super) stub: Event,
     /// Whether it withdraws the receiver's copy, regardless of the object's current state.
     pub(super) withdraws: bool,
     /// Whether it was sent under a pseudonym.
@@ -34,41 +34,41 @@ pub(super) async fn missed(
     page: &[LedgerRow],
     missing: &BTreeMap<String, i64>,
     is_settled: impl Fn(&str, i64) -> bool,
-) -> Result<Vec<Missed>, Error> {
+) -> Result<Vec<MissedDelivery>, Error> {
     let mut missed = Vec::new();
     for entry in page.iter().filter(|entry| entry.is(Kind::Received)) {
         let body = entry.body_json();
         for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && is_settled(to, entry.at)) {
-            missed.push(one(entry, &body, to));
+            missed.push(from_entry(entry, &body, to));
         }
     }
     if missed.is_empty() {
         return Ok(missed);
     }
-    let ids: Value = missed.iter().map(|one| json!([one.delivery, one.stands.id])).collect();
+    let ids: Value = missed.iter().map(|one| json!([one.delivery, one.stub.id])).collect();
     let sql = "SELECT delivery_id, '' FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
                UNION ALL SELECT occurrence, subscription FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
                AND COALESCE(stage = 'deliver', FALSE)";
     let accounted = hub.store.read(sql, &[(&ids).into()]).await?;
     let accounted: BTreeSet<(String, String)> = accounted.iter().map(|row| (row.text(0), row.text(1))).collect();
     missed.retain(|one| {
-        let (delivery, occurrence) = (one.delivery.as_str().to_owned(), one.stands.occurrence.as_str().to_owned());
+        let (delivery, occurrence) = (one.delivery.as_str().to_owned(), one.stub.occurrence.as_str().to_owned());
         !accounted.contains(&(delivery, String::new())) && !accounted.contains(&(occurrence, one.to.clone()))
     });
     Ok(missed)
 }
 
 /// Fills in each delivery's schema, object ID and partition key.
-pub(super) async fn name(hub: &Hub, missed: &mut [Missed]) -> Result<(), Error> {
+pub(super) async fn resolve_objects(hub: &Hub, missed: &mut [MissedDelivery]) -> Result<(), Error> {
     let mut keys = Vec::new();
-    for Missed { stands, .. } in &*missed {
+    for MissedDelivery { stub: stands, .. } in &*missed {
         keys.push([stands.id.as_str(), stands.system_name(), stands.dataset_name(), stands.subject.as_str()]);
     }
     let schemas = hub.object_schemas(&keys).await?;
     for (one, schema) in missed.iter_mut().zip(schemas) {
-        one.stands.dataschema = schema;
-        one.object = one.stands.object_id();
-        one.stands.partitionkey = PartitionKey::new(one.object.as_str());
+        one.stub.dataschema = schema;
+        one.object = one.stub.object_id();
+        one.stub.partitionkey = PartitionKey::new(one.object.as_str());
     }
     Ok(())
 }
@@ -77,7 +77,7 @@ pub(super) fn receivers(body: &Value) -> impl Iterator<Item = &str> {
     body["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str())
 }
 
-fn one(entry: &LedgerRow, body: &Value, to: &str) -> Missed {
+fn from_entry(entry: &LedgerRow, body: &Value, to: &str) -> MissedDelivery {
     let text = |name: &str| body[name].as_str().unwrap_or_default();
     let (system, dataset, subject) = (&entry.system, &entry.dataset, without_groups(text("subject")));
     let occurrence = Occurrence::from(text("occurrence"));
@@ -96,5 +96,5 @@ fn one(entry: &LedgerRow, body: &Value, to: &str) -> Missed {
     let route = body["to"].as_array().into_iter().flatten().find(|route| route[0] == to);
     let purpose = route.and_then(|route| route[2].as_str()).unwrap_or_default().to_owned();
     let (is_opaque, is_rekey) = (holders::is_opaque(body, to), body["rekey"] == true);
-    Missed { to: to.to_owned(), purpose, delivery, object: String::new(), stands: stub, withdraws, is_opaque, is_rekey, dispute }
+    MissedDelivery { to: to.to_owned(), purpose, delivery, object: String::new(), stub, withdraws, is_opaque, is_rekey, dispute }
 }

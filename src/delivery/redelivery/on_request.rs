@@ -25,7 +25,7 @@ use versions::copies::DeliveryTable;
 /// Error code: the stored copy of a delivery to resend is missing or damaged.
 const LOST: Code = Code::new(6908);
 
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum `Retry-After` delay that is honoured.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
@@ -36,7 +36,7 @@ pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, cancel: Can
     while !cancel.is_cancelled() {
         let pause = step(&hub, &lane, needs_new_id, &mut queue).await.unwrap_or_else(|error| {
             tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "cannot process resends, will retry");
-            EVERY
+            POLL_INTERVAL
         });
         model::clock::pause(pause, &cancel).await;
     }
@@ -47,11 +47,11 @@ async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueu
     let partner = lane.subscription();
     let first = queue.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
     if first.is_empty() || must_wait(hub, partner.as_str()).await? {
-        return Ok(EVERY);
+        return Ok(POLL_INTERVAL);
     }
     let (requested, batch) = prepare_batch(hub, partner, first, needs_new_id).await?;
     if batch.is_empty() {
-        return Ok(EVERY);
+        return Ok(POLL_INTERVAL);
     }
     let outcomes = lane.deliver(&batch).await;
     let (mut pause, mut ended, mut entries, mut settled) = (Duration::ZERO, Vec::new(), Vec::new(), Vec::new());
@@ -62,7 +62,7 @@ async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueu
             Outcome::Refused(fault) if fault.code == KEY_HELD => continue,
             Outcome::Refused(_) => "refused",
             Outcome::Unavailable { retry_after, .. } => {
-                pause = pause.max(retry_after.unwrap_or(EVERY).min(MAX_RETRY_AFTER));
+                pause = pause.max(retry_after.unwrap_or(POLL_INTERVAL).min(MAX_RETRY_AFTER));
                 continue;
             }
         };

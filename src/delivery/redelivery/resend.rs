@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    missed::{Missed, name},
-    way::{Known, Way},
+    decide::{Decision, ObjectStates},
+    missed::{MissedDelivery, resolve_objects},
 };
 use adapter::spec::{self, AdapterSpec, SourceKind};
 use bus::{
@@ -35,27 +35,27 @@ use targets::identity_subscribers;
 /// A delivery was lost with the queue that held it, and the hub has no copy of the record.
 pub const LOST: Code = Code::new(5306);
 
-pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &CancellationToken) -> Result<(), Error> {
+pub(super) async fn resend_missed(hub: &Hub, mut missed: Vec<MissedDelivery>, cancel: &CancellationToken) -> Result<(), Error> {
     if missed.is_empty() {
         return Ok(());
     }
-    name(hub, &mut missed).await?;
-    let states = Known::of(hub, &missed).await?;
+    resolve_objects(hub, &mut missed).await?;
+    let states = ObjectStates::load(hub, &missed).await?;
     let (mut resendable, mut superseded, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     for delivery in missed {
-        match states.way(&delivery) {
-            Way::Again(event) => resendable.push((delivery, *event)),
-            Way::Past => superseded.push(delivery),
+        match states.decide(&delivery) {
+            Way::Resend(event) => resendable.push((delivery, *event)),
+            Way::Superseded => superseded.push(delivery),
             Way::Lost => lost.push(delivery),
         }
     }
-    let (deliveries, events): (Vec<Missed>, Vec<Event>) = resendable.into_iter().unzip();
+    let (deliveries, events): (Vec<MissedDelivery>, Vec<Event>) = resendable.into_iter().unzip();
     let deletions = events.iter().filter(|event| event.is_deletion()).count();
     if deletions > 0 {
         tracing::warn!(records = deletions, "deletes are resent with their subject but without their key fields");
     }
     let with_persons = hub.router().with_persons(events).await?;
-    let (mut messages, mut sent) = (Vec::new(), Vec::<Missed>::new());
+    let (mut messages, mut sent) = (Vec::new(), Vec::<MissedDelivery>::new());
     for (delivery, (event, _)) in deliveries.into_iter().zip(with_persons) {
         // A delete must name the subject that the partner holds, even if it has moved to pseudonyms since.
         let is_old_delete = event.is_deletion() && !delivery.is_opaque;
@@ -72,7 +72,7 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
         }
     }
     // Do this last, to keep the time between checking for later changes and publishing short.
-    let mut changes = Box::pin(changes_of_keys(hub, &lost)).await?;
+    let mut changes = Box::pin(rebuild_key_changes(hub, &lost)).await?;
     for delivery in std::mem::take(&mut lost) {
         let rebuilt = match &delivery.dispute {
             Some(id) => {
@@ -105,14 +105,14 @@ fn copy_of(agreements: &Agreements, event: &Event, to: &str, purpose: &str) -> O
 async fn publish(
     hub: &Hub,
     mut messages: Vec<Ordered>,
-    [mut sent, superseded, mut lost]: [Vec<Missed>; 3],
+    [mut sent, superseded, mut lost]: [Vec<MissedDelivery>; 3],
     cancel: &CancellationToken,
 ) -> Result<(), Error> {
     loop {
         let (limit, remaining) = match send::publish(hub.bus.as_ref(), messages, cancel).await {
-            PublishOutcome::All => return write_down(hub, &sent, &superseded, &lost).await,
+            PublishOutcome::All => return record_outcomes(hub, &sent, &superseded, &lost).await,
             PublishOutcome::Stopped => return Ok(()),
-            PublishOutcome::TooLarge { limit, left: remaining } => (limit, remaining),
+            PublishOutcome::TooLarge { limit, remaining } => (limit, remaining),
         };
         // Oversized messages count as lost. The router reports the reason when the source is reread.
         let large: BTreeSet<String> = remaining.iter().filter(|one| !one.fits(limit)).map(|one| one.message.id.clone()).collect();
@@ -122,46 +122,51 @@ async fn publish(
 }
 
 /// Rebuilds merge and split notifications from the person index, by delivery ID. The hub keeps no copy of them.
-async fn changes_of_keys(hub: &Hub, lost: &[Missed]) -> Result<BTreeMap<String, Message>, Error> {
+async fn rebuild_key_changes(hub: &Hub, lost: &[MissedDelivery]) -> Result<BTreeMap<String, Message>, Error> {
     let events: BTreeSet<String> =
-        lost.iter().filter(|one| one.stands.system_name() == SYSTEM).map(|one| one.stands.id.as_str().to_owned()).collect();
+        lost.iter().filter(|one| one.stub.system_name() == SYSTEM).map(|one| one.stub.id.as_str().to_owned()).collect();
     if events.is_empty() {
         return Ok(BTreeMap::new());
     }
     let entitled = identity_subscribers::entitled_partners(hub).await?;
-    Ok(readable(notify::again(&hub.store, &events, &entitled).await)?.unwrap_or_default())
+    Ok(readable(notify::lost_notifications(&hub.store, &events, &entitled).await)?.unwrap_or_default())
 }
 
 /// Returns `None` if the archive or a stored copy cannot be read. That delivery becomes a dead letter, and the search for the
 /// others continues.
 fn readable<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
-        Err(error @ Error::Unfit(_)) if !error.is_infrastructure_error() => Ok(None),
+        Err(error @ Error::Incompatible(_)) if !error.is_infrastructure_error() => Ok(None),
         result => result.map(Some),
     }
 }
 
 /// Updates the ledger, reconciliation and dead letters in one transaction. Resent deliveries stay outstanding.
-async fn write_down(hub: &Hub, sent: &[Missed], superseded: &[Missed], lost: &[Missed]) -> Result<(), Error> {
+async fn record_outcomes(
+    hub: &Hub,
+    sent: &[MissedDelivery],
+    superseded: &[MissedDelivery],
+    lost: &[MissedDelivery],
+) -> Result<(), Error> {
     let mut tx = hub.store.begin().await?;
     let dead_letters: Vec<DeadLetter> = superseded
         .iter()
-        .map(|one| letter(hub, one, State::Discarded))
-        .chain(lost.iter().map(|one| letter(hub, one, State::Parked)))
+        .map(|one| dead_letter(hub, one, State::Discarded))
+        .chain(lost.iter().map(|one| dead_letter(hub, one, State::Parked)))
         .collect();
     let filed = dead_letters::file(&mut tx, &hub.keys, &dead_letters).await?;
-    let is_new = |one: &&Missed| filed.ids.contains(&dead_letters::letter_id(&one.stands, "deliver", &one.to));
-    let (superseded, lost): (Vec<&Missed>, Vec<&Missed>) =
+    let is_new = |one: &&MissedDelivery| filed.ids.contains(&dead_letters::dead_letter_id(&one.stub, "deliver", &one.to));
+    let (superseded, lost): (Vec<&MissedDelivery>, Vec<&MissedDelivery>) =
         (superseded.iter().filter(is_new).collect(), lost.iter().filter(is_new).collect());
     outstanding::add(&mut tx, &superseded.iter().chain(&lost).map(|one| (one.to.as_str(), -1)).collect::<Vec<_>>()).await?;
-    let changes = superseded.iter().map(|one| (&one.stands, (-1, 0))).chain(lost.iter().map(|one| (&one.stands, (0, 1))));
+    let changes = superseded.iter().map(|one| (&one.stub, (-1, 0))).chain(lost.iter().map(|one| (&one.stub, (0, 1))));
     arrival::add(&mut tx, &changes.collect::<Vec<arrival::Change<'_>>>()).await?;
-    let occurrences: Value = superseded.iter().map(|one| json!([one.stands.occurrence])).collect();
+    let occurrences: Value = superseded.iter().map(|one| json!([one.stub.occurrence])).collect();
     let sql = "UPDATE arrival SET state = 'superseded' WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND open = 0";
     tx.execute(sql, &[(&occurrences).into()]).await?;
-    let entry = |kind: Kind, one: &Missed| {
-        let body = json!({ "subscription": one.to, "delivery": one.delivery, "occurrence": one.stands.occurrence, "reason": "no queue had it" });
-        Entry::of(kind, &one.stands, body)
+    let entry = |kind: Kind, one: &MissedDelivery| {
+        let body = json!({ "subscription": one.to, "delivery": one.delivery, "occurrence": one.stub.occurrence, "reason": "no queue had it" });
+        Entry::of(kind, &one.stub, body)
     };
     let entries = sent.iter().map(|one| entry(Kind::Replayed, one));
     let entries = entries.chain(superseded.iter().map(|one| entry(Kind::Superseded, one)));
@@ -181,16 +186,18 @@ async fn write_down(hub: &Hub, sent: &[Missed], superseded: &[Missed], lost: &[M
 }
 
 /// Builds a dead letter without a body, which therefore cannot be replayed.
-fn letter(hub: &Hub, missed: &Missed, state: State) -> DeadLetter {
-    let system = missed.stands.system_name();
+fn dead_letter(hub: &Hub, missed: &MissedDelivery, state: State) -> DeadLetter {
+    let system = missed.stub.system_name();
     let fault = match state {
         State::Discarded => {
             Fault::new(LOST, "the delivery was lost with its queue, but the receiver gets a later version of the record")
         }
-        _ => Fault::new(LOST, "the delivery was lost with its queue, and the hub has no copy of the record")
-            .hint(cure(system, missed.dispute.is_none() && has_source(&hub.adapters, &hub.config.paths.adapters, system))),
+        _ => Fault::new(LOST, "the delivery was lost with its queue, and the hub has no copy of the record").hint(recovery_hint(
+            system,
+            missed.dispute.is_none() && has_source(&hub.adapters, &hub.config.paths.adapters, system),
+        )),
     };
-    DeadLetter::of_event(&missed.stands, "deliver", &missed.to, state, vec![fault], &[])
+    DeadLetter::of_event(&missed.stub, "deliver", &missed.to, state, vec![fault], &[])
 }
 
 /// Returns whether a system's source can be reread. Records created by the hub or submitted by partners have no adapter. An
@@ -202,7 +209,7 @@ fn has_source(loaded: &[Arc<AdapterSpec>], folder: &Path, system: &str) -> bool 
     }
 }
 
-fn cure(system: &str, can_reread: bool) -> &'static str {
+fn recovery_hint(system: &str, can_reread: bool) -> &'static str {
     if system == SYSTEM {
         "a late merge or split can corrupt the receiver's data. Discard the dead letter, ask the receiver to drop the key \
          changes that it has stored, then send it the current person keys with `civilhub partner backfill <partner>`"
@@ -240,7 +247,7 @@ mod tests {
     #[test]
     fn unreadable_data_fails_only_its_own_delivery() {
         let unavailable = Fault::new(ledger::archive::ARCHIVE_UNAVAILABLE, "away");
-        std::assert_matches!(readable::<()>(Err(Error::Unfit(Box::new(unavailable)))), Ok(None));
+        std::assert_matches!(readable::<()>(Err(Error::Incompatible(Box::new(unavailable)))), Ok(None));
         assert!(readable::<()>(Err(Error::Unreachable("away".to_owned()))).is_err());
     }
 
@@ -249,10 +256,10 @@ mod tests {
     fn the_hint_suggests_reread_only_for_readable_sources() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../adapters");
         let loaded = ["funeral", "hotline"].map(|name| Arc::new(AdapterSpec::load(&folder.join(name)).unwrap()));
-        let rereads = |system: &str| cure(system, has_source(&loaded, &folder, system)).contains("reread");
+        let rereads = |system: &str| recovery_hint(system, has_source(&loaded, &folder, system)).contains("reread");
         assert_eq!(["funeral", "tekun"].map(rereads), [true; 2]);
         assert_eq!(["person-index", "community-services", "settlement", "hotline", "a-partner"].map(rereads), [false; 5]);
-        assert!(cure("person-index", false).contains("partner backfill"));
-        assert!(!cure("funeral", false).contains("reread"));
+        assert!(recovery_hint("person-index", false).contains("partner backfill"));
+        assert!(!recovery_hint("funeral", false).contains("reread"));
     }
 }

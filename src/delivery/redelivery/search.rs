@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{missed::missed, resend::take_care};
+use super::{missed::missed, resend::resend_missed};
 use db::{Error, Store};
 use ledger::{outstanding, page};
 use model::clock;
@@ -17,12 +17,12 @@ const PAGE: i64 = 1_000;
 const SETTLED_MS: i64 = 30_000;
 
 /// The margin of error of the arrival time of a queue's oldest message.
-const UNSURE_MS: i64 = 5_000;
+const HEAD_MARGIN_MS: i64 = 5_000;
 
 /// Returns the time before which a delivery without a receipt cannot be in a queue whose oldest message arrived at `head`.
 /// Treating a younger delivery as lost would hide one that really is, and would write off a delivery that still arrives.
 fn settled(head: Option<i64>, now: i64) -> i64 {
-    (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - UNSURE_MS))
+    (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - HEAD_MARGIN_MS))
 }
 
 /// Returns whether a delivery routed at time `at` can no longer be in its queue. If its timestamp is far in the future, only an
@@ -39,7 +39,7 @@ fn is_before(at: i64, day: &str) -> bool {
 
 /// Replays again the dead letters whose replay was lost from the bus: those for the router, whose queues are empty, and those for
 /// `idle` receivers.
-pub(super) async fn letters(store: &Store, idle: &BTreeSet<String>) -> Result<(), Error> {
+pub(super) async fn replay_lost_dead_letters(store: &Store, idle: &BTreeSet<String>) -> Result<(), Error> {
     let underway = store.read("SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'", &[]).await?;
     for row in underway.iter().filter(|row| row.str(0) != "deliver" || idle.contains(row.str(1))) {
         let mut tx = store.begin().await?;
@@ -70,7 +70,7 @@ pub(super) async fn search(
             "deliveries are missing from their queue, searching the ledger to resend them"
         );
     }
-    if let Some(since) = oldest(&hub.store).await? {
+    if let Some(since) = oldest_open_day(&hub.store).await? {
         // Entries for a future day are among today's ledger entries.
         let since = since.min(clock::day_of(now));
         // Skip the chains of delivery lanes and adapters, which contain no routing entries.
@@ -93,7 +93,7 @@ pub(super) async fn search(
             for (below, wanted) in pages.into_iter().rev().take_while(|_| !cancel.is_cancelled()) {
                 let mut page = page::before(&hub.store, &chain, below, PAGE).await?;
                 page.reverse();
-                take_care(hub, missed(hub, &page, &wanted, is_settled).await?, cancel).await?;
+                resend_missed(hub, missed(hub, &page, &wanted, is_settled).await?, cancel).await?;
             }
         }
     }
@@ -109,7 +109,7 @@ pub(super) async fn search(
 }
 
 /// Returns the earliest reconciliation day that has an open record, if any.
-async fn oldest(store: &Store) -> Result<Option<String>, Error> {
+async fn oldest_open_day(store: &Store) -> Result<Option<String>, Error> {
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what IN ('open', 'parked') GROUP BY bookdate HAVING SUM(records) > 0) AS days";
     Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
 }

@@ -9,33 +9,33 @@ use std::{
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{search::search, turn};
+use super::{search::search, try_lease};
 use db::{Error, Store};
 use ledger::outstanding;
 use model::clock;
 use runtime::Hub;
 
 /// The prefix of a receiver's name in the table `astray` that marks its search as complete.
-const DONE: &str = "*";
+const DONE_PREFIX: &str = "*";
 /// The name of the search lease.
-const TURN: &str = "+";
+const LEASE: &str = "+";
 /// The delay before retrying a search that failed or whose process died. It is long because a search may read much of the ledger.
-const AGAIN_MS: i64 = 3_600_000;
-const RENEW: Duration = Duration::from_secs(45);
+const RETRY_DELAY_MS: i64 = 3_600_000;
+const RENEW_INTERVAL: Duration = Duration::from_secs(45);
 
 /// Searches for the `idle` receivers that have not been searched yet, and returns whether there are any. No search is needed if
 /// every open record is counted.
-pub(super) async fn look(hub: &Hub, idle: &BTreeSet<String>, cancel: &CancellationToken) -> Result<bool, Error> {
+pub(super) async fn search_once(hub: &Hub, idle: &BTreeSet<String>, cancel: &CancellationToken) -> Result<bool, Error> {
     if !outstanding::some_are_uncounted(&hub.store).await? {
         return Ok(false);
     }
     let heads = BTreeMap::new();
-    Box::pin(in_turn(&hub.store, idle, cancel, |all| Box::pin(search(hub, all, &heads, cancel)))).await
+    Box::pin(search_with_lease(&hub.store, idle, cancel, |all| Box::pin(search(hub, all, &heads, cancel)))).await
 }
 
 /// Runs `search` for all deliveries of the receivers that are due, unless another process holds the lease. Returns whether any
 /// are due.
-async fn in_turn<F: Future<Output = Result<(), Error>>>(
+async fn search_with_lease<F: Future<Output = Result<(), Error>>>(
     store: &Store,
     idle: &BTreeSet<String>,
     cancel: &CancellationToken,
@@ -44,7 +44,7 @@ async fn in_turn<F: Future<Output = Result<(), Error>>>(
     if due(store, idle).await?.is_empty() {
         return Ok(false);
     }
-    if !turn(store, TURN, AGAIN_MS).await? {
+    if !try_lease(store, LEASE, RETRY_DELAY_MS).await? {
         return Ok(true);
     }
     // Check again, because the previous lease holder may just have finished.
@@ -56,34 +56,34 @@ async fn in_turn<F: Future<Output = Result<(), Error>>>(
         ended.cancel();
         searched
     };
-    let (searched, ()) = tokio::join!(searching, keep_turn(store, &ended));
+    let (searched, ()) = tokio::join!(searching, renew_lease(store, &ended));
     searched?;
     // A cancelled search must be repeated.
     if !cancel.is_cancelled() {
-        done(store, &receivers).await?;
+        mark_done(store, &receivers).await?;
     }
-    store.write("DELETE FROM astray WHERE subscription = $1", &[TURN.into()]).await?;
+    store.write("DELETE FROM astray WHERE subscription = $1", &[LEASE.into()]).await?;
     Ok(true)
 }
 
 /// Renews the lease until the search ends, so that no other process starts the same search.
-async fn keep_turn(store: &Store, ended: &CancellationToken) {
+async fn renew_lease(store: &Store, ended: &CancellationToken) {
     while !ended.is_cancelled() {
-        if let Err(error) = turn(store, TURN, 0).await {
+        if let Err(error) = try_lease(store, LEASE, 0).await {
             tracing::debug!(%error, "cannot renew the search lease, will retry");
         }
-        clock::pause(RENEW, ended).await;
+        clock::pause(RENEW_INTERVAL, ended).await;
     }
 }
 
 async fn due(store: &Store, idle: &BTreeSet<String>) -> Result<Vec<String>, Error> {
     let rows = store.read("SELECT subscription FROM astray", &[]).await?;
-    let searched: BTreeSet<&str> = rows.iter().filter_map(|row| row.str(0).strip_prefix(DONE)).collect();
+    let searched: BTreeSet<&str> = rows.iter().filter_map(|row| row.str(0).strip_prefix(DONE_PREFIX)).collect();
     Ok(idle.iter().filter(|receiver| !searched.contains(receiver.as_str())).cloned().collect())
 }
 
-async fn done(store: &Store, receivers: &[String]) -> Result<(), Error> {
-    let rows: Value = receivers.iter().map(|receiver| json!([format!("{DONE}{receiver}")])).collect();
+async fn mark_done(store: &Store, receivers: &[String]) -> Result<(), Error> {
+    let rows: Value = receivers.iter().map(|receiver| json!([format!("{DONE_PREFIX}{receiver}")])).collect();
     let sql = "INSERT INTO astray (subscription, at, sent, past, lost) SELECT value ->> 0, $2, 0, 0, 0 FROM {rows} WHERE true \
                ON CONFLICT (subscription) DO NOTHING";
     store.write(sql, &[(&rows).into(), clock::millis().into()]).await.map(drop)
@@ -103,11 +103,11 @@ mod tests {
         let idle = BTreeSet::from(["bank".to_owned(), "lake".to_owned()]);
         // Neither the daily lease nor a receiver's result row marks the search as complete.
         for name in ["*", "bank"] {
-            assert!(turn(&store, name, AGAIN_MS).await.unwrap());
+            assert!(try_lease(&store, name, RETRY_DELAY_MS).await.unwrap());
         }
         assert_eq!(due(&store, &idle).await.unwrap(), ["bank", "lake"]);
         for _ in 0..2 {
-            done(&store, &["lake".to_owned()]).await.unwrap();
+            mark_done(&store, &["lake".to_owned()]).await.unwrap();
         }
         assert_eq!(due(&store, &idle).await.unwrap(), ["bank"]);
     }
@@ -119,7 +119,7 @@ mod tests {
             has_searched = true;
             ready(result)
         };
-        assert_eq!(Box::pin(in_turn(store, &idle, cancel, search)).await.is_err(), fails);
+        assert_eq!(Box::pin(search_with_lease(store, &idle, cancel, search)).await.is_err(), fails);
         has_searched
     }
 
@@ -130,14 +130,14 @@ mod tests {
         let store = Store::scratch(dir.path()).await.unwrap();
         let (running, stopped) = (CancellationToken::new(), CancellationToken::new());
         stopped.cancel();
-        let hour_passes = async || store.write("UPDATE astray SET at = at - $1", &[AGAIN_MS.into()]).await.unwrap();
+        let hour_passes = async || store.write("UPDATE astray SET at = at - $1", &[RETRY_DELAY_MS.into()]).await.unwrap();
 
         assert!(searches(&store, &running, Err(Error::Unreachable("away".to_owned()))).await);
         assert!(!searches(&store, &running, Ok(())).await, "a failed search keeps the lease");
 
         hour_passes().await;
         let ended = CancellationToken::new();
-        tokio::join!(keep_turn(&store, &ended), async {
+        tokio::join!(renew_lease(&store, &ended), async {
             tokio::task::yield_now().await;
             ended.cancel();
         });

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{TURN_MS, turn};
+use super::{LEASE_MS, try_lease};
 use adapter::publish::{publish_records, to_ordered_messages};
 use bus::Bus;
 use db::{Arg, Error, Store, sealed::UNDECRYPTABLE};
@@ -19,11 +19,11 @@ use router::check::parse;
 use settings::keys::Keys;
 
 /// The name of the lease for republishing.
-const TURN: &str = "-";
+const LEASE: &str = "-";
 /// The number of rows deleted per statement.
-const SWEPT: i64 = 2_048;
+const SWEEP_BATCH: i64 = 2_048;
 /// The maximum number of messages per lease, and per publish call. Each message may be 1 MiB.
-const MOST: i64 = 100_000;
+const MAX_PER_LEASE: i64 = 100_000;
 const PAGE: usize = 128;
 
 /// Deletes the messages that a router has counted. It scans the whole outbox, which takes 0.2 seconds for 100,000 rows.
@@ -32,10 +32,10 @@ pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
                AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
     let mut after = String::new();
     loop {
-        let rows = store.read(sql, &[after.as_str().into(), SWEPT.into()]).await?;
+        let rows = store.read(sql, &[after.as_str().into(), SWEEP_BATCH.into()]).await?;
         let Some(last) = rows.last() else { return Ok(()) };
         after = last.text(0);
-        forget(store, rows.iter().map(|row| row.text(0)).collect()).await?;
+        remove_from_outbox(store, rows.iter().map(|row| row.text(0)).collect()).await?;
     }
 }
 
@@ -48,7 +48,7 @@ pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
     Ok(!store.read("SELECT at FROM unrouted WHERE at < $1 LIMIT 1", &[before.into()]).await?.is_empty())
 }
 
-async fn forget(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
+async fn remove_from_outbox(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
     if !occurrences.is_empty() {
         store
             .write("DELETE FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[Arg::rows(occurrences)])
@@ -59,7 +59,7 @@ async fn forget(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
 
 /// Republishes, in their original order, the messages published before `front`, the time up to which the routers have processed
 /// their queues. Call [`sweep`] first.
-pub(super) async fn again(
+pub(super) async fn republish(
     bus: &dyn Bus,
     store: &Store,
     keys: &Keys,
@@ -67,14 +67,14 @@ pub(super) async fn again(
     cancel: &CancellationToken,
 ) -> Result<(), Error> {
     let sql = "SELECT occurrence FROM unrouted WHERE at < $1 ORDER BY place LIMIT $2";
-    let due = store.read(sql, &[front.into(), MOST.into()]).await?;
-    if due.is_empty() || !turn(store, TURN, TURN_MS).await? {
+    let due = store.read(sql, &[front.into(), MAX_PER_LEASE.into()]).await?;
+    if due.is_empty() || !try_lease(store, LEASE, LEASE_MS).await? {
         return Ok(());
     }
     let mut systems: BTreeMap<String, usize> = BTreeMap::new();
     for page in due.chunks(PAGE) {
         let page = Arg::rows(page.iter().map(|row| row.str(0)));
-        let (events, bodies) = lost(store, keys, page.clone()).await?;
+        let (events, bodies) = load_lost(store, keys, page.clone()).await?;
         let mut messages = to_ordered_messages(bus, &events);
         for (one, body) in messages.iter_mut().zip(bodies) {
             one.message.body = body.into();
@@ -101,14 +101,14 @@ pub(super) async fn again(
 
 /// Returns the messages of a page to republish, both parsed and as published. A message that has a dead letter is deleted
 /// instead. Such a message has no arrival row if the broker dead-lettered it, it was replayed, or the router could not parse it.
-async fn lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
+async fn load_lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
     let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
     let rows = store.read(sql, &[page]).await?;
     let mut opened = Vec::new();
     for row in &rows {
         let Some(body) = keys.open(row.str(1)) else { continue };
         let event = parse(&body).unwrap_or_else(|_| placeholder_event(&body));
-        opened.push((row.text(0), dead_letters::letter_id(&event, "route", ""), event, body));
+        opened.push((row.text(0), dead_letters::dead_letter_id(&event, "route", ""), event, body));
     }
     if opened.len() < rows.len() {
         tracing::warn!(code = %UNDECRYPTABLE, records = rows.len() - opened.len(), "cannot decrypt records that no router received, so they stay in the outbox");
@@ -117,7 +117,7 @@ async fn lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<
     let filed = store.read("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids]).await?;
     let filed: BTreeSet<String> = filed.iter().map(|row| row.text(0)).collect();
     let dead_lettered: Vec<String> = opened.extract_if(.., |one| filed.contains(&one.1)).map(|one| one.0).collect();
-    forget(store, dead_lettered).await?;
+    remove_from_outbox(store, dead_lettered).await?;
     Ok(opened.into_iter().map(|(_, _, event, body)| (event, body)).unzip())
 }
 
@@ -135,7 +135,7 @@ mod tests {
     use ledger::source_counts;
     use model::event::{ContentHash, EventId};
 
-    struct Site {
+    struct Fixture {
         store: Store,
         keys: Keys,
         bus: Arc<EmbeddedBus>,
@@ -148,9 +148,9 @@ mod tests {
         Event { subject: "SQ1".to_owned(), sequence: number, ..Event::new("hall", id, "service-request", record) }
     }
 
-    impl Site {
+    impl Fixture {
         /// Creates a fixture in which these events are in the outbox but not on the bus.
-        async fn without(events: &[Event]) -> Self {
+        async fn with_lost(events: &[Event]) -> Self {
             let dir = tempfile::tempdir().unwrap();
             let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
             let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
@@ -165,7 +165,7 @@ mod tests {
         /// Republishes up to `front` and returns the queue's contents.
         async fn after(&self, front: i64) -> Vec<Vec<u8>> {
             sweep(&self.store).await.unwrap();
-            Box::pin(again(self.bus.as_ref(), &self.store, &self.keys, front, &CancellationToken::new())).await.unwrap();
+            Box::pin(republish(self.bus.as_ref(), &self.store, &self.keys, front, &CancellationToken::new())).await.unwrap();
             self.bus.peek(&Queue::Records(0), 1_000).await.unwrap().iter().map(|one| one.body.to_vec()).collect()
         }
 
@@ -183,7 +183,7 @@ mod tests {
     async fn lost_records_are_republished_once_unchanged_and_in_order() {
         let events: Vec<Event> = (0..150).map(event).collect();
         let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
-        let site = Site::without(&events).await;
+        let site = Fixture::with_lost(&events).await;
         assert!(site.after(1_000).await.is_empty(), "they may still be queued");
         assert_eq!(site.after(1_001).await, bodies);
         assert_eq!(site.after(i64::MAX).await.len(), 150, "another process does not get the lease");
@@ -196,7 +196,7 @@ mod tests {
     async fn skips_arrived_dead_lettered_and_damaged_records() {
         let mut events: Vec<Event> = (0..7).map(event).collect();
         events[3].division = "none".to_owned();
-        let site = Site::without(&events).await;
+        let site = Fixture::with_lost(&events).await;
         for (index, state) in [(0, "dispatched"), (1, "rejected"), (5, "early")] {
             site.arrives(&events[index], state).await;
         }
@@ -215,7 +215,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_is_stored_encrypted_only_until_it_is_counted() {
-        let (site, request) = (Site::without(&[]).await, event(1));
+        let (site, request) = (Fixture::with_lost(&[]).await, event(1));
         submit_request(site.bus.as_ref(), &site.store, &site.keys, &request).await.unwrap();
         let stored = site.store.read("SELECT sealed FROM unrouted", &[]).await.unwrap();
         assert_eq!(site.after(0).await, [site.keys.open(stored[0].str(0)).unwrap()]);

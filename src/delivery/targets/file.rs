@@ -37,7 +37,7 @@ pub const REFUSED: Code = Code::new(6906);
 const MAX_DELIVERIES_PER_FILE: usize = 1000;
 
 /// SQL that marks a file as refused when its partner requests it again but it cannot be resent.
-const NOT_AGAIN: &str = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
+const MARK_REFUSED: &str = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
 
 /// The file delivery target of one partner.
 pub struct FileTarget {
@@ -63,7 +63,7 @@ impl FileTarget {
         }
         let unassigned: Vec<&Delivery> = batch.iter().filter(|delivery| !names.contains_key(delivery.id.as_str())).collect();
         if !unassigned.is_empty() {
-            let name = self.make(&unassigned).await?;
+            let name = self.create_file(&unassigned).await?;
             names.extend(unassigned.iter().map(|delivery| (delivery.id.to_string(), name.clone())));
         }
         let sql = "SELECT name, body, at, tries FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
@@ -91,7 +91,7 @@ impl FileTarget {
             self.void(name, &[]).await?;
         } else {
             tracing::error!(subscription = %self.partner, code = %REFUSED, file = name, "cannot resend a file that a partner requested: the stored copy is damaged");
-            store.write(NOT_AGAIN, &[name.into()]).await?;
+            store.write(MARK_REFUSED, &[name.into()]).await?;
         }
         Ok(None)
     }
@@ -104,7 +104,7 @@ impl FileTarget {
     }
 
     /// Builds a new file from the deliveries, stores it in the database, and returns its name.
-    async fn make(&self, deliveries: &[&Delivery]) -> Result<String, Fault> {
+    async fn create_file(&self, deliveries: &[&Delivery]) -> Result<String, Fault> {
         let failed = |error: Error| error.fault();
         let attributes = self.hub.attributes(&self.partner).await.map_err(failed)?;
         let mut tx = self.hub.store.begin().await.map_err(failed)?;
@@ -156,7 +156,7 @@ impl FileTarget {
             let Some(bytes) = self.bytes(&row).await.map_err(|error| error.fault())? else { continue };
             if row.int(3) > 0 && self.is_outdated(&bytes) {
                 tracing::error!(subscription = %self.partner, code = %REFUSED, file = row.str(0), "cannot resend a file that a partner requested: the agreements no longer permit its records");
-                self.hub.store.write(NOT_AGAIN, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
+                self.hub.store.write(MARK_REFUSED, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
                 continue;
             }
             self.check_mounted().await?;

@@ -27,7 +27,7 @@ use settings::keys::Keys;
 /// The database failed, or another router with newer partner files must send the notifications.
 pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
     if is_outdated(&hub.process, &process::routers(process::list(&hub.store).await?, hub.config.bus.kind)) {
-        return Err(Error::Taken("another router has newer partner files".to_owned()));
+        return Err(Error::Conflict("another router has newer partner files".to_owned()));
     }
     entitled_partners(&hub).await
 }

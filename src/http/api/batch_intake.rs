@@ -33,14 +33,14 @@ use model::{
 };
 use runtime::Hub;
 
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The schema version under which batch rows are published, since a manifest names none.
 const VERSION: u32 = 1;
 /// Maximum number of errors reported per file.
 pub const MAX_ERRORS_PER_FILE: usize = 100;
 /// Bytes of the event size limit that are reserved for the event's attributes.
-const ATTRIBUTES: usize = 2 << 10;
+const ATTRIBUTE_BYTES: usize = 2 << 10;
 
 /// For datasets without a standard division field: the field that contains the division, and the number of digits. Only
 /// fields whose schema guarantees this are listed. A funeral home's code may look like a county code by chance, and that
@@ -75,7 +75,7 @@ pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_published:
 /// Returns the reason why the router would reject a schema-valid record: its key is missing or too long, or it is too large.
 /// This is checked early, because the partner is not notified of errors after the batch is published.
 pub fn check_routable(record: &Value, key: &str) -> Option<Fault> {
-    let (name, max_bytes) = (&record[key], Limits::default().bytes - ATTRIBUTES);
+    let (name, max_bytes) = (&record[key], Limits::default().bytes - ATTRIBUTE_BYTES);
     if name.is_null() || *name == "" {
         return Some(Fault::new(MISSING, "the key field is missing").at_pointer(format!("/{key}")));
     }
@@ -110,7 +110,7 @@ pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
             Ok(false) => {}
             Err(error) => tracing::warn!(code = %error.fault().code, "cannot publish a partner batch, will retry"),
         }
-        clock::pause(EVERY, &cancel).await;
+        clock::pause(POLL_INTERVAL, &cancel).await;
     }
 }
 
@@ -139,7 +139,7 @@ async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &Cancellati
         records.iter().enumerate().filter_map(|(index, record)| Some(row_error_json(index, &check_routable(record, key)?)));
     let faults: Vec<Value> = invalid.take(MAX_ERRORS_PER_FILE).collect();
     if !faults.is_empty() {
-        return refuse(hub, row, faults).await.map(|()| true);
+        return reject(hub, row, faults).await.map(|()| true);
     }
     let events = events(hub, row, (records, key), &day);
     let messages = to_ordered_messages(hub.bus.as_ref(), &events);
@@ -158,7 +158,7 @@ async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &Cancellati
     Ok(true)
 }
 
-async fn refuse(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Error> {
+async fn reject(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Error> {
     let sql = "UPDATE partner_batch SET state = 'refused', faults = $2, body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
     hub.store.write(sql, &[batch.str(0).into(), (&Value::Array(faults)).into()]).await?;
     let (partner, dataset) = (batch.str(1), batch.str(2));

@@ -17,7 +17,7 @@ use runtime::{Hub, restart};
 use telemetry::record;
 
 /// Timeout of a readiness check. A slower dependency counts as unavailable, because it would delay records too.
-const LIMIT: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Generic reasons for a failed readiness check. The underlying error is not shown, because `/readyz` needs no
 /// authentication.
@@ -42,7 +42,7 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     let store = async {
         hub.store.check_writable().await.map_err(|error| match error {
             db::Error::NoRoom(_) => STORAGE_FULL_REASON.to_owned(),
-            db::Error::Unreachable(reason) if reason == db::GONE => format!("{}: {reason}", db::UNREACHABLE),
+            db::Error::Unreachable(reason) if reason == db::FILE_GONE => format!("{}: {reason}", db::UNREACHABLE),
             _ => UNREACHABLE_REASON.to_owned(),
         })
     };
@@ -84,7 +84,7 @@ fn readiness(store: Result<(), String>, bus: Result<(), String>, is_preparing: b
 }
 
 async fn with_timeout(check: impl Future<Output = Result<(), String>>) -> Result<(), String> {
-    tokio::time::timeout(LIMIT, check).await.unwrap_or_else(|_| Err("no answer within 2 s".to_owned()))
+    tokio::time::timeout(CHECK_TIMEOUT, check).await.unwrap_or_else(|_| Err("no answer within 2 s".to_owned()))
 }
 
 async fn metrics() -> Response {

@@ -17,7 +17,7 @@ const MAX_TTL: Duration = Duration::from_secs(10);
 pub struct QueryCache<T>(Mutex<Option<CacheEntry<T>>>);
 
 struct CacheEntry<T> {
-    seen: Option<Arc<T>>,
+    value: Option<Arc<T>>,
     /// Expiry time. Requests that arrived before it get the cached result.
     until: Instant,
 }
@@ -35,12 +35,12 @@ impl<T> QueryCache<T> {
         let requested_at = Instant::now();
         let mut last = self.0.lock().await;
         if let Some(last) = last.as_ref().filter(|last| requested_at < last.until) {
-            return last.seen.clone();
+            return last.value.clone();
         }
         let began = Instant::now();
         let value = query.await.map(Arc::new);
         let ttl = if value.is_some() { (began.elapsed() * TTL_FACTOR).min(MAX_TTL) } else { Duration::ZERO };
-        *last = Some(CacheEntry { seen: value.clone(), until: Instant::now() + ttl });
+        *last = Some(CacheEntry { value: value.clone(), until: Instant::now() + ttl });
         value
     }
 }

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Weak, time::Duration};
 use serde_json::{Value, json};
 
 use super::{
-    Console, NOT_THERE, PERSONAL_WORD,
+    Console, NOT_FOUND, PERSONAL_SEARCH,
     form::{X_LOOKALIKES, normalize_input},
     session::Viewer,
 };
@@ -27,8 +27,8 @@ use telemetry::log::redact_numbers;
 /// Name of the console's hash chain in the ledger.
 pub(super) const CHAIN: &str = "console";
 /// Pause between name indexing runs when idle. `BUSY_PAUSE` is the pause while more work is pending.
-const NAMES_EVERY: Duration = Duration::from_secs(10);
-const BRIEFLY: Duration = Duration::from_millis(20);
+const IDLE_PAUSE: Duration = Duration::from_secs(10);
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// Time, in milliseconds, within which repeated views of a person's masked file count as one access.
 const ACCESS_DEDUP_MILLIS: i64 = 10 * 60 * 1000;
 
@@ -46,7 +46,7 @@ pub(super) struct DataAccess<'a> {
 
 /// Returns the not-found error. It does not reveal whether the item exists outside the viewer's divisions.
 pub(super) fn not_found() -> Fault {
-    Fault::new(NOT_THERE, "no such item exists in your divisions")
+    Fault::new(NOT_FOUND, "no such item exists in your divisions")
 }
 
 /// Formats a source key for display, hiding any ID number in it. Events already hide such keys, so this is a second
@@ -74,7 +74,7 @@ pub(super) fn refuse_personal(term: &str) -> Result<(), Fault> {
 }
 
 pub(super) fn personal_search_error() -> Fault {
-    Fault::new(PERSONAL_WORD, "searching by personal data is not allowed").hint("use the case number")
+    Fault::new(PERSONAL_SEARCH, "searching by personal data is not allowed").hint("use the case number")
 }
 
 impl Console {
@@ -91,7 +91,7 @@ impl Console {
             body: json!({ "what": access.what, "by": viewer.name, "role": viewer.role.as_str(), "reason": reason }),
         };
         let entries: Vec<Entry> = accesses.iter().map(entry).collect();
-        let _guard = self.writing.lock().await;
+        let _guard = self.ledger_lock.lock().await;
         self.append(&entries).await.map_err(|error| error.fault())
     }
 
@@ -119,7 +119,7 @@ pub(super) async fn run_name_indexing(console: Weak<Console>) {
             false
         });
         drop(console);
-        tokio::time::sleep(if more || undated { BRIEFLY } else { NAMES_EVERY }).await;
+        tokio::time::sleep(if more || undated { BUSY_PAUSE } else { IDLE_PAUSE }).await;
     }
 }
 

@@ -223,9 +223,9 @@ fn division_prefix(code: &str) -> Result<&str, Fault> {
 
 fn hash_password(secret: &str) -> Result<String, Fault> {
     let bad = |text: &str| {
-        Fault::new(BAD_ACCOUNT, text).expected(format!("{} to {} characters", password::SHORTEST, password::LONGEST))
+        Fault::new(BAD_ACCOUNT, text).expected(format!("{} to {} characters", password::MIN_LENGTH, password::MAX_LENGTH))
     };
-    if !(password::SHORTEST..=password::LONGEST).contains(&secret.chars().count()) {
+    if !(password::MIN_LENGTH..=password::MAX_LENGTH).contains(&secret.chars().count()) {
         return Err(bad("the password is too short or too long"));
     }
     password::hash_for_storage(secret).ok_or_else(|| bad("the password cannot be stored"))

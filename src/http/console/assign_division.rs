@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Weak, time::Duration};
 use super::{Console, access::divisions};
 use db::{Arg, Error, Store};
 
-const EVERY: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_secs(2);
 const PAGE: i64 = 1_000;
 
 /// For each table, the SQL that finds rows without a division and the SQL that sets it. The review update also checks the
@@ -30,7 +30,7 @@ pub(super) async fn run(console: Weak<Console>) {
                 tracing::debug!(%error, "cannot assign divisions to review tasks or disputes");
             }
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 
@@ -52,13 +52,13 @@ async fn assign_in_table(store: &Store, (select_unassigned, set): (&str, &str)) 
 /// only its own records, and `ledger verify` reports it.
 async fn readable_divisions(store: &Store, events: &[&str]) -> Result<BTreeMap<String, String>, Error> {
     match divisions(store, events).await {
-        Err(Error::Unfit(_)) => {}
+        Err(Error::Incompatible(_)) => {}
         all => return all,
     }
     let mut found = BTreeMap::new();
     for event in events {
         match divisions(store, &[event]).await {
-            Err(Error::Unfit(_)) => {}
+            Err(Error::Incompatible(_)) => {}
             one => found.extend(one?),
         }
     }

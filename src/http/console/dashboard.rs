@@ -37,13 +37,13 @@ pub(super) struct PollStatus {
 #[derive(Debug, Clone)]
 pub(super) struct DashboardSnapshot {
     pub at: i64,
-    pub screen: ThroughputReport,
-    pub turns: BTreeMap<String, PollStatus>,
+    pub throughput: ThroughputReport,
+    pub polls: BTreeMap<String, PollStatus>,
     /// The time each system's read position last advanced.
-    pub read: BTreeMap<String, i64>,
+    pub last_read_at: BTreeMap<String, i64>,
     pub open: OpenWorkCounts,
     /// The pickup status of each mailbox and folder receiver.
-    pub fetch: BTreeMap<String, PickupStatus>,
+    pub pickups: BTreeMap<String, PickupStatus>,
     /// Number of requests that are waiting for approval by a second person.
     pub requests: i64,
 }
@@ -51,12 +51,12 @@ pub(super) struct DashboardSnapshot {
 impl DashboardSnapshot {
     /// Returns the delivery queue of the receiver `slug`.
     pub fn queue(&self, slug: &str) -> Option<&QueueStats> {
-        self.screen.queues.iter().find(|line| line.queue.strip_prefix("deliver.") == Some(slug))
+        self.throughput.queues.iter().find(|line| line.queue.strip_prefix("deliver.") == Some(slug))
     }
 
     /// Returns the number of dead-lettered deliveries of the receiver `slug`.
     pub fn dead_letter_count(&self, slug: &str) -> i64 {
-        self.screen.letters.receivers.get(slug).copied().unwrap_or_default()
+        self.throughput.letters.receivers.get(slug).copied().unwrap_or_default()
     }
 }
 
@@ -72,10 +72,10 @@ pub(super) struct OpenWorkCounts {
     /// way.
     pub alerts: BTreeMap<String, i64>,
     pub reviews: BTreeMap<String, i64>,
-    pub checks: BTreeMap<String, i64>,
+    pub verifications: BTreeMap<String, i64>,
     pub disputes: BTreeMap<String, i64>,
     /// Delegated alerts as (the alert's division, the assigned township, count).
-    handed: Vec<(String, String, i64)>,
+    delegated: Vec<(String, String, i64)>,
     /// Province-wide dead letters, grouped by kind.
     failures: Vec<dead_letters::Group>,
 }
@@ -87,7 +87,7 @@ impl OpenWorkCounts {
         PendingCounts {
             alerts: self.alerts_of(&viewer.division),
             reviews: visible(&self.reviews),
-            checks: visible(&self.checks),
+            verifications: visible(&self.verifications),
             disputes: visible(&self.disputes),
         }
     }
@@ -96,8 +96,10 @@ impl OpenWorkCounts {
     /// delegated to it.
     pub fn alerts_of(&self, digits: &str) -> i64 {
         let is_township = digits.len() > "220101".len();
-        let delegated =
-            self.handed.iter().filter(|(division, to, _)| is_township && to.starts_with(digits) && !division.starts_with(digits));
+        let delegated = self
+            .delegated
+            .iter()
+            .filter(|(division, to, _)| is_township && to.starts_with(digits) && !division.starts_with(digits));
         sum_in_division(&self.alerts, digits) + delegated.map(|(.., count)| count).sum::<i64>()
     }
 
@@ -105,7 +107,7 @@ impl OpenWorkCounts {
         if division.is_empty() && self.failures.iter().map(|group| group.letters).sum::<i64>() >= CACHED_COUNT_THRESHOLD {
             return Ok(self.failures.clone());
         }
-        dead_letters::groups(store, division, KINDS).await
+        dead_letters::groups(store, division, MAX_GROUPS).await
     }
 }
 
@@ -118,14 +120,14 @@ pub(super) fn sum_in_division(counts: &BTreeMap<String, i64>, digits: &str) -> i
 #[derive(Default)]
 pub(super) struct DashboardCache {
     last: Option<CounterSample>,
-    glance: Option<Arc<DashboardSnapshot>>,
+    snapshot: Option<Arc<DashboardSnapshot>>,
 }
 
 impl Console {
     /// Returns the latest dashboard snapshot, and computes one if there is none yet. Also wakes the background refresh.
     pub(super) async fn dashboard_snapshot(&self) -> Result<Arc<DashboardSnapshot>, db::Error> {
-        self.watched.notify_one();
-        let snapshot = self.looks.lock().unwrap_or_else(PoisonError::into_inner).glance.clone();
+        self.dashboard_accessed.notify_one();
+        let snapshot = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner).snapshot.clone();
         match snapshot {
             Some(snapshot) => Ok(snapshot),
             None => self.refresh_dashboard().await,
@@ -135,22 +137,22 @@ impl Console {
     async fn refresh_dashboard(&self) -> Result<Arc<DashboardSnapshot>, db::Error> {
         let store = &self.hub.store;
         let (previous, open) = {
-            let mut cache = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
-            (cache.last.take(), cache.glance.as_ref().map(|snapshot| snapshot.open.clone()).unwrap_or_default())
+            let mut cache = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner);
+            (cache.last.take(), cache.snapshot.as_ref().map(|snapshot| snapshot.open.clone()).unwrap_or_default())
         };
-        let now = throughput::look(store, previous.as_ref()).await?;
+        let now = throughput::take_sample(store, previous.as_ref()).await?;
         let report = throughput::compare(previous.as_ref().unwrap_or(&now), &now);
         let snapshot = Arc::new(DashboardSnapshot {
             at: clock::millis(),
-            screen: report,
-            turns: load_poll_statuses(store, &self.hub.config.hub.systems).await?,
-            read: by_name(store, "SELECT system, CAST(MAX(updated_at) AS BIGINT) FROM position GROUP BY system").await?,
+            throughput: report,
+            polls: load_poll_statuses(store, &self.hub.config.hub.systems).await?,
+            last_read_at: by_name(store, "SELECT system, CAST(MAX(updated_at) AS BIGINT) FROM position GROUP BY system").await?,
             open: if throughput::is_fresh(clock::millis(), open.at, open.took) { open } else { count_open_work(store).await? },
-            fetch: pickup_status::all(store).await?,
+            pickups: pickup_status::all(store).await?,
             requests: count(store, "SELECT COUNT(*) FROM console_request WHERE state = 'open'").await?,
         });
-        let mut cache = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
-        (cache.last, cache.glance) = (Some(now), Some(Arc::clone(&snapshot)));
+        let mut cache = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner);
+        (cache.last, cache.snapshot) = (Some(now), Some(Arc::clone(&snapshot)));
         Ok(snapshot)
     }
 }
@@ -158,7 +160,7 @@ impl Console {
 /// Number of alerts or dead letters from which pages use the cached counts instead of querying.
 const CACHED_COUNT_THRESHOLD: i64 = 10_000;
 /// Maximum number of dead letter groups that are loaded for a work list.
-const KINDS: i64 = 500;
+const MAX_GROUPS: i64 = 500;
 
 impl Console {
     /// Returns the alert totals by rule and severity for a list filter. Large province-wide totals come from the cache.
@@ -174,7 +176,7 @@ impl Console {
 
     /// Returns the cached number of open alerts per division. Returns `None` if the list is filtered, or small enough to
     /// count directly.
-    pub(super) async fn places(&self, filter: &AlertFilter) -> Result<Option<Vec<(String, i64)>>, db::Error> {
+    pub(super) async fn alerts_by_division(&self, filter: &AlertFilter) -> Result<Option<Vec<(String, i64)>>, db::Error> {
         let snapshot = self.dashboard_snapshot().await?;
         let is_unfiltered = (filter.state.as_str(), filter.rule.as_str(), filter.division.as_str()) == ("open", "", "");
         let cached = &snapshot.open.alerts;
@@ -198,18 +200,8 @@ async fn count_open_work(store: &Store) -> Result<OpenWorkCounts, db::Error> {
         by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
     let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
     let delegated = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
-    let failures = dead_letters::groups(store, "", KINDS).await?;
-    Ok(OpenWorkCounts {
-        at,
-        took: clock::millis() - at,
-        sums,
-        alerts,
-        reviews,
-        checks: verifications,
-        disputes,
-        handed: delegated,
-        failures,
-    })
+    let failures = dead_letters::groups(store, "", MAX_GROUPS).await?;
+    Ok(OpenWorkCounts { at, took: clock::millis() - at, sums, alerts, reviews, verifications, disputes, delegated, failures })
 }
 
 async fn load_poll_statuses(store: &Store, named: &[String]) -> Result<BTreeMap<String, PollStatus>, db::Error> {
@@ -232,7 +224,7 @@ async fn count(store: &Store, sql: &str) -> Result<i64, db::Error> {
 
 /// Refreshes the dashboard snapshot in a loop until the console is dropped.
 pub(super) async fn watch(console: Weak<Console>) {
-    let Some(accessed) = console.upgrade().map(|console| Arc::clone(&console.watched)) else { return };
+    let Some(accessed) = console.upgrade().map(|console| Arc::clone(&console.dashboard_accessed)) else { return };
     loop {
         let Some(console) = console.upgrade() else { return };
         if let Err(error) = console.refresh_dashboard().await {

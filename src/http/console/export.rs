@@ -13,9 +13,9 @@ const XLSX: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.
 /// Excel's paper size code for A4.
 const A4: u8 = 9;
 /// Maximum number of digits that a spreadsheet shows before it switches to scientific notation.
-const EXACT: usize = 11;
+const MAX_EXACT_DIGITS: usize = 11;
 /// Maximum column width in characters. Longer text wraps within its cell.
-const WIDEST: usize = 40;
+const MAX_COLUMN_WIDTH: usize = 40;
 
 /// Parses a cell's text as a number. Returns `None` beyond 15 characters, which excludes 18-digit ID numbers and anything a
 /// spreadsheet cannot store exactly.
@@ -131,7 +131,7 @@ fn page_workbook(page: &Page) -> Result<Vec<u8>, XlsxError> {
     }
     for column in 0..=last {
         let texts = tables().flat_map(|table| table.rows.iter().filter_map(move |row| row.get(usize::from(column))));
-        let widest = texts.map(|cell| display_width(&cell.text)).max().unwrap_or_default().clamp(12, WIDEST);
+        let widest = texts.map(|cell| display_width(&cell.text)).max().unwrap_or_default().clamp(12, MAX_COLUMN_WIDTH);
         sheet.set_column_width(column, u32::try_from(widest).unwrap_or(12) + 2)?;
     }
     sheet.set_paper_size(A4).set_print_fit_to_pages(1, 0).set_landscape();
@@ -149,7 +149,9 @@ fn is_misread(text: &str) -> bool {
     let numeric = digits > 0 && text.bytes().all(|byte| byte.is_ascii_digit() || b" ./eE".contains(&byte));
     let padded = text.len() > 1 && text.starts_with('0') && !text.starts_with("0.");
     // A spreadsheet would turn 24:00 into the next day.
-    is_formula(text) || text.ends_with(" 24:00") || numeric && (padded || digits > EXACT || text.contains(['/', 'e', 'E']))
+    is_formula(text)
+        || text.ends_with(" 24:00")
+        || numeric && (padded || digits > MAX_EXACT_DIGITS || text.contains(['/', 'e', 'E']))
 }
 
 /// Builds a CSV file for spreadsheets, with a byte order mark and an apostrophe before any value that would be misread.

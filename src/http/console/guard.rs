@@ -15,10 +15,10 @@ use errors::Fault;
 
 /// Login rate limit and burst, shared by all accounts. It slows password guessing and limits its cost to the hub.
 pub(super) const LOGINS_PER_SECOND: u32 = 2;
-pub(super) const LOGINS_AT_ONCE: u32 = 10;
+pub(super) const LOGIN_BURST: u32 = 10;
 /// Page request rate limit and burst per session.
 const PAGES_PER_SECOND: u32 = 10;
-const PAGES_AT_ONCE: u32 = 60;
+const PAGE_BURST: u32 = 60;
 
 /// The Content-Security-Policy: no scripts, no external resources, no framing, and forms post only to the same origin.
 const POLICY: &str =
@@ -42,7 +42,7 @@ pub(super) fn limiter(per_second: u32, burst: u32) -> DefaultDirectRateLimiter {
 impl Console {
     /// Applies the per-session rate limit to one request.
     pub(super) fn admit(&self, session: &str) -> Result<(), Fault> {
-        let limiter = self.limits.get_with(session.to_owned(), || Arc::new(limiter(PAGES_PER_SECOND, PAGES_AT_ONCE)));
+        let limiter = self.limits.get_with(session.to_owned(), || Arc::new(limiter(PAGES_PER_SECOND, PAGE_BURST)));
         limiter.check().map_err(|_| rate_limit_error())
     }
 

@@ -22,7 +22,7 @@ use runtime::monitor::throughput::{QueueStats, SystemStats};
 const OLD_SECONDS: i64 = 300;
 const TOO_OLD_SECONDS: i64 = 3600;
 /// Age of an unfetched delivery, in seconds, that causes a warning.
-const LONG_SECONDS: i64 = 86_400;
+const UNFETCHED_WARN_SECONDS: i64 = 86_400;
 /// Share of dead-lettered records, in thousandths, that causes a warning. `DEAD_LETTER_MIN_COUNT` is the minimum count at which the share is
 /// checked.
 const DEAD_LETTER_WARN_PERMILLE: i64 = 200;
@@ -36,12 +36,12 @@ const SILENT_SECONDS: i64 = 30;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct HealthReport {
     pub health: Health,
-    pub why: String,
+    pub reason: String,
 }
 
 impl HealthReport {
     fn new(health: Health, reason: impl Into<String>) -> Self {
-        Self { health, why: reason.into() }
+        Self { health, reason: reason.into() }
     }
 }
 
@@ -58,7 +58,7 @@ pub(super) fn system(lang: Lang, spec: &AdapterSpec, stats: &SystemStats, poll: 
             return left_out(lang);
         }
         let text = lang.t("尚未接入；缺少什么见运行检查", "not connected yet: the doctor shows what is missing");
-        return HealthReport::new(Health::Away, text);
+        return HealthReport::new(Health::NotConnected, text);
     }
     if !poll.reason.is_empty() {
         let since = format_duration(lang, (now - poll.since) / 1000);
@@ -84,7 +84,7 @@ pub(super) fn system(lang: Lang, spec: &AdapterSpec, stats: &SystemStats, poll: 
         };
         return HealthReport::new(Health::Warn, text);
     }
-    HealthReport::new(if stats.received > 0 { Health::Well } else { Health::Idle }, "")
+    HealthReport::new(if stats.received > 0 { Health::Healthy } else { Health::Idle }, "")
 }
 
 /// Returns the status of a system that was skipped at startup because its adapter is invalid or lacks a variable.
@@ -112,13 +112,13 @@ fn reason(text: &str) -> String {
 
 /// Assesses a receiver by its pause state, queue age, dead letters and unfetched deliveries.
 pub(super) fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapshot) -> HealthReport {
-    let pickup = snapshot.fetch.get(&partner.slug).copied().unwrap_or_default();
+    let pickup = snapshot.pickups.get(&partner.slug).copied().unwrap_or_default();
     let Some(queue) = snapshot.queue(&partner.slug) else { return HealthReport::default() };
     if let Some(pause) = &queue.paused {
         return paused(lang, pause);
     }
     let age = queue_age(lang, queue);
-    if age.health < Health::Away {
+    if age.health < Health::NotConnected {
         return age;
     }
     let dead_letters = snapshot.dead_letter_count(&partner.slug);
@@ -132,10 +132,10 @@ pub(super) fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapsh
     let pulls = partner.query.is_none() && matches!(partner.endpoint(), Endpoint::None | Endpoint::Mailbox | Endpoint::Files);
     let unfetched_seconds = (clock::millis() - pickup.since) / 1000;
     match pickup.waiting {
-        1.. if !pickup.ever => HealthReport::new(Health::Away, pickup.text(lang)),
-        1.. if unfetched_seconds > LONG_SECONDS => HealthReport::new(Health::Warn, pickup.text(lang)),
-        _ if pulls && !pickup.ever => HealthReport::new(Health::Away, lang.t("尚未接入", "not connected yet")),
-        _ => HealthReport::new(Health::Well, ""),
+        1.. if !pickup.has_fetched => HealthReport::new(Health::NotConnected, pickup.text(lang)),
+        1.. if unfetched_seconds > UNFETCHED_WARN_SECONDS => HealthReport::new(Health::Warn, pickup.text(lang)),
+        _ if pulls && !pickup.has_fetched => HealthReport::new(Health::NotConnected, lang.t("尚未接入", "not connected yet")),
+        _ => HealthReport::new(Health::Healthy, ""),
     }
 }
 
@@ -150,17 +150,17 @@ pub(super) fn queue_age(lang: Lang, queue: &QueueStats) -> HealthReport {
     match queue.oldest_seconds {
         TOO_OLD_SECONDS.. => HealthReport::new(Health::Bad, text()),
         OLD_SECONDS.. => HealthReport::new(Health::Warn, text()),
-        _ => HealthReport::new(Health::Well, ""),
+        _ => HealthReport::new(Health::Healthy, ""),
     }
 }
 
 /// Assesses the hub itself: whether it is running and every role has a process.
 pub(super) fn hub(lang: Lang, snapshot: &DashboardSnapshot) -> HealthReport {
-    if snapshot.screen.seen_seconds.is_some_and(|seconds| seconds <= SILENT_SECONDS) {
+    if snapshot.throughput.seen_seconds.is_some_and(|seconds| seconds <= SILENT_SECONDS) {
         let missing: Vec<&str> =
-            snapshot.screen.roles.iter().filter(|line| line.is_missing()).map(|line| line.role.as_str()).collect();
+            snapshot.throughput.roles.iter().filter(|line| line.is_missing()).map(|line| line.role.as_str()).collect();
         if missing.is_empty() {
-            return HealthReport::new(Health::Well, "");
+            return HealthReport::new(Health::Healthy, "");
         }
         let text = match lang {
             Lang::Zh => format!("没有进程承担以下角色：{}", missing.join("、")),
@@ -186,8 +186,8 @@ mod tests {
             let poll = PollStatus { at, reason: LEFT_OUT.to_owned(), is_named, ..PollStatus::default() };
             system(Lang::En, &spec, &SystemStats::default(), Some(&poll))
         };
-        assert_eq!(assess(true, 0).why, "skipped at startup: the doctor shows why");
+        assert_eq!(assess(true, 0).reason, "skipped at startup: the doctor shows why");
         let all = [assess(true, 0), assess(false, 9), assess(false, 0)];
-        assert_eq!(all.map(|one| one.health), [Health::Bad, Health::Bad, Health::Away]);
+        assert_eq!(all.map(|one| one.health), [Health::Bad, Health::Bad, Health::NotConnected]);
     }
 }

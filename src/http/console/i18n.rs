@@ -44,7 +44,7 @@ impl Lang {
 }
 
 /// Chinese labels of the states, kinds and stages stored in the database.
-const WORDS: &[(&str, &str)] = &[
+const LABELS: &[(&str, &str)] = &[
     ("received", "已接收"),
     ("dispatched", "已分发"),
     ("delivered", "对接单位已接收"),
@@ -111,7 +111,7 @@ const WORDS: &[(&str, &str)] = &[
 
 /// Returns the display label for a state, kind or stage stored in the database.
 pub(super) fn localized_term(lang: Lang, term: &str) -> String {
-    match WORDS.iter().find(|(key, _)| *key == term) {
+    match LABELS.iter().find(|(key, _)| *key == term) {
         Some(("lying", zh)) => lang.t(zh, "waiting to be fetched").to_owned(),
         Some((key, zh)) => lang.t(zh, key).to_owned(),
         None => lang.t("其他", term).to_owned(),

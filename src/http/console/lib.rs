@@ -56,7 +56,7 @@ pub const FOREIGN_FORM: Code = Code::new(8303);
 /// Too many requests.
 pub const TOO_MANY: Code = Code::new(8304);
 /// Error code: the item does not exist in the divisions that the account may see.
-pub const NOT_THERE: Code = Code::new(8305);
+pub const NOT_FOUND: Code = Code::new(8305);
 /// Error code: the action needs a reason, and none was given.
 pub const NO_REASON: Code = Code::new(8306);
 /// Error code: the number of dead letters has changed since the page was shown.
@@ -64,28 +64,28 @@ pub const COUNT_CHANGED: Code = Code::new(8307);
 /// Error code: the requester cannot approve their own request.
 pub const FOUR_EYES: Code = Code::new(8308);
 /// Error code: a search term looks like personal data.
-pub const PERSONAL_WORD: Code = Code::new(8309);
+pub const PERSONAL_SEARCH: Code = Code::new(8309);
 /// Error code: the account does not exist, or its name is already taken.
 pub const WRONG_ACCOUNT: Code = Code::new(8311);
 
 /// The state shared by all console pages.
 pub struct Console {
     pub(crate) hub: Arc<Hub>,
-    desk: OnceLock<StewardshipService>,
-    looks: Mutex<dashboard::DashboardCache>,
+    stewardship_service: OnceLock<StewardshipService>,
+    dashboard: Mutex<dashboard::DashboardCache>,
     /// Notified on each dashboard access, to wake the background refresh.
-    watched: Arc<tokio::sync::Notify>,
+    dashboard_accessed: Arc<tokio::sync::Notify>,
     provider: Option<oidc::Provider>,
     limits: moka::sync::Cache<String, Arc<DefaultDirectRateLimiter>>,
     logins: DefaultDirectRateLimiter,
     /// Limits password verification to one at a time, because each hash takes 19 MiB.
-    trying: tokio::sync::Semaphore,
+    password_permits: tokio::sync::Semaphore,
     /// Lock that serializes writes to the console's ledger chain.
-    writing: tokio::sync::Mutex<()>,
+    ledger_lock: tokio::sync::Mutex<()>,
     findings: Mutex<Option<pages::DoctorRun>>,
     /// Lock held while the doctor checks run.
-    examining: tokio::sync::Mutex<()>,
-    texts: OnceLock<pages::AdapterDocs>,
+    doctor_lock: tokio::sync::Mutex<()>,
+    adapter_docs: OnceLock<pages::AdapterDocs>,
     /// The result of the latest ledger verification.
     verified: Mutex<Option<pages::LedgerCheckState>>,
     /// Chinese and English names of the supervision rules, by rule ID.
@@ -99,16 +99,16 @@ impl Console {
             // This cannot fail here, because a hub with invalid settings does not start.
             provider: oidc::provider(&hub.config.oidc).unwrap_or_default(),
             hub,
-            desk: OnceLock::new(),
-            looks: Mutex::default(),
-            watched: Arc::default(),
+            stewardship_service: OnceLock::new(),
+            dashboard: Mutex::default(),
+            dashboard_accessed: Arc::default(),
             limits: moka::sync::Cache::builder().max_capacity(10_000).time_to_idle(Duration::from_secs(600)).build(),
-            logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGINS_AT_ONCE),
-            trying: tokio::sync::Semaphore::new(1),
-            writing: tokio::sync::Mutex::default(),
-            examining: tokio::sync::Mutex::default(),
+            logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGIN_BURST),
+            password_permits: tokio::sync::Semaphore::new(1),
+            ledger_lock: tokio::sync::Mutex::default(),
+            doctor_lock: tokio::sync::Mutex::default(),
             findings: Mutex::default(),
-            texts: OnceLock::new(),
+            adapter_docs: OnceLock::new(),
             rules: OnceLock::new(),
             verified: Mutex::default(),
         });
@@ -121,11 +121,11 @@ impl Console {
 
     /// Returns the identity stewardship service, creating it on first use.
     fn stewardship(&self) -> Result<&StewardshipService, Fault> {
-        if let Some(service) = self.desk.get() {
+        if let Some(service) = self.stewardship_service.get() {
             return Ok(service);
         }
         let (store, keys) = (self.hub.store.clone(), &self.hub.keys);
         let service = StewardshipService { index: self.hub.policies.index(&store, keys)?, store, keys: keys.clone() };
-        Ok(self.desk.get_or_init(|| service))
+        Ok(self.stewardship_service.get_or_init(|| service))
     }
 }

@@ -19,7 +19,7 @@ const MAX_REJECTIONS_PER_DAY: i64 = 20;
 /// Outcomes that record how a session began or ended.
 pub(super) const ENTERED: &str = "entered";
 pub(super) const BY_PROVIDER: &str = "entered-by-provider";
-pub(super) const LEFT: &str = "left";
+pub(super) const LOGGED_OUT: &str = "left";
 /// Outcomes of a rejected login:
 /// - `WRONG`: the password or code was wrong.
 /// - `LOCKED`: it was wrong for the fifth time, which locked the account.

@@ -193,7 +193,7 @@ impl Console {
     }
 
     /// Returns the field names that an adapter declares for a source table or file. The list is empty for a dataset.
-    pub(super) fn stated_names(&self, system: &str, name: &str) -> Vec<String> {
+    pub(super) fn declared_names(&self, system: &str, name: &str) -> Vec<String> {
         let spec = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == system);
         spec.map(|spec| spec.declared_field_names(name)).unwrap_or_default()
     }
@@ -201,7 +201,7 @@ impl Console {
     /// Returns the display name of a supervision rule.
     pub(super) fn rule(&self, lang: Lang, id: &str) -> String {
         let rules = self.rules.get_or_init(|| {
-            let forms = self.hub.policies.rules.as_deref().unwrap_or_default().iter().map(|rule| &rule.form);
+            let forms = self.hub.policies.rules.as_deref().unwrap_or_default().iter().map(|rule| &rule.definition);
             forms.map(|form| (form.id.clone(), (form.name_zh.clone(), form.name.clone()))).collect()
         });
         match (lang, rules.get(id)) {

@@ -5,9 +5,9 @@ use rand::Rng;
 use subtle::ConstantTimeEq;
 
 /// Minimum password length, in characters.
-pub(super) const SHORTEST: usize = 12;
+pub(super) const MIN_LENGTH: usize = 12;
 /// Maximum password length, in characters. Longer input is treated as an attack.
-pub(super) const LONGEST: usize = 256;
+pub(super) const MAX_LENGTH: usize = 256;
 
 /// Argon2 parameters: 19 MiB of memory, two passes, one lane.
 const COST: (u32, u32, u32) = (19 * 1024, 2, 1);

@@ -16,7 +16,7 @@ pub(super) struct PickupStatus {
     /// The time the oldest waiting delivery was stored, in Unix milliseconds.
     pub since: i64,
     /// Whether the receiver has ever fetched anything.
-    pub ever: bool,
+    pub has_fetched: bool,
 }
 
 const MAILBOXES_SQL: &str = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged - h.skipped FROM mailbox_head h \
@@ -32,7 +32,7 @@ impl PickupStatus {
     /// Describes the status for display: all fetched, how many are waiting and for how long, or never fetched.
     pub fn text(&self, lang: Lang) -> String {
         let (waiting, age) = (thousands(self.waiting), format_duration(lang, (clock::millis() - self.since).max(0) / 1000));
-        match (lang, self.waiting, self.ever) {
+        match (lang, self.waiting, self.has_fetched) {
             (Lang::Zh, 0, _) => "已全部领取".to_owned(),
             (Lang::En, 0, _) => "all fetched".to_owned(),
             (Lang::Zh, _, true) => format!("待领取 {waiting} 条，最早 {age}前"),
@@ -47,12 +47,12 @@ impl PickupStatus {
 pub(super) async fn all(store: &Store) -> Result<BTreeMap<String, PickupStatus>, Error> {
     let mut all: BTreeMap<String, PickupStatus> = BTreeMap::new();
     for row in store.read(MAILBOXES_SQL, &[]).await? {
-        all.insert(row.text(0), PickupStatus { waiting: row.int(1), since: row.int(2), ever: row.int(3) > 0 });
+        all.insert(row.text(0), PickupStatus { waiting: row.int(1), since: row.int(2), has_fetched: row.int(3) > 0 });
     }
     for row in store.read(FOLDERS, &[]).await? {
         let status = all.entry(row.text(0)).or_default();
         if row.text(3) == "ACKED" {
-            status.ever = true;
+            status.has_fetched = true;
             continue;
         }
         status.since = if status.waiting == 0 { row.int(2) } else { status.since.min(row.int(2)) };
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn describes_fetched_waiting_and_never_fetched() {
         let since = clock::millis() - 3 * clock::DAY_MS;
-        let text = |waiting, ever| PickupStatus { waiting, since, ever }.text(Lang::Zh);
+        let text = |waiting, ever| PickupStatus { waiting, since, has_fetched: ever }.text(Lang::Zh);
         assert_eq!(text(0, true), "已全部领取");
         assert_eq!(text(3_006, true), "待领取 3,006 条，最早 3 天前");
         assert_eq!(text(3_006, false), "从未领取，待领取 3,006 条，最早 3 天前");
@@ -99,10 +99,10 @@ mod tests {
             store.write(sql, &[]).await.unwrap();
         }
         let all = all(&store).await.unwrap();
-        assert_eq!(all["bank"], PickupStatus { waiting: 2, since: 20, ever: true });
-        assert_eq!(all["new"], PickupStatus { waiting: 2, since: 40, ever: false });
-        assert_eq!(all["done"], PickupStatus { waiting: 0, since: 0, ever: true });
-        assert_eq!(all["files"], PickupStatus { waiting: 3, since: 60, ever: true });
+        assert_eq!(all["bank"], PickupStatus { waiting: 2, since: 20, has_fetched: true });
+        assert_eq!(all["new"], PickupStatus { waiting: 2, since: 40, has_fetched: false });
+        assert_eq!(all["done"], PickupStatus { waiting: 0, since: 0, has_fetched: true });
+        assert_eq!(all["files"], PickupStatus { waiting: 3, since: 60, has_fetched: true });
         let waiting = unfetched(&store, ["b1", "b2", "d1", "d2", "webhook"].into_iter()).await.unwrap();
         assert_eq!(waiting.into_iter().collect::<Vec<_>>(), [("b2".to_owned(), 20), ("d2".to_owned(), 60)]);
     }

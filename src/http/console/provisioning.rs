@@ -9,7 +9,7 @@ use settings::keys::Keys;
 
 /// Returns the account name of an OIDC user. Creates the account at the first login, and updates its role and division at
 /// later ones.
-pub(super) async fn welcome(store: &Store, keys: &Keys, user: &OidcUser) -> Result<String, Fault> {
+pub(super) async fn provision(store: &Store, keys: &Keys, user: &OidcUser) -> Result<String, Fault> {
     let Some(found) = upsert_account(store, keys, user).await.map_err(|error| error.fault())? else {
         login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;
         if user.division.is_none() {
@@ -93,7 +93,7 @@ mod tests {
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for role in [Role::Viewer, Role::Viewer, Role::Administrator] {
             let user = OidcUser { name: "li.wei".to_owned(), role, division: Some(String::new()), origin: "1".to_owned() };
-            assert_eq!(welcome(&store, &keys, &user).await.unwrap(), "li.wei");
+            assert_eq!(provision(&store, &keys, &user).await.unwrap(), "li.wei");
         }
         let sql = "SELECT (body ->> 'decision') || ' ' || (body ->> 'role') FROM ledger ORDER BY seq";
         let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
@@ -106,7 +106,7 @@ mod tests {
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let log_in = async |name: &str, division: Option<&str>| {
             let division = division.map(str::to_owned);
-            welcome(&store, &keys, &OidcUser { name: name.to_owned(), role: Role::Viewer, division, origin: name.to_owned() })
+            provision(&store, &keys, &OidcUser { name: name.to_owned(), role: Role::Viewer, division, origin: name.to_owned() })
                 .await
         };
         for (name, division) in [("county", "220104"), ("province", "")] {
@@ -128,7 +128,7 @@ mod tests {
         let enter = async |name: &str, issuer: &str, subject: &str| {
             let origin = auth::oidc::origin(issuer, subject);
             let user = OidcUser { name: name.to_owned(), role: Role::Viewer, division: Some(String::new()), origin };
-            welcome(&store, &keys, &user).await
+            provision(&store, &keys, &user).await
         };
         let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, ("new", subject), "root").await;
         enter("li.wei", "old", "1").await.unwrap();
@@ -169,7 +169,7 @@ mod tests {
         for name in ["li.wei", "wang.fang"] {
             let user =
                 OidcUser { name: name.to_owned(), role: Role::Reviewer, division: Some(String::new()), origin: name.to_owned() };
-            welcome(&store, &keys, &user).await.unwrap();
+            provision(&store, &keys, &user).await.unwrap();
             session::begin(&store, name, (name, String::new())).await.unwrap();
         }
         revoke_identity(&store, &keys, "li.wei").await.unwrap();

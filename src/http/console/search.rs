@@ -30,9 +30,9 @@ use model::{
 };
 
 /// Maximum number of records read for one case, across all divisions.
-const MOST_OF_CASE: i64 = 1_000;
+const MAX_RECORDS_PER_CASE: i64 = 1_000;
 /// Maximum number of recent records listed.
-const MOST_HITS: usize = 50;
+const MAX_HITS: usize = 50;
 /// Number of ledger rows read per router chain to find the recent records.
 const NEWEST: i64 = 200;
 
@@ -138,7 +138,7 @@ async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTree
 /// Finds the request records that make up the service request `id`, which has no page of its own.
 async fn of_matter(store: &Store, id: &str) -> Result<Vec<Hit>, db::Error> {
     let sql = "SELECT event_id, object_id, system FROM service_request WHERE matter = $1 ORDER BY first_at, object_id LIMIT $2";
-    let rows = store.read(sql, &[id.into(), MOST_OF_CASE.into()]).await?;
+    let rows = store.read(sql, &[id.into(), MAX_RECORDS_PER_CASE.into()]).await?;
     Ok(rows
         .iter()
         .map(|row| Hit { event_id: row.text(0), object_id: row.text(1), system: row.text(2), ..Hit::default() })
@@ -172,8 +172,8 @@ impl Console {
         let case = KeyedHash::new(&self.hub.keys.hmac).hex(key)[..32].to_owned();
         let sql = "SELECT f.event_id, f.object_id, f.system, f.dataset, f.subject FROM fact_link l JOIN fact f ON f.object_id = l.object_id \
                    WHERE l.kind = 'case' AND l.value = $1 ORDER BY f.at, f.object_id LIMIT $2";
-        let rows = self.hub.store.read(sql, &[case.into(), MOST_OF_CASE.into()]).await.map_err(|error| error.fault())?;
-        let is_truncated = i64::try_from(rows.len()) == Ok(MOST_OF_CASE);
+        let rows = self.hub.store.read(sql, &[case.into(), MAX_RECORDS_PER_CASE.into()]).await.map_err(|error| error.fault())?;
+        let is_truncated = i64::try_from(rows.len()) == Ok(MAX_RECORDS_PER_CASE);
         for row in rows {
             if hits.iter().all(|hit| hit.object_id != row.str(1)) {
                 let [event_id, object_id, system, dataset, subject] = [0, 1, 2, 3, 4].map(|column| row.text(column));
@@ -193,7 +193,7 @@ impl Console {
             hits.extend(received.map(|row| Hit { event_id: row.event_id, system: row.system, at: row.at, ..Hit::default() }));
         }
         let mut hits = self.complete(viewer, newest_first(hits)).await?;
-        hits.truncate(MOST_HITS);
+        hits.truncate(MAX_HITS);
         Ok(hits)
     }
 

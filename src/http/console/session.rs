@@ -36,9 +36,9 @@ pub(super) struct Viewer {
     pub name: String,
     pub role: Role,
     /// Whether separation of duties is on: the system, the accounts and the audit log then have different administrators.
-    pub apart: bool,
+    pub separate_duties: bool,
     /// Whether the password is still the one set by the account's creator.
-    pub is_given: bool,
+    pub has_initial_password: bool,
     /// Prefix of the division codes that the user may see. Empty means the whole province.
     pub division: String,
     pub csrf: String,
@@ -50,7 +50,7 @@ pub(super) struct Viewer {
     /// Whether this is a GET request, which the URL alone can repeat.
     pub is_get: bool,
     /// The requested table sorting, paging, search and export.
-    pub wish: TableParams,
+    pub table_params: TableParams,
     /// Counts of pending work, for the menu.
     pub waits: PendingCounts,
 }
@@ -60,7 +60,7 @@ pub(super) struct Viewer {
 pub(super) struct PendingCounts {
     pub alerts: i64,
     pub reviews: i64,
-    pub checks: i64,
+    pub verifications: i64,
     pub disputes: i64,
 }
 
@@ -70,8 +70,8 @@ impl Viewer {
         Self {
             name: String::new(),
             role: Role::Viewer,
-            apart: false,
-            is_given: false,
+            separate_duties: false,
+            has_initial_password: false,
             division: String::new(),
             csrf: String::new(),
             lang: cookie(&parts.headers, LANGUAGE).and_then(Lang::parse).unwrap_or_default(),
@@ -82,7 +82,7 @@ impl Viewer {
                 parts.uri.path_and_query().map_or_else(|| "/console".to_owned(), ToString::to_string)
             },
             is_get: parts.method == Method::GET,
-            wish: TableParams::default(),
+            table_params: TableParams::default(),
             waits: PendingCounts::default(),
         }
     }
@@ -90,11 +90,11 @@ impl Viewer {
     /// Returns whether the user must change the initial password. With separation of duties, an account's creator must not
     /// retain access to it.
     pub fn must_change_password(&self) -> bool {
-        self.apart && self.is_given
+        self.separate_duties && self.has_initial_password
     }
 
     /// Returns whether `path` is blocked until the user changes the password.
-    fn is_kept_from(&self, path: &str) -> bool {
+    fn is_blocked_from(&self, path: &str) -> bool {
         self.must_change_password() && !matches!(path, PASSWORD | "/console/logout")
     }
 
@@ -105,13 +105,13 @@ impl Viewer {
     }
 
     pub fn may(&self, permission: Permission) -> bool {
-        self.reaches(permission)
-            && if self.apart { self.role.may_with_separate_duties(permission) } else { self.role.may(permission) }
+        self.division_allows(permission)
+            && if self.separate_duties { self.role.may_with_separate_duties(permission) } else { self.role.may(permission) }
     }
 
     /// Returns whether the user's division allows `permission`. Auditing and account management are province-only, because the
     /// audit log covers all counties and a county account could otherwise escalate its own permissions.
-    fn reaches(&self, permission: Permission) -> bool {
+    fn division_allows(&self, permission: Permission) -> bool {
         self.division.is_empty() || !matches!(permission, Permission::Audit | Permission::Manage)
     }
 
@@ -120,7 +120,7 @@ impl Viewer {
         if self.may(permission) {
             return Ok(());
         }
-        if !self.reaches(permission) {
+        if !self.division_allows(permission) {
             return Err(Fault::new(FORBIDDEN, "this needs a province-wide account"));
         }
         Err(Fault::new(FORBIDDEN, format!("the role `{}` does not allow this", self.role.as_str()))
@@ -142,15 +142,15 @@ impl FromRequestParts<Arc<Console>> for Viewer {
                 let mut viewer = Self {
                     name,
                     role,
-                    apart: separate_duties,
-                    is_given: has_initial_password,
+                    separate_duties,
+                    has_initial_password,
                     division,
                     csrf,
                     session: id,
-                    wish: table_params,
+                    table_params,
                     ..anonymous
                 };
-                if viewer.is_kept_from(parts.uri.path()) {
+                if viewer.is_blocked_from(parts.uri.path()) {
                     return Err((StatusCode::SEE_OTHER, [(header::LOCATION, PASSWORD)]).into_response());
                 }
                 if let Ok(snapshot) = console.dashboard_snapshot().await {
@@ -272,8 +272,8 @@ mod tests {
         let blocked = async |separate_duties: bool| {
             let token = begin(&store, "li.wei", ("", String::new())).await.unwrap();
             let has_initial_password = find(&store, &hash(&token)).await.unwrap().unwrap().4;
-            let viewer = Viewer { apart: separate_duties, is_given: has_initial_password, ..Viewer::anonymous(&parts) };
-            ["/console/citizens", PASSWORD, "/console/logout"].map(|path| viewer.is_kept_from(path))
+            let viewer = Viewer { separate_duties, has_initial_password, ..Viewer::anonymous(&parts) };
+            ["/console/citizens", PASSWORD, "/console/logout"].map(|path| viewer.is_blocked_from(path))
         };
         let new = account::NewAccount { name: "li.wei", role: Role::Auditor, division: "220000", password: initial };
         account::add(&store, &keys, &new, "zhao").await.unwrap();

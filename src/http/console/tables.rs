@@ -20,7 +20,7 @@ const ROWS: usize = 50;
 /// Maximum number of rows in an export. To get more, the user must first filter by state, rule or time.
 pub(super) const MAX_EXPORT_ROWS: usize = 50_000;
 /// Row count up to which a table gets no search box.
-const FEW: usize = 8;
+const SEARCH_THRESHOLD: usize = 8;
 /// Names of the URL parameters that control tables.
 const NAMES: [&str; 6] = ["t", "by", "down", "at", "find", "as"];
 /// The encryption context of search terms. The page displays the decrypted term, so no other ciphertext of the hub may be
@@ -42,11 +42,11 @@ pub(super) struct TableParams {
     /// The index of the table on the page.
     table: usize,
     column: Option<usize>,
-    down: bool,
+    descending: bool,
     page: usize,
     find: String,
     /// The export format, `csv` or `xlsx`. Empty means no export.
-    file: String,
+    export: String,
 }
 
 impl TableParams {
@@ -56,13 +56,13 @@ impl TableParams {
             match name.as_ref() {
                 "t" => params.table = value.parse().unwrap_or_default(),
                 "by" => params.column = value.parse().ok(),
-                "down" => params.down = value == "1",
+                "down" => params.descending = value == "1",
                 "at" => params.page = value.parse().unwrap_or_default(),
                 "find" => {
                     let term = Cipher::new(&keys.aes).open(SEARCH_TERM_CONTEXT, &value);
                     params.find = term.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
                 }
-                "as" => params.file = value.into_owned(),
+                "as" => params.export = value.into_owned(),
                 _ => {}
             }
         }
@@ -75,10 +75,10 @@ impl TableParams {
         let is_selected = self.table == table;
         TableQuery {
             column: self.column.filter(|_| is_selected),
-            down: is_selected && self.down,
+            descending: is_selected && self.descending,
             find: if is_selected { &self.find } else { "" },
             page: if is_selected { self.page } else { 0 },
-            file: is_selected && !self.file.is_empty(),
+            is_export: is_selected && !self.export.is_empty(),
         }
     }
 }
@@ -88,23 +88,23 @@ impl TableParams {
 pub(super) struct TableQuery<'a> {
     /// The sort column. `descending` gives the direction.
     pub column: Option<usize>,
-    pub down: bool,
+    pub descending: bool,
     pub find: &'a str,
     page: usize,
     /// Whether the table is being exported.
-    pub file: bool,
+    pub is_export: bool,
 }
 
 impl TableQuery<'_> {
     /// Returns how many rows to count at most in an unbounded table: just over the export limit, plus the rows of earlier
     /// pages.
-    pub fn horizon(&self) -> usize {
+    pub fn count_limit(&self) -> usize {
         self.page.saturating_mul(ROWS).saturating_add(MAX_EXPORT_ROWS + 1)
     }
 
     /// Returns the range of rows to load out of `rows` in total: the requested page, or the first rows for an export.
     pub fn row_range(&self, rows: usize) -> Range<usize> {
-        if self.file {
+        if self.is_export {
             return 0..rows.min(MAX_EXPORT_ROWS);
         }
         let from = self.page.min(rows.div_ceil(ROWS).max(1) - 1) * ROWS;
@@ -136,22 +136,22 @@ pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
     let tables = parts.iter_mut().filter_map(|part| if let Part::Table(table) = part { Some(table) } else { None });
     for (index, table) in tables.enumerate() {
         let none = TableParams { table: index, ..TableParams::default() };
-        let params = if viewer.wish.table == index { &viewer.wish } else { &none };
+        let params = if viewer.table_params.table == index { &viewer.table_params } else { &none };
         // Some tables were already searched, sorted and paginated by the database.
         let has_all_rows = table.of.is_none();
         if let Some(column) = params.column.filter(|column| *column < table.heads.len() && has_all_rows) {
             table.rows.sort_by(|one, other| {
                 let order = compare(one.get(column), other.get(column));
-                if params.down { order.reverse() } else { order }
+                if params.descending { order.reverse() } else { order }
             });
         }
-        let has_search = table.of.unwrap_or(table.rows.len()) > FEW || !params.find.is_empty();
-        if !params.find.is_empty() && has_all_rows && !table.found {
+        let has_search = table.of.unwrap_or(table.rows.len()) > SEARCH_THRESHOLD || !params.find.is_empty();
+        if !params.find.is_empty() && has_all_rows && !table.is_filtered {
             let find = normalize_input(&params.find).to_lowercase();
             table.rows.retain(|row| row.iter().any(|cell| normalize_input(&cell.text).to_lowercase().contains(&find)));
         }
-        if !params.file.is_empty() {
-            return Some(export::table(table, &params.file));
+        if !params.export.is_empty() {
+            return Some(export::table(table, &params.export));
         }
         tools(viewer, table, params, has_search);
     }
@@ -172,7 +172,7 @@ fn tools(viewer: &Viewer, table: &mut Table, params: &TableParams, has_search: b
     let table_param = ("t", params.table.to_string());
     let number = |number: usize| if number == 0 { String::new() } else { number.to_string() };
     let sorted = params.column.map_or_else(String::new, |column| column.to_string());
-    let down = if params.down { "1".to_owned() } else { String::new() };
+    let down = if params.descending { "1".to_owned() } else { String::new() };
     let link = |by: &str, down: &str, at: usize, file: &str| {
         let pairs = [
             table_param.clone(),
@@ -185,10 +185,10 @@ fn tools(viewer: &Viewer, table: &mut Table, params: &TableParams, has_search: b
         with_table_params(&viewer.path, &pairs)
     };
     let head = |column: usize| {
-        if table.still.contains(&column) {
+        if table.unsortable.contains(&column) {
             return String::new();
         }
-        let reverses = params.column == Some(column) && !params.down;
+        let reverses = params.column == Some(column) && !params.descending;
         link(&column.to_string(), if reverses { "1" } else { "" }, 0, "")
     };
     let pages = rows.div_ceil(ROWS).max(1);
@@ -196,7 +196,7 @@ fn tools(viewer: &Viewer, table: &mut Table, params: &TableParams, has_search: b
     let page_link = |to: Option<usize>| to.map(|to| link(&sorted, &down, to, "")).unwrap_or_default();
     table.tools = Some(Box::new(TableControls {
         sorts: (0..table.heads.len()).map(head).collect(),
-        sorted: params.column.map(|column| (column, params.down)),
+        sorted: params.column.map(|column| (column, params.descending)),
         before: page_link(page.checked_sub(1)),
         after: page_link(Some(page + 1).filter(|next| *next < pages)),
         count: if table.has_more { uncounted(lang, page) } else { count(lang, rows, page, pages) },
@@ -267,8 +267,14 @@ mod tests {
 
     #[test]
     fn row_range_covers_only_the_requested_page() {
-        let params =
-            |page| TableParams { table: 1, column: Some(4), down: true, page, find: "王".to_owned(), ..TableParams::default() };
+        let params = |page| TableParams {
+            table: 1,
+            column: Some(4),
+            descending: true,
+            page,
+            find: "王".to_owned(),
+            ..TableParams::default()
+        };
         assert_eq!(params(2).of(1).row_range(120), 100..120);
         assert_eq!(params(9).of(1).row_range(120), 100..120, "a page beyond the end gives the last page");
         assert_eq!(params(0).of(1).row_range(0), 0..0);
@@ -279,8 +285,8 @@ mod tests {
             "another table of the page"
         );
         let far = params(7_000);
-        assert_eq!(far.of(1).row_range(far.of(1).horizon()), 350_000..350_050, "every page is within the count limit");
-        let file = TableParams { file: "csv".to_owned(), ..params(2) };
+        assert_eq!(far.of(1).row_range(far.of(1).count_limit()), 350_000..350_050, "every page is within the count limit");
+        let file = TableParams { export: "csv".to_owned(), ..params(2) };
         assert_eq!(
             (file.of(1).row_range(120), file.of(1).row_range(60_000), file.of(0).row_range(120)),
             (0..120, 0..50_000, 0..50)

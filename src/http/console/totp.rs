@@ -6,7 +6,7 @@ use rand::Rng;
 use sha1::Sha1;
 
 /// Length of a time step, in seconds.
-const STEP: i64 = 30;
+const STEP_SECONDS: i64 = 30;
 /// Length of a secret, in bytes.
 const LENGTH: usize = 20;
 const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -20,7 +20,7 @@ pub(super) fn secret() -> [u8; LENGTH] {
 
 /// Returns the time step that contains a Unix time in milliseconds.
 pub(super) fn step(millis: i64) -> i64 {
-    millis / 1000 / STEP
+    millis / 1000 / STEP_SECONDS
 }
 
 /// Computes the six-digit code of a time step.

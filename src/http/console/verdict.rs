@@ -17,17 +17,17 @@ pub(super) struct HealthProblem {
     pub health: Health,
     pub name: String,
     pub href: String,
-    pub why: String,
+    pub reason: String,
 }
 
 /// The overall health: the problems, and counts of the other components.
 pub(super) struct HealthSummary {
-    pub exceptions: Vec<HealthProblem>,
+    pub problems: Vec<HealthProblem>,
     /// Number of source systems that are connected and healthy.
     pub systems: usize,
     /// Number of healthy receivers. `not_connected` counts the receivers that have never fetched anything.
     pub receivers: usize,
-    pub away: usize,
+    pub not_connected: usize,
 }
 
 impl HealthSummary {
@@ -37,7 +37,7 @@ impl HealthSummary {
             health: status.health,
             name,
             href,
-            why: status.why,
+            reason: status.reason,
         };
         let mut problems = Vec::new();
         let hub = health::hub(lang, snapshot);
@@ -45,42 +45,42 @@ impl HealthSummary {
         let (none, mut systems) = (SystemStats::default(), 0);
         for spec in &console.hub.adapters {
             let slug = spec.slug.as_str();
-            let line = snapshot.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
-            let status = health::system(lang, spec, line, snapshot.turns.get(slug));
-            systems += usize::from(status.health > Health::Away);
+            let line = snapshot.throughput.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
+            let status = health::system(lang, spec, line, snapshot.polls.get(slug));
+            systems += usize::from(status.health > Health::NotConnected);
             problems.push(problem(status, name(&spec.name, slug), format!("/console/adapters/{slug}")));
         }
         // An adapter whose configuration could not be read has no display name and no page.
-        for slug in &console.hub.left_out {
+        for slug in &console.hub.failed_adapters {
             problems.push(problem(health::left_out(lang), slug.clone(), "/console/doctor".to_owned()));
         }
         let (mut not_connected, mut receivers) = (0, 0);
         for partner in console.hub.agreements.partners() {
             let status = health::receiver(lang, partner, snapshot);
-            not_connected += usize::from(status.health == Health::Away);
-            receivers += usize::from(status.health > Health::Away);
+            not_connected += usize::from(status.health == Health::NotConnected);
+            receivers += usize::from(status.health > Health::NotConnected);
             problems.push(problem(status, name(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)));
         }
         problems.extend(doctor_problems(console, lang));
-        problems.retain(|one| one.health < Health::Away);
+        problems.retain(|one| one.health < Health::NotConnected);
         problems.sort_by_key(|one| one.health);
-        Self { exceptions: problems, systems, receivers, away: not_connected }
+        Self { problems, systems, receivers, not_connected }
     }
 
     /// Adds a one-line summary if all is healthy, or else a table of the problems.
     pub fn show(&self, lang: Lang, page: Page) -> Page {
-        if self.exceptions.is_empty() {
+        if self.problems.is_empty() {
             return page.note("good", self.sentence(lang));
         }
         let row = |one: &HealthProblem| {
-            vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str()), one.why.as_str().into()]
+            vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str()), one.reason.as_str().into()]
         };
         let heads = [lang.t("状态", "state"), lang.t("名称", "name"), lang.t("原因", "why")];
-        page.table(lang.t("需要关注", "Needs attention"), &heads, self.exceptions.iter().map(row).collect())
+        page.table(lang.t("需要关注", "Needs attention"), &heads, self.problems.iter().map(row).collect())
     }
 
     pub fn sentence(&self, lang: Lang) -> String {
-        let Self { systems, receivers, away: not_connected, .. } = self;
+        let Self { systems, receivers, not_connected, .. } = self;
         match (lang, not_connected) {
             (Lang::Zh, 0) => format!("{systems} 个业务系统、{receivers} 个对接单位均正常"),
             (Lang::En, 0) => format!("{systems} systems and {receivers} receivers are healthy"),
@@ -108,7 +108,7 @@ fn doctor_problems(console: &Console, lang: Lang) -> Vec<HealthProblem> {
         health,
         name: lang.t("运行检查", "Examination").to_owned(),
         href: "/console/doctor".to_owned(),
-        why: match lang {
+        reason: match lang {
             Lang::Zh => format!("{count} 项{zh}"),
             Lang::En => format!("{count} {en}"),
         },

@@ -94,7 +94,7 @@ pub(super) fn render(viewer: &Viewer, page: &Page, status: StatusCode) -> Respon
     let Ok(html) = sheet.render() else { return server::cancel_safe::internal_error_response() };
     let mut response = (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response();
     // Use the `Refresh` header for reloading and forwarding, since pages have no scripts.
-    let onward = page.onward.as_ref().and_then(|url| HeaderValue::from_str(&format!("0; url={url}")).ok());
+    let onward = page.forward_to.as_ref().and_then(|url| HeaderValue::from_str(&format!("0; url={url}")).ok());
     if let Some(refresh) = onward.or_else(|| page.again.map(HeaderValue::from)) {
         response.headers_mut().insert(header::REFRESH, refresh);
     }

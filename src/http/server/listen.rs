@@ -90,13 +90,13 @@ mod tests {
 
     use super::*;
 
-    const WHOLE: &str = "GET / HTTP/1.1\r\nhost: hub\r\n\r\n";
+    const FULL_REQUEST: &str = "GET / HTTP/1.1\r\nhost: hub\r\n\r\n";
 
     const SHORT: Duration = Duration::from_millis(50);
 
     /// Sends `request` and returns everything received until the hub closes the connection. The handler takes three times
     /// `SHORT`. With `stops`, the hub shuts down during the request.
-    async fn heard(request: &str, idle_timeout: Duration, stops: bool) -> String {
+    async fn response_to(request: &str, idle_timeout: Duration, stops: bool) -> String {
         let ((mut client, hub), cancel) = (duplex(4096), CancellationToken::new());
         let stop = if stops { cancel.clone() } else { CancellationToken::new() };
         let slow = move |ConnectInfo(peer): ConnectInfo<&'static str>| async move {
@@ -113,17 +113,17 @@ mod tests {
 
     #[tokio::test]
     async fn closes_idle_connections_but_not_those_awaiting_a_response() {
-        let more = format!("{WHOLE}GET / HTTP/1.1\r\nho");
+        let more = format!("{FULL_REQUEST}GET / HTTP/1.1\r\nho");
         for (request, is_answered) in
-            [("", false), ("PRI * HT", false), ("GET / HTTP/1.1\r\nho", false), (WHOLE, true), (&more, true)]
+            [("", false), ("PRI * HT", false), ("GET / HTTP/1.1\r\nho", false), (FULL_REQUEST, true), (&more, true)]
         {
-            assert_eq!(heard(request, SHORT, false).await.ends_with("somebody"), is_answered, "{request}");
+            assert_eq!(response_to(request, SHORT, false).await.ends_with("somebody"), is_answered, "{request}");
         }
     }
 
     #[tokio::test]
     async fn a_request_in_progress_is_answered_during_shutdown() {
-        assert!(heard(WHOLE, IDLE_TIMEOUT, true).await.ends_with("somebody"));
+        assert!(response_to(FULL_REQUEST, IDLE_TIMEOUT, true).await.ends_with("somebody"));
     }
 
     /// A configuration reload aborts the listener task, and must not cut off requests in progress.
@@ -139,7 +139,7 @@ mod tests {
             "late"
         };
         let listening = tokio::spawn(serve(listener, Router::new().route("/", get(slow)), cancel.clone()));
-        client.write_all(WHOLE.as_bytes()).await.unwrap();
+        client.write_all(FULL_REQUEST.as_bytes()).await.unwrap();
         cancel.cancelled().await;
         listening.abort();
         assert!(listening.await.is_err(), "the listener was still waiting for the response");

@@ -39,10 +39,10 @@ pub const LISTEN: Code = Code::new(1009);
 pub const BAD_FILES: Code = Code::new(6905);
 
 /// Interval between checks of the certificate files.
-const EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Handshake timeout and maximum number of concurrent handshakes, so that idle clients cannot exhaust resources.
-const HANDSHAKE: Duration = Duration::from_secs(10);
-const HANDSHAKES: usize = 256;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_HANDSHAKES: usize = 256;
 
 /// The client of a TLS connection.
 #[derive(Debug, Clone)]
@@ -77,7 +77,7 @@ impl CertificateState {
             warn_of_expiry(self.loaded().validity(), &mut warned);
             tokio::select! {
                 () = cancel.cancelled() => return,
-                () = tokio::time::sleep(EVERY) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
             let current = stamps(&self.files);
             let is_changed = seen.as_ref().is_some_and(|seen| *seen != current);
@@ -85,7 +85,7 @@ impl CertificateState {
                 continue;
             }
             let previous = self.loaded();
-            let (loaded, faults) = previous.renewed(&self.files);
+            let (loaded, faults) = previous.reload(&self.files);
             are_accepted = faults.is_empty();
             if are_accepted || !Arc::ptr_eq(&previous.config, &loaded.config) {
                 warned = None;
@@ -141,7 +141,7 @@ impl TlsListener {
         let seen = stamps(files);
         let (loaded, faults) = match previous {
             None => (load(files)?, Vec::new()),
-            Some(previous) => previous.0.loaded().renewed(files),
+            Some(previous) => previous.0.loaded().reload(files),
         };
         faults.iter().for_each(log_unusable_files);
         if let Some(fault) = loaded.flaw(files) {
@@ -156,7 +156,7 @@ impl TlsListener {
         let current = Arc::new(CertificateState { files: files.clone(), loaded: RwLock::new(loaded) });
         tokio::spawn(Arc::clone(&current).watch(faults.is_empty().then_some(seen), cancel.clone()));
         let (send, ready) = mpsc::channel(64);
-        tokio::spawn(accept(tcp, Arc::clone(&current), send, HANDSHAKES));
+        tokio::spawn(accept(tcp, Arc::clone(&current), send, MAX_HANDSHAKES));
         Ok(Self { ready, address, in_use: ActiveCertificates(current) })
     }
 
@@ -198,11 +198,11 @@ async fn accept(
 ) {
     tokio::select! {
         () = send.closed() => {}
-        () = shake_hands(&tcp, &current, &send, max_handshakes) => {}
+        () = run_handshakes(&tcp, &current, &send, max_handshakes) => {}
     }
 }
 
-async fn shake_hands(
+async fn run_handshakes(
     tcp: &TcpListener,
     current: &CertificateState,
     send: &mpsc::Sender<(TlsStream<TcpStream>, Peer)>,
@@ -218,7 +218,7 @@ async fn shake_hands(
         };
         let (acceptor, send) = (TlsAcceptor::from(current.loaded().config), send.clone());
         tokio::spawn(async move {
-            let handshake = timeout(HANDSHAKE, acceptor.accept(stream)).await;
+            let handshake = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await;
             drop(permit);
             let stream = match handshake {
                 Ok(Ok(stream)) => stream,
@@ -235,9 +235,11 @@ async fn shake_hands(
 /// Logs why a client certificate was rejected, since the partner sees only a closed connection. It logs at most once a
 /// minute, because anyone can present a certificate.
 fn log_rejected_client(peer: SocketAddr, error: &str) {
-    static TOLD: AtomicI64 = AtomicI64::new(0);
+    static LAST_LOGGED_MINUTE: AtomicI64 = AtomicI64::new(0);
     let minute = clock::millis() / 60_000;
-    if let Some(reason) = multi_host::certificate_rejection(error).filter(|_| TOLD.swap(minute, Ordering::Relaxed) != minute) {
+    if let Some(reason) =
+        multi_host::certificate_rejection(error).filter(|_| LAST_LOGGED_MINUTE.swap(minute, Ordering::Relaxed) != minute)
+    {
         tracing::warn!(connection = %peer, reason, "rejected a client certificate");
     }
 }

@@ -29,26 +29,26 @@ use model::event::EventId;
 
 /// The loaded state and the pending writes of one batch.
 pub(super) struct Batch<'a> {
-    lore: &'a MatchContext,
+    context: &'a MatchContext,
     pub(super) engine: Engine,
-    pub(super) seats: Vec<PersonState>,
+    pub(super) states: Vec<PersonState>,
     pub(super) by_number: FxHashMap<String, PersonNo>,
     pub(super) by_reference: FxHashMap<String, LinkedRecord>,
     pub(super) links: Vec<Link<'a>>,
     pub(super) numbers: Vec<(PersonNo, Number, Assertion<'a>)>,
     pub(super) merges: Vec<(PersonNo, Assertion<'a>)>,
     pub(super) moves: Vec<Move<'a>>,
-    pub(super) asks: Vec<PendingReview<'a>>,
+    pub(super) pending_reviews: Vec<PendingReview<'a>>,
     /// Statements that are newly pinned to their person and can no longer be moved automatically.
     pub(super) pins: BTreeSet<(PersonNo, String)>,
     /// Statements whose ID number turned out to belong to someone else (true) or to their own person (false), in order of
     /// discovery.
-    pub(super) recast: Vec<(PersonNo, String, bool)>,
+    pub(super) doubt_changes: Vec<(PersonNo, String, bool)>,
     /// Hashes of the ID numbers that were transferred from one person to another, in order.
-    pub(super) handed: Vec<(String, [PersonNo; 2])>,
+    pub(super) transfers: Vec<(String, [PersonNo; 2])>,
     /// Persons whose record switched to another ID number that someone else holds, with the hash of the new number.
     reclaimed: FxHashMap<PersonNo, String>,
-    pub(super) givers: shared_numbers::SurnamesByNumber,
+    pub(super) surnames: shared_numbers::SurnamesByNumber,
     /// IDs of the review tasks in which a reviewer rejected a new ID number for a record of this batch.
     pub(super) rejected: FxHashSet<String>,
     /// Pairs of an event and a name that appears in its member list.
@@ -65,21 +65,21 @@ impl<'a> Batch<'a> {
         let mut engine = context.engine();
         engine.population = usize::try_from(last).unwrap_or_default();
         Self {
-            lore: context,
+            context,
             engine,
-            seats: Vec::new(),
+            states: Vec::new(),
             by_number: FxHashMap::default(),
             by_reference: FxHashMap::default(),
             links: Vec::new(),
             numbers: Vec::new(),
             merges: Vec::new(),
             moves: Vec::new(),
-            asks: Vec::new(),
+            pending_reviews: Vec::new(),
             pins: BTreeSet::new(),
-            recast: Vec::new(),
-            handed: Vec::new(),
+            doubt_changes: Vec::new(),
+            transfers: Vec::new(),
             reclaimed: FxHashMap::default(),
-            givers: shared_numbers::SurnamesByNumber::default(),
+            surnames: shared_numbers::SurnamesByNumber::default(),
             rejected: FxHashSet::default(),
             listed: FxHashSet::default(),
             touched: BTreeSet::new(),
@@ -91,20 +91,22 @@ impl<'a> Batch<'a> {
     /// Adds a person loaded from the database to the batch. Call it in order of creation, oldest first.
     pub(super) fn add_person(&mut self, state: PersonState) -> PersonNo {
         let person = self.engine.add_stored_person(state.to_engine_person());
-        self.engine.pinned.extend(state.heard.iter().filter(|sourced| sourced.pinned).map(|sourced| sourced.statement.record.id));
-        for sourced in state.heard.iter().filter(|sourced| sourced.doubted) {
+        self.engine
+            .pinned
+            .extend(state.statements.iter().filter(|sourced| sourced.pinned).map(|sourced| sourced.statement.record.id));
+        for sourced in state.statements.iter().filter(|sourced| sourced.doubted) {
             self.engine.claim(&sourced.statement.record, person);
         }
-        self.seats.push(state);
+        self.states.push(state);
         person
     }
 
     /// Gives the engine the frequencies of the names in the batch. Entry 0 of `counts` is the total number of records.
     pub(super) fn count_names<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>, counts: &FxHashMap<i64, u32>) {
-        let Some(field) = self.lore.counted else { return };
+        let Some(field) = self.context.counted_field else { return };
         let all = counts.get(&0).copied().unwrap_or_default();
         for (term, hash) in statements.filter_map(|statement| statement.name) {
-            self.engine.judge.terms.set_frequency(field, term, counts.get(&hash).copied().unwrap_or_default(), all);
+            self.engine.scorer.terms.set_frequency(field, term, counts.get(&hash).copied().unwrap_or_default(), all);
         }
     }
 
@@ -115,12 +117,12 @@ impl<'a> Batch<'a> {
 
     /// Returns the state of the surviving person after the merges of this batch.
     pub(super) fn person(&self, person: PersonNo) -> &PersonState {
-        &self.seats[self.root(person) as usize]
+        &self.states[self.root(person) as usize]
     }
 
     /// Returns the moves of records away from persons that already exist in the database.
-    pub(super) fn moves_on_file(&self) -> impl Iterator<Item = &Move<'a>> {
-        let is_known = |moved: &&Move<'_>| !self.seats[moved.from as usize].is_new;
+    pub(super) fn moves_of_stored_persons(&self) -> impl Iterator<Item = &Move<'a>> {
+        let is_known = |moved: &&Move<'_>| !self.states[moved.from as usize].is_new;
         self.moves.iter().filter(is_known).filter(|moved| self.root(moved.from) != self.root(moved.to))
     }
 
@@ -132,7 +134,7 @@ impl<'a> Batch<'a> {
     pub(super) fn decide(&mut self, query: &'a NormalisedQuery, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
         let assertion = self.choose_record_id(query, statement);
         let decision = match self.by_reference.get(assertion.id).cloned() {
-            Some(known) if known.statement.as_ref().is_some_and(|known| known.said.covers(&assertion.said)) => {
+            Some(known) if known.statement.as_ref().is_some_and(|known| known.attributes.covers(&assertion.attributes)) => {
                 stored_decision(&known, assertion)
             }
             Some(known) => self.resolve_update(assertion, statement, &known),
@@ -149,20 +151,20 @@ impl<'a> Batch<'a> {
     /// Several persons can share one reference, such as an account, a family or a village. Such a reference does not link
     /// them, and each name under it is filed as a separate record.
     fn choose_record_id(&self, query: &'a NormalisedQuery, statement: &Statement) -> Assertion<'a> {
-        let may_be_shared = query.has_reference && query.said.name.is_some();
+        let may_be_shared = query.has_reference && query.attributes.name.is_some();
         let known = self.by_reference.get(&query.reference_id).filter(|_| may_be_shared);
         let is_other_person = |known: &&LinkedRecord| {
-            let covers = known.statement.as_ref().is_some_and(|known| known.said.covers(&query.said));
+            let covers = known.statement.as_ref().is_some_and(|known| known.attributes.covers(&query.attributes));
             !covers
                 && (self.engine.is_other_person(&statement.record, self.root(known.person))
                     || (query.is_account && is_another_payee(statement, known))
                     || self.replaces_list_member(query, statement, known))
         };
         match known.filter(is_other_person) {
-            None => Assertion { standard: query, id: &query.reference_id, beside: None },
+            None => Assertion { query, id: &query.reference_id, reference_owner: None },
             Some(known) => {
                 let needs_review = !self.by_reference.contains_key(&query.named_id) && !self.has_shifted(query, statement, known);
-                Assertion { standard: query, id: &query.named_id, beside: needs_review.then_some(known.person) }
+                Assertion { query, id: &query.named_id, reference_owner: needs_review.then_some(known.person) }
             }
         }
     }
@@ -187,9 +189,9 @@ impl<'a> Batch<'a> {
             doubted,
             pinned: false,
         };
-        self.seats[person as usize].heard.push(sourced);
+        self.states[person as usize].statements.push(sourced);
         self.touched.insert(person);
-        self.links.push(Link { person, asked: assertion, statement: Arc::clone(statement), evidence, remarks, is_known });
+        self.links.push(Link { person, assertion, statement: Arc::clone(statement), evidence, remarks, is_known });
     }
 
     /// Returns true if the batch has nothing to write.
@@ -198,7 +200,7 @@ impl<'a> Batch<'a> {
             && self.numbers.is_empty()
             && self.merges.is_empty()
             && self.moves.is_empty()
-            && self.asks.is_empty()
+            && self.pending_reviews.is_empty()
     }
 }
 
@@ -210,7 +212,7 @@ impl<'a> Batch<'a> {
 fn is_another_payee(statement: &Statement, known: &LinkedRecord) -> bool {
     known.statement.as_ref().is_some_and(|previous| {
         let has_number = statement.number.as_ref().is_some_and(|number| previous.gives(&number.hash));
-        let is_renamed = previous.said.name.is_some() && previous.said.name != statement.said.name;
+        let is_renamed = previous.attributes.name.is_some() && previous.attributes.name != statement.attributes.name;
         is_renamed && (previous.name.is_none() || statement.name.is_none()) && !has_number
     })
 }

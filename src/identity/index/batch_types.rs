@@ -8,18 +8,18 @@ use crate::linkage::{PersonNo, score::Score};
 /// A record's normalised attributes of a person, with the ID under which the record is filed.
 #[derive(Clone, Copy)]
 pub(super) struct Assertion<'a> {
-    pub(super) standard: &'a NormalisedQuery,
+    pub(super) query: &'a NormalisedQuery,
     /// The ID derived from the reference, or from reference and name if the reference is filed for someone else.
     pub(super) id: &'a str,
     /// The person who has the reference, if this record's name is new under it and may be that person's new name.
-    pub(super) beside: Option<PersonNo>,
+    pub(super) reference_owner: Option<PersonNo>,
 }
 
 impl Deref for Assertion<'_> {
     type Target = NormalisedQuery;
 
     fn deref(&self) -> &NormalisedQuery {
-        self.standard
+        self.query
     }
 }
 
@@ -42,7 +42,7 @@ impl LinkedRecord {
 /// A pending write that links a new or updated record to a person.
 pub(super) struct Link<'a> {
     pub(super) person: PersonNo,
-    pub(super) asked: Assertion<'a>,
+    pub(super) assertion: Assertion<'a>,
     pub(super) statement: Arc<Statement>,
     pub(super) evidence: Evidence,
     pub(super) remarks: String,
@@ -57,7 +57,7 @@ pub(super) struct Move<'a> {
     pub(super) from: PersonNo,
     pub(super) to: PersonNo,
     /// The record that triggered the move.
-    pub(super) asked: Assertion<'a>,
+    pub(super) assertion: Assertion<'a>,
 }
 
 /// A pending review task: are `person`, to whom the record resolved, and `other` the same? The two are equal when the record
@@ -66,7 +66,7 @@ pub(super) struct PendingReview<'a> {
     pub(super) reason: &'static str,
     pub(super) person: PersonNo,
     pub(super) other: PersonNo,
-    pub(super) asked: Assertion<'a>,
+    pub(super) assertion: Assertion<'a>,
     pub(super) statement: Arc<Statement>,
     pub(super) score: Option<Score>,
     /// The task comes from reconsidering earlier links and is not about the incoming record.

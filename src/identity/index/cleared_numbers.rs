@@ -19,7 +19,7 @@ use model::{clock, event::PersonKey};
 
 /// Selects the source records of the mentions. Input rows: person key, record mark and batch index. Follows redirects,
 /// because the person may have been merged since the lookup.
-const FILED: &str = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
+const SELECT_RECORDS: &str = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
      FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \
      WHERE s.person_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 0), value ->> 0) \
      AND substr(s.reference_id, 1, length(value ->> 1)) = value ->> 1 AND w.said_id = s.said_id";
@@ -38,7 +38,7 @@ pub struct ClearedNumber {
 /// The birth date is ignored, because it may have been corrected along with the number.
 pub(super) fn cleared_review_id(context: &MatchContext, record: &str, stored: &Statement) -> Option<String> {
     let hash = stored.number.as_ref().map(|number| number.hash.clone()).or_else(|| {
-        let (text, class) = number::classify(stored.said.number.as_deref()?, None, stored.said.name.as_deref());
+        let (text, class) = number::classify(stored.attributes.number.as_deref()?, None, stored.attributes.name.as_deref());
         class.is_evidence().then(|| context.keys.number_hash(&text))
     })?;
     Some(write::review_id(context, &[NUMBER_EMPTIED, record, &hash]))
@@ -51,28 +51,29 @@ impl StoreIndex {
         decision_lock::lock(&mut tx).await?;
         let wanted = Arg::rows(mentions.iter().zip(0_i64..).map(|(one, at)| (&one.person, one.record.as_str(), at)));
         let (mut statements, mut tasks) = (BTreeMap::new(), BTreeMap::new());
-        for row in tx.read(FILED, &[wanted]).await? {
+        for row in tx.read(SELECT_RECORDS, &[wanted]).await? {
             let Some(mention) = usize::try_from(row.int(0)).ok().and_then(|at| mentions.get(at)) else { continue };
-            let (record, person, stored) = (row.str(1), row.str(2), self.lore.open(row.str(4), row.str(5))?);
-            let is_lost = mention.lost.iter().any(|number| stored.said.number.as_deref() == Some(number.trim()));
+            let (record, person, stored) = (row.str(1), row.str(2), self.context.open(row.str(4), row.str(5))?);
+            let is_lost = mention.lost.iter().any(|number| stored.attributes.number.as_deref() == Some(number.trim()));
             // A number that is known to be someone else's did not link the record.
-            let id = cleared_review_id(&self.lore, record, &stored).filter(|_| is_lost && !row.str(3).contains(OTHER_NAME));
+            let id = cleared_review_id(&self.context, record, &stored).filter(|_| is_lost && !row.str(3).contains(OTHER_NAME));
             let Some(id) = id else { continue };
-            let attributes = without_number(&stored.said, &NormalisedQuery::of(&mention.query, &self.lore.keys).said);
-            let statement_id = attributes.id(&self.lore.keys);
+            let attributes =
+                without_number(&stored.attributes, &NormalisedQuery::of(&mention.query, &self.context.keys).attributes);
+            let statement_id = attributes.id(&self.context.keys);
             let task = write::NewReviewTask {
                 id: &id,
                 reason: NUMBER_EMPTIED,
                 persons: [person; 2],
                 evidence: Evidence::Reference,
-                weighed: None,
+                scored: None,
                 system: mention.query.system.as_str(),
                 event: mention.query.event.as_str(),
                 record,
                 statement: &statement_id,
             };
-            let task = task.row(&self.lore);
-            statements.insert(statement_id, self.lore.seal(&attributes)?);
+            let task = task.row(&self.context);
+            statements.insert(statement_id, self.context.seal(&attributes)?);
             tasks.entry(id).or_insert(task);
         }
         write::execute_rows(&mut tx, write::ADD_STATEMENTS, statements.into_iter().collect(), &[]).await?;

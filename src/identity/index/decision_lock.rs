@@ -23,7 +23,7 @@ pub(super) struct Merge {
     pub id: String,
     pub at: i64,
     /// The decision counter. 0 for a merge made by an earlier version.
-    pub turn: i64,
+    pub revision: i64,
 }
 
 /// Returns the decision counter: the number of decisions so far.
@@ -63,7 +63,7 @@ pub(super) async fn next_timestamp(tx: &mut Tx) -> Result<i64, Error> {
 /// Returns the last merge that retired a key, or an empty default if there is none.
 pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<Merge, Error> {
     let rows = tx.read(LAST_MERGE, &[retired.into()]).await?;
-    Ok(rows.first().map(|row| Merge { id: row.text(0), at: row.int(1), turn: row.int(2) }).unwrap_or_default())
+    Ok(rows.first().map(|row| Merge { id: row.text(0), at: row.int(1), revision: row.int(2) }).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub struct DryRunResult {
     /// The person of each record, in the order of the records.
     pub persons: Vec<PersonKey>,
     /// The open review tasks, highest score first.
-    pub questions: Vec<ReviewTask>,
+    pub reviews: Vec<ReviewTask>,
 }
 
 /// Links records that were read with `rules`, using `store` as a scratch database.
@@ -36,7 +36,7 @@ async fn link(index: &StoreIndex, rules: &Rules, raws: &[RawRecord]) -> Result<D
     // Read the final persons, because some records moved after they were resolved.
     let rows = index.store.read("SELECT person_key FROM source_record ORDER BY CAST(reference AS BIGINT)", &[]).await?;
     let reviews = index.reviews(Some("open"), None, i64::MAX).await?;
-    Ok(DryRunResult { persons: rows.iter().map(|row| row.str(0).into()).collect(), questions: reviews })
+    Ok(DryRunResult { persons: rows.iter().map(|row| row.str(0).into()).collect(), reviews })
 }
 
 /// Derives the index keys from the file's contents. The result is reproducible, and a leftover database can be decrypted only

@@ -16,7 +16,7 @@ const FIELDS: [(&str, &str); 6] = [
 /// contains no personal values.
 ///
 /// Each item of `fields` is a field name, its similarity level, and whether it supports a match.
-pub fn why<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, bool)>) -> String {
+pub fn explain_review<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, bool)>) -> String {
     let mut fields = fields.peekable();
     let summary = match reason {
         TWO_NUMBERS if fields.peek().is_none() => {
@@ -63,10 +63,10 @@ mod tests {
     fn explains_a_review_task_in_plain_words() {
         let fields = [("name", "equal", true), ("birth_date", "lunar", true), ("address", "none", false), ("xm", "equal", true)];
         assert_eq!(
-            why("uncertain-match", fields.into_iter()),
+            explain_review("uncertain-match", fields.into_iter()),
             "Possibly the same person. Same: name, xm. Similar: birth date. Different: address."
         );
-        assert!(why(OTHER_NAME, [("id_number", "one-edit", true)].into_iter()).ends_with(" Same: identity number."));
-        assert!(why(OTHER_REFERENCE_NAME, std::iter::empty()).ends_with("or several."));
+        assert!(explain_review(OTHER_NAME, [("id_number", "one-edit", true)].into_iter()).ends_with(" Same: identity number."));
+        assert!(explain_review(OTHER_REFERENCE_NAME, std::iter::empty()).ends_with("or several."));
     }
 }

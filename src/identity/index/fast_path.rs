@@ -23,16 +23,16 @@ const SELECT_MENTIONS: &str = "SELECT value ->> 0, e.event_id, e.records FROM {r
 
 /// The normalised queries of a batch, with the resolutions found so far.
 pub(super) struct PartialResolutions {
-    asked: Vec<NormalisedQuery>,
+    queries: Vec<NormalisedQuery>,
     found: Vec<Option<Resolution>>,
     /// The stored records of the unresolved queries.
-    pub(super) files: StoredRecords,
+    pub(super) stored: StoredRecords,
 }
 
 impl PartialResolutions {
     /// Returns the queries that are still unresolved.
-    pub(super) fn open(&self) -> Vec<&NormalisedQuery> {
-        open(&self.asked, &self.found)
+    pub(super) fn unresolved(&self) -> Vec<&NormalisedQuery> {
+        unresolved_queries(&self.queries, &self.found)
     }
 
     /// Resolves the queries of replayed events to the person under whom the event and its record are filed.
@@ -41,10 +41,10 @@ impl PartialResolutions {
     /// has the fresh results for the unresolved queries. They apply to all other events, and supply the remarks that no record
     /// stores.
     pub(super) async fn resolve_replayed(&mut self, store: &Store, matched: Vec<Resolution>) -> Result<(), Error> {
-        let stored = &self.files;
+        let stored = &self.stored;
         let filed = |query: &NormalisedQuery| query.ids().map(|id| stored.by_reference.get_key_value(id));
         let mut wanted = FxHashSet::default();
-        for query in open(&self.asked, &self.found) {
+        for query in unresolved_queries(&self.queries, &self.found) {
             wanted.extend(filed(query).into_iter().flatten().map(|(_, entry)| (entry.key.as_str(), query.event.as_str())));
         }
         let rows = if wanted.is_empty() { Vec::new() } else { store.read(SELECT_MENTIONS, &[Arg::rows(wanted)]).await? };
@@ -53,11 +53,11 @@ impl PartialResolutions {
             marks.entry((row.str(0), row.str(1))).or_default().extend(row.str(2).split_whitespace());
         }
         let mut matched = matched.into_iter();
-        for (query, found) in self.asked.iter().zip(&mut self.found).filter(|(_, found)| found.is_none()) {
+        for (query, found) in self.queries.iter().zip(&mut self.found).filter(|(_, found)| found.is_none()) {
             // Try the record with this exact name first, because several persons may share the reference.
             let recorded = filed(query).into_iter().rev().flatten().find_map(|(id, entry)| {
                 let record = RecordMark::of(id).among(marks.get(&(entry.key.as_str(), query.event.as_str()))?)?;
-                Some(answer(query, entry, record))
+                Some(to_resolution(query, entry, record))
             });
             *found = match (recorded, matched.next()) {
                 (Some(recorded), Some(matched)) if recorded.key == matched.key => {
@@ -81,26 +81,26 @@ impl StoreIndex {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         let clock = self.timings.clock();
         let mut normalised: Vec<NormalisedQuery> =
-            batch.iter().map(|query| NormalisedQuery::of(query, &self.lore.keys)).collect();
-        let clock = self.timings.lap(Phase::Standard, clock);
-        let mut stored = StoredRecords::read(&self.store, &self.lore, &normalised.iter().collect::<Vec<_>>()).await?;
-        let kept = list_positions::kept((&self.store, &self.lore), batch, &normalised, &stored).await?;
+            batch.iter().map(|query| NormalisedQuery::of(query, &self.context.keys)).collect();
+        let clock = self.timings.lap(Phase::Normalise, clock);
+        let mut stored = StoredRecords::read(&self.store, &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
+        let kept = list_positions::filed_positions((&self.store, &self.context), batch, &normalised, &stored).await?;
         if !kept.is_empty() {
             for (at, replacement) in kept {
                 normalised[at] = replacement;
             }
-            stored = StoredRecords::read(&self.store, &self.lore, &normalised.iter().collect::<Vec<_>>()).await?;
+            stored = StoredRecords::read(&self.store, &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
         }
         let mut found: Vec<Option<Resolution>> =
             normalised.iter().map(|normalised| stored_resolution(&stored, normalised)).collect();
         unresolve_related(&normalised, &mut found);
-        stored.retain_for_queries(&open(&normalised, &found));
-        self.timings.lap(Phase::Known, clock);
-        Ok(PartialResolutions { asked: normalised, found, files: stored })
+        stored.retain_for_queries(&unresolved_queries(&normalised, &found));
+        self.timings.lap(Phase::Lookup, clock);
+        Ok(PartialResolutions { queries: normalised, found, stored })
     }
 }
 
-fn open<'a>(normalised: &'a [NormalisedQuery], found: &[Option<Resolution>]) -> Vec<&'a NormalisedQuery> {
+fn unresolved_queries<'a>(normalised: &'a [NormalisedQuery], found: &[Option<Resolution>]) -> Vec<&'a NormalisedQuery> {
     normalised.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(normalised, _)| normalised).collect()
 }
 
@@ -108,7 +108,7 @@ fn open<'a>(normalised: &'a [NormalisedQuery], found: &[Option<Resolution>]) -> 
 /// order.
 fn unresolve_related(normalised: &[NormalisedQuery], found: &mut [Option<Resolution>]) {
     let unresolved: FxHashSet<&str> =
-        open(normalised, found).into_iter().map(|normalised| normalised.reference_id.as_str()).collect();
+        unresolved_queries(normalised, found).into_iter().map(|normalised| normalised.reference_id.as_str()).collect();
     for (normalised, found) in normalised.iter().zip(found) {
         if unresolved.contains(normalised.reference_id.as_str()) {
             *found = None;
@@ -119,11 +119,12 @@ fn unresolve_related(normalised: &[NormalisedQuery], found: &mut [Option<Resolut
 /// Returns the resolution of a query whose stored record already contains all its attributes.
 fn stored_resolution(stored: &StoredRecords, query: &NormalisedQuery) -> Option<Resolution> {
     let mut filed = query.ids().into_iter().filter_map(|id| stored.by_reference.get_key_value(id));
-    let (id, entry) = filed.find(|(_, entry)| entry.said.as_ref().is_some_and(|attributes| attributes.covers(&query.said)))?;
-    Some(answer(query, entry, RecordMark::of(id)))
+    let (id, entry) =
+        filed.find(|(_, entry)| entry.attributes.as_ref().is_some_and(|attributes| attributes.covers(&query.attributes)))?;
+    Some(to_resolution(query, entry, RecordMark::of(id)))
 }
 
-fn answer(query: &NormalisedQuery, entry: &StoredRecord, record: RecordMark) -> Resolution {
+fn to_resolution(query: &NormalisedQuery, entry: &StoredRecord, record: RecordMark) -> Resolution {
     let evidence = if query.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
     let remarks = load::remarks(&entry.remarks).map(remark::quality).chain(remark::on_number(query)).collect();
     Resolution { key: entry.key.clone(), record, evidence, created: false, remarks }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{StoreIndex, golden, number, standard::RawAttributes, zeros};
+use super::{StoreIndex, golden, number, standard::RawAttributes, zero_numbers};
 use db::{Arg, Error, Row, Store};
 use model::{
     china::text::{compact_upper, comparison_form, mask, visible_text},
@@ -78,7 +78,7 @@ impl StoreIndex {
         if row.str(2) != "active" {
             return String::new();
         }
-        let Ok(golden) = golden::open(&self.lore.keys, row.str(1)) else { return UNDECRYPTABLE.to_owned() };
+        let Ok(golden) = golden::open(&self.context.keys, row.str(1)) else { return UNDECRYPTABLE.to_owned() };
         let value = |field: &str| golden.0.get(field).map_or("", |surviving| surviving.value.as_str());
         self.name_hash(value("name"), value("id_number"))
     }
@@ -90,7 +90,7 @@ impl StoreIndex {
         if name.is_empty() || last.chars().count() < SUFFIX_LEN {
             return String::new();
         }
-        hex::encode(&self.lore.keys.hash(b"find", &[&name, &last])[..16])
+        hex::encode(&self.context.keys.hash(b"find", &[&name, &last])[..16])
     }
 
     /// Returns the person who holds an ID number.
@@ -103,11 +103,14 @@ impl StoreIndex {
         }
         let (text, _) = number::classify(number, None, None);
         let sql = "SELECT person_key FROM person_identifier WHERE number_hash = $1 AND active = 1";
-        let rows = self.store.read(sql, &[self.lore.keys.number_hash(&text).into()]).await?;
+        let rows = self.store.read(sql, &[self.context.keys.number_hash(&text).into()]).await?;
         if let Some(row) = rows.first() {
             return Ok(Some(row.text(0).into()));
         }
-        Ok(zeros::bearers(&self.store, &self.lore.keys, &[number]).await?.pop().map(|bearer| bearer.key.into()))
+        Ok(zero_numbers::resolve_claimants(&self.store, &self.context.keys, &[number])
+            .await?
+            .pop()
+            .map(|bearer| bearer.key.into()))
     }
 
     /// Returns the holder of an ID number, but only if a version of one of their records has this name. The caller must know
@@ -119,8 +122,9 @@ impl StoreIndex {
         let Some(key) = self.by_number(&visible_text(number)).await? else { return Ok(None) };
         let (wanted, records) = (comparison_form(name), self.records(&key).await?);
         let named = |attributes: &RawAttributes| attributes.name.as_deref().is_some_and(|name| comparison_form(name) == wanted);
-        let known =
-            records.iter().any(|record| named(&record.said) || record.history.iter().any(|(_, attributes)| named(attributes)));
+        let known = records
+            .iter()
+            .any(|record| named(&record.attributes) || record.history.iter().any(|(_, attributes)| named(attributes)));
         Ok((known && !wanted.is_empty()).then_some(key))
     }
 
@@ -137,7 +141,7 @@ impl StoreIndex {
 
     /// Maximum number of results of [`Self::by_name`]. The limit covers the whole province, even for an officer of one
     /// county.
-    pub const MOST_NAMESAKES: i64 = 1_000;
+    pub const MAX_NAMESAKES: i64 = 1_000;
 
     /// Returns the persons with this name whose ID number ends in `last`. Indexes recent changes first, so that an officer
     /// who has just seen a record finds its person.
@@ -151,13 +155,7 @@ impl StoreIndex {
         }
         self.index_names().await?;
         let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";
-        Ok(self
-            .store
-            .read(sql, &[hash.into(), Self::MOST_NAMESAKES.into()])
-            .await?
-            .iter()
-            .map(|row| row.text(0).into())
-            .collect())
+        Ok(self.store.read(sql, &[hash.into(), Self::MAX_NAMESAKES.into()]).await?.iter().map(|row| row.text(0).into()).collect())
     }
 
     /// Returns masked names for display in lists, by requested key. The name is empty if the person's profile cannot be
@@ -174,7 +172,7 @@ impl StoreIndex {
                    JOIN person p ON p.person_key = COALESCE(r.new_key, value ->> 0)";
         let mut names = BTreeMap::new();
         for row in self.store.read(sql, &[Arg::from(&Value::Array(rows))]).await? {
-            let name = match golden::open(&self.lore.keys, row.str(1)) {
+            let name = match golden::open(&self.context.keys, row.str(1)) {
                 Ok(golden) => golden.0.get("name").map(|name| mask(&name.value)),
                 Err(_) => Some(String::new()),
             };

@@ -29,7 +29,7 @@ pub struct GoldenRecord(pub BTreeMap<String, SurvivingValue>);
 
 /// One source record's candidate values for the golden record.
 pub(super) struct CandidateValues<'a> {
-    pub(super) said: &'a RawAttributes,
+    pub(super) attributes: &'a RawAttributes,
     /// The parsed form of `attributes`.
     pub(super) record: &'a Record,
     pub(super) system: &'a str,
@@ -50,7 +50,7 @@ pub(super) fn golden(rules: &Rules, candidates: &[CandidateValues<'_>]) -> Golde
             index.unwrap_or(usize::MAX)
         };
         let eligible = candidates.iter().filter(|candidate| !(field == "id_number" && candidate.doubted));
-        let eligible = eligible.filter_map(|candidate| Some((candidate.said.get(field)?, candidate)));
+        let eligible = eligible.filter_map(|candidate| Some((candidate.attributes.get(field)?, candidate)));
         let best = eligible.min_by_key(|(value, candidate)| {
             let read =
                 index.filter(|index| candidate.record.states(*index)).and_then(|index| candidate.record.values[index].as_ref());
@@ -97,7 +97,7 @@ pub(super) fn open(keys: &IdentityKeys, sealed: &str) -> Result<GoldenRecord, Er
 mod tests {
     use super::*;
 
-    fn said(name: &str, number: &str) -> RawAttributes {
+    fn attributes(name: &str, number: &str) -> RawAttributes {
         let filled = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         RawAttributes { name: filled(name), number: filled(number), ..RawAttributes::default() }
     }
@@ -108,7 +108,7 @@ mod tests {
             |raw: &RawAttributes| Record::of(&rules, &RawAttributes::FIELDS.map(|field| raw.get(field).map(str::to_owned)));
         let records: Vec<Record> = candidates.iter().map(|(_, _, raw, _)| read(raw)).collect();
         let candidates = candidates.iter().zip(&records).map(|(&(system, at, raw, doubted), record)| CandidateValues {
-            said: raw,
+            attributes: raw,
             record,
             system,
             at,
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn placeholders_and_partial_values_rank_last() {
         for partial in ["不详", "王先生", "王*英", "王xiu英", "李丽之女"] {
-            let candidates = [("marriage", 2, &said(partial, ""), false), ("x", 1, &said("王秀英", ""), false)];
+            let candidates = [("marriage", 2, &attributes(partial, ""), false), ("x", 1, &attributes("王秀英", ""), false)];
             assert_eq!(
                 (chosen(&candidates, "name"), chosen(&candidates[..1], "name")),
                 ("王秀英".to_owned(), partial.to_owned())
@@ -140,17 +140,17 @@ mod tests {
 
     #[test]
     fn values_rank_by_quality_then_source_then_recency() {
-        let (wild, old, new) = (said("王?", ""), said("王喆", ""), said("王哲", ""));
+        let (wild, old, new) = (attributes("王?", ""), attributes("王喆", ""), attributes("王哲", ""));
         assert_eq!(chosen(&[("marriage", 3, &wild, false), ("x", 1, &old, false), ("y", 2, &new, false)], "name"), "王哲");
         assert_eq!(chosen(&[("urban-dibao", 1, &old, false), ("y", 2, &new, false)], "name"), "王喆");
-        let (strong, bad) = (said("", "220171197001010053"), said("", "220171197001010054"));
+        let (strong, bad) = (attributes("", "220171197001010053"), attributes("", "220171197001010054"));
         assert_eq!(chosen(&[("urban-dibao", 2, &bad, false), ("x", 1, &strong, false)], "id_number"), "220171197001010053");
         assert_eq!(chosen(&[("x", 1, &strong, true)], "id_number"), "", "somebody else's number is not used");
     }
 
     #[test]
     fn the_order_of_candidates_does_not_matter() {
-        let (one, two) = (said("王喆", ""), said("王哲", ""));
+        let (one, two) = (attributes("王喆", ""), attributes("王哲", ""));
         let forward = chosen(&[("x", 1, &one, false), ("x", 1, &two, false)], "name");
         assert_eq!(forward, chosen(&[("x", 1, &two, false), ("x", 1, &one, false)], "name"));
     }

@@ -43,7 +43,7 @@ const PUT_SOURCES: &str = "INSERT INTO household_source (source_id, household_ke
      ON CONFLICT (source_id) DO UPDATE SET household_key = excluded.household_key, event_id = excluded.event_id, at = excluded.at, \
      deleted = 0";
 const DELETE: &str = "UPDATE household_source SET deleted = 1 FROM {rows} WHERE source_id = value ->> 0";
-const FILED: &str =
+const SELECT_KEYS: &str =
     "SELECT f.source_id, f.household_key FROM {rows} CROSS JOIN household_source f WHERE f.source_id = value ->> 0";
 const CLEAR: &str = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 0 FROM {rows})";
 const PUT_MEMBERS: &str = "INSERT INTO household_member (source_id, person_key, relation) \
@@ -73,7 +73,7 @@ pub(super) async fn look_up_keys(
     families: &[FamilyRef],
 ) -> Result<Vec<Option<String>>, Error> {
     let sources: Vec<String> = families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect();
-    let rows = store.read(FILED, &[Arg::rows(&sources)]).await?;
+    let rows = store.read(SELECT_KEYS, &[Arg::rows(&sources)]).await?;
     let filed: BTreeMap<&str, String> = rows.iter().map(|row| (row.str(0), row.text(1))).collect();
     Ok(sources.iter().map(|source| filed.get(source.as_str()).cloned()).collect())
 }

@@ -26,7 +26,7 @@ pub struct IdentityKeys {
     hmac: Mac,
     aes: Cipher,
     /// The previous key during a key rotation, for decrypting older values.
-    before: Option<Cipher>,
+    previous: Option<Cipher>,
     /// The digest under which processes with these keys register. Empty if the keys are not a hub's.
     pub(super) digest: String,
 }
@@ -38,13 +38,13 @@ pub const PURPOSES: [&str; 4] =
 impl IdentityKeys {
     /// Creates the keys from raw bytes. Both must be random and kept for the life of the index.
     pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
-        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), before: None, digest: String::new() }
+        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), previous: None, digest: String::new() }
     }
 
     /// Derives the index keys from the hub's keys.
     pub fn of(keys: &Keys) -> Self {
-        let previous = keys.before.as_ref().map(|previous| Cipher::new(&previous.aes));
-        Self { before: previous, digest: db::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
+        let previous = keys.previous.as_ref().map(|previous| Cipher::new(&previous.aes));
+        Self { previous, digest: db::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
     }
 
     /// Returns the keyed hash of a normalised ID number as 64 hex digits. It allows joins without revealing the number.
@@ -89,11 +89,11 @@ impl IdentityKeys {
     /// The keys do not match, or the database failed.
     pub async fn verify_against(&self, store: &db::Store) -> Result<(), db::Error> {
         let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
-        for row in store.read_if_there("identity_key_check", sql, &[]).await? {
+        for row in store.read_if_exists("identity_key_check", sql, &[]).await? {
             match self.open(super::store_index::CHECK, row.str(0)) {
                 Err(_) if row.str(1) == "aes-next" => {
                     let fault = Fault::new(WRONG_KEY, "a key rotation has begun, and this file lacks the new keys");
-                    return Err(db::Error::Unfit(Box::new(fault.hint("use the file that `civilhub keys rotate` wrote"))));
+                    return Err(db::Error::Incompatible(Box::new(fault.hint("use the file that `civilhub keys rotate` wrote"))));
                 }
                 opened => drop(opened?),
             }
@@ -117,7 +117,7 @@ impl IdentityKeys {
 
     /// Returns whether a key rotation is in progress.
     pub(super) fn is_rotating(&self) -> bool {
-        self.before.is_some()
+        self.previous.is_some()
     }
 
     /// Records the start of a key rotation. Call it before encrypting anything with the new keys.
@@ -137,14 +137,14 @@ impl IdentityKeys {
     /// Decrypts a value from [`Self::seal`], with the current or the previous key.
     pub(super) fn open(&self, purpose: &str, sealed: &str) -> Result<String, db::Error> {
         let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
-        let plain = with(&self.aes).or_else(|| with(self.before.as_ref()?)).ok_or_else(|| wrong_key("decrypted"))?;
+        let plain = with(&self.aes).or_else(|| with(self.previous.as_ref()?)).ok_or_else(|| wrong_key("decrypted"))?;
         String::from_utf8(plain).map_err(|_| wrong_key("decoded"))
     }
 }
 
 fn wrong_key(operation: &str) -> db::Error {
     let fault = Fault::new(WRONG_KEY, format!("a value of the person index cannot be {operation}"));
-    db::Error::Unfit(Box::new(fault.hint("use the key file that the database was created with")))
+    db::Error::Incompatible(Box::new(fault.hint("use the key file that the database was created with")))
 }
 
 #[cfg(test)]
@@ -196,7 +196,7 @@ mod tests {
         let fits = async |keys: &Keys| IdentityKeys::of(keys).verify_against(&store).await.is_ok();
         for _ in 0..2 {
             let both = old.next().unwrap();
-            let new = Keys { before: None, ..both.clone() };
+            let new = Keys { previous: None, ..both.clone() };
             IdentityKeys::of(&both).begin_rotation(&store).await.unwrap();
             assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, false]);
             let last = std::sync::Mutex::new(String::new());

@@ -26,8 +26,8 @@ struct Member<'a> {
     /// Index of the query in the batch.
     at: usize,
     /// Position in the member list.
-    place: usize,
-    asked: &'a NormalisedQuery,
+    position: usize,
+    normalised: &'a NormalisedQuery,
 }
 
 /// The members of one household, across all its versions in a batch.
@@ -42,7 +42,7 @@ struct MemberList<'a> {
 
 /// Finds the queries whose member is filed under a different list position. Returns each one's batch index, and the query
 /// normalised with the filed position.
-pub(super) async fn kept(
+pub(super) async fn filed_positions(
     (store, context): (&Store, &MatchContext),
     batch: &[PersonQuery],
     normalised: &[NormalisedQuery],
@@ -50,9 +50,9 @@ pub(super) async fn kept(
 ) -> Result<Vec<(usize, NormalisedQuery)>, Error> {
     let lists = changed(context, batch, normalised, stored);
     let ids: Vec<String> = lists.iter().flat_map(|list| list.ids.clone()).collect();
-    let mut statements = source_records::words(store, context, &ids).await?;
+    let mut statements = source_records::statements(store, context, &ids).await?;
     let named: Vec<String> = lists.iter().flat_map(|list| list.named(context, &statements)).map(|(_, id)| id).collect();
-    let more = source_records::words(store, context, &named).await?;
+    let more = source_records::statements(store, context, &named).await?;
     statements.extend(more);
     let mut repositioned = Vec::new();
     for list in &lists {
@@ -74,12 +74,12 @@ fn changed<'a>(
     let mut all: BTreeMap<(&str, &str), Vec<Member<'a>>> = BTreeMap::new();
     for (at, (query, normalised)) in batch.iter().zip(normalised).enumerate() {
         if let Some((path, position)) = split_reference(&query.reference) {
-            all.entry((query.system.as_str(), path)).or_default().push(Member { at, place: position, asked: normalised });
+            all.entry((query.system.as_str(), path)).or_default().push(Member { at, position, normalised });
         }
     }
     let mut lists = Vec::new();
     for ((system, path), members) in all {
-        if !members.iter().all(|member| stored.has_name_of(member.asked)) {
+        if !members.iter().all(|member| stored.has_name_of(member.normalised)) {
             let mut list = MemberList { system, path, members, ids: Vec::new() };
             list.ids = (0..MAX_MEMBERS).map(|position| context.keys.reference_id(system, &list.reference(position))).collect();
             lists.push(list);
@@ -104,7 +104,7 @@ impl MemberList<'_> {
     fn named(&self, context: &MatchContext, statements: &StatementsByRecord) -> Vec<(usize, String)> {
         let mut named = Vec::new();
         for position in (0..MAX_MEMBERS).filter(|position| statements.contains_key(&self.ids[*position])) {
-            for name in self.members.iter().filter_map(|member| member.asked.said.name.as_deref()) {
+            for name in self.members.iter().filter_map(|member| member.normalised.attributes.name.as_deref()) {
                 named.push((position, context.keys.named_id(self.system, &self.reference(position), name)));
             }
         }
@@ -119,23 +119,25 @@ impl MemberList<'_> {
             ids.filter_map(|(position, id)| Some((position, Arc::clone(statements.get(&id)?)))).collect();
         let mut moved = Vec::new();
         for member in &self.members {
-            let now = context.of(member.asked);
-            let namesakes: Vec<_> = filed.iter().filter(|(_, before)| before.said.name == now.said.name).collect();
+            let now = context.statement_of(member.normalised);
+            let namesakes: Vec<_> = filed.iter().filter(|(_, before)| before.attributes.name == now.attributes.name).collect();
             let is_hers = |position: &usize| namesakes.iter().all(|(other, before)| other == position && fits(before, &now));
             let former = namesakes.first().map(|(position, _)| *position).filter(is_hers);
-            let position = former.filter(|_| self.is_alone(member)).unwrap_or(member.place);
-            moved.extend((position != member.place).then_some((member.at, position)));
+            let position = former.filter(|_| self.is_alone(member)).unwrap_or(member.position);
+            moved.extend((position != member.position).then_some((member.at, position)));
             // The list's next version may be in this batch too, and is compared with this one.
-            filed.retain(|(other, before)| *other != position || before.said.name != now.said.name);
+            filed.retain(|(other, before)| *other != position || before.attributes.name != now.attributes.name);
             filed.push((position, now));
         }
         moved
     }
 
     fn is_alone(&self, member: &Member<'_>) -> bool {
-        let mut others =
-            self.members.iter().filter(|other| other.asked.event == member.asked.event && other.place != member.place);
-        others.all(|other| other.asked.said.name != member.asked.said.name)
+        let mut others = self
+            .members
+            .iter()
+            .filter(|other| other.normalised.event == member.normalised.event && other.position != member.position);
+        others.all(|other| other.normalised.attributes.name != member.normalised.attributes.name)
     }
 }
 

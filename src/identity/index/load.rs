@@ -1,7 +1,7 @@
 //! Loads all candidate persons for a batch, from the in-memory index or, if not cached, from the database.
 
-mod answers;
 mod person_states;
+mod review_decisions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,21 +24,21 @@ use super::{
 use crate::linkage::{
     PersonNo, Rules,
     blocks::{RankedCandidate, Ranking},
-    engine::NEAR_ENOUGH,
+    engine::MIN_SHARED_KEYS,
     trailing_zeros::linkable_number,
 };
 use db::{Arg, Error, Tx};
-use person_states::seat;
+use person_states::load_states;
 
-pub(super) use answers::load_cannot_links;
 pub(super) use person_states::{PAGE, read, read_one};
+pub(super) use review_decisions::load_cannot_links;
 
 /// Maximum number of candidates loaded per query, best first. Slightly more than are compared, because a link may add new
 /// candidates.
 const MAX_CANDIDATES: usize = 8;
 /// Number of blocking keys shared by all persons with one surname and birth date, in both calendars. With a different name,
 /// two ID numbers need more in common to be one citizen's, such as a home or more of the name.
-const ONE_BIRTHDAY: u32 = 3;
+const SAME_BIRTH_DATE_KEYS: u32 = 3;
 
 const SELECT_SURNAMES: &str =
     "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
@@ -55,21 +55,21 @@ pub(super) async fn load<'a>(
     let mut persons: BTreeSet<u32> = filed.values().map(|person| index.root(*person)).collect();
     persons.extend(queries.iter().filter_map(|(queries, _)| index.holder(&queries.evidence()?.hash)));
     let mut states = BTreeMap::new();
-    seat(tx, (context, index), persons, &mut states).await?;
+    load_states(tx, (context, index), persons, &mut states).await?;
     statements.extend(disputed(index, &statements, &states));
     let near = neighbours(index, &statements, &states);
-    seat(tx, (context, index), near, &mut states).await?;
+    load_states(tx, (context, index), near, &mut states).await?;
     // A number ending in 000 links only if no twin has it too, so load everyone who gives it.
     let (crowded, others): (Vec<u64>, Vec<u64>) =
-        uncut(&context.rules, &statements, &states).into_iter().partition(|number| index.is_crowded(*number));
-    seat(tx, (context, index), index.persons_with_numbers(others.into_iter()), &mut states).await?;
+        zero_numbers(&context.rules, &statements, &states).into_iter().partition(|number| index.is_crowded(*number));
+    load_states(tx, (context, index), index.persons_with_numbers(others.into_iter()), &mut states).await?;
     let mut batch = Batch::new(context, index.last);
     batch.engine.crowded.extend(crowded);
     // Add persons oldest first, because the older one keeps the key in a merge.
     let numbers: FxHashMap<u32, PersonNo> =
         states.into_iter().map(|(person, state)| (person, batch.add_person(PersonState::clone(&state)))).collect();
     let at = |person: u32| numbers.get(&index.root(person)).copied();
-    fill(&mut batch, index, &statements, at);
+    index_loaded_persons(&mut batch, index, &statements, at);
     for (queries, _) in queries {
         if let Some(number) = queries.evidence()
             && let Some(person) = index.holder(&number.hash).and_then(at)
@@ -77,7 +77,7 @@ pub(super) async fn load<'a>(
             batch.by_number.insert(number.hash.clone(), person);
         }
     }
-    for (reference, StoredRecord { remarks, said, said_id, key }) in &stored.by_reference {
+    for (reference, StoredRecord { remarks, attributes: said, statement_id: said_id, key }) in &stored.by_reference {
         if let Some(person) = filed.get(key).copied().and_then(at) {
             let statement = said.as_ref().map(|said| context.statement(said_id, said));
             let linked = LinkedRecord { person, statement, remarks: remarks.clone() };
@@ -87,9 +87,9 @@ pub(super) async fn load<'a>(
     batch.count_names(queries.iter().map(|(_, statement)| &**statement), &index.names);
     batch.record_member_names(queries.iter().map(|(queries, _)| *queries));
     load_surnames(tx, &mut batch, &statements).await?;
-    let by_key = batch.seats.iter().map(|state| state.key.as_str()).zip(0..).collect();
+    let by_key = batch.states.iter().map(|state| state.key.as_str()).zip(0..).collect();
     load_cannot_links(tx, &mut batch.engine, &by_key).await?;
-    answers::load_rejected_numbers(tx, context, &mut batch, queries).await?;
+    review_decisions::load_rejected_numbers(tx, context, &mut batch, queries).await?;
     Ok(batch)
 }
 
@@ -112,10 +112,10 @@ fn distinct_statements(
 ) -> Vec<Arc<Statement>> {
     let mut distinct = BTreeMap::new();
     for (queries, statement) in queries {
-        let on_file = |id: &str| stored.by_reference.get(id)?.said.as_ref();
+        let on_file = |id: &str| stored.by_reference.get(id)?.attributes.as_ref();
         let before = on_file(&queries.reference_id);
         // The reference may belong to someone else.
-        if before.is_none_or(|before| before.name != queries.said.name) {
+        if before.is_none_or(|before| before.name != queries.attributes.name) {
             distinct.insert(statement.id.clone(), Arc::clone(statement));
         }
         for before in [before, on_file(&queries.named_id)].into_iter().flatten() {
@@ -148,13 +148,14 @@ fn neighbours(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTree
     for statement in statements {
         let is_numbered =
             statement.number.as_ref().is_some_and(|number| number.class == Class::Strong && undisputed(&number.hash));
-        let near = index.rank_candidates(&statement.found.keys, &mut ranking).iter().take(MAX_CANDIDATES);
-        let is_stranger = |near: &RankedCandidate| index.is_stranger(near.person, statement.found.sound);
+        let near = index.rank_candidates(&statement.index_entry.keys, &mut ranking).iter().take(MAX_CANDIDATES);
+        let is_stranger = |near: &RankedCandidate| index.is_stranger(near.person, statement.index_entry.sound);
         // The statement's likely person has no movable record that could go to a namesake.
-        let is_settled = near.clone().all(|near| near.shared < NEAR_ENOUGH || is_stranger(near) || index.is_settled(near.person));
+        let is_settled =
+            near.clone().all(|near| near.shared < MIN_SHARED_KEYS || is_stranger(near) || index.is_settled(near.person));
         let is_skipped = |near: &RankedCandidate| match is_stranger(near) {
-            true => near.shared <= ONE_BIRTHDAY,
-            false => near.shared < NEAR_ENOUGH && is_settled && index.is_settled(near.person),
+            true => near.shared <= SAME_BIRTH_DATE_KEYS,
+            false => near.shared < MIN_SHARED_KEYS && is_settled && index.is_settled(near.person),
         };
         persons.extend(near.filter(|near| !(is_numbered && is_skipped(near))).map(|near| near.person));
     }
@@ -162,7 +163,7 @@ fn neighbours(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTree
 }
 
 /// Returns the terms of the valid ID numbers ending in 000 that the statements or loaded persons give.
-fn uncut(rules: &Rules, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u64> {
+fn zero_numbers(rules: &Rules, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u64> {
     let stated = statements.iter().filter_map(|statement| linkable_number(rules, &*statement.record));
     let loaded = states.values().filter_map(|state| linkable_number(rules, &*state.profile));
     stated.chain(loaded).map(|number| number.term()).collect()
@@ -185,8 +186,13 @@ fn undisputed<'s>(
 }
 
 /// Indexes the blocking keys and ID numbers of the loaded persons in the batch.
-fn fill(batch: &mut Batch<'_>, index: &MemoryIndex, statements: &[Arc<Statement>], at: impl Fn(u32) -> Option<PersonNo>) {
-    let mut keys: Vec<u64> = statements.iter().flat_map(|statement| &statement.found.keys).copied().collect();
+fn index_loaded_persons(
+    batch: &mut Batch<'_>,
+    index: &MemoryIndex,
+    statements: &[Arc<Statement>],
+    at: impl Fn(u32) -> Option<PersonNo>,
+) {
+    let mut keys: Vec<u64> = statements.iter().flat_map(|statement| &statement.index_entry.keys).copied().collect();
     keys.sort_unstable();
     keys.dedup();
     for key in keys {
@@ -194,7 +200,7 @@ fn fill(batch: &mut Batch<'_>, index: &MemoryIndex, statements: &[Arc<Statement>
             batch.engine.put(key, person);
         }
     }
-    for (person, state) in (0..).zip(&batch.seats) {
+    for (person, state) in (0..).zip(&batch.states) {
         batch.by_number.extend(state.numbers.iter().map(|number| (number.clone(), person)));
     }
 }

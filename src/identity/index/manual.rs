@@ -5,6 +5,7 @@ mod change;
 mod claims;
 mod correct;
 mod followup_reviews;
+mod legacy_merge_log;
 mod merged_numbers;
 mod nameless;
 mod rebuild;
@@ -15,7 +16,6 @@ mod review_tasks;
 mod sides;
 mod split;
 mod undo;
-mod unnoted;
 
 pub use change::{Change, NO_CHANGE};
 pub use correct::NO_CORRECTION;
@@ -128,11 +128,11 @@ impl StoreIndex {
     }
 
     async fn are_marked_different(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
-        Ok(!self.reasons_apart(tx, one, other).await?.is_empty())
+        Ok(!self.cannot_link_reasons(tx, one, other).await?.is_empty())
     }
 
     /// Returns the reasons why two persons are marked as different. Empty if they are not.
-    async fn reasons_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Fault> {
+    async fn cannot_link_reasons(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Fault> {
         let sql = format!("SELECT reason FROM cannot_link WHERE lifted_at = 0 AND {}", pair());
         let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await;
         rows.map(|rows| rows.iter().map(|row| row.text(0)).collect()).map_err(|error| error.fault())

@@ -20,7 +20,7 @@ use model::event::PersonKey;
 
 /// Capacity of the parsed statement cache, about 10 MB when full. Statements are immutable, so other routers never invalidate
 /// an entry.
-const CACHE: u64 = 8_000;
+const CACHE_CAPACITY: u64 = 8_000;
 /// Encryption purpose of ID numbers.
 pub(super) const NUMBER: &str = "number";
 /// Encryption purpose of statements.
@@ -36,10 +36,10 @@ pub(super) fn unseal(keys: &IdentityKeys, sealed: &str) -> Result<RawAttributes,
 /// A record's attributes of a person, parsed for comparison.
 pub(super) struct Statement {
     pub(super) id: String,
-    pub(super) said: Arc<RawAttributes>,
+    pub(super) attributes: Arc<RawAttributes>,
     /// The normalised record. It may move to another person as long as it has no ID number that counts as evidence.
     pub(super) record: Arc<Record>,
-    pub(super) found: IndexEntry,
+    pub(super) index_entry: IndexEntry,
     /// The ID number, if it counts as evidence.
     pub(super) number: Option<Number>,
     /// The name's term, and its keyed hash in the database.
@@ -52,9 +52,9 @@ pub(super) struct IndexEntry {
     pub(super) keys: Vec<u64>,
     pub(super) sound: PhoneticDigest,
     /// No ID number ties the statement to its person, so it may turn out to be someone else's.
-    pub(super) is_loose: bool,
+    pub(super) is_movable: bool,
     /// The term of its ID number, if that is valid and ends in 000.
-    pub(super) uncut: Option<u64>,
+    pub(super) zero_number: Option<u64>,
 }
 
 impl Statement {
@@ -75,10 +75,10 @@ pub(super) struct MatchContext {
     pub(super) weights: Weights,
     pub(super) keys: IdentityKeys,
     /// Index of the field whose term frequencies are counted.
-    pub(super) counted: Option<usize>,
+    pub(super) counted_field: Option<usize>,
     /// Index of the ID number field.
     number: Option<usize>,
-    read: Cache<String, Arc<Statement>>,
+    cache: Cache<String, Arc<Statement>>,
 }
 
 impl MatchContext {
@@ -88,8 +88,8 @@ impl MatchContext {
         let weights = Weights::new(&rules, model)?;
         let counted = rules.fields.iter().position(|field| field.terms);
         let number = rules.of_kind(Kind::Number);
-        let cache = Cache::builder().max_capacity(CACHE).eviction_policy(EvictionPolicy::lru()).build();
-        Ok(Self { rules, weights, keys, counted, number, read: cache })
+        let cache = Cache::builder().max_capacity(CACHE_CAPACITY).eviction_policy(EvictionPolicy::lru()).build();
+        Ok(Self { rules, weights, keys, counted_field: counted, number, cache })
     }
 
     /// Creates an empty linking engine.
@@ -101,19 +101,19 @@ impl MatchContext {
     }
 
     /// Returns the parsed statement of a query.
-    pub(super) fn of(&self, query: &NormalisedQuery) -> Arc<Statement> {
-        self.statement(&query.said_id, &query.said)
+    pub(super) fn statement_of(&self, query: &NormalisedQuery) -> Arc<Statement> {
+        self.statement(&query.statement_id, &query.attributes)
     }
 
     /// Returns the statement that results from applying a query's attributes to a record's earlier ones.
     pub(super) fn followed_by(&self, previous: &RawAttributes, query: &NormalisedQuery) -> Arc<Statement> {
-        let attributes = previous.updated_with(&query.said);
+        let attributes = previous.updated_with(&query.attributes);
         self.statement(&attributes.id(&self.keys), &Arc::new(attributes))
     }
 
     /// Returns the parsed statement with this ID, from the cache if possible.
     pub(super) fn statement(&self, id: &str, attributes: &Arc<RawAttributes>) -> Arc<Statement> {
-        self.read.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(attributes))))
+        self.cache.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(attributes))))
     }
 
     /// Decrypts and parses a stored statement. It bypasses the statement cache, because it is cached with its person if at
@@ -169,8 +169,8 @@ impl MatchContext {
         IndexEntry {
             keys: blocking_keys,
             sound: PhoneticDigest::of(record),
-            is_loose: !self.number.is_some_and(is_tied),
-            uncut: zero_number,
+            is_movable: !self.number.is_some_and(is_tied),
+            zero_number,
         }
     }
 
@@ -186,14 +186,14 @@ impl MatchContext {
         if number.is_none() {
             record.id = movable(id);
         }
-        let name = self.counted.and_then(|field| record.values[field].as_ref()).map(Value::term);
+        let name = self.counted_field.and_then(|field| record.values[field].as_ref()).map(Value::term);
         Statement {
             id: id.to_owned(),
             name: name.map(|term| (term, self.stored_term_hash("name", term))),
-            found: self.index_entry_of(&record),
+            index_entry: self.index_entry_of(&record),
             number,
             record: Arc::new(record),
-            said: attributes,
+            attributes,
         }
     }
 
@@ -242,7 +242,7 @@ mod tests {
         let attributes = RawAttributes { name: Some("王喆".to_owned()), ..RawAttributes::default() };
         let sealed = context.seal(&attributes).unwrap();
         assert!(!sealed.contains("王喆"));
-        assert!(*context.open("x", &sealed).unwrap().said == attributes);
+        assert!(*context.open("x", &sealed).unwrap().attributes == attributes);
         assert!(context.open("y", "AAAA").is_err());
     }
 }

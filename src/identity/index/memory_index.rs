@@ -28,24 +28,24 @@ use crate::linkage::{
 /// Capacity of the person cache, counted as persons plus statements. About 20 MB when full.
 ///
 /// Eviction is by recency, not frequency: a person's record is followed by a family and a case, and then nothing for a month.
-const STATEMENTS: u64 = 20_000;
+const CACHE_CAPACITY: u64 = 20_000;
 
 /// The in-memory index. Persons are identified by their sequence number in the database.
 pub(super) struct MemoryIndex {
     /// The decision counter up to which the index is current. `None` before the first load.
-    pub(super) turn: Option<i64>,
+    pub(super) revision: Option<i64>,
     pub(super) blocks: BlockingIndex,
     /// The holder of each ID number, by shortened hash.
     holders: FxHashMap<[u8; 12], u32>,
     /// The persons who give or gave a valid ID number that ends in 000, by the number's term.
-    uncut: FxHashMap<u64, BTreeSet<u32>>,
+    zero_numbers: FxHashMap<u64, BTreeSet<u32>>,
     /// A summary of each person, indexed by sequence number.
-    briefs: Vec<PersonSummary>,
+    summaries: Vec<PersonSummary>,
     /// The number of records with each name hash. Key 0 has the total.
     pub(super) names: FxHashMap<i64, u32>,
     /// The surviving person of each merged person.
     redirects: FxHashMap<u32, u32>,
-    seats: Cache<u32, Arc<PersonState>>,
+    states: Cache<u32, Arc<PersonState>>,
     /// Sequence number of the newest person.
     pub(super) last: i64,
 }
@@ -56,22 +56,22 @@ struct PersonSummary {
     /// The person holds a strong resident ID number.
     is_numbered: bool,
     /// The person has or had a statement that may turn out to be someone else's.
-    is_loose: bool,
+    has_movable: bool,
     sound: PhoneticDigest,
 }
 
 impl MemoryIndex {
     pub(super) fn new(rules: &Rules) -> Self {
-        let weight = |_: &u32, state: &Arc<PersonState>| u32::try_from(1 + state.heard.len()).unwrap_or(u32::MAX);
+        let weight = |_: &u32, state: &Arc<PersonState>| u32::try_from(1 + state.statements.len()).unwrap_or(u32::MAX);
         Self {
-            turn: None,
+            revision: None,
             blocks: BlockingIndex::new(rules.decide.block),
             holders: FxHashMap::default(),
-            uncut: FxHashMap::default(),
-            briefs: Vec::new(),
+            zero_numbers: FxHashMap::default(),
+            summaries: Vec::new(),
             names: FxHashMap::default(),
             redirects: FxHashMap::default(),
-            seats: Cache::builder().max_capacity(STATEMENTS).eviction_policy(EvictionPolicy::lru()).weigher(weight).build(),
+            states: Cache::builder().max_capacity(CACHE_CAPACITY).eviction_policy(EvictionPolicy::lru()).weigher(weight).build(),
             last: 0,
         }
     }
@@ -97,13 +97,13 @@ impl MemoryIndex {
 
     /// Returns the persons who give or gave the numbers ending in 000 with these terms.
     pub(super) fn persons_with_numbers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
-        numbers.filter_map(|number| self.uncut.get(&number)).flatten().map(|person| self.root(*person)).collect()
+        numbers.filter_map(|number| self.zero_numbers.get(&number)).flatten().map(|person| self.root(*person)).collect()
     }
 
     /// Returns whether at least [`PLACEHOLDER_PERSONS`] persons give this number that ends in 000.
     pub(super) fn is_crowded(&self, number: u64) -> bool {
         let mut persons = BTreeSet::new();
-        self.uncut
+        self.zero_numbers
             .get(&number)
             .into_iter()
             .flatten()
@@ -113,7 +113,7 @@ impl MemoryIndex {
     /// Returns all pairs of a number that ends in 000 and a person who gives it.
     pub(super) fn all_number_persons(&self) -> Vec<(u64, u32)> {
         let mut all = Vec::new();
-        for (number, persons) in &self.uncut {
+        for (number, persons) in &self.zero_numbers {
             all.extend(persons.iter().map(|person| (*number, self.root(*person))));
         }
         all
@@ -121,36 +121,36 @@ impl MemoryIndex {
 
     /// Returns whether a person is known to hold a strong resident ID number and to have a name that does not sound like `sound`.
     pub(super) fn is_stranger(&self, person: u32, sound: PhoneticDigest) -> bool {
-        self.briefs.get(person as usize).is_some_and(|summary| summary.is_numbered && summary.sound.differs(sound))
+        self.summaries.get(person as usize).is_some_and(|summary| summary.is_numbered && summary.sound.differs(sound))
     }
 
     /// Returns whether a person holds a strong resident ID number and all their statements give a number.
     pub(super) fn is_settled(&self, person: u32) -> bool {
-        self.briefs.get(person as usize).is_some_and(|summary| summary.is_numbered && !summary.is_loose)
+        self.summaries.get(person as usize).is_some_and(|summary| summary.is_numbered && !summary.has_movable)
     }
 
-    fn brief(&mut self, person: u32) -> &mut PersonSummary {
+    fn summary_mut(&mut self, person: u32) -> &mut PersonSummary {
         let index = person as usize;
-        if index >= self.briefs.len() {
-            self.briefs.resize(index + 1, PersonSummary::default());
+        if index >= self.summaries.len() {
+            self.summaries.resize(index + 1, PersonSummary::default());
         }
-        &mut self.briefs[index]
+        &mut self.summaries[index]
     }
 
     /// Returns a person's state if it is cached.
     pub(super) fn cached_person(&self, person: u32) -> Option<Arc<PersonState>> {
-        self.seats.get(&person)
+        self.states.get(&person)
     }
 
     pub(super) fn cache_person(&self, state: &Arc<PersonState>) {
-        self.seats.insert(seq_index(state.seq), Arc::clone(state));
+        self.states.insert(seq_index(state.seq), Arc::clone(state));
     }
 
     /// Updates the index with a person whom another process has changed in the database.
     pub(super) fn update_person(&mut self, state: &Arc<PersonState>) {
         let person = seq_index(state.seq);
         self.redirects.remove(&person);
-        self.index_statements(person, state.heard.iter().map(|sourced| &*sourced.statement));
+        self.index_statements(person, state.statements.iter().map(|sourced| &*sourced.statement));
         self.reindex_numbers(state);
         self.last = self.last.max(state.seq);
         self.cache_person(state);
@@ -158,7 +158,7 @@ impl MemoryIndex {
 
     /// Indexes all ID numbers of a person again, because the person may have lost one.
     fn reindex_numbers(&mut self, state: &PersonState) {
-        self.brief(seq_index(state.seq)).is_numbered = false;
+        self.summary_mut(seq_index(state.seq)).is_numbered = false;
         for number in &state.numbers {
             self.set_holder(number, seq_index(state.seq), state.gives_strong(number));
         }
@@ -166,22 +166,22 @@ impl MemoryIndex {
 
     /// Indexes a person under the blocking keys of the statements.
     pub(super) fn index_statements<'s>(&mut self, person: u32, statements: impl Iterator<Item = &'s Statement>) {
-        statements.for_each(|statement| self.put(&statement.found, person));
+        statements.for_each(|statement| self.put(&statement.index_entry, person));
     }
 
     pub(super) fn put(&mut self, entry: &IndexEntry, person: u32) {
         entry.keys.iter().for_each(|key| self.blocks.put(*key, person));
-        if let Some(number) = entry.uncut {
-            self.uncut.entry(number).or_default().insert(person);
+        if let Some(number) = entry.zero_number {
+            self.zero_numbers.entry(number).or_default().insert(person);
         }
-        let summary = self.brief(person);
+        let summary = self.summary_mut(person);
         summary.sound = summary.sound.and(entry.sound);
-        summary.is_loose |= entry.is_loose;
+        summary.has_movable |= entry.is_movable;
     }
 
     pub(super) fn set_holder(&mut self, hash: &str, person: u32, is_strong: bool) {
         self.holders.insert(short_hash(hash), person);
-        self.brief(person).is_numbered |= is_strong;
+        self.summary_mut(person).is_numbered |= is_strong;
     }
 
     pub(super) fn release(&mut self, hash: &str) {
@@ -191,7 +191,7 @@ impl MemoryIndex {
     /// Records that person `old` was merged into `new`.
     pub(super) fn redirect(&mut self, old: u32, new: u32) {
         self.redirects.insert(old, new);
-        self.seats.invalidate(&old);
+        self.states.invalidate(&old);
         self.last = self.last.max(i64::from(old));
     }
 
@@ -201,7 +201,7 @@ impl MemoryIndex {
         for (person, number, _) in &batch.numbers {
             self.set_holder(&number.hash, at(*person), number.class == Class::Strong);
         }
-        batch.handed.iter().flat_map(|(_, two)| two).for_each(|person| self.reindex_numbers(batch.person(*person)));
+        batch.transfers.iter().flat_map(|(_, two)| two).for_each(|person| self.reindex_numbers(batch.person(*person)));
         // Evict the persons of updated records, so that their statements are reloaded from the database.
         let mut stale: BTreeSet<u32> = batch.links.iter().filter(|link| link.is_known).map(|link| at(link.person)).collect();
         for moved in &batch.moves {
@@ -210,28 +210,28 @@ impl MemoryIndex {
         }
         // A statement may have arrived and moved away within the batch. Other routers index it from the moved statements, so
         // do the same.
-        for moved in batch.moves_on_file() {
+        for moved in batch.moves_of_stored_persons() {
             self.index_statements(at(moved.from), std::iter::once(&*moved.statement));
         }
         for link in &batch.links {
             self.index_statements(at(link.person), std::iter::once(&*link.statement));
         }
         let mut survivors = BTreeSet::new();
-        for (retired, _) in batch.merges.iter().filter(|(retired, _)| !batch.seats[*retired as usize].is_new) {
-            self.redirect(seq_index(batch.seats[*retired as usize].seq), at(*retired));
+        for (retired, _) in batch.merges.iter().filter(|(retired, _)| !batch.states[*retired as usize].is_new) {
+            self.redirect(seq_index(batch.states[*retired as usize].seq), at(*retired));
             if survivors.insert(at(*retired)) {
-                self.index_statements(at(*retired), batch.person(*retired).heard.iter().map(|sourced| &*sourced.statement));
+                self.index_statements(at(*retired), batch.person(*retired).statements.iter().map(|sourced| &*sourced.statement));
             }
         }
         let touched: BTreeMap<u32, &PersonState> =
             batch.touched.iter().map(|person| (at(*person), batch.person(*person))).collect();
         for (person, state) in touched {
             if stale.contains(&person) {
-                self.seats.invalidate(&person);
+                self.states.invalidate(&person);
             } else {
                 let mut state = PersonState { is_new: false, ..state.clone() };
                 state.rebuild_profile(rules);
-                self.seats.insert(person, Arc::new(state));
+                self.states.insert(person, Arc::new(state));
             }
         }
         for (_, name) in batch.links.iter().filter_map(|link| link.statement.name) {
@@ -239,7 +239,7 @@ impl MemoryIndex {
             *self.names.entry(0).or_default() += 1;
         }
         self.last = self.last.max(batch.last);
-        self.turn = Some(revision);
+        self.revision = Some(revision);
     }
 
     /// Estimates the memory of the index in bytes, without the cache of person states.
@@ -247,7 +247,7 @@ impl MemoryIndex {
         // As in `BlockingIndex::bytes`.
         let table = |entries: usize, size: usize| entries * (size + 1) * 3 / 2;
         let tables = table(self.holders.len() + self.names.len(), 16) + table(self.redirects.len(), 8);
-        self.blocks.bytes() + size_of_val(self.briefs.as_slice()) + tables
+        self.blocks.bytes() + size_of_val(self.summaries.as_slice()) + tables
     }
 }
 

@@ -51,7 +51,7 @@ pub mod standard;
 pub mod store_index;
 pub mod timings;
 mod write;
-pub mod zeros;
+pub mod zero_numbers;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};

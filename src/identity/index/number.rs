@@ -89,7 +89,7 @@ pub fn is_dummy(text: &str) -> bool {
 
 /// Returns the normalised number if it is valid and ends in 000. [`classify`] treats such a number as truncated by a
 /// spreadsheet.
-pub fn uncut(text: &str) -> Option<Number> {
+pub fn with_genuine_zeros(text: &str) -> Option<Number> {
     match Value::read(Kind::Number, text)? {
         Value::Number(number) if !number.is_labelled_anothers(text, None) => number.with_genuine_zeros(),
         _ => None,

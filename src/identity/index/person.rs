@@ -10,7 +10,7 @@ use super::{
     match_context,
     number::{Class, is_dummy},
     standard::RawAttributes,
-    zeros,
+    zero_numbers,
 };
 use db::{Arg, Error};
 use model::{china::text::mask_field, event::PersonKey};
@@ -29,7 +29,7 @@ pub struct SourceRecord {
     pub linked_at: i64,
     pub remarks: String,
     /// The current attributes.
-    pub said: RawAttributes,
+    pub attributes: RawAttributes,
     /// Each version of the attributes with its start time, oldest first.
     pub history: Vec<(i64, RawAttributes)>,
 }
@@ -46,7 +46,7 @@ impl SourceRecord {
             event_id: String::new(),
             linked_at: 0,
             remarks: String::new(),
-            said: attributes,
+            attributes,
             history: Vec::new(),
         }
     }
@@ -62,7 +62,7 @@ pub struct Person {
     pub numbers: Vec<(String, String, i64)>,
     pub records: Vec<SourceRecord>,
     /// Persons that a reviewer marked as different from this one.
-    pub told_apart: Vec<PersonKey>,
+    pub marked_different: Vec<PersonKey>,
     pub open_reviews: Vec<String>,
 }
 
@@ -81,7 +81,7 @@ impl StoreIndex {
         let key = self.current(key).await?;
         let rows = self.store.read("SELECT profile FROM person WHERE person_key = $1", &[key.as_str().into()]).await?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let golden = golden::open(&self.lore.keys, &row.text(0))?;
+        let golden = golden::open(&self.context.keys, &row.text(0))?;
         let records = self.records(&key).await?;
         let former = "SELECT old_key, at FROM person_redirect WHERE new_key = $1 ORDER BY at, old_key";
         let former = self.store.read(former, &[key.as_str().into()]).await?;
@@ -92,7 +92,7 @@ impl StoreIndex {
         let reviews = self.store.read(reviews, &[key.as_str().into()]).await?;
         let numbers = self.numbers(&key, &golden).await?;
         let open_reviews = reviews.iter().map(|row| row.text(0)).collect();
-        Ok(Some(Person { key, former_keys, golden, numbers, records, told_apart: different, open_reviews }))
+        Ok(Some(Person { key, former_keys, golden, numbers, records, marked_different: different, open_reviews }))
     }
 
     async fn numbers(&self, key: &PersonKey, golden: &GoldenRecord) -> Result<Vec<(String, String, i64)>, Error> {
@@ -100,10 +100,10 @@ impl StoreIndex {
                    ORDER BY since, class, number_hash";
         let mut numbers = Vec::new();
         for row in self.store.read(sql, &[key.as_str().into()]).await? {
-            numbers.push((self.lore.keys.open(match_context::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
+            numbers.push((self.context.keys.open(match_context::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
         }
         numbers.retain(|(number, ..)| !is_dummy(number));
-        if let Some((number, value)) = zeros::of_golden(golden).zip(golden.0.get("id_number"))
+        if let Some((number, value)) = zero_numbers::of_golden(golden).zip(golden.0.get("id_number"))
             && numbers.iter().all(|(held, ..)| held != number.text())
             && self.by_number(number.text()).await?.as_ref() == Some(key)
         {
@@ -128,13 +128,13 @@ impl StoreIndex {
     pub async fn records(&self, key: &PersonKey) -> Result<Vec<SourceRecord>, Error> {
         let mut history: BTreeMap<String, Vec<(i64, RawAttributes)>> = BTreeMap::new();
         for row in self.store.read(HISTORY, &[key.as_str().into()]).await? {
-            let attributes = self.lore.unseal(&row.text(2))?;
+            let attributes = self.context.unseal(&row.text(2))?;
             history.entry(row.text(0)).or_default().push((row.int(1), attributes));
         }
         let mut records = Vec::new();
         for row in self.store.read(RECORDS, &[key.as_str().into()]).await? {
             let attributes = match row.optional_text(8) {
-                Some(sealed) => self.lore.unseal(&sealed)?,
+                Some(sealed) => self.context.unseal(&sealed)?,
                 None => RawAttributes::default(),
             };
             let mut record = SourceRecord::unlinked(row.text(0), row.text(1), row.text(2), attributes);
@@ -148,7 +148,7 @@ impl StoreIndex {
 }
 
 /// Returns a statement's values by field for display. They are masked unless `plain` is set.
-pub fn shown(attributes: &RawAttributes, plain: bool) -> BTreeMap<&'static str, String> {
+pub fn display_values(attributes: &RawAttributes, plain: bool) -> BTreeMap<&'static str, String> {
     let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
     RawAttributes::FIELDS.into_iter().filter_map(|field| Some((field, show(field, attributes.get(field)?)))).collect()
 }

@@ -16,30 +16,20 @@ pub(super) struct PersonState {
     pub(super) numbers: Vec<String>,
     /// The subset of `numbers` that a reviewer assigned to the person.
     pub(super) awarded: Vec<String>,
-    pub(super) heard: Vec<SourcedStatement>,
+    pub(super) statements: Vec<SourcedStatement>,
     /// ID numbers that the person holds but no record gives any more.
-    pub(super) kept: Vec<Arc<Statement>>,
+    pub(super) retained: Vec<Arc<Statement>>,
     /// The combined values for comparison, as of the last [`PersonState::rebuild_profile`].
     pub(super) profile: Arc<Profile>,
     /// The statements that may still move to someone else, as of the last [`PersonState::rebuild_profile`].
-    pub(super) loose: Vec<Arc<Record>>,
+    pub(super) movable: Vec<Arc<Record>>,
 }
 
 impl PersonState {
     /// Creates the empty state of a person who exists in the database.
     pub(super) fn existing(key: PersonKey, seq: i64) -> Self {
         let (numbers, statements, retained, movable) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        Self {
-            key,
-            seq,
-            is_new: false,
-            numbers,
-            awarded: Vec::new(),
-            heard: statements,
-            kept: retained,
-            profile: Arc::default(),
-            loose: movable,
-        }
+        Self { key, seq, is_new: false, numbers, awarded: Vec::new(), statements, retained, profile: Arc::default(), movable }
     }
 
     /// Creates the state of a new person.
@@ -52,8 +42,8 @@ impl PersonState {
     /// The result does not depend on arrival order, because a router that has the person in memory and one that reloads it
     /// must agree.
     pub(super) fn rebuild_profile(&mut self, rules: &Rules) {
-        self.heard.sort_by(|one, other| one.sort_key().cmp(&other.sort_key()));
-        self.heard.dedup_by(|later, first| {
+        self.statements.sort_by(|one, other| one.sort_key().cmp(&other.sort_key()));
+        self.statements.dedup_by(|later, first| {
             let is_same =
                 later.statement.id == first.statement.id && later.system == first.system && later.doubted == first.doubted;
             if is_same {
@@ -61,24 +51,24 @@ impl PersonState {
             }
             is_same
         });
-        let retained = std::mem::take(&mut self.kept);
-        self.kept =
+        let retained = std::mem::take(&mut self.retained);
+        self.retained =
             retained.into_iter().filter(|retained| retained.number.as_ref().is_some_and(|number| !self.states(number))).collect();
         let mut profile = Profile::default();
-        self.loose.clear();
+        self.movable.clear();
         // Identical statements from two systems count once and move together, so they do not support each other.
-        for same in self.heard.chunk_by(|one, other| one.statement.id == other.statement.id) {
+        for same in self.statements.chunk_by(|one, other| one.statement.id == other.statement.id) {
             let sourced = &same[0];
             if sourced.statement.record.id != 0 {
-                self.loose.push(Arc::clone(&sourced.statement.record));
+                self.movable.push(Arc::clone(&sourced.statement.record));
             }
             match sourced.doubted {
                 true => profile.absorb(&sourced.statement.without_number(rules)),
                 false => profile.absorb(&sourced.statement.record),
             };
         }
-        self.kept.sort_by(|one, other| one.id.cmp(&other.id));
-        for retained in &self.kept {
+        self.retained.sort_by(|one, other| one.id.cmp(&other.id));
+        for retained in &self.retained {
             profile.absorb(&retained.record);
         }
         self.profile = Arc::new(profile);
@@ -88,31 +78,32 @@ impl PersonState {
     pub(super) fn remove_statement(&mut self, id: &str, system: &str, doubted: bool) {
         let is_target =
             |sourced: &SourcedStatement| sourced.statement.id == id && *sourced.system == *system && sourced.doubted == doubted;
-        let Some(index) = self.heard.iter().position(is_target) else { return };
-        self.heard[index].records -= 1;
-        if self.heard[index].records == 0 {
-            let removed = self.heard.remove(index);
+        let Some(index) = self.statements.iter().position(is_target) else { return };
+        self.statements[index].records -= 1;
+        if self.statements[index].records == 0 {
+            let removed = self.statements.remove(index);
             let is_last = removed.statement.number.as_ref().is_some_and(|number| !self.states(number));
-            self.kept.extend((!doubted && is_last).then_some(removed.statement));
+            self.retained.extend((!doubted && is_last).then_some(removed.statement));
         }
     }
 
     /// Returns the engine's view of the person as of the last [`PersonState::rebuild_profile`]. Identical statements count as one record.
     pub(super) fn to_engine_person(&self) -> Person {
-        let statements = self.heard.chunk_by(|one, other| one.statement.id == other.statement.id).count();
+        let statements = self.statements.chunk_by(|one, other| one.statement.id == other.statement.id).count();
         let records = u32::try_from(statements).unwrap_or(u32::MAX);
-        Person { profile: Arc::clone(&self.profile), records, loose: self.loose.clone() }
+        Person { profile: Arc::clone(&self.profile), records, movable: self.movable.clone() }
     }
 
     /// Returns whether an undoubted record of the person gives this ID number with at least the same strength.
     fn states(&self, held: &Number) -> bool {
         let is_same = |number: &Number| number.hash == held.hash && (number.class == held.class || held.class == Class::Old);
-        self.heard.iter().any(|sourced| !sourced.doubted && sourced.statement.number.as_ref().is_some_and(is_same))
+        self.statements.iter().any(|sourced| !sourced.doubted && sourced.statement.number.as_ref().is_some_and(is_same))
     }
 
     /// Returns whether the person has this as a strong resident ID number, from a record or among the retained numbers.
     pub(super) fn gives_strong(&self, hash: &str) -> bool {
-        let statements = self.heard.iter().filter(|sourced| !sourced.doubted).map(|sourced| &sourced.statement).chain(&self.kept);
+        let statements =
+            self.statements.iter().filter(|sourced| !sourced.doubted).map(|sourced| &sourced.statement).chain(&self.retained);
         statements
             .filter_map(|statement| statement.number.as_ref())
             .any(|number| number.class == Class::Strong && number.hash == hash)
@@ -120,12 +111,12 @@ impl PersonState {
 
     /// Returns the person's statements that give this ID number, doubted or not.
     pub(super) fn giving(&self, hash: &str) -> impl Iterator<Item = &SourcedStatement> {
-        self.heard.iter().filter(move |sourced| sourced.statement.gives(hash))
+        self.statements.iter().filter(move |sourced| sourced.statement.gives(hash))
     }
 
     /// Returns whether no record of the person gives any other ID number.
     pub(super) fn gives_only(&self, hash: &str) -> bool {
-        self.heard.iter().all(|sourced| sourced.statement.number.is_none() || sourced.statement.gives(hash))
+        self.statements.iter().all(|sourced| sourced.statement.number.is_none() || sourced.statement.gives(hash))
     }
 
     /// Returns the most complete statement that gives this ID number.
@@ -139,7 +130,7 @@ impl PersonState {
     /// The result is at least one. A correction from another number to this one adds one.
     pub(super) fn sources(&self, hash: &str) -> usize {
         let systems: BTreeSet<_> = self.giving(hash).map(|sourced| &sourced.system).collect();
-        systems.len().max(1) + usize::from(self.kept.iter().any(|retained| !retained.gives(hash)))
+        systems.len().max(1) + usize::from(self.retained.iter().any(|retained| !retained.gives(hash)))
     }
 
     /// Returns whether a reviewer assigned the ID number and the person has no other. No record can then take it away.
@@ -152,24 +143,24 @@ impl PersonState {
         let mut state = self.clone();
         state.numbers.retain(|number| number != hash);
         state.awarded.retain(|number| number != hash);
-        state.kept.retain(|retained| !retained.gives(hash));
-        state.heard.iter_mut().for_each(|sourced| sourced.doubted |= sourced.statement.gives(hash));
+        state.retained.retain(|retained| !retained.gives(hash));
+        state.statements.iter_mut().for_each(|sourced| sourced.doubted |= sourced.statement.gives(hash));
         state.rebuild_profile(rules);
         state
     }
 
     /// Returns whether an undoubted record of the person has exactly this name.
     pub(super) fn has_name(&self, term: u64) -> bool {
-        self.heard.iter().any(|sourced| !sourced.doubted && sourced.statement.name.is_some_and(|(name, _)| name == term))
+        self.statements.iter().any(|sourced| !sourced.doubted && sourced.statement.name.is_some_and(|(name, _)| name == term))
     }
 
     /// Returns the candidate values of the person's records for the golden record.
     pub(super) fn candidate_values<'s>(&'s self) -> Vec<CandidateValues<'s>> {
         let candidate = |sourced: &'s SourcedStatement| {
-            let Statement { said: attributes, record, .. } = &*sourced.statement;
-            CandidateValues { said: attributes, record, system: &sourced.system, at: sourced.at, doubted: sourced.doubted }
+            let Statement { attributes, record, .. } = &*sourced.statement;
+            CandidateValues { attributes, record, system: &sourced.system, at: sourced.at, doubted: sourced.doubted }
         };
-        self.heard.iter().map(candidate).collect()
+        self.statements.iter().map(candidate).collect()
     }
 }
 

@@ -68,7 +68,7 @@ impl StoreIndex {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         self.is_preparing.store(true, Ordering::Relaxed);
         drop(self.lock_memory_index(progress).await?);
-        Box::pin(self.file_bearers()).await?;
+        Box::pin(self.backfill_zero_numbers()).await?;
         self.refresh().await?;
         self.is_preparing.store(false, Ordering::Relaxed);
         Ok(())
@@ -80,14 +80,14 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn refresh(&self) -> Result<(), Error> {
-        let Ok(mut index) = self.hot.try_lock() else { return Ok(()) };
+        let Ok(mut index) = self.memory.try_lock() else { return Ok(()) };
         let revision = decision_lock::current_revision(&self.store).await?;
-        if forget_if_ahead(&self.lore, &mut index, revision) {
+        if forget_if_ahead(&self.context, &mut index, revision) {
             drop(index);
             return self.lock_memory_index(&|_, _| {}).await.map(drop);
         }
-        if index.turn.is_some_and(|applied| applied < revision) {
-            catch_up(&mut self.store.begin().await?, &self.lore, &mut index, revision).await?;
+        if index.revision.is_some_and(|applied| applied < revision) {
+            catch_up(&mut self.store.begin().await?, &self.context, &mut index, revision).await?;
             self.bytes.store(index.bytes(), Ordering::Relaxed);
         }
         Ok(())
@@ -98,9 +98,9 @@ impl StoreIndex {
         &self,
         progress: &(dyn Fn(u64, u64) + Send + Sync),
     ) -> Result<MutexGuard<'_, MemoryIndex>, Error> {
-        let mut index = self.hot.lock().await;
-        if index.turn.is_none() {
-            *index = build(&self.store, &self.lore, progress).await?;
+        let mut index = self.memory.lock().await;
+        if index.revision.is_none() {
+            *index = build(&self.store, &self.context, progress).await?;
             self.bytes.store(index.bytes(), Ordering::Relaxed);
         }
         Ok(index)
@@ -119,7 +119,7 @@ impl StoreIndex {
 
     /// Estimates the size of the in-memory index in bytes per person.
     pub async fn bytes_per_person(&self) -> usize {
-        let index = self.hot.lock().await;
+        let index = self.memory.lock().await;
         index.bytes() / usize::try_from(index.last).unwrap_or_default().max(1)
     }
 }
@@ -154,7 +154,7 @@ async fn build(store: &Store, context: &MatchContext, progress: &(dyn Fn(u64, u6
         Ok(())
     })
     .await?;
-    index.turn = Some(revision);
+    index.revision = Some(revision);
     Ok(index)
 }
 
@@ -202,7 +202,7 @@ async fn pages(store: &Store, sql: &str, first: &str, mut act: impl FnMut(&[Row]
 ///
 /// Otherwise it would return keys that do not exist, and map ID numbers to sequence numbers that other persons get next.
 pub(super) fn forget_if_ahead(context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> bool {
-    let is_ahead = index.turn.is_some_and(|applied| applied > revision);
+    let is_ahead = index.revision.is_some_and(|applied| applied > revision);
     if is_ahead {
         tracing::error!("the database has lost identity decisions, rebuilding the in-memory person index");
         *index = MemoryIndex::new(&context.rules);
@@ -213,13 +213,13 @@ pub(super) fn forget_if_ahead(context: &MatchContext, index: &mut MemoryIndex, r
 /// Applies other processes' decisions up to the counter `revision`. A person changed again since then is picked up by that later
 /// decision.
 pub(super) async fn catch_up(tx: &mut Tx, context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> Result<(), Error> {
-    let Some(mut applied) = index.turn.filter(|applied| *applied != revision) else { return Ok(()) };
+    let Some(mut applied) = index.revision.filter(|applied| *applied != revision) else { return Ok(()) };
     while applied < revision {
         let next = revision.min(applied + REVISIONS_PER_STEP);
         apply_changes(tx, context, index, &[Arg::Int(applied), Arg::Int(next)]).await?;
         applied = next;
     }
-    index.turn = Some(revision);
+    index.revision = Some(revision);
     Ok(())
 }
 

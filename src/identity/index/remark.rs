@@ -1,7 +1,7 @@
 //! Names of identity warnings. They are attached to events, stored with links, and used as review reasons.
 
 use super::{
-    number::{Class, uncut},
+    number::{Class, with_genuine_zeros},
     standard::NormalisedQuery,
 };
 use crate::linkage::Reason;
@@ -44,7 +44,7 @@ pub(super) fn on_number(query: &NormalisedQuery) -> Option<Quality> {
     let number = query.number.as_ref()?;
     match number.class {
         Class::Odd => Some(quality("number-odd")),
-        Class::Bad => uncut(&number.text).is_none().then(|| quality("number-bad")),
+        Class::Bad => with_genuine_zeros(&number.text).is_none().then(|| quality("number-bad")),
         Class::Strong | Class::Old | Class::Document => None,
     }
 }

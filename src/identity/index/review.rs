@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     StoreIndex,
-    explain::why,
+    explain::explain_review,
     manual::SplitResult,
     remark::{NUMBER_EMPTIED, OTHER_NAME, TWO_NUMBERS},
 };
@@ -78,7 +78,7 @@ const STAKE: &str = "(SELECT COUNT(DISTINCT l.object_id) FROM fact_link l JOIN f
      AND f.dataset IN ('assistance-case', 'assistance-payment', 'medical-settlement', 'welfare-entitlement'))";
 /// Number of highest-scoring tasks that are ranked by what is at stake.
 const MAX_RANKED: i64 = 2_000;
-const STRONGEST: &str = "postponed_at, tenths DESC, opened_at";
+const BY_SCORE: &str = "postponed_at, tenths DESC, opened_at";
 
 impl ReviewTask {
     fn of(row: &Row) -> Self {
@@ -88,7 +88,7 @@ impl ReviewTask {
         let scored = fields.as_array().into_iter().flatten();
         let scored =
             scored.filter_map(|field| Some((field["field"].as_str()?, field["level"].as_str()?, field["tenths"].as_i64()? > 0)));
-        let why = why(&reason, scored);
+        let why = explain_review(&reason, scored);
         Self {
             id: row.text(0),
             reason,
@@ -154,7 +154,7 @@ impl StoreIndex {
     pub async fn reviews(&self, state: Option<&str>, reason: Option<&str>, limit: i64) -> Result<Vec<ReviewTask>, Error> {
         self.ranked_by_stake(
             [state.unwrap_or_default(), reason.unwrap_or_default(), ""],
-            (STRONGEST, MAX_RANKED.max(limit)),
+            (BY_SCORE, MAX_RANKED.max(limit)),
             limit,
         )
         .await
@@ -165,7 +165,7 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn reviews_in(&self, division: &str, limit: i64) -> Result<Vec<ReviewTask>, Error> {
-        self.ranked_by_stake(["open", "", division], (STRONGEST, MAX_RANKED.max(limit)), limit).await
+        self.ranked_by_stake(["open", "", division], (BY_SCORE, MAX_RANKED.max(limit)), limit).await
     }
 
     /// Lists the oldest open review tasks of a division, in the order of [`Self::reviews`].

@@ -22,11 +22,14 @@ const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = 'parted
 ///
 /// Returns the batch's own questions that are new and still open, and the persons of the closed tasks who shared an ID
 /// number.
-pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<(Vec<&'b PendingReview<'a>>, Vec<String>), Error> {
+pub(super) async fn deduplicate<'b, 'a>(
+    tx: &mut Tx,
+    batch: &'b Batch<'a>,
+) -> Result<(Vec<&'b PendingReview<'a>>, Vec<String>), Error> {
     let touched = batch.touched.iter().map(|person| batch.person(*person));
     let keys: BTreeSet<_> = touched.filter(|state| !state.is_new).map(|state| &state.key).collect();
     let open = if keys.is_empty() { Vec::new() } else { tx.read(OPEN, &[Arg::rows(keys)]).await? };
-    let numbers: FxHashMap<&str, PersonNo> = batch.seats.iter().map(|state| state.key.as_str()).zip(0..).collect();
+    let numbers: FxHashMap<&str, PersonNo> = batch.states.iter().map(|state| state.key.as_str()).zip(0..).collect();
     let (mut answered, mut seen) = (Vec::new(), BTreeSet::new());
     for row in &open {
         let (reason, [one, other]) = (row.str(1), [2, 3].map(|side| numbers.get(row.str(side)).copied()));
@@ -55,7 +58,7 @@ pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<(V
         }
         !is_answered() && seen.insert((review.reason, persons))
     };
-    Ok((batch.asks.iter().filter(is_new).collect(), parted))
+    Ok((batch.pending_reviews.iter().filter(is_new).collect(), parted))
 }
 
 fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonNo) {

@@ -19,7 +19,7 @@ pub(super) const OPEN: &str = "SELECT r.id, r.reason, r.person_key, r.other_key,
 ///
 /// Each pair of keys uses a counting subquery, because PostgreSQL turns `EXISTS` into a join of every decision with every
 /// task. The sides are `MATERIALIZED`, or SQLite rescans the input rows for each.
-const APART: &str = "WITH doubt AS MATERIALIZED (SELECT r.id, r.opened_at, r.person_key, r.other_key \
+const SELECT_MARKED_DIFFERENT: &str = "WITH doubt AS MATERIALIZED (SELECT r.id, r.opened_at, r.person_key, r.other_key \
      FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0), \
      side AS MATERIALIZED (SELECT id, opened_at, person_key AS k FROM doubt UNION ALL SELECT id, opened_at, other_key FROM doubt \
      UNION ALL SELECT q.id, q.opened_at, d.old_key FROM doubt q CROSS JOIN person_redirect d \
@@ -55,7 +55,8 @@ pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>
     }
     if !open.is_empty() {
         let ids: Vec<String> = open.iter().map(|task| task.text(0)).collect();
-        let apart: BTreeSet<String> = store.read(APART, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();
+        let apart: BTreeSet<String> =
+            store.read(SELECT_MARKED_DIFFERENT, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();
         open.retain(|task| !apart.contains(task.str(0)));
     }
     Ok(open.iter().filter_map(pair).map(|two| two.map(str::to_owned)).collect())

@@ -35,14 +35,14 @@ pub(super) struct StoredRecord {
     pub(super) key: PersonKey,
     pub(super) remarks: String,
     /// The stored attributes. `None` if an older hub version stored the record.
-    pub(super) said: Option<Arc<RawAttributes>>,
-    pub(super) said_id: String,
+    pub(super) attributes: Option<Arc<RawAttributes>>,
+    pub(super) statement_id: String,
 }
 
 /// The stored source records of a batch, with the decision counter at the time they were read.
 #[derive(Default)]
 pub(super) struct StoredRecords {
-    pub(super) turn: i64,
+    pub(super) revision: i64,
     pub(super) by_reference: FxHashMap<String, StoredRecord>,
 }
 
@@ -76,8 +76,8 @@ impl StoredRecords {
 
     /// Returns whether the query's record is stored with exactly the same name.
     pub(super) fn has_name_of(&self, query: &NormalisedQuery) -> bool {
-        let mut attributes = query.ids().into_iter().filter_map(|id| self.by_reference.get(id)?.said.as_ref());
-        attributes.any(|attributes| attributes.name == query.said.name)
+        let mut attributes = query.ids().into_iter().filter_map(|id| self.by_reference.get(id)?.attributes.as_ref());
+        attributes.any(|attributes| attributes.name == query.attributes.name)
     }
 
     /// Drops all records except those of the `open` queries, so that one new record does not load the persons of thousands.
@@ -91,13 +91,15 @@ impl StoredRecords {
     fn other_names<'a>(&self, query: &[&'a NormalisedQuery]) -> Option<QueriesByRecord<'a>> {
         let (mut first, mut changing) = (FxHashMap::default(), FxHashSet::default());
         for query in query {
-            if *first.entry(&query.reference_id).or_insert(&query.said_id) != &query.said_id {
+            if *first.entry(&query.reference_id).or_insert(&query.statement_id) != &query.statement_id {
                 changing.insert(&query.reference_id);
             }
         }
         let has_other = |query: &&&NormalisedQuery| {
-            let stored = self.by_reference.get(&query.reference_id).filter(|_| query.said.name.is_some());
-            let is_other = |stored: &StoredRecord| !stored.said.as_ref().is_some_and(|attributes| attributes.covers(&query.said));
+            let stored = self.by_reference.get(&query.reference_id).filter(|_| query.attributes.name.is_some());
+            let is_other = |stored: &StoredRecord| {
+                !stored.attributes.as_ref().is_some_and(|attributes| attributes.covers(&query.attributes))
+            };
             stored.is_some_and(|stored| is_other(stored) || changing.contains(&query.reference_id))
         };
         let names: QueriesByRecord<'a> = query.iter().filter(has_other).map(|query| (query.named_id.as_str(), *query)).collect();
@@ -116,25 +118,24 @@ impl StoredRecords {
         for row in rows {
             let Some(query) = wanted.get(row.str(0)) else {
                 // No decision has the number 0, so the default makes the caller read everything again.
-                stored.turn = row.str(1).parse().unwrap_or_default();
+                stored.revision = row.str(1).parse().unwrap_or_default();
                 continue;
             };
             let (statement_id, attributes) = match row.optional_str(3).map(|other| other.split_once(' ')) {
                 Some(Some((id, sealed))) => (id.to_owned(), Some(Arc::new(context.unseal(sealed)?))),
-                Some(None) => (query.said_id.clone(), Some(Arc::clone(&query.said))),
+                Some(None) => (query.statement_id.clone(), Some(Arc::clone(&query.attributes))),
                 None => (String::new(), None),
             };
-            stored.by_reference.insert(
-                row.text(0),
-                StoredRecord { key: row.str(1).into(), remarks: row.text(2), said: attributes, said_id: statement_id },
-            );
+            stored
+                .by_reference
+                .insert(row.text(0), StoredRecord { key: row.str(1).into(), remarks: row.text(2), attributes, statement_id });
         }
         Ok(stored)
     }
 }
 
 /// Returns the stored statements of the given record IDs. Unknown records are omitted.
-pub(super) async fn words(
+pub(super) async fn statements(
     store: &Store,
     context: &MatchContext,
     ids: &[String],
@@ -157,5 +158,5 @@ fn references<'a>(query: &[&'a NormalisedQuery]) -> QueriesByRecord<'a> {
 }
 
 fn rows(wanted: &QueriesByRecord<'_>) -> Arg {
-    Arg::rows(wanted.iter().map(|(id, query)| (id, &query.said_id)))
+    Arg::rows(wanted.iter().map(|(id, query)| (id, &query.statement_id)))
 }

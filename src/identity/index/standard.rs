@@ -118,9 +118,9 @@ pub struct NormalisedQuery {
     pub named_id: String,
     /// The ID number that was given, of any class.
     pub number: Option<Number>,
-    pub said: Arc<RawAttributes>,
+    pub attributes: Arc<RawAttributes>,
     /// The statement ID: a keyed hash of `attributes`.
-    pub said_id: String,
+    pub statement_id: String,
     pub event: EventId,
 }
 
@@ -165,8 +165,8 @@ impl NormalisedQuery {
             is_account,
             named_id,
             number,
-            said: Arc::new(attributes),
-            said_id: statement_id,
+            attributes: Arc::new(attributes),
+            statement_id,
             event,
         }
     }

@@ -52,9 +52,9 @@ impl IdentityEvent {
 /// The master person index. It stores the attributes of each source record and the person that the record is linked to.
 pub struct StoreIndex {
     pub(super) store: Store,
-    pub(super) lore: Opaque<MatchContext>,
+    pub(super) context: Opaque<MatchContext>,
     /// The in-memory index, locked for each decision so that one router's batches do not wait for each other in the database.
-    pub(super) hot: Opaque<Mutex<MemoryIndex>>,
+    pub(super) memory: Opaque<Mutex<MemoryIndex>>,
     /// The in-memory index is being built from the database.
     pub(super) is_preparing: AtomicBool,
     /// Size of the in-memory index in bytes, after the last decision.
@@ -81,15 +81,7 @@ impl StoreIndex {
         let context = Opaque::new(MatchContext::new(keys, model)?);
         let memory = Opaque::new(Mutex::new(MemoryIndex::new(&context.rules)));
         let (is_preparing, bytes) = Default::default();
-        Ok(Self {
-            store,
-            lore: context,
-            hot: memory,
-            is_preparing,
-            bytes,
-            keys_checked: OnceCell::new(),
-            timings: Timings::default(),
-        })
+        Ok(Self { store, context, memory, is_preparing, bytes, keys_checked: OnceCell::new(), timings: Timings::default() })
     }
 
     /// Verifies that the cryptographic keys are those that the index was created with. The first use of an empty index
@@ -98,13 +90,13 @@ impl StoreIndex {
     /// # Errors
     /// The keys differ. Continuing would find nobody and duplicate every person.
     pub async fn check_keys(&self) -> Result<(), Error> {
-        let hash = self.lore.keys.number_hash(KEY_CHECK);
+        let hash = self.context.keys.number_hash(KEY_CHECK);
         if self.get_or_store_check("hmac", hash.clone()).await? != hash {
             let fault = Fault::new(WRONG_KEY, "the hub's keys differ from those that the person index was created with");
-            return Err(Error::Unfit(Box::new(fault.hint("use the key file that the database was created with"))));
+            return Err(Error::Incompatible(Box::new(fault.hint("use the key file that the database was created with"))));
         }
-        self.get_or_store_check("aes", self.lore.keys.seal(CHECK, KEY_CHECK)?).await?;
-        let keys = &self.lore.keys;
+        self.get_or_store_check("aes", self.context.keys.seal(CHECK, KEY_CHECK)?).await?;
+        let keys = &self.context.keys;
         if keys.is_rotating() { keys.begin_rotation(&self.store).await } else { keys.verify_against(&self.store).await }
     }
 

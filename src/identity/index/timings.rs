@@ -9,9 +9,9 @@ use std::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// Normalising queries and computing hashes and blocking keys.
-    Standard,
+    Normalise,
     /// Looking up unchanged records.
-    Known,
+    Lookup,
     /// Waiting for the decision lock.
     Wait,
     /// Loading the candidates.
@@ -21,25 +21,25 @@ pub enum Phase {
     Write,
     Commit,
     /// Applying the committed batch to the in-memory index.
-    Follow,
+    UpdateIndex,
 }
 
 impl Phase {
     /// All phases, in order.
     pub const ALL: [Self; 8] =
-        [Self::Standard, Self::Known, Self::Wait, Self::Load, Self::Decide, Self::Write, Self::Commit, Self::Follow];
+        [Self::Normalise, Self::Lookup, Self::Wait, Self::Load, Self::Decide, Self::Write, Self::Commit, Self::UpdateIndex];
 
     /// Returns the label of the phase in reports.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Standard => "normalising",
-            Self::Known => "looking up known",
+            Self::Normalise => "normalising",
+            Self::Lookup => "looking up known",
             Self::Wait => "waiting for the lock",
             Self::Load => "loading candidates",
             Self::Decide => "comparing",
             Self::Write => "writing",
             Self::Commit => "commit",
-            Self::Follow => "memory index",
+            Self::UpdateIndex => "memory index",
         }
     }
 }

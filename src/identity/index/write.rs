@@ -1,7 +1,7 @@
 //! Writes the decisions of one batch to the database. Each SQL statement is one round trip, and rows are sorted so that locks
 //! are always taken in the same order.
 
-mod question;
+mod review_task;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,13 +15,13 @@ use super::{
     match_context::MatchContext,
     reassign,
     remark::OTHER_NAME,
-    review_dedup::sift,
-    zeros,
+    review_dedup::deduplicate,
+    zero_numbers,
 };
 use db::{Arg, Error, Rows, Tx};
 use rows::{claims, history_rows, links, moved, names, number_remark_rows, numbers, persons, retired, review_row, statements};
 
-pub(super) use question::NewReviewTask;
+pub(super) use review_task::NewReviewTask;
 pub(super) use rows::{golden_rows, retired_row, review_id};
 
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
@@ -78,7 +78,7 @@ const RETIRE: [&str; 9] = [
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}",
 ];
 /// Closes the review tasks that a merge has answered. It scans all tasks of a surviving person, so pass one row per survivor.
-const JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
+const CLOSE_JOINED_REVIEWS: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
      WHERE COALESCE(state = 'open', FALSE) AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
      AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND fields <> '[]')";
 /// Moves a statement's records to another person. Receivers of the old key are notified as for a manual split.
@@ -106,12 +106,12 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchCon
     let now = [Arg::Int(batch.now)];
     execute_rows(tx, ADD_PERSONS, persons(batch, context, true)?, &now).await?;
     execute_rows(tx, CHANGE_PERSONS, persons(batch, context, false)?, &[]).await?;
-    execute_rows(tx, zeros::CLAIM, claims(batch, context), &[]).await?;
+    execute_rows(tx, zero_numbers::CLAIM, claims(batch, context), &[]).await?;
     execute_rows(tx, ADD_STATEMENTS, statements(batch, context)?, &[]).await?;
     execute_rows(tx, ADD_LINKS, links(batch, false), &now).await?;
     execute_rows(tx, ADD_HISTORY, history_rows(batch), &[]).await?;
     execute_rows(tx, COUNT_NAMES, names(batch), &[]).await?;
-    execute_rows(tx, ADD_SURNAMES, batch.givers.new.iter().collect(), &[]).await?;
+    execute_rows(tx, ADD_SURNAMES, batch.surnames.new.iter().collect(), &[]).await?;
     // Write merges first, because a person who lost a record may have been merged before or after that.
     if !batch.merges.is_empty() {
         let at = next_timestamp(tx).await?;
@@ -130,9 +130,9 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchCon
     .await?;
     execute_rows(tx, SET_NUMBER_REMARK, number_remark_rows(batch), &[OTHER_NAME.into()]).await?;
     execute_rows(tx, ADD_NUMBERS, numbers(batch, context)?, &now).await?;
-    let transfers: BTreeMap<_, _> = batch.handed.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
+    let transfers: BTreeMap<_, _> = batch.transfers.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
     execute_rows(tx, TRANSFER_NUMBERS, transfers.into_iter().collect(), &[]).await?;
-    let (pending, parted) = sift(tx, batch).await?;
+    let (pending, parted) = deduplicate(tx, batch).await?;
     reassign_moved_records(tx, batch, context, &parted).await?;
     let reviews = pending.into_iter().map(|review| review_row(batch, review, context));
     let mut ids = BTreeSet::new();
@@ -145,7 +145,8 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchCon
 /// to be different.
 async fn reassign_moved_records(tx: &mut Tx, batch: &Batch<'_>, context: &MatchContext, parted: &[String]) -> Result<(), Error> {
     let direction = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
-    let directions: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (direction(moved), moved.asked.event.as_str())).collect();
+    let directions: BTreeMap<_, _> =
+        batch.moves_of_stored_persons().map(|moved| (direction(moved), moved.assertion.event.as_str())).collect();
     if !directions.is_empty() {
         let persons: Rows = directions.keys().flatten().copied().chain(parted.iter().map(String::as_str)).collect();
         versions::facts::lock_for_persons(tx, persons).await?;
@@ -163,7 +164,7 @@ pub(super) async fn retire(tx: &mut Tx, mut rows: Vec<Value>) -> Result<(), Erro
     }
     let mut survivors = BTreeSet::new();
     rows.retain(|row| survivors.insert((row["new"].to_string(), row["why"].to_string())));
-    execute_json_rows(tx, JOINED, rows, "new", &[]).await.map(drop)
+    execute_json_rows(tx, CLOSE_JOINED_REVIEWS, rows, "new", &[]).await.map(drop)
 }
 
 /// Executes one SQL statement over already sorted rows. Does nothing if there are none.
@@ -194,11 +195,11 @@ pub(super) async fn execute_json_rows(
 
 /// Assigns sequence numbers to the new persons that were not merged within the batch.
 fn assign_sequence_numbers(batch: &mut Batch<'_>) {
-    for person in 0..batch.seats.len() {
+    for person in 0..batch.states.len() {
         let is_root = u32::try_from(person).is_ok_and(|person| batch.root(person) == person);
-        if is_root && batch.seats[person].is_new {
+        if is_root && batch.states[person].is_new {
             batch.last += 1;
-            batch.seats[person].seq = batch.last;
+            batch.states[person].seq = batch.last;
         }
     }
 }

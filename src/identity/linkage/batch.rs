@@ -52,10 +52,10 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[RawRecord], mut stat
     // Count term frequencies before the first comparison, so that early and late records get the same weights.
     engine.counts_terms = false;
     for record in &records {
-        engine.judge.terms.count(&engine.judge.rules, record);
+        engine.scorer.terms.count(&engine.scorer.rules, record);
     }
-    engine.judge.has_families = engine.judge.has_families && !engine.judge.shows_no_families(&records);
-    let mut linked = vec![LinkResult { person: 0, way: MatchMethod::New, score: None }; records.len()];
+    engine.scorer.has_families = engine.scorer.has_families && !engine.scorer.shows_no_families(&records);
+    let mut linked = vec![LinkResult { person: 0, method: MatchMethod::New, score: None }; records.len()];
     for index in order(rules, raws, &records) {
         linked[index] = engine.link(&records[index]);
     }

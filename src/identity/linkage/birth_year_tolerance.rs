@@ -1,10 +1,10 @@
 //! Tolerates a birth year that was calculated from an age and is off by one.
 
 use super::{
-    guard::{DIFFERS, DOOR, FAR},
     profile::HasFields,
     score::{Score, Scorer},
     value::{Kind, Value},
+    veto::{DIFFERS, FAR, SAME_HOUSE},
 };
 
 impl Scorer {
@@ -16,7 +16,7 @@ impl Scorer {
     pub(super) fn tolerated_birth_date(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<usize> {
         let date = self.rules.of_kind(Kind::Date).filter(|date| score.levels[*date] == Some(FAR))?;
         let may_be = self.level(score, Kind::Name) == Some(0)
-            && self.is_within(score, Kind::Address, DOOR)
+            && self.is_within(score, Kind::Address, SAME_HOUSE)
             && self.level(score, Kind::Phone).is_none_or(|level| level == 0)
             && self.level(score, Kind::Number).is_none_or(|level| level < DIFFERS)
             && !self.are_relatives(one, other);

@@ -23,14 +23,14 @@ pub struct BlockingIndex {
     lists: Vec<SmallVec<u32, 4>>,
     /// Number of persons in all lists, excluding the first two of each.
     listed: usize,
-    most: usize,
+    max_per_key: usize,
     /// How often a person was left out because a key was full.
     pub overflow: u64,
 }
 
 impl BlockingIndex {
     pub fn new(max_per_key: usize) -> Self {
-        Self { most: max_per_key, ..Self::default() }
+        Self { max_per_key, ..Self::default() }
     }
 
     /// The persons under a key.
@@ -70,7 +70,7 @@ impl BlockingIndex {
     fn join(&mut self, list: u32, person: u32) {
         let list = &mut self.lists[(list - LIST) as usize];
         if list.contains(&person) {
-        } else if list.len() < self.most {
+        } else if list.len() < self.max_per_key {
             list.push(person);
             self.listed += 1;
         } else {

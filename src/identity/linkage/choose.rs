@@ -2,7 +2,7 @@
 
 use super::{
     blocks::RankedCandidate,
-    engine::{Engine, NEAR_ENOUGH},
+    engine::{Engine, MIN_SHARED_KEYS},
     outcome::{Choice, Reason, Verdict},
     people::PersonNo,
     record::Record,
@@ -13,7 +13,7 @@ use super::{
 impl Engine {
     pub(super) fn compare(&mut self, record: &Record, person: PersonNo) -> Score {
         self.counts.comparisons += 1;
-        self.judge.score(record, self.people.profile(person), true)
+        self.scorer.score(record, self.people.profile(person), true)
     }
 
     /// Scores the ranked candidates and returns the match decision.
@@ -21,14 +21,14 @@ impl Engine {
     /// Also returns a candidate who would match except for a different valid ID number. That may be a typo that passed the
     /// checksum, or one person with two numbers.
     pub(super) fn choose(&mut self, record: &Record) -> (Choice, Option<(PersonNo, Score)>) {
-        let limit = self.judge.rules.decide.compare;
+        let limit = self.scorer.rules.decide.compare;
         let mut best: Option<(PersonNo, Score)> = None;
         let mut second: Option<(PersonNo, Score)> = None;
         let mut barred: Option<(PersonNo, Score)> = None;
         let mut zero_holder: Option<(PersonNo, Score)> = None;
-        for index in 0..self.near.ranked.len().min(limit) {
-            let RankedCandidate { shared, person, .. } = self.near.ranked[index];
-            if shared < NEAR_ENOUGH && self.people.has_another_number(record, person) {
+        for index in 0..self.ranking.ranked.len().min(limit) {
+            let RankedCandidate { shared, person, .. } = self.ranking.ranked[index];
+            if shared < MIN_SHARED_KEYS && self.people.has_another_number(record, person) {
                 continue;
             }
             let score = self.compare(record, person);
@@ -74,7 +74,7 @@ impl Engine {
     /// Returns whether the match is ambiguous: a rival scores about as well as the chosen person, and the two cannot be the
     /// same.
     pub(super) fn is_ambiguous(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
-        (self.judge.is_rival(best, other) && self.are_distinct(chosen, rival))
+        (self.scorer.is_rival(best, other) && self.are_distinct(chosen, rival))
             || self.may_be_either([best, other], [chosen, rival])
     }
 
@@ -86,20 +86,20 @@ impl Engine {
     /// Returns whether all evidence except two different valid ID numbers points to one person. A different home usually
     /// means a namesake. A different name and birth date mean a relative.
     pub(super) fn is_doubtful(&self, score: &Score) -> bool {
-        let number = self.judge.number.map_or(0.0, |field| score.by_field[field].min(0.0));
-        let is_other_day = self.judge.rules.of_kind(Kind::Date).is_some_and(|field| score.by_field[field] < 0.0);
-        let is_other_name = self.judge.rules.of_kind(Kind::Name).is_some_and(|field| score.levels[field] != Some(0));
+        let number = self.scorer.number.map_or(0.0, |field| score.by_field[field].min(0.0));
+        let is_other_day = self.scorer.rules.of_kind(Kind::Date).is_some_and(|field| score.by_field[field] < 0.0);
+        let is_other_name = self.scorer.rules.of_kind(Kind::Name).is_some_and(|field| score.levels[field] != Some(0));
         let is_relative = score.other_veto || (is_other_day && is_other_name);
-        !is_relative && !score.alone && score.bits - number >= self.threshold()
+        !is_relative && !score.weak_evidence && score.bits - number >= self.threshold()
     }
 
     /// Returns whether two persons are certainly different. They are if a reviewer or their kinship marks separate them, or
     /// if their ID numbers conflict and nothing suggests one person with two numbers.
     pub(super) fn are_distinct(&self, one: PersonNo, other: PersonNo) -> bool {
-        let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
+        let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
         self.are_marked_different(one, other)
-            || self.judge.are_marked_apart(self.people.profile(one), self.people.profile(other))
-            || (score.two_numbers || score.conflict) && !(score.at_home && self.is_doubtful(&score))
+            || self.scorer.have_conflicting_marks(self.people.profile(one), self.people.profile(other))
+            || (score.two_numbers || score.conflict) && !(score.same_home && self.is_doubtful(&score))
     }
 
     /// Converts a score into a verdict: link, review, or different persons.
@@ -107,17 +107,17 @@ impl Engine {
         if self.links_by_zero_number(score) {
             return Verdict::Link;
         }
-        let decide = &self.judge.rules.decide;
+        let decide = &self.scorer.rules.decide;
         let link = self.threshold();
         if score.bits < decide.review + (link - decide.link) || score.two_numbers || score.nameless {
             return Verdict::Apart;
         }
-        let sure = score.bits >= link && score.person >= decide.person && !(score.alone && score.bits < decide.alone);
-        match sure && !score.vetoed && !score.housed_together && !score.lacks_need {
+        let sure = score.bits >= link && score.person >= decide.person && !(score.weak_evidence && score.bits < decide.alone);
+        match sure && !score.vetoed && !score.housed_together && !score.lacks_required {
             true => Verdict::Link,
             // Do not ask for a review just because two persons live together, or share a birth date with different names or
             // sexes.
-            false if score.person < decide.person / 2.0 || score.idle => Verdict::Apart,
+            false if score.person < decide.person / 2.0 || score.skip_review => Verdict::Apart,
             false => Verdict::Ask,
         }
     }

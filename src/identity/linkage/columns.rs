@@ -60,7 +60,7 @@ mod tests {
     const KINDS: [Kind; 5] = [Kind::Name, Kind::Number, Kind::Date, Kind::Address, Kind::Phone];
     const RIGHT: [&str; 5] = ["王丽", "220171197001010053", "1970-01-01", "南关区民康路12号", "14000001234"];
 
-    fn right(texts: [&str; 5]) -> [String; 5] {
+    fn repaired(texts: [&str; 5]) -> [String; 5] {
         let mut texts = texts.map(|text| (!text.is_empty()).then(|| text.to_owned()));
         fix_swapped_columns(&KINDS, &mut texts);
         texts.map(Option::unwrap_or_default)
@@ -71,9 +71,9 @@ mod tests {
         for (one, other) in [(0, 0), (0, 1), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4), (3, 4)] {
             let mut texts = RIGHT;
             texts.swap(one, other);
-            assert_eq!(right(texts), RIGHT, "{one} {other}");
+            assert_eq!(repaired(texts), RIGHT, "{one} {other}");
         }
-        assert_eq!(right(["王丽", RIGHT[4], "", "", ""]), ["王丽", "", "", "", RIGHT[4]]);
+        assert_eq!(repaired(["王丽", RIGHT[4], "", "", ""]), ["王丽", "", "", "", RIGHT[4]]);
     }
 
     #[test]
@@ -83,7 +83,7 @@ mod tests {
             ["王丽", RIGHT[1], RIGHT[1], "", RIGHT[1]],
             ["南关区民康路敬老院", "", "", "", ""],
         ] {
-            assert_eq!(right(texts), texts);
+            assert_eq!(repaired(texts), texts);
         }
     }
 }

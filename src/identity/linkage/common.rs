@@ -87,7 +87,7 @@ pub fn surname(rules: &Rules, record: &Record) -> Option<char> {
 /// Returns the record's name unless it is partial or in Latin letters, which would count one surname several times.
 fn whole_name(record: &Record, field: usize) -> Option<&Name> {
     match &record.values[field] {
-        Some(Value::Name(name)) if !name.is_partial() && !name.is_in_letters() => Some(&**name),
+        Some(Value::Name(name)) if !name.is_partial() && !name.is_latin() => Some(&**name),
         _ => None,
     }
 }

@@ -3,7 +3,7 @@
 //! A household list has one member per row, and nothing shows which of the two values came from the wrong row. Strong numbers
 //! are handled before scoring. This module handles the others.
 
-use super::{engine::Engine, guard::NEAR, people::PersonNo, record::Record, score::Score, value::Kind};
+use super::{engine::Engine, people::PersonNo, record::Record, score::Score, value::Kind, veto::NEAR};
 
 impl Engine {
     /// Returns whether a record matches `chosen` only thanks to its ID number, while it has the name and home of `rival`. The
@@ -13,12 +13,12 @@ impl Engine {
             return false;
         }
         // The two must be provably different. Otherwise the rival may come from the same typo.
-        let both = self.judge.score(self.people.profile(chosen), self.people.profile(rival), true);
-        both.two_numbers || both.conflict || self.judge.level(&both, Kind::Date) > Some(NEAR)
+        let both = self.scorer.score(self.people.profile(chosen), self.people.profile(rival), true);
+        both.two_numbers || both.conflict || self.scorer.level(&both, Kind::Date) > Some(NEAR)
     }
 
     pub(super) fn matches_name_and_home(&self, score: &Score) -> bool {
-        score.at_home && self.judge.is_within(score, Kind::Name, 0)
+        score.same_home && self.scorer.is_within(score, Kind::Name, 0)
     }
 
     /// Returns whether either of two persons has such a rival in the household. The whole-file passes miss that rival,
@@ -26,13 +26,13 @@ impl Engine {
     pub(super) fn has_crossed_row_rival(&mut self, [one, other]: [PersonNo; 2], score: &Score) -> bool {
         self.is_excused_by_number(score)
             && [(one, other), (other, one)].into_iter().any(|(person, chosen)| {
-                self.candidates(&Record::from_single_profile(&self.judge.rules, self.people.profile(person)));
+                self.candidates(&Record::from_single_profile(&self.scorer.rules, self.people.profile(person)));
                 self.has_rival(person, chosen, score)
             })
     }
 
     fn is_excused_by_number(&self, score: &Score) -> bool {
-        score.other_veto && self.judge.has_number_for_it(score) && !self.judge.is_within(score, Kind::Name, 0)
+        score.other_veto && self.scorer.number_supports_link(score) && !self.scorer.is_within(score, Kind::Name, 0)
     }
 }
 

@@ -5,12 +5,12 @@ use std::{cmp::Ordering, sync::Arc};
 
 use super::{
     engine::{Choice, Engine},
-    guard::{NEAR, SURNAME},
     people::{Person, PersonNo},
     profile::Profile,
     record::Record,
     score::NumberTrust,
     value::Kind,
+    veto::{NEAR, SURNAME},
 };
 
 /// Two persons who both give the same ID number: its current holder and a claimant.
@@ -22,7 +22,7 @@ pub struct Dispute<'a> {
     /// The holder without the number and the values derived from it.
     pub bare: Person,
     /// The holder's record that gave the number, with the number and its derived values removed.
-    pub word: Option<Record>,
+    pub holder_record: Option<Record>,
     /// The claimant's count of sources for the number, compared with the holder's.
     pub sources: Ordering,
 }
@@ -37,7 +37,7 @@ impl Engine {
             return false;
         }
         !self.people.have_two_numbers(holder, claimant)
-            && self.judge.number_trust(self.people.profile(holder), self.people.profile(claimant)) != NumberTrust::Clash
+            && self.scorer.number_trust(self.people.profile(holder), self.people.profile(claimant)) != NumberTrust::Clash
     }
 
     /// Settles a dispute over a number, but only if its holder has a single record.
@@ -46,9 +46,9 @@ impl Engine {
             return;
         }
         let holder_record =
-            Record::from_single_profile(&self.judge.rules, &self.person(holder).profile).without_number(self.judge.number);
-        let bare = Person { profile: Arc::new(Profile::of_one(&holder_record)), records: 1, loose: Vec::new() };
-        self.settle(Dispute { number, holder, claimant, bare, word: Some(holder_record), sources: Ordering::Equal });
+            Record::from_single_profile(&self.scorer.rules, &self.person(holder).profile).without_number(self.scorer.number);
+        let bare = Person { profile: Arc::new(Profile::of_one(&holder_record)), records: 1, movable: Vec::new() };
+        self.settle(Dispute { number, holder, claimant, bare, holder_record: Some(holder_record), sources: Ordering::Equal });
     }
 
     /// Transfers the number to the claimant if the evidence supports it, and returns whether it did.
@@ -59,8 +59,8 @@ impl Engine {
     /// - The holder does not fit the number.
     /// - The claimant has more sources, and the two cannot be one person under two names.
     pub fn settle(&mut self, dispute: Dispute<'_>) -> bool {
-        let Dispute { number, holder, claimant, bare, word: holder_record, sources } = dispute;
-        let number = number.number_alone(&self.judge.rules);
+        let Dispute { number, holder, claimant, bare, holder_record, sources } = dispute;
+        let number = number.number_alone(&self.scorer.rules);
         let claimed = self.people.profile(claimant);
         if sources.is_lt()
             || self.does_not_fit(&number, claimed)
@@ -69,7 +69,7 @@ impl Engine {
             return false;
         }
         // Save the candidates of the current record, which are still needed.
-        let saved = std::mem::take(&mut self.near);
+        let saved = std::mem::take(&mut self.ranking);
         let better_match = holder_record.and_then(|holder_record| self.match_excluding(&holder_record, [holder, claimant]));
         let better_match = better_match.filter(|person| !self.are_marked_different(holder, *person));
         let transfers = better_match.is_some()
@@ -77,7 +77,7 @@ impl Engine {
             || (sources.is_gt() && self.are_strangers(holder, claimant));
         if transfers {
             self.people.replace(holder, bare);
-            if let Some((field, strong)) = self.judge.number.zip(number.strong(self.judge.number)) {
+            if let Some((field, strong)) = self.scorer.number.zip(number.strong(self.scorer.number)) {
                 self.people.change(claimant, |profile| profile.confirm_number(field, strong));
                 self.holders.insert(strong, claimant);
             }
@@ -85,42 +85,42 @@ impl Engine {
                 self.merge_if_sure(holder, person);
             }
         }
-        self.near = saved;
+        self.ranking = saved;
         transfers
     }
 
     /// Returns whether a record's ID number is consistent with everything known about a person.
     pub fn may_have(&self, number: &Record, person: PersonNo) -> bool {
-        !self.does_not_fit(&number.number_alone(&self.judge.rules), self.people.profile(person))
+        !self.does_not_fit(&number.number_alone(&self.scorer.rules), self.people.profile(person))
     }
 
     /// Returns whether a person has another ID number, or a birth date or sex that contradicts this number.
     fn does_not_fit(&self, number: &Record, person: &Profile) -> bool {
-        let score = self.judge.score(number, person, true);
-        let is_worse = |kind, worst| self.judge.level(&score, kind).is_some_and(|level| level > worst);
+        let score = self.scorer.score(number, person, true);
+        let is_worse = |kind, worst| self.scorer.level(&score, kind).is_some_and(|level| level > worst);
         score.two_numbers || score.conflict || is_worse(Kind::Date, NEAR) || is_worse(Kind::Category, 0)
     }
 
     /// Returns whether only the holder has the number's birth date, and has no other number. A child may be listed under its
     /// mother's number in any number of systems that ask for no birth date.
     fn only_holder_fits_birth_date(&self, number: &Record, holder: &Profile, claimant: &Profile) -> bool {
-        let [holder, claimant] = [holder, claimant].map(|person| self.judge.score(number, person, true));
+        let [holder, claimant] = [holder, claimant].map(|person| self.scorer.score(number, person, true));
         !holder.two_numbers
-            && self.judge.is_within(&holder, Kind::Date, NEAR)
-            && !self.judge.is_within(&claimant, Kind::Date, NEAR)
+            && self.scorer.is_within(&holder, Kind::Date, NEAR)
+            && !self.scorer.is_within(&claimant, Kind::Date, NEAR)
     }
 
     /// Returns the person that a record matches when the two `excluded` persons are ignored.
     fn match_excluding(&mut self, record: &Record, excluded: [PersonNo; 2]) -> Option<PersonNo> {
         self.candidates(record);
-        self.near.ranked.retain(|near| !excluded.contains(&near.person));
+        self.ranking.ranked.retain(|near| !excluded.contains(&near.person));
         if let (Choice::Same(person, _), _) = self.choose(record) { Some(person) } else { None }
     }
 
     /// Returns whether two persons cannot be one person who changed names: their surnames differ, or a reviewer marked them
     /// as different.
     fn are_strangers(&self, one: PersonNo, other: PersonNo) -> bool {
-        let score = self.judge.score(self.people.profile(one), self.people.profile(other), false);
-        self.judge.level(&score, Kind::Name) > Some(SURNAME) || self.are_marked_different(one, other)
+        let score = self.scorer.score(self.people.profile(one), self.people.profile(other), false);
+        self.scorer.level(&score, Kind::Name) > Some(SURNAME) || self.are_marked_different(one, other)
     }
 }

@@ -22,7 +22,7 @@ pub use super::outcome::{LinkResult, MatchMethod, Question, Reason};
 
 /// Minimum number of shared blocking keys for comparing a person who has a different strong ID number. A person with two
 /// numbers may have two birth dates, which leaves name, home and phone.
-pub const NEAR_ENOUGH: u32 = 3;
+pub const MIN_SHARED_KEYS: u32 = 3;
 
 /// Statistics of the engine's work.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,21 +37,21 @@ pub struct Counts {
 /// The record linkage engine: an in-memory index of persons and the rules for matching records to them.
 #[derive(Debug)]
 pub struct Engine {
-    pub judge: Scorer,
+    pub scorer: Scorer,
     pub(super) people: People,
     pub(super) blocks: BlockingIndex,
     /// The holder of each strong ID number.
     pub(super) holders: FxHashMap<u64, PersonNo>,
     /// The persons who give or gave each valid ID number that ends in 000.
-    pub(super) uncut: FxHashMap<u64, BTreeSet<PersonNo>>,
+    pub(super) zero_number_persons: FxHashMap<u64, BTreeSet<PersonNo>>,
     /// The numbers ending in 000 that at least `PLACEHOLDER_PERSONS` persons give.
     pub crowded: FxHashSet<u64>,
     /// By ID number and claimant: how many of the claimant's records give a number that someone of another name holds.
     pub(super) claims: FxHashMap<(u64, PersonNo), u32>,
     /// Pairs of persons that a reviewer marked as different.
-    pub(super) cannot: FxHashSet<(PersonNo, PersonNo)>,
+    pub(super) cannot_link: FxHashSet<(PersonNo, PersonNo)>,
     /// Pairs of persons with two valid ID numbers for which a review was already requested.
-    pub(super) doubted: FxHashSet<(PersonNo, PersonNo)>,
+    pub(super) review_requested: FxHashSet<(PersonNo, PersonNo)>,
     /// IDs of the records that must never be moved automatically.
     pub pinned: FxHashSet<u64>,
     pub questions: Vec<Question>,
@@ -65,7 +65,7 @@ pub struct Engine {
     /// Number of persons in the whole index, when only a part of it is loaded.
     pub population: usize,
     keys: Vec<u64>,
-    pub(super) near: Ranking,
+    pub(super) ranking: Ranking,
 }
 
 impl Engine {
@@ -73,13 +73,13 @@ impl Engine {
         Self {
             blocks: BlockingIndex::new(rules.decide.block),
             people: People::new(rules.of_kind(Kind::Number)),
-            judge: Scorer::new(rules, weights),
+            scorer: Scorer::new(rules, weights),
             holders: FxHashMap::default(),
-            uncut: FxHashMap::default(),
+            zero_number_persons: FxHashMap::default(),
             crowded: FxHashSet::default(),
             claims: FxHashMap::default(),
-            cannot: FxHashSet::default(),
-            doubted: FxHashSet::default(),
+            cannot_link: FxHashSet::default(),
+            review_requested: FxHashSet::default(),
             pinned: FxHashSet::default(),
             questions: Vec::new(),
             moves: Vec::new(),
@@ -88,7 +88,7 @@ impl Engine {
             settles_disputes: true,
             population: 0,
             keys: Vec::new(),
-            near: Ranking::default(),
+            ranking: Ranking::default(),
         }
     }
 
@@ -113,7 +113,7 @@ impl Engine {
 
     /// Returns the score in bits that a link needs. It grows with the logarithm of the population.
     pub fn threshold(&self) -> f32 {
-        let decide = &self.judge.rules.decide;
+        let decide = &self.scorer.rules.decide;
         #[allow(clippy::cast_precision_loss, reason = "a logarithm of a count")]
         let growth = (self.people.len().max(self.population) as f32 / decide.population as f32).max(1.0).log2();
         decide.link + growth
@@ -126,7 +126,7 @@ impl Engine {
     pub(super) fn absorb(&mut self, record: &Record, person: PersonNo) {
         self.people.change(person, |profile| profile.absorb(record));
         self.track_movable(record, person);
-        self.track_zero_number(trailing_zeros::linkable_number(&self.judge.rules, record), person);
+        self.track_zero_number(trailing_zeros::linkable_number(&self.scorer.rules, record), person);
         for key in &self.keys {
             self.blocks.put(*key, person);
         }
@@ -134,9 +134,9 @@ impl Engine {
 
     /// Finds the record's candidates by blocking key and ranks them into `ranking`.
     pub(super) fn candidates(&mut self, record: &Record) {
-        keys::keys(&self.judge.rules.keys, record, &mut self.keys);
-        self.blocks.rank(&self.keys, |person| self.people.root(person), &mut self.near);
-        let compared = self.near.ranked.iter().take(self.judge.rules.decide.compare);
+        keys::keys(&self.scorer.rules.keys, record, &mut self.keys);
+        self.blocks.rank(&self.keys, |person| self.people.root(person), &mut self.ranking);
+        let compared = self.ranking.ranked.iter().take(self.scorer.rules.decide.compare);
         self.people.prefetch(compared.map(|near| near.person));
     }
 
@@ -147,7 +147,7 @@ impl Engine {
 
     /// Estimates the memory of the profiles and the blocking index in bytes.
     pub fn bytes(&self) -> usize {
-        let loose = |person: &Person| person.loose.iter().map(|record| size_of::<Record>() + record.bytes()).sum::<usize>();
+        let loose = |person: &Person| person.movable.iter().map(|record| size_of::<Record>() + record.bytes()).sum::<usize>();
         let profiles: usize = self.people.iter().map(|person| size_of::<Person>() + person.profile.bytes() + loose(person)).sum();
         profiles + self.blocks.bytes() + self.holders.len() * 13 * 3 / 2
     }

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use super::{
     engine::{Engine, Verdict},
-    guard::ELSEWHERE,
     people::{Person, PersonNo},
     profile::Profile,
     record::Record,
     relink::MAX_MOVABLE,
     score::Score,
     value::Kind,
+    veto::ELSEWHERE,
 };
 
 impl Engine {
@@ -21,13 +21,13 @@ impl Engine {
     /// address come first, because the others would be linked back.
     pub(super) fn find_false_subcluster(&self, person: PersonNo) -> Option<Vec<Arc<Record>>> {
         // Limit the size: the comparison is quadratic, and a stored person may have thousands of records.
-        let state = Some(self.person(person)).filter(|state| (2..=MAX_MOVABLE).contains(&state.loose.len()))?;
-        let home = self.judge.rules.of_kind(Kind::Address)?;
+        let state = Some(self.person(person)).filter(|state| (2..=MAX_MOVABLE).contains(&state.movable.len()))?;
+        let home = self.scorer.rules.of_kind(Kind::Address)?;
         let mut pairs = state.profile.of(home).flat_map(|one| state.profile.of(home).map(move |other| (one, other)));
-        if !pairs.any(|(one, other)| self.judge.compare(Kind::Address, one, other) == Some(ELSEWHERE)) {
+        if !pairs.any(|(one, other)| self.scorer.compare(Kind::Address, one, other) == Some(ELSEWHERE)) {
             return None;
         }
-        let unmatched = self.households(&state.loose).into_iter().filter(|records| self.are_unmatched_together(records, state));
+        let unmatched = self.households(&state.movable).into_iter().filter(|records| self.are_unmatched_together(records, state));
         let mut subcluster = unmatched.min_by_key(|records| (records.len(), records.iter().map(|record| record.id).min()))?;
         subcluster.sort_by_key(|record| (record.values[home].is_none(), record.id));
         Some(subcluster)
@@ -36,15 +36,15 @@ impl Engine {
     /// Returns `record` and the other records of its household, if they share a home or phone with `to` but not with the rest
     /// of `from`. `record` comes first.
     pub(super) fn household_to_move(&self, record: &Record, from: &Person, to: &Person) -> Option<Vec<Arc<Record>>> {
-        if !(2..=MAX_MOVABLE).contains(&from.loose.len()) {
+        if !(2..=MAX_MOVABLE).contains(&from.movable.len()) {
             return None;
         }
         let is_record = |other: &Arc<Record>| other.id == record.id;
-        let mut household = self.households(&from.loose).into_iter().find(|records| records.iter().any(is_record))?;
+        let mut household = self.households(&from.movable).into_iter().find(|records| records.iter().any(is_record))?;
         let (together, current) = self.score_against_rest(&household, from)?;
-        let target = self.judge.score(&together, &*to.profile, true);
+        let target = self.scorer.score(&together, &*to.profile, true);
         household.sort_by_key(|other| (!is_record(other), other.id));
-        (!current.at_home && target.at_home && target.bits > current.bits && self.verdict(&target) == Verdict::Link)
+        (!current.same_home && target.same_home && target.bits > current.bits && self.verdict(&target) == Verdict::Link)
             .then_some(household)
     }
 
@@ -52,7 +52,7 @@ impl Engine {
     fn households(&self, records: &[Arc<Record>]) -> Vec<Vec<Arc<Record>>> {
         let mut households: Vec<Vec<Arc<Record>>> = Vec::new();
         for record in records {
-            let is_near = |other: &Arc<Record>| self.judge.score(&**record, &**other, true).at_home;
+            let is_near = |other: &Arc<Record>| self.scorer.score(&**record, &**other, true).same_home;
             let near = households.extract_if(.., |household| household.iter().any(is_near));
             let joined = near.flatten().chain([Arc::clone(record)]).collect();
             households.push(joined);
@@ -61,7 +61,8 @@ impl Engine {
     }
 
     fn are_unmatched_together(&self, records: &[Arc<Record>], person: &Person) -> bool {
-        self.score_against_rest(records, person).is_some_and(|(_, score)| score.alone && self.verdict(&score) != Verdict::Link)
+        self.score_against_rest(records, person)
+            .is_some_and(|(_, score)| score.weak_evidence && self.verdict(&score) != Verdict::Link)
     }
 
     /// Combines `records` into one profile and scores it against the rest of their person. Returns `None` if they cannot
@@ -76,7 +77,7 @@ impl Engine {
             together.absorb(record);
             rest.forget(record);
         }
-        let score = self.judge.score(&together, &rest, true);
+        let score = self.scorer.score(&together, &rest, true);
         Some((together, score))
     }
 }

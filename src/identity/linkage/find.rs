@@ -14,10 +14,10 @@ impl Engine {
     pub fn link(&mut self, record: &Record) -> LinkResult {
         self.counts.records += 1;
         if self.counts_terms {
-            self.judge.terms.count(&self.judge.rules, record);
+            self.scorer.terms.count(&self.scorer.rules, record);
         }
         let mut linked = self.find(record);
-        if linked.way != MatchMethod::Number {
+        if linked.method != MatchMethod::Number {
             let first_move = self.moves.len();
             self.reconsider(linked.person, record.id);
             let moved = self.moves[first_move..].iter().find(|moved| moved.record == record.id);
@@ -27,16 +27,16 @@ impl Engine {
     }
 
     fn find(&mut self, record: &Record) -> LinkResult {
-        let strong = record.strong(self.judge.number);
+        let strong = record.strong(self.scorer.number);
         let holder = strong.and_then(|number| self.holders.get(&number).copied()).map(|holder| self.root(holder));
         if let Some(holder) = holder {
-            return match self.judge.number_trust(record, self.people.profile(holder)) {
+            return match self.scorer.number_trust(record, self.people.profile(holder)) {
                 NumberTrust::Sure => self.by_number(record, holder),
-                NumberTrust::Slip if !self.names_third_person(record, [holder; 2]) => self.by_number(record, holder),
+                NumberTrust::Typo if !self.names_third_person(record, [holder; 2]) => self.by_number(record, holder),
                 // With an unreadable name, the record could also be about the holder's twin.
-                NumberTrust::Unread if !self.fits_another(record, &[holder], Verdict::Ask) => self.by_number(record, holder),
-                NumberTrust::Unread => self.by_evidence(record, None),
-                NumberTrust::Slip | NumberTrust::Clash => self.by_clashing_number(record, holder, strong),
+                NumberTrust::Unreadable if !self.fits_another(record, &[holder], Verdict::Ask) => self.by_number(record, holder),
+                NumberTrust::Unreadable => self.by_evidence(record, None),
+                NumberTrust::Typo | NumberTrust::Clash => self.by_clashing_number(record, holder, strong),
             };
         }
         self.by_evidence(record, strong)
@@ -55,7 +55,7 @@ impl Engine {
         }
         let holder = self.root(holder);
         self.people.get_mut(holder).records += 1;
-        LinkResult { person: holder, way: MatchMethod::Number, score: None }
+        LinkResult { person: holder, method: MatchMethod::Number, score: None }
     }
 
     /// Returns whether a similar name under the same ID number belongs to a third person instead of being a typo. `excluded` is
@@ -63,8 +63,8 @@ impl Engine {
     fn names_third_person(&mut self, record: &Record, excluded: [PersonNo; 2]) -> bool {
         // A birth date derived from a relative's number, even by the source, hides the real person unless the relative is a
         // twin.
-        let mut bare = record.without_number(self.judge.number);
-        if let Some(number) = self.judge.number {
+        let mut bare = record.without_number(self.scorer.number);
+        if let Some(number) = self.scorer.number {
             bare.forget_birthday_of(number);
         }
         self.fits_another(record, &excluded, Verdict::Link)
@@ -79,12 +79,12 @@ impl Engine {
         if state.records != 1 {
             return false;
         }
-        let values = (0..self.judge.rules.fields.len()).map(|field| state.profile.stated(field).next().cloned()).collect();
-        let holder_record = Record { id: 0, derived: 0, values }.without_number(self.judge.number);
+        let values = (0..self.scorer.rules.fields.len()).map(|field| state.profile.stated(field).next().cloned()).collect();
+        let holder_record = Record { id: 0, derived: 0, values }.without_number(self.scorer.number);
         // Save the candidates of the current record, which are still needed.
-        let saved = std::mem::take(&mut self.near);
+        let saved = std::mem::take(&mut self.ranking);
         let fits = self.fits_another(&holder_record, &[holder, claimant], Verdict::Link);
-        self.near = saved;
+        self.ranking = saved;
         fits
     }
 
@@ -92,16 +92,16 @@ impl Engine {
     /// sibling's and the name is not a typo.
     fn fits_another(&mut self, record: &Record, excluded: &[PersonNo], min_verdict: Verdict) -> bool {
         self.candidates(record);
-        let limit = self.judge.rules.decide.compare;
-        (0..self.near.ranked.len().min(limit)).any(|index| {
-            let person = self.near.ranked[index].person;
+        let limit = self.scorer.rules.decide.compare;
+        (0..self.ranking.ranked.len().min(limit)).any(|index| {
+            let person = self.ranking.ranked[index].person;
             self.counts.comparisons += 1;
             // A sibling usually has their own number, and may live in the same care home.
-            let score = self.judge.score(record, self.people.profile(person), false);
+            let score = self.scorer.score(record, self.people.profile(person), false);
             let score = Score { two_numbers: false, housed_together: false, ..score };
             // 肖?波, with the holder 肖士波, is not the twin 肖士国. The readable parts of the names rule him out.
             let is_other =
-                |candidate: &PersonNo| self.judge.have_other_names(self.people.profile(*candidate), self.people.profile(person));
+                |candidate: &PersonNo| self.scorer.have_other_names(self.people.profile(*candidate), self.people.profile(person));
             let is_ruled_out = || min_verdict == Verdict::Ask && score.other_veto && excluded.iter().all(is_other);
             !excluded.contains(&person) && self.verdict(&score) >= min_verdict && !is_ruled_out()
         })
@@ -110,7 +110,7 @@ impl Engine {
     /// Links a record whose ID number is held under another name. The number is ignored as evidence, and the conflict is
     /// raised for review.
     fn by_clashing_number(&mut self, original: &Record, holder: PersonNo, number: Option<u64>) -> LinkResult {
-        let record = original.without_number(self.judge.number);
+        let record = original.without_number(self.scorer.number);
         let question_count = self.questions.len();
         let mut linked = self.by_evidence(&record, None);
         // The record may have shown that the two names are one person's.
@@ -148,14 +148,14 @@ impl Engine {
             }
         };
         if let Some((other, score)) = doubt {
-            self.doubted.insert((person.min(other), person.max(other)));
+            self.review_requested.insert((person.min(other), person.max(other)));
             self.ask(Reason::TwoValidNumbers, person, other, score);
         }
         if let Some(number) = strong {
             self.holders.insert(number, person);
         }
         if self.has_identical_record(record, person) {
-            return LinkResult { person, way: method, score };
+            return LinkResult { person, method, score };
         }
         self.absorb(record, person);
         self.people.get_mut(person).records += 1;
@@ -163,11 +163,11 @@ impl Engine {
             self.counts.by_evidence += 1;
             self.merge_matching_candidates(person);
         }
-        LinkResult { person: self.root(person), way: method, score }
+        LinkResult { person: self.root(person), method, score }
     }
 
     fn ask(&mut self, reason: Reason, person: PersonNo, other: PersonNo, score: Score) {
-        self.questions.push(Question { reason, is_second_thought: false, person, other, score });
+        self.questions.push(Question { reason, from_reconsideration: false, person, other, score });
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     blocks::RankedCandidate,
-    engine::{Engine, NEAR_ENOUGH, Question, Reason, Verdict},
+    engine::{Engine, MIN_SHARED_KEYS, Question, Reason, Verdict},
     people::PersonNo,
     score::Score,
 };
@@ -10,9 +10,9 @@ use super::{
 impl Engine {
     /// Merges a person with the candidates that now match, after a record added new data.
     pub(super) fn merge_matching_candidates(&mut self, person: PersonNo) {
-        let limit = self.judge.rules.decide.compare;
-        for index in 0..self.near.ranked.len().min(limit) {
-            let RankedCandidate { shared, person: other, .. } = self.near.ranked[index];
+        let limit = self.scorer.rules.decide.compare;
+        for index in 0..self.ranking.ranked.len().min(limit) {
+            let RankedCandidate { shared, person: other, .. } = self.ranking.ranked[index];
             let (person, other) = (self.root(person), self.root(other));
             if person == other {
                 continue;
@@ -20,7 +20,7 @@ impl Engine {
             if !self.people.have_two_numbers(person, other) {
                 self.counts.comparisons += 1;
                 self.merge_if_sure(person, other);
-            } else if shared >= NEAR_ENOUGH {
+            } else if shared >= MIN_SHARED_KEYS {
                 self.review_two_numbers(person, other);
             }
         }
@@ -30,21 +30,21 @@ impl Engine {
     /// same.
     fn review_two_numbers(&mut self, person: PersonNo, other: PersonNo) {
         let pair = (person.min(other), person.max(other));
-        if self.doubted.contains(&pair) || self.are_marked_different(person, other) {
+        if self.review_requested.contains(&pair) || self.are_marked_different(person, other) {
             return;
         }
         self.counts.comparisons += 1;
-        let score = self.judge.score(self.people.profile(person), self.people.profile(other), true);
+        let score = self.scorer.score(self.people.profile(person), self.people.profile(other), true);
         if self.is_doubtful(&score) {
-            self.doubted.insert(pair);
-            self.questions.push(Question { reason: Reason::TwoValidNumbers, is_second_thought: true, person, other, score });
+            self.review_requested.insert(pair);
+            self.questions.push(Question { reason: Reason::TwoValidNumbers, from_reconsideration: true, person, other, score });
         }
     }
 
     /// Merges two persons if the score is high enough, no veto applies, and neither has a rival match.
     pub(super) fn merge_if_sure(&mut self, one: PersonNo, other: PersonNo) {
         let (left, right) = (self.people.profile(one), self.people.profile(other));
-        let score = self.judge.score(left, right, true);
+        let score = self.scorer.score(left, right, true);
         let sure = self.verdict(&score) == Verdict::Link && !self.are_marked_different(one, other);
         if sure && !self.has_rival(other, one, &score) && !self.has_rival(one, other, &score) {
             self.merge(one, other);
@@ -54,11 +54,11 @@ impl Engine {
     /// Returns whether `person` fits another candidate as well as `chosen`, while the two are different persons. More records
     /// of one twin do not show which twin a record belongs to.
     pub(super) fn has_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score) -> bool {
-        let near = self.near.ranked.iter().take(self.judge.rules.decide.compare).map(|near| self.root(near.person));
+        let near = self.ranking.ranked.iter().take(self.scorer.rules.decide.compare).map(|near| self.root(near.person));
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {
-            let rival_score = self.judge.score(self.people.profile(person), self.people.profile(rival), true);
+            let rival_score = self.scorer.score(self.people.profile(person), self.people.profile(rival), true);
             (self.verdict(&rival_score) == Verdict::Link
-                && self.judge.is_rival(score, &rival_score)
+                && self.scorer.is_rival(score, &rival_score)
                 && self.are_distinct(rival, chosen))
                 || self.may_be_either([score, &rival_score], [chosen, rival])
         })
@@ -77,12 +77,12 @@ impl Engine {
 
     /// Marks two persons as different, so that they are never merged automatically.
     pub fn mark_different(&mut self, one: PersonNo, other: PersonNo) {
-        self.cannot.insert((one.min(other), one.max(other)));
+        self.cannot_link.insert((one.min(other), one.max(other)));
     }
 
     /// Returns whether a reviewer marked the two persons, or any persons merged into them, as different.
     pub fn are_marked_different(&self, one: PersonNo, other: PersonNo) -> bool {
         let pair = |(left, right): &(PersonNo, PersonNo)| (self.root(*left), self.root(*right));
-        !self.cannot.is_empty() && self.cannot.iter().map(pair).any(|pair| pair == (one, other) || pair == (other, one))
+        !self.cannot_link.is_empty() && self.cannot_link.iter().map(pair).any(|pair| pair == (one, other) || pair == (other, one))
     }
 }

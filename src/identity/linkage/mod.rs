@@ -27,7 +27,6 @@ pub mod dispute;
 pub mod engine;
 mod false_subcluster;
 mod find;
-mod guard;
 pub mod input;
 mod join;
 pub mod keys;
@@ -51,6 +50,7 @@ pub(super) mod trailing_zeros;
 pub mod train;
 mod twins;
 pub mod value;
+mod veto;
 
 pub use engine::{Engine, LinkResult, MatchMethod, Question, Reason};
 pub use input::{FieldMapping, Input};

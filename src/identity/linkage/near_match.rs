@@ -3,11 +3,11 @@
 use super::{
     compare::{Level, TWO_EDITS},
     engine::{Engine, Verdict},
-    guard::{DOOR, DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, PLACE, SURNAME},
     people::PersonNo,
     profile::HasFields,
     score::{Score, is_partial_name},
     value::{Kind, Value},
+    veto::{DROPPED, ELSEWHERE, NEAR, ONE_CHARACTER, SAME_HOUSE, SAME_STREET, SURNAME},
 };
 
 /// A class of near match. Given the same amount of other shared evidence, near matches of one class are wrong about equally
@@ -42,7 +42,7 @@ impl Engine {
         existing: &impl HasFields,
         persons: [PersonNo; 2],
     ) -> Option<(NearMatchClass, f32)> {
-        let (scorer, score) = (&self.judge, self.judge.score(one, existing, true));
+        let (scorer, score) = (&self.scorer, self.scorer.score(one, existing, true));
         let name = scorer.rules.of_kind(Kind::Name)?;
         let is_worse = |kind: Kind, worst: Level| scorer.level(&score, kind).is_some_and(|level| level > worst);
         let is_barred = is_worse(Kind::Category, 0)
@@ -56,9 +56,9 @@ impl Engine {
         let elsewhere = scorer.level(&score, Kind::Address) == Some(ELSEWHERE);
         let is_alike = !score.other_veto
             && !scorer.have_reversed_names(&score, one, existing)
-            && !scorer.has_a_character_more(&score, one, existing)
-            && !scorer.are_only_housed_together(&score, one, existing)
-            && !self.are_born_on_two_days(&score, one, existing)
+            && !scorer.has_extra_character(&score, one, existing)
+            && !scorer.share_only_a_collective_address(&score, one, existing)
+            && !self.have_repeated_different_birth_dates(&score, one, existing)
             && self.has_more_than_a_name(&score, existing.times(name));
         let class = match score.levels[name] {
             None if has_one_birthday && self.shares_home_or_phone(&score) && are_in_two_scripts(name, one, existing) => {
@@ -82,19 +82,20 @@ impl Engine {
     /// Cheap filter for pairs that may be a near match. It excludes most housemates (different name and birth date) and most
     /// namesakes (different birth date and home).
     pub(super) fn may_be_near_match(&self, score: &Score) -> bool {
-        let is_within = |worst: Level| self.judge.is_within(score, Kind::Date, worst);
+        let is_within = |worst: Level| self.scorer.is_within(score, Kind::Date, worst);
         if score.other_veto { is_within(0) } else { is_within(NEAR) || self.shares_home_or_phone(score) }
     }
 
     fn shares_home_or_phone(&self, score: &Score) -> bool {
-        self.judge.is_within(score, Kind::Phone, 0) || self.judge.is_within(score, Kind::Address, PLACE)
+        self.scorer.is_within(score, Kind::Phone, 0) || self.scorer.is_within(score, Kind::Address, SAME_STREET)
     }
 
     /// Returns whether each of two different birth dates has several records, and no home is shared. A typo appears in only
     /// one record, and only single records were sampled.
-    fn are_born_on_two_days(&self, score: &Score, one: &impl HasFields, existing: &impl HasFields) -> bool {
-        let are_repeated = self.judge.rules.of_kind(Kind::Date).is_some_and(|date| one.times(date).min(existing.times(date)) > 1);
-        are_repeated && !self.judge.agree_in_birthday(score) && !self.shares_home_or_phone(score)
+    fn have_repeated_different_birth_dates(&self, score: &Score, one: &impl HasFields, existing: &impl HasFields) -> bool {
+        let are_repeated =
+            self.scorer.rules.of_kind(Kind::Date).is_some_and(|date| one.times(date).min(existing.times(date)) > 1);
+        are_repeated && !self.scorer.agree_in_birthday(score) && !self.shares_home_or_phone(score)
     }
 
     /// Returns whether the birth date or the home supports the match.
@@ -102,11 +103,11 @@ impl Engine {
     /// A merely similar date also needs a shared home, or a person with several `records`. A different date is outweighed
     /// only by the same name with the same house or phone.
     fn has_more_than_a_name(&self, score: &Score, records: u32) -> bool {
-        let is = |kind: Kind, worst: Level| self.judge.is_within(score, kind, worst);
-        match self.judge.level(score, Kind::Date) {
+        let is = |kind: Kind, worst: Level| self.scorer.is_within(score, kind, worst);
+        match self.scorer.level(score, Kind::Date) {
             Some(0) => true,
             Some(..=NEAR) => records > 1 || self.shares_home_or_phone(score),
-            Some(_) => is(Kind::Name, 0) && (is(Kind::Address, DOOR) || is(Kind::Phone, 0)),
+            Some(_) => is(Kind::Name, 0) && (is(Kind::Address, SAME_HOUSE) || is(Kind::Phone, 0)),
             None => self.shares_home_or_phone(score),
         }
     }
@@ -115,7 +116,7 @@ impl Engine {
 /// Returns whether one side has a name in Latin letters and the other a complete name in Chinese characters. A bare surname
 /// or a masked name cannot be compared either, but would also fit a twin.
 fn are_in_two_scripts(name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
-    let in_letters = |value: &Value| matches!(value, Value::Name(it) if it.is_in_letters());
+    let in_letters = |value: &Value| matches!(value, Value::Name(it) if it.is_latin());
     let in_characters = |value: &Value| !in_letters(value) && !is_partial_name(value);
     (one.each(name).any(in_letters) && other.each(name).any(in_characters))
         || (one.each(name).any(in_characters) && other.each(name).any(in_letters))

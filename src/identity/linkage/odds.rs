@@ -29,7 +29,7 @@ const PRIOR_WRONG_MATCHES: f32 = 5.0;
 #[derive(Default)]
 struct LabelledSamples {
     /// For each class of near match: each sample's score in bits, and whether it was compared with its own person.
-    by_doubt: FxHashMap<NearMatchClass, Vec<(f32, bool)>>,
+    by_class: FxHashMap<NearMatchClass, Vec<(f32, bool)>>,
     /// Number of records compared with their own person. `others` counts the records that could be compared with other
     /// persons.
     own: usize,
@@ -40,7 +40,7 @@ impl Engine {
     /// Merges persons without any ID number into their near match, where the file's odds justify it. `persons` has the person
     /// of each record, and `near` has the scores of all similar pairs.
     pub(super) fn link_by_odds(&mut self, records: &[Record], persons: &[PersonNo], near: &PairScores) {
-        let Some(number) = self.judge.number else { return };
+        let Some(number) = self.scorer.number else { return };
         let is_numberless = |(record, _): &(&Record, &PersonNo)| record.values[number].as_ref().is_none_or(is_no_number);
         let numberless: Vec<(&Record, &PersonNo)> = records.iter().zip(persons).filter(is_numberless).collect();
         let alone = numberless.iter().filter(|(_, person)| self.person(**person).records == 1).count();
@@ -56,8 +56,8 @@ impl Engine {
         for (record, &person) in numberless {
             if self.people.profile(person).of(number).all(is_no_number) {
                 self.candidates(record);
-                let near = self.near.ranked.iter().map(|near| near.person).filter(|near| *near != person);
-                fits.entry(person).or_default().extend(near.take(self.judge.rules.decide.compare));
+                let near = self.ranking.ranked.iter().map(|near| near.person).filter(|near| *near != person);
+                fits.entry(person).or_default().extend(near.take(self.scorer.rules.decide.compare));
             }
         }
         let mut links: Vec<_> = fits
@@ -74,8 +74,9 @@ impl Engine {
     /// unknown which one she is.
     fn merge_unless_marked(&mut self, links: &[(PersonNo, PersonNo)]) {
         let all: Vec<PersonNo> = links.iter().flat_map(|&(one, other)| [self.root(one), self.root(other)]).collect();
-        let are_two =
-            |one: PersonNo, other: PersonNo| self.judge.are_marked_apart(self.people.profile(one), self.people.profile(other));
+        let are_two = |one: PersonNo, other: PersonNo| {
+            self.scorer.have_conflicting_marks(self.people.profile(one), self.people.profile(other))
+        };
         if !all.iter().any(|one| all.iter().any(|other| are_two(*one, *other))) {
             for &(one, other) in links {
                 self.merge(self.root(one), self.root(other));
@@ -103,7 +104,7 @@ impl Engine {
             if state.records > 1 && record.values[number].as_ref().is_some_and(Value::is_good_number) {
                 trials.own += 1;
                 let rest = ProfileWithout { profile: &state.profile, without: record };
-                if !self.judge.is_plainly(&hidden, &rest) {
+                if !self.scorer.is_exact_match(&hidden, &rest) {
                     trials.add(self.classify_near_match(&hidden, &rest, [person; 2]), true);
                 }
             }
@@ -122,12 +123,12 @@ impl Engine {
         near.sort_unstable();
         near.dedup();
         let one = self.people.profile(person);
-        let score = |other: PersonNo| (other, self.judge.score(one, self.people.profile(other), true));
+        let score = |other: PersonNo| (other, self.scorer.score(one, self.people.profile(other), true));
         let mut fits: Vec<_> = near.into_iter().map(score).collect();
         fits.sort_by(|one, other| other.1.bits.total_cmp(&one.1.bits));
         let (&(best, best_score), others) = fits.split_first()?;
         let has_rival = others.iter().any(|(rival, next)| {
-            best_score.bits - next.bits < self.judge.rules.decide.rival
+            best_score.bits - next.bits < self.scorer.rules.decide.rival
                 || self.may_be_either_twin([&best_score, next], [best, *rival])
         });
         let (class, bits) = self.classify_near_match(one, self.people.profile(best), [person, best])?;
@@ -143,7 +144,7 @@ fn is_no_number(value: &Value) -> bool {
 impl LabelledSamples {
     fn add(&mut self, near_match: Option<(NearMatchClass, f32)>, is_own: bool) {
         if let Some((near_match, bits)) = near_match {
-            self.by_doubt.entry(near_match).or_default().push((bits, is_own));
+            self.by_class.entry(near_match).or_default().push((bits, is_own));
         }
     }
 
@@ -157,7 +158,7 @@ impl LabelledSamples {
         let gain = linked as f32 / self.own.max(1) as f32;
         let loss = WRONG_LINK_COST * alone as f32 / self.others.max(1) as f32;
         let mut thresholds = FxHashMap::default();
-        for (class, mut trials) in self.by_doubt {
+        for (class, mut trials) in self.by_class {
             trials.sort_unstable_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
             let (mut sum, mut best) = (-PRIOR_WRONG_MATCHES * loss.max(gain), 0.0);
             for (bits, is_own) in trials {

@@ -7,12 +7,12 @@ use smallvec::SmallVec;
 
 use super::{
     compare::compare,
-    guard::DROPPED,
     record::{RawRecord, Record},
     rules::{MAX_FIELDS, Rules},
     score::is_partial_name,
     trailing_zeros,
     value::{Kind, Value, hash},
+    veto::DROPPED,
 };
 use crate::index::number::Class;
 
@@ -29,16 +29,16 @@ struct Claims<'a> {
     /// hash.
     owner: FxHashMap<u64, (u32, u64)>,
     /// The spellings of the owner's name, for ID numbers that also appear with another name.
-    called: FxHashMap<u64, Vec<&'a Value>>,
+    spellings: FxHashMap<u64, Vec<&'a Value>>,
 }
 
 impl<'a> Claims<'a> {
     fn of(rules: &Rules, records: &'a [Record]) -> Self {
         let (number, name) = (rules.of_kind(Kind::Number), rules.of_kind(Kind::Name));
         let mut claims =
-            Self { number, name, support: FxHashMap::default(), owner: FxHashMap::default(), called: FxHashMap::default() };
+            Self { number, name, support: FxHashMap::default(), owner: FxHashMap::default(), spellings: FxHashMap::default() };
         for record in records {
-            if let Some(claim) = claims.made(record) {
+            if let Some(claim) = claims.claim_of(record) {
                 *claims.support.entry(claim).or_default() += 1;
             }
         }
@@ -46,11 +46,11 @@ impl<'a> Claims<'a> {
             let best = claims.owner.entry(*number).or_default();
             *best = (*best).max((*count, *sound));
         }
-        claims.called = records.iter().filter_map(|record| Some((claims.foreign_number(record)?, Vec::new()))).collect();
+        claims.spellings = records.iter().filter_map(|record| Some((claims.foreign_number(record)?, Vec::new()))).collect();
         for record in records {
-            if let Some(((number, sound), name)) = claims.made(record).zip(claims.name(record))
+            if let Some(((number, sound), name)) = claims.claim_of(record).zip(claims.name(record))
                 && claims.owner[&number].1 == sound
-                && let Some(spellings) = claims.called.get_mut(&number).filter(|spellings| !spellings.contains(&name))
+                && let Some(spellings) = claims.spellings.get_mut(&number).filter(|spellings| !spellings.contains(&name))
             {
                 spellings.push(name);
             }
@@ -62,7 +62,7 @@ impl<'a> Claims<'a> {
         record.values[self.name?].as_ref()
     }
 
-    fn made(&self, record: &Record) -> Option<Claim> {
+    fn claim_of(&self, record: &Record) -> Option<Claim> {
         Some((record.strong(self.number)?, self.name(record).map_or(0, sorted)))
     }
 
@@ -82,7 +82,7 @@ impl<'a> Claims<'a> {
     /// children of other fathers.
     fn should_link_last(&self, record: &Record) -> bool {
         let Some(number) = self.foreign_number(record) else { return false };
-        let (Some(name), Some(owners)) = (self.name(record), self.called.get(&number)) else { return true };
+        let (Some(name), Some(owners)) = (self.name(record), self.spellings.get(&number)) else { return true };
         let lacks_dot = has_parts(name) && !owners.iter().any(|owner| has_parts(owner));
         !lacks_dot && (owners.is_empty() || !owners.iter().all(|owner| is_less_complete(owner, name)))
     }
@@ -137,7 +137,7 @@ pub(super) fn order(rules: &Rules, raws: &[RawRecord], records: &[Record]) -> Ve
     let is_reached = |record: &Record| name_and_phone(record).is_some_and(|name_and_phone| phone_pairs.contains(&name_and_phone));
     let rank = |index: &usize| {
         let record = &records[*index];
-        let support = claims.made(record).map_or(0, |claim| claims.support[&claim]);
+        let support = claims.claim_of(record).map_or(0, |claim| claims.support[&claim]);
         let priority = (support, has_home(record), has_number(record), has_mark(record), is_reached(record), record.filled());
         (
             claims.should_link_last(record) || is_nameless(record),

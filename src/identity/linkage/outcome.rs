@@ -32,7 +32,7 @@ impl Reason {
 pub struct Question {
     pub reason: Reason,
     /// The question comes from reconsidering known persons and is not about the latest record.
-    pub is_second_thought: bool,
+    pub from_reconsideration: bool,
     pub person: PersonNo,
     pub other: PersonNo,
     pub score: Score,
@@ -53,7 +53,7 @@ pub enum MatchMethod {
 #[derive(Debug, Clone, Copy)]
 pub struct LinkResult {
     pub person: PersonNo,
-    pub way: MatchMethod,
+    pub method: MatchMethod,
     /// The score of the best candidate, if scoring led to a link or a review.
     pub score: Option<Score>,
 }

@@ -25,13 +25,13 @@ pub struct Person {
     pub profile: Arc<Profile>,
     pub records: u32,
     /// Records that may still turn out to be somebody else's.
-    pub loose: Vec<Arc<Record>>,
+    pub movable: Vec<Arc<Record>>,
 }
 
 impl Person {
     /// Returns the records to rescore when new data arrives. Empty if there are too many.
     pub(super) fn records_to_rescore(&self) -> &[Arc<Record>] {
-        if self.loose.len() > MAX_RESCORED { &[] } else { &self.loose }
+        if self.movable.len() > MAX_RESCORED { &[] } else { &self.movable }
     }
 }
 
@@ -40,7 +40,7 @@ impl Person {
 #[derive(Debug)]
 pub struct People {
     all: Vec<Person>,
-    briefs: Vec<PersonSummary>,
+    summaries: Vec<PersonSummary>,
     /// Index of the ID number field.
     number: Option<usize>,
 }
@@ -83,7 +83,7 @@ impl NumberDigest {
 
 impl People {
     pub fn new(number: Option<usize>) -> Self {
-        Self { all: Vec::new(), briefs: Vec::new(), number }
+        Self { all: Vec::new(), summaries: Vec::new(), number }
     }
 
     /// Returns the number of persons ever created, including those merged since.
@@ -102,7 +102,7 @@ impl People {
 
     pub fn add(&mut self, person: Person) -> PersonNo {
         let index = PersonNo::try_from(self.all.len()).unwrap_or(PersonNo::MAX);
-        self.briefs.push(PersonSummary { root: index, strong: self.strong(&*person.profile) });
+        self.summaries.push(PersonSummary { root: index, strong: self.strong(&*person.profile) });
         self.all.push(person);
         index
     }
@@ -110,7 +110,7 @@ impl People {
     /// Follows merges from any person number to the surviving person.
     pub fn root(&self, mut person: PersonNo) -> PersonNo {
         loop {
-            let next = self.briefs[person as usize].root;
+            let next = self.summaries[person as usize].root;
             if next == person {
                 return person;
             }
@@ -135,50 +135,50 @@ impl People {
     pub fn prefetch(&self, mut persons: impl Iterator<Item = PersonNo>) {
         let near: [Option<&Person>; PREFETCH_COUNT] = std::array::from_fn(|_| persons.next().map(|person| self.get(person)));
         let first_values = near.map(|person| person.and_then(|person| person.profile.first()));
-        let loose = near.map(|person| person.filter(|person| person.records > 1)?.loose.first());
+        let loose = near.map(|person| person.filter(|person| person.records > 1)?.movable.first());
         let record_values = loose.map(|record| record.and_then(|record| record.values.first()?.as_ref()));
         std::hint::black_box([first_values.map(term), record_values.map(term)]);
     }
 
     pub fn replace(&mut self, index: PersonNo, person: Person) {
-        self.briefs[index as usize].strong = self.strong(&*person.profile);
+        self.summaries[index as usize].strong = self.strong(&*person.profile);
         self.all[index as usize] = person;
     }
 
     /// Modifies a person's profile and refreshes their ID number digest.
     pub fn change(&mut self, person: PersonNo, change: impl FnOnce(&mut Profile)) {
         change(Arc::make_mut(&mut self.all[person as usize].profile));
-        self.briefs[person as usize].strong = self.strong(self.profile(person));
+        self.summaries[person as usize].strong = self.strong(self.profile(person));
     }
 
     /// Returns whether the record and the person both have strong ID numbers, but none in common.
     pub fn has_another_number(&self, record: &Record, person: PersonNo) -> bool {
         let Some(field) = self.number else { return false };
-        let by_digest = self.strong(record).is_another(self.briefs[person as usize].strong);
+        let by_digest = self.strong(record).is_another(self.summaries[person as usize].strong);
         by_digest.unwrap_or_else(|| score::two_numbers(field, record, self.profile(person)))
     }
 
     /// Returns whether two persons both have strong ID numbers, but none in common.
     pub fn have_two_numbers(&self, one: PersonNo, other: PersonNo) -> bool {
         let Some(field) = self.number else { return false };
-        let by_digest = self.briefs[one as usize].strong.is_another(self.briefs[other as usize].strong);
+        let by_digest = self.summaries[one as usize].strong.is_another(self.summaries[other as usize].strong);
         by_digest.unwrap_or_else(|| score::two_numbers(field, self.profile(one), self.profile(other)))
     }
 
     /// Moves all values and records of `retired` to `survivor`.
     pub fn merge(&mut self, survivor: PersonNo, retired: PersonNo) {
         let merged = std::mem::take(self.get_mut(retired));
-        self.briefs[retired as usize].root = survivor;
+        self.summaries[retired as usize].root = survivor;
         self.change(survivor, |profile| profile.merge(&merged.profile));
         let person = self.get_mut(survivor);
         person.records += merged.records;
-        for record in merged.loose {
+        for record in merged.movable {
             // An identical record of both persons counts as one from now on, and moves as one.
-            if person.loose.iter().any(|existing| existing.id == record.id) {
+            if person.movable.iter().any(|existing| existing.id == record.id) {
                 person.records -= 1;
                 Arc::make_mut(&mut person.profile).forget(&record);
             } else {
-                person.loose.push(record);
+                person.movable.push(record);
             }
         }
     }
@@ -222,7 +222,7 @@ mod tests {
             for other in &records[at..] {
                 let mut profile = Profile::of_one(one);
                 profile.absorb(other);
-                people.add(Person { profile: Arc::new(profile), records: 2, loose: Vec::new() });
+                people.add(Person { profile: Arc::new(profile), records: 2, movable: Vec::new() });
             }
         }
         let everybody = || 0..PersonNo::try_from(people.len()).unwrap();

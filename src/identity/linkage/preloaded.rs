@@ -13,7 +13,7 @@ impl Engine {
     /// Adds a stored person to the engine and returns their number in it. Call it in order of creation, oldest first.
     pub fn add_stored_person(&mut self, person: Person) -> PersonNo {
         let index = self.people.add(person);
-        self.track_zero_number(trailing_zeros::linkable_number(&self.judge.rules, self.people.profile(index)), index);
+        self.track_zero_number(trailing_zeros::linkable_number(&self.scorer.rules, self.people.profile(index)), index);
         index
     }
 
@@ -24,7 +24,7 @@ impl Engine {
 
     /// Records that one of the person's records gives an ID number that someone of another name holds.
     pub fn claim(&mut self, record: &Record, person: PersonNo) {
-        if let Some(number) = record.strong(self.judge.number) {
+        if let Some(number) = record.strong(self.scorer.number) {
             *self.claims.entry((number, person)).or_default() += 1;
         }
     }
@@ -36,20 +36,20 @@ impl Engine {
 
     /// Records that a person holds the strong ID number of `record`.
     pub fn set_holder(&mut self, record: &Record, person: PersonNo) {
-        if let Some(number) = record.strong(self.judge.number) {
+        if let Some(number) = record.strong(self.scorer.number) {
             self.holders.insert(number, person);
         }
     }
 
     /// Returns how far an equal ID number could be trusted, given the rest of the record.
-    pub fn belief(&self, record: &Record, person: PersonNo) -> NumberTrust {
-        self.judge.number_trust(record, self.people.profile(person))
+    pub fn number_trust(&self, record: &Record, person: PersonNo) -> NumberTrust {
+        self.scorer.number_trust(record, self.people.profile(person))
     }
 
     /// Returns whether a record that arrives under a person's reference is about someone else: the name differs, and nothing
     /// that the record states ties the two together.
     pub fn is_other_person(&self, record: &Record, person: PersonNo) -> bool {
-        self.judge.is_other_person(record, self.people.profile(person))
+        self.scorer.is_other_person(record, self.people.profile(person))
     }
 
     /// Returns whether the record and the person both have strong ID numbers, but none in common.
@@ -59,13 +59,13 @@ impl Engine {
 
     /// Returns whether two persons could be the same: no name clash, no conflicting ID numbers and no reviewer's mark.
     pub fn may_be_one(&self, one: PersonNo, other: PersonNo) -> bool {
-        let trust = self.judge.number_trust(self.people.profile(one), self.people.profile(other));
+        let trust = self.scorer.number_trust(self.people.profile(one), self.people.profile(other));
         trust != NumberTrust::Clash && !self.people.have_two_numbers(one, other) && !self.are_marked_different(one, other)
     }
 
     /// Returns whether two persons would still need a review, given all that is now known of them.
     pub fn need_review(&self, one: PersonNo, other: PersonNo) -> bool {
-        let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
+        let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
         if score.two_numbers { self.is_doubtful(&score) } else { self.verdict(&score) != Verdict::Apart }
     }
 
@@ -75,7 +75,7 @@ impl Engine {
     /// It moves if it fits the corrected record better than any in `staying`, and did not fit only through the birth date of the
     /// wrong number.
     pub fn moves_with_correction(&self, record: &Record, versions: [&Record; 2], staying: &[&Record]) -> bool {
-        let score = |other: &Record| self.judge.score(record, other, true);
+        let score = |other: &Record| self.scorer.score(record, other, true);
         let [before, now] = versions.map(score);
         let fits = self.verdict(&now) != Verdict::Apart || staying.is_empty() && self.verdict(&before) == Verdict::Apart;
         fits && staying.iter().all(|other| score(other).bits < now.bits)
@@ -84,7 +84,7 @@ impl Engine {
     /// Adds an updated record to its known person. Returns that person, or the older person they were merged into as a
     /// result.
     pub fn add_update(&mut self, record: &Record, person: PersonNo) -> PersonNo {
-        self.judge.terms.count(&self.judge.rules, record);
+        self.scorer.terms.count(&self.scorer.rules, record);
         if !self.people.profile(person).covers(record) {
             self.candidates(record);
             self.absorb(record, person);

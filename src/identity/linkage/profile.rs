@@ -101,10 +101,10 @@ impl Profile {
 
     /// The values of one field.
     pub fn of(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
-        self.held(field).map(|counted| &counted.value)
+        self.counted(field).map(|counted| &counted.value)
     }
 
-    fn held(&self, field: usize) -> std::slice::Iter<'_, CountedValue> {
+    fn counted(&self, field: usize) -> std::slice::Iter<'_, CountedValue> {
         self.field_range(field).and_then(|range| self.values.get(range)).unwrap_or_default().iter()
     }
 
@@ -155,16 +155,16 @@ impl HasFields for Profile {
     }
 
     fn times(&self, field: usize) -> u32 {
-        self.held(field).map(|counted| u32::from(counted.times)).sum()
+        self.counted(field).map(|counted| u32::from(counted.times)).sum()
     }
 
     fn givers(&self, field: usize, value: &Value) -> u32 {
-        let mut held = self.held(field);
+        let mut held = self.counted(field);
         held.find(|held| held.value == *value).map_or(0, |held| u32::from(held.times))
     }
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
-        self.held(field).filter(|counted| counted.stated > 0).map(|counted| &counted.value)
+        self.counted(field).filter(|counted| counted.stated > 0).map(|counted| &counted.value)
     }
 }
 
@@ -177,7 +177,7 @@ pub struct ProfileWithout<'a> {
 impl HasFields for ProfileWithout<'_> {
     fn each(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         let given = self.without.values.get(field).and_then(Option::as_ref);
-        let counted = self.profile.held(field);
+        let counted = self.profile.counted(field);
         counted.filter(move |counted| counted.times > 1 || given != Some(&counted.value)).map(|counted| &counted.value)
     }
 
@@ -191,7 +191,7 @@ impl HasFields for ProfileWithout<'_> {
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         let given = self.without.stated(field).next();
-        let counted = self.profile.held(field);
+        let counted = self.profile.counted(field);
         counted.filter(move |counted| counted.stated > u8::from(given == Some(&counted.value))).map(|counted| &counted.value)
     }
 }

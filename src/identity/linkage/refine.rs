@@ -15,7 +15,7 @@ use super::{
 /// Maximum number of passes. Each merges the persons that the previous pass made similar.
 const PASSES: usize = 6;
 /// Blocking keys with more persons than this are too common to generate candidate pairs.
-const LONGEST_LIST: usize = 48;
+const MAX_BLOCK_SIZE: usize = 48;
 
 /// Scores of the pairs of persons who may be the same, or would be but for their different ID numbers.
 pub(super) type PairScores = FxHashMap<(PersonNo, PersonNo), Score>;
@@ -55,8 +55,8 @@ impl Engine {
     /// Scores two persons. Returns `None` if they are clearly different and no later step needs the score, as for most pairs
     /// that share a key.
     fn open_score(&self, one: PersonNo, other: PersonNo) -> Option<Score> {
-        let score = self.judge.score(self.people.profile(one), self.people.profile(other), true);
-        let is_in_doubt = || score.uncut.is_some() || self.is_doubtful(&score) || self.may_be_near_match(&score);
+        let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
+        let is_in_doubt = || score.zero_number.is_some() || self.is_doubtful(&score) || self.may_be_near_match(&score);
         (self.verdict(&score) != Verdict::Apart || (score.two_numbers && is_in_doubt())).then_some(score)
     }
 
@@ -64,7 +64,7 @@ impl Engine {
     fn neighbours(&self, touched: Option<&FxHashSet<PersonNo>>) -> Vec<(PersonNo, PersonNo)> {
         let mut pairs = Vec::new();
         let mut list = Vec::new();
-        for persons in self.blocks.lists().filter(|list| list.len() <= LONGEST_LIST) {
+        for persons in self.blocks.lists().filter(|list| list.len() <= MAX_BLOCK_SIZE) {
             list.clear();
             list.extend(persons.iter().map(|person| self.root(*person)));
             list.sort_unstable();
@@ -103,7 +103,7 @@ impl Engine {
             {
                 continue;
             }
-            let score = self.judge.score(&*self.person(left).profile, &*self.person(right).profile, true);
+            let score = self.scorer.score(&*self.person(left).profile, &*self.person(right).profile, true);
             let is_sure = self.verdict(&score) == Verdict::Link && !self.are_marked_different(left, right);
             if is_sure && !self.has_crossed_row_rival([left, right], &score) {
                 survivors.insert(self.merge(left, right));
@@ -114,16 +114,16 @@ impl Engine {
 
     /// Returns whether both sides give a phone number that nobody outside `persons` gives.
     pub(super) fn share_a_phone_alone(&self, one: &impl HasFields, other: &impl HasFields, persons: [PersonNo; 2]) -> bool {
-        let Some(phone) = self.judge.rules.of_kind(Kind::Phone) else { return false };
+        let Some(phone) = self.scorer.rules.of_kind(Kind::Phone) else { return false };
         let read = |value: &Value| if let Value::Phone(phone) = value { Some(*phone) } else { None };
         let theirs: Vec<Phone> = other.each(phone).filter_map(read).collect();
         let pairs = one.each(phone).filter_map(read).flat_map(|left| theirs.iter().flat_map(move |right| left.pairs(*right)));
         let shared: Vec<u64> = pairs.filter_map(|(left, right)| (left == right).then_some(left)).collect();
         shared.into_iter().any(|number| {
-            let mut record = Record { id: 0, derived: 0, values: vec![None; self.judge.rules.fields.len()] };
+            let mut record = Record { id: 0, derived: 0, values: vec![None; self.scorer.rules.fields.len()] };
             record.values[phone] = Some(Value::Phone(Phone::of(number)));
             let mut found = Vec::new();
-            keys::keys(&self.judge.rules.keys, &record, &mut found);
+            keys::keys(&self.scorer.rules.keys, &record, &mut found);
             let mut persons_with_phone = found.iter().flat_map(|key| self.blocks.get(*key));
             !found.is_empty() && persons_with_phone.all(|person| persons.contains(&self.root(*person)))
         })
@@ -145,7 +145,7 @@ impl Engine {
             return !self.people.have_two_numbers(self.root(question.person), self.root(question.other));
         }
         let [one, other] = [question.person, question.other].map(|person| &*self.person(self.root(person)).profile);
-        question.score = self.judge.score(one, other, true);
+        question.score = self.scorer.score(one, other, true);
         match question.reason {
             Reason::TwoValidNumbers => self.is_doubtful(&question.score),
             _ => self.verdict(&question.score) != Verdict::Apart,
@@ -164,7 +164,7 @@ impl Engine {
                 (false, Verdict::Ask) => Reason::Uncertain,
                 _ => continue,
             };
-            questions.push(Question { reason, is_second_thought: false, person: *one, other: *other, score: *score });
+            questions.push(Question { reason, from_reconsideration: false, person: *one, other: *other, score: *score });
         }
         for question in &mut questions {
             let (one, other) = (self.root(question.person), self.root(question.other));

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::{
     engine::{Engine, Verdict},
-    guard::HOMOPHONE,
     people::{Person, PersonNo},
     profile::ProfileWithout,
     record::Record,
     score::Score,
     trailing_zeros::is_named,
     value::Kind,
+    veto::HOMOPHONE,
 };
 
 /// Maximum number of movable records tracked per person. A person with more is known well enough.
@@ -31,15 +31,15 @@ type LeavingRecords = (PersonNo, Vec<Arc<Record>>);
 impl Engine {
     /// Remembers a record as movable if no strong ID number ties it to its person.
     pub(super) fn track_movable(&mut self, record: &Record, person: PersonNo) {
-        let loose = &mut self.people.get_mut(person).loose;
-        if record.id != 0 && loose.len() < MAX_MOVABLE && record.strong(self.judge.number).is_none() {
+        let loose = &mut self.people.get_mut(person).movable;
+        if record.id != 0 && loose.len() < MAX_MOVABLE && record.strong(self.scorer.number).is_none() {
             loose.push(Arc::new(record.clone()));
         }
     }
 
     /// Returns whether the person already has an identical movable record. The two will move together.
     pub(super) fn has_identical_record(&self, record: &Record, person: PersonNo) -> bool {
-        record.id != 0 && self.person(person).loose.iter().any(|loose| loose.id == record.id)
+        record.id != 0 && self.person(person).movable.iter().any(|loose| loose.id == record.id)
     }
 
     /// Relinks weak records after a person gains new data: those that no longer fit the person, and those that fit better on
@@ -47,13 +47,13 @@ impl Engine {
     ///
     /// `except` is the record that was just linked. It moves only together with its household.
     pub(super) fn reconsider(&mut self, person: PersonNo, except: u64) {
-        let limit = self.judge.rules.decide.compare;
+        let limit = self.scorer.rules.decide.compare;
         let mut leaving = Vec::new();
         self.collect_misfits(self.root(person), &mut leaving);
         // A record linked by a number that ends in 000 may now belong to either person.
         self.others_with_number(self.root(person)).for_each(|other| self.collect_misfits(other, &mut leaving));
-        for index in 0..self.near.ranked.len().min(limit) {
-            let (person, other) = (self.root(person), self.root(self.near.ranked[index].person));
+        for index in 0..self.ranking.ranked.len().min(limit) {
+            let (person, other) = (self.root(person), self.root(self.ranking.ranked[index].person));
             if person != other {
                 self.collect_better_fits(person, other, &mut leaving);
                 self.collect_better_fits(other, person, &mut leaving);
@@ -73,7 +73,7 @@ impl Engine {
         let fits = |record: &Record| {
             let score = self.fit(record, state);
             // When a number that ends in 000 no longer holds the records together, the nameless record is the one to leave.
-            self.verdict(&score) == Verdict::Link || (score.uncut.is_some() && is_named(&self.judge.rules, record))
+            self.verdict(&score) == Verdict::Link || (score.zero_number.is_some() && is_named(&self.scorer.rules, record))
         };
         if state.records > 1 {
             leaving.extend(
@@ -88,10 +88,12 @@ impl Engine {
         if from_person.records < 2 {
             return;
         }
-        for record in
-            from_person.records_to_rescore().iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile))
+        for record in from_person
+            .records_to_rescore()
+            .iter()
+            .filter(|record| !self.scorer.have_other_names(&***record, &*to_person.profile))
         {
-            let target = self.judge.score(&**record, &*to_person.profile, true);
+            let target = self.scorer.score(&**record, &*to_person.profile, true);
             let fits = self.verdict(&target) == Verdict::Link;
             let current = || self.fit(record, from_person);
             let is_either = || {
@@ -99,11 +101,11 @@ impl Engine {
                     && self.may_be_either([&current(), &target], [from, to])
             };
             if fits
-                && target.at_home
+                && target.same_home
                 && let Some(household) = self.household_to_move(record, from_person, to_person)
             {
                 leaving.push((from, household));
-            } else if (fits && target.bits > current().bits - self.judge.rules.decide.rival) || is_either() {
+            } else if (fits && target.bits > current().bits - self.scorer.rules.decide.rival) || is_either() {
                 leaving.push((from, vec![Arc::clone(record)]));
             }
         }
@@ -111,7 +113,7 @@ impl Engine {
 
     /// Scores a record against the other records of its person.
     fn fit(&self, record: &Record, person: &Person) -> Score {
-        self.judge.score(record, &ProfileWithout { profile: &person.profile, without: record }, true)
+        self.scorer.score(record, &ProfileWithout { profile: &person.profile, without: record }, true)
     }
 
     /// Detaches records from a person and links them again. All are detached first, so that none supports another's link.
@@ -125,15 +127,15 @@ impl Engine {
                 self.moves.push(Moved { record: record.id, from, to: linked.person });
             }
         }
-        self.questions[question_count..].iter_mut().for_each(|question| question.is_second_thought = true);
+        self.questions[question_count..].iter_mut().for_each(|question| question.from_reconsideration = true);
     }
 
     /// Detaches a record from its person if it is movable, and returns whether it did. A person's last record always stays.
     fn detach_if_movable(&mut self, from: PersonNo, record: &Record) -> bool {
         let person = self.people.get_mut(from);
-        let index = person.loose.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
+        let index = person.movable.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
         let Some(index) = index.filter(|_| !self.pinned.contains(&record.id)) else { return false };
-        person.loose.swap_remove(index);
+        person.movable.swap_remove(index);
         person.records -= 1;
         self.people.change(from, |profile| profile.forget(record));
         true
@@ -143,7 +145,7 @@ impl Engine {
     /// whether it did.
     pub fn detach_if_unmatched(&mut self, person: PersonNo, before: &Record, now: &Record) -> bool {
         let rest = ProfileWithout { profile: self.people.profile(person), without: before };
-        self.verdict(&self.judge.score(now, &rest, true)) != Verdict::Link && self.detach_if_movable(person, before)
+        self.verdict(&self.scorer.score(now, &rest, true)) != Verdict::Link && self.detach_if_movable(person, before)
     }
 
     /// Returns the movable records that a shared home or phone ties to the rest of their person. Excludes records with a
@@ -151,7 +153,7 @@ impl Engine {
     pub fn records_linked_by_home(&self, person: PersonNo) -> impl Iterator<Item = u64> {
         let state = self.person(person);
         let is_tied = |score: Score| {
-            score.at_home && self.judge.is_within(&score, Kind::Name, HOMOPHONE) && self.verdict(&score) == Verdict::Link
+            score.same_home && self.scorer.is_within(&score, Kind::Name, HOMOPHONE) && self.verdict(&score) == Verdict::Link
         };
         state.records_to_rescore().iter().filter(move |record| is_tied(self.fit(record, state))).map(|record| record.id)
     }
@@ -170,11 +172,11 @@ mod tests {
     fn person_with_too_many_records_is_not_rescored() {
         let mut engine = check(&[], &[]).engine;
         let texts = ["汪秀英", "", "1982-03-15", "女", HOME, ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
-        let record = Arc::new(Record::of(&engine.judge.rules, &texts));
+        let record = Arc::new(Record::of(&engine.scorer.rules, &texts));
         for (records, rescored) in [(64, 64), (65, 0)] {
             let (mut profile, loose) = (Profile::default(), vec![Arc::clone(&record); records as usize]);
             loose.iter().for_each(|record| profile.absorb(record));
-            let person = engine.add_stored_person(Person { profile: Arc::new(profile), records, loose });
+            let person = engine.add_stored_person(Person { profile: Arc::new(profile), records, movable: loose });
             assert_eq!(engine.records_linked_by_home(person).count(), rescored);
         }
     }

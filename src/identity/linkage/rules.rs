@@ -19,7 +19,7 @@ pub const MAX_FIELDS: usize = 16;
 /// The built-in rules for persons in China.
 const BUILT_IN: &str = include_str!("../../../config/identity.toml");
 /// The built-in rules for names in an alphabetic script.
-const IN_LETTERS: &str = include_str!("../../../config/identity-letters.toml");
+const BUILT_IN_LATIN: &str = include_str!("../../../config/identity-letters.toml");
 /// Field names that identify a categorical field as the sex.
 const SEX: [&str; 4] = ["sex", "gender", "xb", "性别"];
 
@@ -94,9 +94,9 @@ pub enum FieldScope {
 pub struct Field {
     pub name: String,
     /// Aliases of the field name in input files.
-    pub called: Vec<String>,
+    pub aliases: Vec<String>,
     pub kind: Kind,
-    pub speaks_of: FieldScope,
+    pub scope: FieldScope,
     /// Whether to adjust weights by term frequency, so that rare values count more.
     pub terms: bool,
     /// Index of the field that is often swapped with this one.
@@ -118,7 +118,7 @@ impl Field {
     /// category.
     pub fn read(&self, text: &str) -> Option<Value> {
         let is_sex_name = |name: &String| SEX.iter().any(|sex| name.eq_ignore_ascii_case(sex));
-        let is_sex = || self.from_number.is_some() || is_sex_name(&self.name) || self.called.iter().any(is_sex_name);
+        let is_sex = || self.from_number.is_some() || is_sex_name(&self.name) || self.aliases.iter().any(is_sex_name);
         let is_unknown = self.kind == Kind::Category && is_unknown_sex(text) && is_sex();
         if is_unknown { None } else { Value::read(self.kind, text) }
     }
@@ -178,8 +178,8 @@ impl Rules {
     ///
     /// # Errors
     /// The built-in rules are invalid, which a test rules out.
-    pub fn in_letters() -> Result<Self, Fault> {
-        Self::parse(IN_LETTERS)
+    pub fn built_in_latin() -> Result<Self, Fault> {
+        Self::parse(BUILT_IN_LATIN)
     }
 
     /// Parses and validates rules from TOML.
@@ -245,9 +245,9 @@ fn field(entry: FieldEntry, names: &[String]) -> Result<Field, Fault> {
         relatives: entry.relatives.iter().map(level_of).collect::<Result<_, _>>()?,
         fold,
         name: entry.name,
-        called: entry.called,
+        aliases: entry.called,
         kind: entry.kind,
-        speaks_of: entry.speaks_of,
+        scope: entry.speaks_of,
         terms: entry.terms,
     })
 }
@@ -270,7 +270,7 @@ mod tests {
     fn built_in_rules_are_valid() {
         let rules = Rules::built_in().unwrap();
         assert!(rules.of_kind(Kind::Number).is_some() && !rules.keys.is_empty());
-        assert!(Rules::in_letters().unwrap().of_kind(Kind::Text).is_some());
+        assert!(Rules::built_in_latin().unwrap().of_kind(Kind::Text).is_some());
     }
 
     #[test]

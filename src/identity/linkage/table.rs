@@ -31,13 +31,13 @@ struct Shard {
     /// The slots, with linear probing: a key is at or after its bucket, with no free slot in between. The last slot is always
     /// free.
     slots: Vec<Slot>,
-    homes: usize,
+    buckets: usize,
     filled: usize,
 }
 
 impl Default for Table {
     fn default() -> Self {
-        Self(std::array::from_fn(|_| Shard { slots: vec![FREE], homes: 0, filled: 0 }))
+        Self(std::array::from_fn(|_| Shard { slots: vec![FREE], buckets: 0, filled: 0 }))
     }
 }
 
@@ -60,7 +60,7 @@ impl Table {
     pub fn entry(&mut self, key: u64) -> &mut u32 {
         let (shard, low) = split(key);
         let shard = &mut self.0[shard];
-        if shard.filled * 7 >= shard.homes * 6 {
+        if shard.filled * 7 >= shard.buckets * 6 {
             shard.grow();
         }
         let index = shard.slot_index(low);
@@ -86,7 +86,7 @@ fn split(key: u64) -> (usize, u32) {
 
 impl Shard {
     fn bucket(&self, low: u32) -> usize {
-        ((u64::from(low) * self.homes as u64) >> 32) as usize
+        ((u64::from(low) * self.buckets as u64) >> 32) as usize
     }
 
     /// Returns the slot index where a key is, or would be inserted.
@@ -107,8 +107,8 @@ impl Shard {
     }
 
     fn grow(&mut self) {
-        let more = STEP.max(self.homes / 4);
-        self.homes += more;
+        let more = STEP.max(self.buckets / 4);
+        self.buckets += more;
         // No key moves closer to the end, so this size is enough.
         let mut slots = Vec::with_capacity(self.slots.len() + more + STEP);
         slots.resize(self.slots.len() + more, FREE);

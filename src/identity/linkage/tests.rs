@@ -83,7 +83,7 @@ fn bare_surname_under_one_number_does_not_merge_father_and_son() {
 #[test]
 fn different_names_separate_persons_unless_the_number_is_equal() {
     let clusters = cluster(&[]);
-    let scorer = &clusters.engine.judge;
+    let scorer = &clusters.engine.scorer;
     let record = |name: &str, number: &str| Record::of(&scorer.rules, &raw("", [name, number, "", "", "", ""]).texts);
     let new = record("张国强", "11010519491231002X");
     assert!(scorer.have_other_names(&record("张国伟", ""), &new));
@@ -96,7 +96,7 @@ fn different_names_separate_persons_unless_the_number_is_equal() {
 #[test]
 fn swapped_name_parts_without_a_birth_date_are_vetoed() {
     let clusters = cluster(&[]);
-    let scorer = &clusters.engine.judge;
+    let scorer = &clusters.engine.scorer;
     let record = |name: &str, born: &str| Record::of(&scorer.rules, &raw("", [name, "", born, "男", HOME, "14005802577"]).texts);
     let father = record("库尔班·卡德尔", "1949-09-27");
     assert!(scorer.score(&record("卡德尔·库尔班", ""), &father, true).vetoed);
@@ -169,7 +169,7 @@ fn persons_marked_as_different_are_not_merged() {
     let record = |fields| Record::of(&rules, &raw("", fields).texts);
     let one = engine.link(&record(["张国强", "", "1970-01-01", "男", HOME, ""]));
     let other = engine.link(&record(["李秀英", "", "1971-05-06", "女", "", "14005802577"]));
-    assert_eq!((one.way, other.way), (MatchMethod::New, MatchMethod::New));
+    assert_eq!((one.method, other.method), (MatchMethod::New, MatchMethod::New));
     engine.mark_different(one.person, other.person);
     assert!(engine.are_marked_different(other.person, one.person));
     engine.merge_if_sure(one.person, other.person);
@@ -370,7 +370,7 @@ fn moved_person_is_linked_by_the_county_in_the_number() {
 #[test]
 fn placeholder_date_does_not_hide_a_different_birth_date() {
     let of = |birth| ["张国强", "", birth, "男", HOME, "14005802577"];
-    let scorer = &cluster(&[]).engine.judge;
+    let scorer = &cluster(&[]).engine.scorer;
     let [one, other] = ["1935-08-02", "1988-06-29"].map(|birth| {
         let mut profile = Profile::default();
         for birth in [birth, "1970-01-01"] {
@@ -465,7 +465,7 @@ proptest! {
     fn clusters_keep_their_invariants(raws in any_raw()) {
         let clusters = cluster(&raws);
         let engine = &clusters.engine;
-        let number = engine.judge.number.unwrap();
+        let number = engine.scorer.number.unwrap();
         // Every record belongs to one person, who has not been merged into another.
         prop_assert_eq!(clusters.persons.len(), raws.len());
         for person in &clusters.persons {

@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use super::{
     compare::TWO_EDITS,
     engine::Engine,
-    guard::PLACE,
     people::PersonNo,
     profile::HasFields,
     rules::Rules,
     score::{Score, Scorer, is_partial_name},
     value::{Kind, Number, Value},
+    veto::SAME_STREET,
 };
 
 /// A number given by this many persons is an office's placeholder, because fewer are born on one day in one county. Those
@@ -81,14 +81,14 @@ fn all<'v>(values: impl Iterator<Item = &'v Value>, predicate: impl Fn(&Value) -
 impl Scorer {
     /// Returns the term of a number ending in 000 that may be the genuine number of both sides. They must have the same name,
     /// or one must have no name and no conflicting home.
-    pub(super) fn uncut_of_both(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
+    pub(super) fn shared_zero_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
         let level = self.number.and_then(|index| score.levels[index]);
         if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
             return None;
         }
         let number = untruncated_number(&self.rules, one)?;
         let lacks_name = !is_named(&self.rules, one) || !is_named(&self.rules, other);
-        let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
+        let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > SAME_STREET);
         let may_be_one = self.is_within(score, Kind::Name, 0) || (lacks_name && !has_other_home);
         (may_be_one && untruncated_number(&self.rules, other)? == number).then(|| number.term())
     }
@@ -99,13 +99,13 @@ impl Engine {
     /// could belong to either and is not linked.
     pub(super) fn links_by_zero_number(&self, score: &Score) -> bool {
         let is_shared = |number| self.crowded.contains(&number) || self.count_named_with_number(number) > 1;
-        score.uncut.is_some_and(|number| self.judge.is_within(score, Kind::Name, 0) || !is_shared(number))
+        score.zero_number.is_some_and(|number| self.scorer.is_within(score, Kind::Name, 0) || !is_shared(number))
     }
 
     /// Returns the other persons who give this person's number ending in 000.
     pub(super) fn others_with_number(&self, person: PersonNo) -> impl Iterator<Item = PersonNo> {
-        let persons =
-            linkable_number(&self.judge.rules, self.people.profile(person)).map(|number| self.persons_with_number(number.term()));
+        let persons = linkable_number(&self.scorer.rules, self.people.profile(person))
+            .map(|number| self.persons_with_number(number.term()));
         persons.into_iter().flatten().filter(move |other| *other != person)
     }
 
@@ -119,7 +119,7 @@ impl Engine {
                 let (one, other) = (self.root(*earlier), self.root(*later));
                 if one != other
                     && !self.are_marked_different(one, other)
-                    && self.links_by_zero_number(&self.judge.score(self.people.profile(one), self.people.profile(other), true))
+                    && self.links_by_zero_number(&self.scorer.score(self.people.profile(one), self.people.profile(other), true))
                 {
                     self.merge(one, other);
                 }
@@ -129,7 +129,7 @@ impl Engine {
 
     pub(super) fn track_zero_number(&mut self, number: Option<Number>, person: PersonNo) {
         let Some(number) = number.map(|number| number.term()) else { return };
-        let persons = self.uncut.entry(number).or_default();
+        let persons = self.zero_number_persons.entry(number).or_default();
         // Count only named persons. The nameless may all be one, because earlier versions created a person for each such
         // record.
         if persons.insert(person)
@@ -144,9 +144,9 @@ impl Engine {
     /// crowd.
     fn persons_with_number(&self, number: u64) -> BTreeSet<PersonNo> {
         let gives = |person: &PersonNo| {
-            stated_number(&self.judge.rules, self.people.profile(*person)).is_some_and(|it| it.term() == number)
+            stated_number(&self.scorer.rules, self.people.profile(*person)).is_some_and(|it| it.term() == number)
         };
-        let tracked = self.uncut.get(&number).filter(|_| !self.crowded.contains(&number));
+        let tracked = self.zero_number_persons.get(&number).filter(|_| !self.crowded.contains(&number));
         tracked.into_iter().flatten().map(|person| self.root(*person)).filter(gives).collect()
     }
 
@@ -155,7 +155,7 @@ impl Engine {
     }
 
     fn has_a_name(&self, person: PersonNo) -> bool {
-        is_named(&self.judge.rules, self.people.profile(person))
+        is_named(&self.scorer.rules, self.people.profile(person))
     }
 }
 
@@ -169,12 +169,12 @@ mod tests {
     const ZEROS: &str = "220171195006013000";
 
     /// Builds an engine with one person per name, all with the same number ending in 000.
-    fn givers(names: impl Iterator<Item = String>) -> Engine {
+    fn engine_with_names(names: impl Iterator<Item = String>) -> Engine {
         let mut engine = check(&[], &[]).engine;
         for name in names {
             let texts = [name.as_str(), ZEROS, "", "", "", ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
-            let profile = Arc::new(Profile::of_one(&Record::of(&engine.judge.rules, &texts)));
-            engine.add_stored_person(Person { profile, records: 1, loose: Vec::new() });
+            let profile = Arc::new(Profile::of_one(&Record::of(&engine.scorer.rules, &texts)));
+            engine.add_stored_person(Person { profile, records: 1, movable: Vec::new() });
         }
         engine
     }
@@ -187,20 +187,20 @@ mod tests {
     /// Rescoring all earlier persons for each record would take minutes for sixteen thousand records.
     #[test]
     fn placeholder_number_is_not_scanned_and_links_no_nameless_record() {
-        assert_eq!(givers((1..PLACEHOLDER_PERSONS).map(name)).others_with_number(0).count(), PLACEHOLDER_PERSONS - 2);
-        let engine = givers((0..PLACEHOLDER_PERSONS).map(name).chain([String::new()]));
+        assert_eq!(engine_with_names((1..PLACEHOLDER_PERSONS).map(name)).others_with_number(0).count(), PLACEHOLDER_PERSONS - 2);
+        let engine = engine_with_names((0..PLACEHOLDER_PERSONS).map(name).chain([String::new()]));
         assert_eq!(engine.others_with_number(0).count(), 0);
         let is_hers = |other: usize| {
             let other = engine.people.profile(PersonNo::try_from(other).unwrap());
-            engine.links_by_zero_number(&engine.judge.score(engine.people.profile(0), other, true))
+            engine.links_by_zero_number(&engine.scorer.score(engine.people.profile(0), other, true))
         };
         assert_eq!([is_hers(0), is_hers(PLACEHOLDER_PERSONS)], [true, false]);
     }
 
     #[test]
     fn nameless_records_of_one_person_do_not_make_a_placeholder() {
-        let mut engine = givers([name(0)].into_iter().chain(vec![String::new(); 2 * PLACEHOLDER_PERSONS]));
-        engine.merge_by_zero_number(linkable_number(&engine.judge.rules, engine.people.profile(0)).unwrap().term());
+        let mut engine = engine_with_names([name(0)].into_iter().chain(vec![String::new(); 2 * PLACEHOLDER_PERSONS]));
+        engine.merge_by_zero_number(linkable_number(&engine.scorer.rules, engine.people.profile(0)).unwrap().term());
         assert_eq!(engine.person(0).records as usize, 2 * PLACEHOLDER_PERSONS + 1);
     }
 }

@@ -4,17 +4,17 @@
 use super::{
     compare::Level,
     engine::Engine,
-    guard::{HOMOPHONE, PLACE, SIBLING, WILD},
     people::PersonNo,
     score::Score,
     value::Kind,
+    veto::{HOMOPHONE, SAME_STREET, SIBLING, WILD},
 };
 
 impl Engine {
     /// Returns whether a record that matches `chosen` could equally be the twin `rival`, however low the rival's score is.
     /// The scores are in the same order as the persons.
     pub(super) fn may_be_either_twin(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
-        let scorer = &self.judge;
+        let scorer = &self.scorer;
         let number_decides = scorer.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
         if number_decides || self.masked_level(best) < self.masked_level(other) || !self.may_be_masked_twin(other) {
             return false;
@@ -22,26 +22,26 @@ impl Engine {
         let both = scorer.score(self.people.profile(chosen), self.people.profile(rival), true);
         // A county has many persons with one surname and birth date, and those who live apart share no phone. A mask also
         // hides no difference between namesakes.
-        let may_live_together = scorer.level(&both, Kind::Address).is_none_or(|level| level <= PLACE);
+        let may_live_together = scorer.level(&both, Kind::Address).is_none_or(|level| level <= SAME_STREET);
         let has_twins_number = scorer.level(&both, Kind::Number) == Some(SIBLING) || scorer.is_within(other, Kind::Number, 0);
         (both.two_numbers || both.other_veto)
             && !scorer.is_within(&both, Kind::Name, 0)
-            && (both.at_home || (may_live_together && has_twins_number))
+            && (both.same_home || (may_live_together && has_twins_number))
     }
 
     /// Returns whether the birth date is equal and the visible parts of name, sex and address do not contradict a match.
     pub(super) fn may_be_masked_twin(&self, score: &Score) -> bool {
-        let allows = |kind: Kind, worst| self.judge.level(score, kind).is_none_or(|level| level <= worst);
+        let allows = |kind: Kind, worst| self.scorer.level(score, kind).is_none_or(|level| level <= worst);
         self.masked_level(score).is_some()
-            && self.judge.is_within(score, Kind::Date, 0)
+            && self.scorer.is_within(score, Kind::Date, 0)
             && allows(Kind::Category, 0)
-            && allows(Kind::Address, PLACE)
+            && allows(Kind::Address, SAME_STREET)
     }
 
     /// Returns the name's level if it may hide a character. A gap matches any rare character as a homophone, so it
     /// distinguishes twins only if one of them has no rare character.
     fn masked_level(&self, score: &Score) -> Option<Level> {
-        let level = score.levels[self.judge.rules.of_kind(Kind::Name)?].unwrap_or(WILD);
+        let level = score.levels[self.scorer.rules.of_kind(Kind::Name)?].unwrap_or(WILD);
         matches!(level, HOMOPHONE | WILD).then_some(level)
     }
 }

@@ -12,7 +12,7 @@ use super::StewardshipService;
 use crate::index::{
     household::{self, Household},
     manual::no_person,
-    person::{Person, SourceRecord, shown},
+    person::{Person, SourceRecord, display_values},
 };
 use db::Error;
 use errors::Fault;
@@ -183,7 +183,7 @@ fn build_report(person: Person, households: Vec<Household>, plain: bool) -> Citi
         former_keys: person.former_keys.into_iter().map(|(key, _)| key).collect(),
         person_key: person.key,
         households,
-        told_apart: person.told_apart,
+        told_apart: person.marked_different,
         open_reviews: person.open_reviews,
         agreements: Vec::new(),
         deliveries: Vec::new(),
@@ -199,11 +199,11 @@ pub fn record(source: &SourceRecord, plain: bool) -> Record {
         evidence: serde_json::from_str(&source.evidence).unwrap_or_default(),
         since: source.linked_at,
         remarks: source.remarks.split(' ').filter(|remark| !remark.is_empty()).map(str::to_owned).collect(),
-        says: shown(&source.said, plain),
+        says: display_values(&source.attributes, plain),
         history: source
             .history
             .iter()
-            .map(|(at, attributes)| RecordVersion { at: *at, says: shown(attributes, plain) })
+            .map(|(at, attributes)| RecordVersion { at: *at, says: display_values(attributes, plain) })
             .collect(),
     }
 }

@@ -44,7 +44,7 @@ impl StewardshipService {
         let merged = self.index.merge(&mut tx, one, other, &decision).await?;
         let persons = [&merged.person_key, &merged.retired_key];
         let body = json!({"decision": "merged", "change": merged.change, "persons": persons, "reason": redact_numbers(reason)});
-        self.end(tx, &[entry(decision.event, body)]).await?;
+        self.commit(tx, &[entry(decision.event, body)]).await?;
         Ok(merged)
     }
 
@@ -58,7 +58,7 @@ impl StewardshipService {
         let result = self.index.split(&mut tx, key, records, true, &decision).await?;
         Box::pin(self.index.open_followup_reviews(&mut tx, &[&result.person_key, &result.split_key], None)).await?;
         let body = split(&result, reason);
-        self.end(tx, &[entry(decision.event, body)]).await?;
+        self.commit(tx, &[entry(decision.event, body)]).await?;
         Ok(result)
     }
 
@@ -73,7 +73,7 @@ impl StewardshipService {
         let persons = [&undone.person_key, &undone.other_key];
         let body = json!({"decision": "undone", "change": undone.change, "undone": undone.undone, "what": undone.kind,
             "persons": persons, "records": undone.records, "reason": redact_numbers(reason)});
-        self.end(tx, &[entry(decision.event, body)]).await?;
+        self.commit(tx, &[entry(decision.event, body)]).await?;
         Ok(undone)
     }
 
@@ -140,7 +140,7 @@ impl StewardshipService {
         let parted = item.parted.iter().map(|parted| entry(item.event_id.clone(), split(parted, reason)));
         let settled = [&item].into_iter().chain(&item.alike).map(|one| answer_entry(one, answer, reason));
         let entries: Vec<Entry> = parted.chain(settled).collect();
-        self.end(tx, &entries).await?;
+        self.commit(tx, &entries).await?;
         Ok(item)
     }
 
@@ -203,7 +203,7 @@ impl StewardshipService {
         self.store.begin().await.map_err(failed)
     }
 
-    async fn end(&self, mut tx: Tx, entries: &[Entry]) -> Result<(), Fault> {
+    async fn commit(&self, mut tx: Tx, entries: &[Entry]) -> Result<(), Fault> {
         chain::append_shared(&self.keys.ledger, &mut tx, "operator", entries).await.map_err(|error| error.fault())?;
         tx.commit().await.map_err(|error| error.fault())
     }

@@ -4,8 +4,8 @@
 //! person. The delivery carries the purpose of that record. Publishing is at-least-once: IDs are derived from the event, so
 //! deliveries that are published again after a crash are recognised as duplicates.
 
-mod again;
 mod holders;
+mod resend;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
-pub use again::again;
+pub use resend::lost_notifications;
 
 use super::SYSTEM;
 use crate::index::{
@@ -91,7 +91,7 @@ pub async fn publish_pending(
     subscriptions: &[SubscriptionId],
 ) -> Result<usize, Error> {
     // A failure to reassign one person's late records must not block the notifications about all other persons.
-    let reassigned = late::follow(store, &IdentityKeys::of(keys)).await;
+    let reassigned = late::process_notes(store, &IdentityKeys::of(keys)).await;
     let (outbox, redundant) = due(store).await?;
     if outbox.is_empty() && redundant.is_empty() {
         return reassigned.map(|()| 0);
@@ -130,13 +130,13 @@ fn deliveries(bus: &dyn Bus, notifications: &[(IdentityEvent, Receivers)], holde
 /// Returns the events to publish, and the IDs of late-record notes that need no event because their merge is published in
 /// this pass.
 async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
-    let mut late = store.read(late::MERGES, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
+    let mut late = store.read(late::SELECT_REPUBLISH, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
     let mut outbox: Vec<IdentityEvent> =
         store.read(OUTBOX, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?.iter().map(IdentityEvent::of).collect();
     if !late.is_empty() {
         // Another router may have published a merge between the two queries. Read the notes again, or its note would look
         // like another event to publish.
-        let still = store.read(late::MERGES, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
+        let still = store.read(late::SELECT_REPUBLISH, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
         let still: BTreeSet<&str> = still.iter().map(|row| row.str(0)).collect();
         late.retain(|row| still.contains(row.str(0)));
     }
@@ -204,10 +204,10 @@ async fn mark_published(
 ) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     let ids = [Arg::rows(notifications.iter().map(|(event, _)| &event.id))];
-    if tx.execute(MARK_PUBLISHED, &ids).await? + tx.execute(late::TOLD, &ids).await? < notifications.len() as u64 {
-        return Err(Error::Taken("another router published the events first".to_owned()));
+    if tx.execute(MARK_PUBLISHED, &ids).await? + tx.execute(late::MARK_PUBLISHED, &ids).await? < notifications.len() as u64 {
+        return Err(Error::Conflict("another router published the events first".to_owned()));
     }
-    tx.execute(late::TOLD, &[Arg::rows(redundant)]).await?;
+    tx.execute(late::MARK_PUBLISHED, &[Arg::rows(redundant)]).await?;
     count(&mut tx, notifications).await?;
     let entries: Vec<Entry> = notifications.iter().filter(|(_, receivers)| !receivers.is_empty()).map(entry).collect();
     chain.append(&mut tx, &entries).await?;

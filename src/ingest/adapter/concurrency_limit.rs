@@ -19,10 +19,10 @@ const MAX_READ_HOLD: Duration = Duration::from_millis(250);
 /// The concurrency limit for reading, mapping and publishing batches, with the batch size and the backpressure state.
 #[derive(Clone)]
 pub struct BatchLimiter {
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Maximum rows per read.
     pub(super) rows: usize,
-    pub(super) pace: Backpressure,
+    pub(super) backpressure: Backpressure,
 }
 
 /// A permit to process one batch, released on drop. The semaphore is never closed, so acquiring always yields `Some`.
@@ -38,11 +38,11 @@ impl BatchLimiter {
     /// Creates the limiter. The read size is the router's `batch` size, clamped to the range that sources read efficiently.
     pub fn with_batch_size(batch: usize) -> Self {
         let permits = Semaphore::new(1 + resources::cores(MAX_CORES));
-        Self { turns: Arc::new(permits), rows: batch.clamp(256, 8_192), pace: Backpressure::default() }
+        Self { permits: Arc::new(permits), rows: batch.clamp(256, 8_192), backpressure: Backpressure::default() }
     }
 
     pub(super) async fn acquire(&self) -> BatchPermit<'_> {
-        self.turns.acquire().await.ok()
+        self.permits.acquire().await.ok()
     }
 
     /// Acquires a permit and then runs the read, so that no batch waits in memory. A read slower than [`MAX_READ_HOLD`] gives up
@@ -66,13 +66,13 @@ mod tests {
 
     use super::*;
 
-    fn one() -> BatchLimiter {
-        BatchLimiter { turns: Arc::new(Semaphore::new(1)), ..BatchLimiter::default() }
+    fn single_permit_limiter() -> BatchLimiter {
+        BatchLimiter { permits: Arc::new(Semaphore::new(1)), ..BatchLimiter::default() }
     }
 
     #[tokio::test]
     async fn read_starts_only_after_a_permit_is_acquired() {
-        let (limiter, began) = (one(), AtomicBool::new(false));
+        let (limiter, began) = (single_permit_limiter(), AtomicBool::new(false));
         let other = limiter.acquire().await;
         let mut read = pin!(limiter.read_with_permit(async { began.store(true, Ordering::Relaxed) }));
         assert!((&mut read).now_or_never().is_none() && !began.load(Ordering::Relaxed));
@@ -83,7 +83,7 @@ mod tests {
 
     #[tokio::test]
     async fn slow_read_releases_its_permit() {
-        let (limiter, (sender, receiver)) = (one(), oneshot::channel());
+        let (limiter, (sender, receiver)) = (single_permit_limiter(), oneshot::channel());
         // The read completes only after the other task has acquired the permit.
         let other = async { sender.send(limiter.acquire().await.is_some()) };
         let both = async { tokio::join!(biased; limiter.read_with_permit(receiver), other) };

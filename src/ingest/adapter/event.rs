@@ -18,21 +18,21 @@ pub struct EventMaker {
     hash: KeyedHash,
     /// The per-system seed of the id prefixes, or `None` if ids are plain hashes. It is a keyed hash because receivers see
     /// the ids.
-    shelf: Option<String>,
+    prefix_seed: Option<String>,
 }
 
 impl EventMaker {
     /// Creates a builder whose ids have no prefix. `hash` masks keys that contain ID numbers and derives partition keys.
     pub fn new(system: System, hash: KeyedHash) -> Self {
         let source = format!("/systems/{system}");
-        Self { system, source, hash, shelf: None }
+        Self { system, source, hash, prefix_seed: None }
     }
 
     /// Creates a builder from the hub's keys, which determine the hash key and whether ids have a prefix.
     pub fn from_keys(system: System, keys: &Keys) -> Self {
         let hash = KeyedHash::new(&keys.hmac);
-        let prefix_seed = (keys.ids == IdScheme::Placed).then(|| hash.hex(&format!("place\n{system}")));
-        Self { shelf: prefix_seed, ..Self::new(system, hash) }
+        let prefix_seed = (keys.ids == IdScheme::Prefixed).then(|| hash.hex(&format!("place\n{system}")));
+        Self { prefix_seed, ..Self::new(system, hash) }
     }
 
     /// Builds the event for one mapping output of `row`. `bookdate` is the day on which the row was read, as `yyyy-mm-dd`.
@@ -44,7 +44,7 @@ impl EventMaker {
         let dataset = mapped.dataset.as_str();
         let masked_key = has_identity_number(&mapped.key).then(|| self.hash.hex(&mapped.key));
         let prefix =
-            self.shelf.as_ref().map(|seed| IdPrefix::of_key(&[seed, dataset], masked_key.as_ref().unwrap_or(&mapped.key)));
+            self.prefix_seed.as_ref().map(|seed| IdPrefix::of_key(&[seed, dataset], masked_key.as_ref().unwrap_or(&mapped.key)));
         let id = EventId::at(prefix.as_ref(), &self.system, dataset, &mapped.key, &payload_hash, mapped.sequence);
         let occurrence = self.occurrence(&id, row, mapped.index);
         let partitionkey = self.partition_key(&mapped);
@@ -81,7 +81,7 @@ impl EventMaker {
     /// Derives the occurrence id of an event from the row's origin and the index of the mapping output.
     pub fn occurrence(&self, id: &EventId, row: &Row, output: usize) -> Occurrence {
         let origin = [row.origin.as_str(), "/", output.to_string().as_str()].concat();
-        match self.shelf.as_ref().and_then(|_| IdPrefix::of_row(&row.origin)) {
+        match self.prefix_seed.as_ref().and_then(|_| IdPrefix::of_row(&row.origin)) {
             Some(prefix) => Occurrence::at(&prefix, id, &origin),
             None => Occurrence::derive(id, &origin),
         }

@@ -12,9 +12,9 @@ use tokio_util::sync::CancellationToken;
 pub use super::concurrency_limit::BatchLimiter;
 use super::{
     event::EventMaker,
-    lift::{Lifts, Place, Read},
     publish::{publish_records, to_ordered_message, to_ordered_messages},
     row_dead_letters,
+    sequence_override::{BatchInput, OutputIndex, SequenceOverrides},
     source_status::ObservedColumns,
     spec::{AdapterSpec, FileNameCache, SourceKind},
 };
@@ -30,7 +30,7 @@ use ledger::chain::Chain;
 use mapping::{MapRuntime, Row};
 use model::{china::keyed_hash::KeyedHash, clock, event::Event};
 use settings::keys::Keys;
-use sources::{BadRow, Batch, NO_ROWS, Position, load::book};
+use sources::{BadRow, Batch, NO_ROWS, Position, load::key_store};
 use telemetry::{
     export::{self, SpanTiming},
     record,
@@ -50,8 +50,8 @@ pub struct AdapterContext {
     pub keys: Keys,
     pub cancel: CancellationToken,
     /// Runtime commands from operators, such as pause and poll now.
-    pub orders: ControlView,
-    pub hands: BatchLimiter,
+    pub control: ControlView,
+    pub limiter: BatchLimiter,
 }
 
 /// Maps and publishes the rows of one system, and records its position, reconciliation counts and ledger entries.
@@ -63,7 +63,7 @@ pub struct Ingestor {
     pub(super) chain: Chain,
     pub(super) shared: AdapterContext,
     /// The timing of the read that produced the next batch, for tracing.
-    pub(super) reading: Option<SpanTiming>,
+    pub(super) read_timing: Option<SpanTiming>,
     pub(super) columns: ObservedColumns,
 }
 
@@ -77,25 +77,25 @@ struct MappedBatch {
     /// The events without their records, which are only kept in `messages`.
     events: Vec<Event>,
     /// The row index and output index of each event.
-    places: Vec<Place>,
+    positions: Vec<OutputIndex>,
     messages: Vec<Ordered>,
     rounds: Rounds,
-    letters: Vec<DeadLetter>,
+    dead_letters: Vec<DeadLetter>,
     /// The row indexes of the first entries of `dead_letters`, which are the rows that the mapping script rejected.
-    refused: Vec<usize>,
+    rejected_rows: Vec<usize>,
     /// Keys of a full load or a delta.
-    notes: book::Notes,
+    batch_keys: key_store::BatchKeys,
 }
 
 impl MappedBatch {
     /// Adds an event, serializes it at once and drops its record. A JSON tree takes several times the memory of its bytes,
     /// and the next record can reuse the freed memory while it is still in the CPU cache.
-    fn add(&mut self, position: Place, mut event: Event) {
+    fn add(&mut self, position: OutputIndex, mut event: Event) {
         self.trace.stamp(&mut event);
         self.messages.push(to_ordered_message(&event, &mut self.rounds));
         event.data.record = Value::Null;
         self.events.push(event);
-        self.places.push(position);
+        self.positions.push(position);
     }
 
     /// Assigns ordering keys to the events and dead letters in row order, and returns the keys of the events.
@@ -105,14 +105,14 @@ impl MappedBatch {
     fn assign_order_keys(&mut self) -> Vec<i64> {
         let first = dead_letters::next_ordinal();
         let order_key = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
-        for (dead_letter, row) in self.letters.iter_mut().zip(&self.refused) {
-            dead_letter.place = Some(order_key(*row));
+        for (dead_letter, row) in self.dead_letters.iter_mut().zip(&self.rejected_rows) {
+            dead_letter.ordinal = Some(order_key(*row));
         }
-        self.places.iter().map(|(row, _)| order_key(*row)).collect()
+        self.positions.iter().map(|(row, _)| order_key(*row)).collect()
     }
 
-    fn records(&self) -> Vec<(Place, &Event)> {
-        self.places.iter().copied().zip(&self.events).collect()
+    fn records(&self) -> Vec<(OutputIndex, &Event)> {
+        self.positions.iter().copied().zip(&self.events).collect()
     }
 }
 
@@ -124,7 +124,7 @@ impl Ingestor {
         let hash = KeyedHash::new(&shared.keys.hmac);
         let runtime = MapRuntime::new(&hash, clock::now());
         let maker = EventMaker::from_keys(spec.slug.clone(), &shared.keys);
-        Ok(Self { maker, hash, runtime, chain, spec, shared, reading: None, columns: ObservedColumns::default() })
+        Ok(Self { maker, hash, runtime, chain, spec, shared, read_timing: None, columns: ObservedColumns::default() })
     }
 
     /// Maps and publishes a batch. Once the bus has confirmed all of it, commits the position and the counts. Returns `false`
@@ -132,7 +132,7 @@ impl Ingestor {
     ///
     /// `from` is the object and the position from which the batch was read. It is `None` for pushed rows.
     pub async fn ingest_batch(&mut self, batch: &Batch, from: Option<(&str, &Position)>) -> Result<bool, Error> {
-        let read = self.reading.take().unwrap_or_else(SpanTiming::begin);
+        let read = self.read_timing.take().unwrap_or_else(SpanTiming::begin);
         let map = SpanTiming::begin();
         let mut mapped = self.map_with_sequence_overrides(batch).await?;
         let map = map.end();
@@ -180,19 +180,19 @@ impl Ingestor {
 
     fn record_metrics(&self, batch: &Batch, mapped: &MappedBatch) {
         record::rows_read(&self.spec.slug, batch.rows.len() + batch.bad.len());
-        record::rows_refused(&self.spec.slug, Stage::Map, mapped.letters.len() - batch.bad.len());
+        record::rows_refused(&self.spec.slug, Stage::Map, mapped.dead_letters.len() - batch.bad.len());
         record::rows_refused(&self.spec.slug, Stage::Decode, batch.bad.len());
-        record::rows_passed_over(&self.spec.slug, batch.passed_over);
+        record::rows_passed_over(&self.spec.slug, batch.skipped_rows);
     }
 
     async fn map_with_sequence_overrides(&mut self, batch: &Batch) -> Result<MappedBatch, Error> {
         let (spec, hash, store, now) = (Arc::clone(&self.spec), self.hash.clone(), self.shared.store.clone(), clock::now());
-        let read = Read { spec: &spec, hash: &hash, batch, now };
+        let read = BatchInput { spec: &spec, hash: &hash, batch, now };
         let step = || StageSpan::new(Stage::Map).system(&spec.slug).records(batch.rows.len());
-        read.lifted(&store, |overrides| step().scope(|| self.map(batch, now, overrides)), MappedBatch::records).await
+        read.map_with_overrides(&store, |overrides| step().scope(|| self.map(batch, now, overrides)), MappedBatch::records).await
     }
 
-    fn map(&mut self, batch: &Batch, now: OffsetDateTime, overrides: &Lifts) -> MappedBatch {
+    fn map(&mut self, batch: &Batch, now: OffsetDateTime, overrides: &SequenceOverrides) -> MappedBatch {
         let bookdate = clock::iso_date(now.date());
         let rounds = Rounds::on(self.shared.bus.as_ref(), batch.rows.len());
         let mut mapped = MappedBatch { bookdate: bookdate.clone(), rounds, ..MappedBatch::default() };
@@ -203,8 +203,8 @@ impl Ingestor {
             if batch.load.is_some() {
                 let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
                 match &outputs {
-                    Ok((outputs, _)) => mapped.notes.mapped(&self.hash, key, row, outputs),
-                    Err(faults) => mapped.notes.rejected(&self.hash, key, &row.data, faults),
+                    Ok((outputs, _)) => mapped.batch_keys.mapped(&self.hash, key, row, outputs),
+                    Err(faults) => mapped.batch_keys.rejected(&self.hash, key, &row.data, faults),
                 }
             }
             match outputs {
@@ -218,12 +218,12 @@ impl Ingestor {
                     }
                 }
                 Err(faults) => {
-                    mapped.letters.push(self.mapping_dead_letter(row, faults, now, &bookdate));
-                    mapped.refused.push(number);
+                    mapped.dead_letters.push(self.mapping_dead_letter(row, faults, now, &bookdate));
+                    mapped.rejected_rows.push(number);
                 }
             }
         }
-        mapped.letters.extend(batch.bad.iter().map(|bad| self.decode_dead_letter(bad, &bookdate)));
+        mapped.dead_letters.extend(batch.bad.iter().map(|bad| self.decode_dead_letter(bad, &bookdate)));
         mapped
     }
 
@@ -259,7 +259,7 @@ impl Ingestor {
             division: String::new(),
             faults: bad.faults.clone(),
             body: bad.raw.clone().into_bytes(),
-            place: None,
+            ordinal: None,
         }
     }
 }

@@ -30,7 +30,7 @@ use sources::{
 };
 
 /// A pushed record could not be made durable; the sender is asked to send it again.
-pub const NOT_TAKEN: Code = Code::new(2201);
+pub const NOT_ACCEPTED: Code = Code::new(2201);
 
 /// Maximum number of requests per system in one group commit. Memory is limited at the HTTP endpoint.
 const MAX_GROUP_SIZE: usize = 256;
@@ -38,35 +38,35 @@ const MAX_GROUP_SIZE: usize = 256;
 /// Accepts pushed batches for all push systems, with one queue per system.
 pub struct PushIntake {
     systems: BTreeMap<System, mpsc::Sender<QueuedPush>>,
-    orders: ControlView,
+    control: ControlView,
 }
 
 /// A queued push request. It holds only a weak reference to its rows, so they are freed when the request ends. Otherwise
 /// every retry of a sender would accumulate here during an outage.
 struct QueuedPush {
     batch: Weak<Mutex<Batch>>,
-    answer: oneshot::Sender<Result<(), String>>,
+    reply: oneshot::Sender<Result<(), String>>,
 }
 
 impl QueuedPush {
     fn take(self) -> Option<PendingPush> {
         let batch = self.batch.upgrade()?;
         let batch = std::mem::take(&mut *batch.lock().unwrap_or_else(PoisonError::into_inner));
-        Some(PendingPush { batch, answer: self.answer })
+        Some(PendingPush { batch, reply: self.reply })
     }
 }
 
 /// A dequeued push request whose sender is waiting for the response.
 struct PendingPush {
     batch: Batch,
-    answer: oneshot::Sender<Result<(), String>>,
+    reply: oneshot::Sender<Result<(), String>>,
 }
 
 /// The reason why a group of push requests was not accepted.
 struct PushFailure {
     reason: String,
     /// Whether a single request may be the cause. If so, each is retried separately.
-    of_one: bool,
+    retry_separately: bool,
 }
 
 impl PushIntake {
@@ -80,25 +80,22 @@ impl PushIntake {
             tasks.spawn(serve(ingestor, receiver));
             systems.insert(spec.slug.clone(), sender);
         }
-        Ok(Self { systems, orders: shared.orders.clone() })
+        Ok(Self { systems, control: shared.control.clone() })
     }
 }
 
 #[async_trait]
 impl Intake for PushIntake {
     async fn accept(&self, system: &System, batch: Batch) -> Result<Accepted, IntakeError> {
-        let unavailable = |text: &str| IntakeError::Unavailable(Fault::new(NOT_TAKEN, text).hint("retry later"));
-        if self.orders.is_paused(PauseTarget::Adapter, system.as_str()) {
+        let unavailable = |text: &str| IntakeError::Unavailable(Fault::new(NOT_ACCEPTED, text).hint("retry later"));
+        if self.control.is_paused(PauseTarget::Adapter, system.as_str()) {
             return Err(unavailable("the system is paused"));
         }
         let Some(queue) = self.systems.get(system) else { return Err(unavailable("this process does not serve the system")) };
         let rows = batch.rows.len();
         let (reply, response) = oneshot::channel();
         let batch = Arc::new(Mutex::new(batch));
-        queue
-            .send(QueuedPush { batch: Arc::downgrade(&batch), answer: reply })
-            .await
-            .map_err(|_| unavailable("the hub is stopping"))?;
+        queue.send(QueuedPush { batch: Arc::downgrade(&batch), reply }).await.map_err(|_| unavailable("the hub is stopping"))?;
         match response.await {
             Ok(Ok(())) => Ok(Accepted { rows }),
             Ok(Err(reason)) => Err(unavailable(&reason)),
@@ -112,35 +109,35 @@ async fn serve(mut ingestor: Ingestor, mut queue: mpsc::Receiver<QueuedPush>) {
     while queue.recv_many(&mut queued, MAX_GROUP_SIZE).await > 0 {
         let waiting: Vec<PendingPush> = queued.drain(..).filter_map(QueuedPush::take).collect();
         if !waiting.is_empty() {
-            take(&mut ingestor, waiting).await;
+            ingest_group(&mut ingestor, waiting).await;
         }
     }
 }
 
 /// Ingests the requests as one batch and responds to each. If one of them may have caused a failure, retries them separately.
-async fn take(ingestor: &mut Ingestor, mut waiting: Vec<PendingPush>) {
+async fn ingest_group(ingestor: &mut Ingestor, mut waiting: Vec<PendingPush>) {
     let sizes: Vec<usize> = waiting.iter().map(|push| push.batch.rows.len()).collect();
     let rows = waiting.iter_mut().flat_map(|push| push.batch.rows.drain(..)).collect();
     let bad = waiting.iter().flat_map(|push| push.batch.bad.iter().cloned()).collect();
     let mut group = Batch { rows, bad, ..Batch::default() };
     match try_ingest(ingestor, &group).await {
-        Err(PushFailure { of_one: true, .. }) if waiting.len() > 1 => {
+        Err(PushFailure { retry_separately: true, .. }) if waiting.len() > 1 => {
             for (push, size) in waiting.into_iter().zip(sizes) {
                 let single = Batch { rows: group.rows.drain(..size).collect(), bad: push.batch.bad.clone(), ..Batch::default() };
-                answer(push, &try_ingest(ingestor, &single).await);
+                respond(push, &try_ingest(ingestor, &single).await);
             }
         }
-        result => waiting.into_iter().for_each(|push| answer(push, &result)),
+        result => waiting.into_iter().for_each(|push| respond(push, &result)),
     }
 }
 
 /// Sends the result to a waiting request. A sender that has disconnected will retry, and the retry is deduplicated.
-fn answer(waiting: PendingPush, result: &Result<(), PushFailure>) {
-    let _ = waiting.answer.send(result.as_ref().copied().map_err(|failure| failure.reason.clone()));
+fn respond(waiting: PendingPush, result: &Result<(), PushFailure>) {
+    let _ = waiting.reply.send(result.as_ref().copied().map_err(|failure| failure.reason.clone()));
 }
 
 async fn try_ingest(ingestor: &mut Ingestor, batch: &Batch) -> Result<(), PushFailure> {
-    let fail = |reason: &str, retry_separately| Err(PushFailure { reason: reason.to_owned(), of_one: retry_separately });
+    let fail = |reason: &str, retry_separately| Err(PushFailure { reason: reason.to_owned(), retry_separately });
     match AssertUnwindSafe(ingestor.ingest_batch(batch, None)).catch_unwind().await {
         Ok(Ok(true)) => Ok(()),
         Ok(Ok(false)) => fail("the hub is stopping", false),

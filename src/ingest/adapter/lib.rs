@@ -3,18 +3,18 @@
 //! `source` reads batches of raw rows with a position, `decode` turns bytes into rows, and `map` runs the adapter's VRL
 //! mapping script. A new system of a supported kind needs no Rust code.
 
-pub mod again;
 mod backpressure;
 mod concurrency_limit;
 pub mod event;
-mod finish;
+mod finalize_load;
 pub mod golden;
 pub mod ingest;
 pub mod intake;
-mod lift;
 pub mod publish;
+pub mod reread;
 mod row_dead_letters;
 pub mod run;
 pub mod sample;
+mod sequence_override;
 pub mod source_status;
 pub mod spec;

@@ -37,7 +37,7 @@ pub async fn publish_records(
         let (limit, remaining) = match send::publish(bus, messages, cancel).await {
             PublishOutcome::All => return Ok(true),
             PublishOutcome::Stopped => return Ok(false),
-            PublishOutcome::TooLarge { limit, left: remaining } => (limit, remaining),
+            PublishOutcome::TooLarge { limit, remaining } => (limit, remaining),
         };
         // Dead-letter these before publishing the rest. The router tracks which versions follow a dead letter, so that a
         // replay overwrites none of them.

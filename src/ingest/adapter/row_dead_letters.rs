@@ -74,7 +74,7 @@ pub fn earlier_origins(origin: &str) -> Vec<String> {
 /// entries to append.
 pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, reason: &str) -> Result<Vec<Entry>, Error> {
     let ids: Vec<&str> = ids.collect();
-    let closed = replayed::close(tx, &ids, CloseReason::Mended(reason)).await?;
+    let closed = replayed::close(tx, &ids, CloseReason::Fixed(reason)).await?;
     let mut days: BTreeMap<String, i64> = BTreeMap::new();
     for dead_letter in &closed {
         *days.entry(dead_letter.bookdate.clone()).or_default() += 1;

@@ -15,8 +15,8 @@ use std::{
 use futures_util::FutureExt;
 
 use super::{
-    again::run::{Again, InVain, Step as Reread, known},
-    finish,
+    finalize_load,
+    reread::run::{Rereader, Step as Reread, StepError, load_poll_position},
     source_status::PollStatusWriter,
     spec::{AdapterSpec, folder_fingerprint},
 };
@@ -43,11 +43,11 @@ pub struct Poller {
     pub objects: Vec<(String, Box<dyn Source>)>,
     pub spec: Arc<AdapterSpec>,
     pub shared: AdapterContext,
-    pub every: Duration,
+    pub interval: Duration,
     /// Set while the system has no more data, ignoring a reread that keeps failing.
     pub idle: Arc<AtomicBool>,
     /// Runs the rereads that are requested for this system.
-    pub again: Option<Again>,
+    pub rereader: Option<Rereader>,
 }
 
 impl Poller {
@@ -62,17 +62,17 @@ impl Poller {
             source.stop_with(&self.shared.cancel);
         }
         let (mut pause, mut status) = (BACKOFF_RANGE.0, PollStatusWriter::default());
-        let mut last_request = self.shared.orders.poll_requested_at(self.spec.slug.as_str());
+        let mut last_request = self.shared.control.poll_requested_at(self.spec.slug.as_str());
         while !self.shared.cancel.is_cancelled() {
             if self.is_paused() {
                 self.idle.store(true, Ordering::Release);
                 clock::pause(COMMAND_CHECK_INTERVAL, &self.shared.cancel).await;
                 continue;
             }
-            if let Some(rereader) = &mut self.again {
-                rereader.before_turn(&self.spec, &self.shared).await;
+            if let Some(rereader) = &mut self.rereader {
+                rereader.before_poll(&self.spec, &self.shared).await;
             }
-            let request = self.shared.orders.poll_requested_at(self.spec.slug.as_str());
+            let request = self.shared.control.poll_requested_at(self.spec.slug.as_str());
             let requested_at = (std::mem::replace(&mut last_request, request) != request).then(Instant::now);
             let began = Instant::now();
             let failed = AssertUnwindSafe(login_backoff::in_poll_scope(requested_at, self.poll_once()))
@@ -81,11 +81,11 @@ impl Poller {
                 .unwrap_or_else(|_| Some("the poll panicked".to_owned()));
             // A panic skips the release after each object.
             self.objects.iter_mut().for_each(|(_, source)| source.release_memory());
-            pause = if failed.is_some() { next_backoff(pause, began.elapsed(), self.every) } else { BACKOFF_RANGE.0 };
+            pause = if failed.is_some() { next_backoff(pause, began.elapsed(), self.interval) } else { BACKOFF_RANGE.0 };
             self.record_poll_result(&mut status, failed.clone()).await;
-            let wait = if failed.is_some() { pause } else { self.every };
+            let wait = if failed.is_some() { pause } else { self.interval };
             self.wait_for_next_poll(wait, request, failed.is_none()).await;
-            self.again.iter_mut().for_each(Again::release_memory);
+            self.rereader.iter_mut().for_each(Rereader::release_memory);
         }
     }
 
@@ -109,11 +109,11 @@ impl Poller {
     }
 
     fn is_paused(&self) -> bool {
-        self.shared.orders.is_paused(PauseTarget::Adapter, self.spec.slug.as_str())
+        self.shared.control.is_paused(PauseTarget::Adapter, self.spec.slug.as_str())
     }
 
     fn is_stalled(&self) -> bool {
-        self.again.as_ref().is_some_and(|rereader| rereader.stall.is_lasting())
+        self.rereader.as_ref().is_some_and(|rereader| rereader.stall.is_stalled())
     }
 
     /// Waits until the next poll is due or an operator requests one. Pending rereads run during the wait, and resume after
@@ -121,19 +121,20 @@ impl Poller {
     async fn wait_for_next_poll(&mut self, wait: Duration, last_request: i64, drained: bool) {
         let (until, cancel) = (Instant::now() + wait, self.shared.cancel.clone());
         let slug = self.spec.slug.clone();
-        while !cancel.is_cancelled() && !self.is_paused() && self.shared.orders.poll_requested_at(slug.as_str()) == last_request {
+        while !cancel.is_cancelled() && !self.is_paused() && self.shared.control.poll_requested_at(slug.as_str()) == last_request
+        {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return;
             }
             let was_stalled = self.is_stalled();
             let step = self.reread_step().await;
-            if let Some(rereader) = &self.again {
+            if let Some(rereader) = &self.rereader {
                 // If the source itself is unavailable, the failure does not count against the reread.
-                rereader.stall.note((drained && step.is_err()).then(Instant::now));
+                rereader.stall.record((drained && step.is_err()).then(Instant::now));
             }
             if !matches!(step, Ok(Reread::More)) {
-                self.again.iter_mut().for_each(Again::release_memory);
+                self.rereader.iter_mut().for_each(Rereader::release_memory);
             }
             match step {
                 Ok(Reread::More) => {}
@@ -141,16 +142,16 @@ impl Poller {
                     self.idle.store(false, Ordering::Release);
                     return;
                 }
-                Ok(Reread::Nothing) => {
+                Ok(Reread::Idle) => {
                     self.idle.store(drained, Ordering::Release);
                     clock::pause(left.min(COMMAND_CHECK_INTERVAL), &cancel).await;
                 }
                 // The reread needs a file name that the next poll frees. That poll may be far off, so start it early.
-                Err(InVain { awaits_turn: true, .. }) if drained => {
+                Err(StepError { awaits_poll: true, .. }) if drained => {
                     clock::pause(BACKOFF_RANGE.0, &cancel).await;
                     return;
                 }
-                Err(InVain { reason, .. }) => {
+                Err(StepError { reason, .. }) => {
                     tracing::warn!(system = %slug, reason, "the reread failed and will be retried");
                     // The last poll may be an hour old. Poll again to see whether the source has become unavailable.
                     if self.is_stalled() && !was_stalled {
@@ -164,16 +165,17 @@ impl Poller {
     }
 
     /// Runs one step of a pending reread, if there is one.
-    async fn reread_step(&mut self) -> Result<Reread, InVain> {
-        let Some(rereader) = self.again.as_mut().filter(|_| self.shared.orders.has_open_reread(self.spec.slug.as_str())) else {
-            return Ok(Reread::Nothing);
+    async fn reread_step(&mut self) -> Result<Reread, StepError> {
+        let Some(rereader) = self.rereader.as_mut().filter(|_| self.shared.control.has_open_reread(self.spec.slug.as_str()))
+        else {
+            return Ok(Reread::Idle);
         };
-        if !rereader.stall.is_lasting() {
+        if !rereader.stall.is_stalled() {
             self.idle.store(false, Ordering::Release);
         }
         // An operator who just changed the adapter wants the change applied to those files too, but the regular poll has not
         // reloaded it yet.
-        if rereader.sends_back(&self.spec) && folder_fingerprint(&self.spec.dir) != self.spec.print {
+        if rereader.has_quarantined_files(&self.spec) && folder_fingerprint(&self.spec.dir) != self.spec.fingerprint {
             return Err("waiting for the changed adapter to be reloaded (run `civilhub check` to see what prevents that)"
                 .to_owned()
                 .into());
@@ -220,7 +222,7 @@ impl Poller {
             }
         }
         let has_reread =
-            self.again.is_some() && self.shared.orders.has_open_reread(self.spec.slug.as_str()) && !self.is_stalled();
+            self.rereader.is_some() && self.shared.control.has_open_reread(self.spec.slug.as_str()) && !self.is_stalled();
         self.idle.store(failed.is_none() && !has_reread, Ordering::Release);
         failed
     }
@@ -252,19 +254,19 @@ async fn drain(
     shared: &AdapterContext,
     idle: &AtomicBool,
 ) -> Result<(), PollFailure> {
-    let mut position = known(&shared.store, spec.slug.as_str(), object).await?;
+    let mut position = load_poll_position(&shared.store, spec.slug.as_str(), object).await?;
     let mut ingestor = Ingestor::new(Arc::clone(spec), object, shared.clone()).await?;
     // Finalize an ended load once the next batch is known, but before that batch marks the same keys.
     let with_loads = spec.object(object).is_some_and(|object| load::has_options(&object.options));
-    let mut undecided = with_loads && finish::is_left(&mut ingestor, object).await?;
+    let mut undecided = with_loads && finalize_load::has_unfinished(&mut ingestor, object).await?;
     let (mut has_more, mut unpaced) = (false, 0);
-    while !shared.cancel.is_cancelled() && !shared.orders.is_paused(PauseTarget::Adapter, spec.slug.as_str()) {
+    while !shared.cancel.is_cancelled() && !shared.control.is_paused(PauseTarget::Adapter, spec.slug.as_str()) {
         let reading = async {
             let (step, timing) = (StageSpan::new(Stage::Read).system(&spec.slug), SpanTiming::begin());
-            step.run(source.read(&position, shared.hands.rows)).await.map(|batch| (batch, timing.end()))
+            step.run(source.read(&position, shared.limiter.rows)).await.map(|batch| (batch, timing.end()))
         };
         // The first read needs no permit, because it usually finds nothing.
-        let (read, permit) = if has_more { shared.hands.read_with_permit(reading).await } else { (reading.await, None) };
+        let (read, permit) = if has_more { shared.limiter.read_with_permit(reading).await } else { (reading.await, None) };
         // A cancelled read does not show what follows the load.
         if undecided && shared.cancel.is_cancelled() {
             return Ok(());
@@ -273,11 +275,11 @@ async fn drain(
         let permit = permit.filter(|_| !undecided);
         // Ignore a next load without rows. It will be held, and would block the deletions of the previous load.
         let next = read.as_ref().ok().and_then(|(batch, _)| batch.load.as_ref().filter(|_| !batch.rows.is_empty()));
-        if std::mem::take(&mut undecided) && !finish::finish(&mut ingestor, object, next).await? {
+        if std::mem::take(&mut undecided) && !finalize_load::finish(&mut ingestor, object, next).await? {
             return Ok(());
         }
         let (batch, timing) = read?;
-        ingestor.reading = Some(timing);
+        ingestor.read_timing = Some(timing);
         let is_empty = batch.rows.is_empty() && batch.bad.is_empty();
         if !is_empty {
             idle.store(false, Ordering::Release);
@@ -285,7 +287,7 @@ async fn drain(
         // Do this before the position is committed, which discards these flags.
         batch_flags::persist_flags(shared, spec, object, source, &batch).await?;
         if !(is_empty && batch.next == position) {
-            let permit = if permit.is_some() { permit } else { shared.hands.acquire().await };
+            let permit = if permit.is_some() { permit } else { shared.limiter.acquire().await };
             if !ingestor.ingest_batch(&batch, Some((object, &position))).await? {
                 return Ok(());
             }
@@ -298,11 +300,11 @@ async fn drain(
             return Ok(());
         }
         // Apply backpressure only after a full batch of rows, however many files or pages they came from.
-        if unpaced >= shared.hands.rows {
+        if unpaced >= shared.limiter.rows {
             drop((batch.rows, batch.bad));
             unpaced = 0;
             let backlog = || async { books::waiting(&shared.store).await.unwrap_or_default() };
-            shared.cancel.run_until_cancelled(shared.hands.pace.wait_for_capacity(backlog)).await;
+            shared.cancel.run_until_cancelled(shared.limiter.backpressure.wait_for_capacity(backlog)).await;
         }
     }
     Ok(())

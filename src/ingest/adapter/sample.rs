@@ -41,7 +41,7 @@ pub fn is_file_of(object: &ObjectSpec, name: &str) -> bool {
 #[derive(Debug)]
 pub struct RowCounts {
     /// Skipped rows that are not records, such as totals and remarks.
-    pub passed_over: u64,
+    pub skipped: u64,
     /// Rows that are hidden in their workbook and were read like the others.
     pub hidden: u64,
 }
@@ -133,7 +133,7 @@ fn read_from(
             }),
         });
     }
-    Ok(RowCounts { passed_over: rows.passed_over(), hidden: rows.hidden() })
+    Ok(RowCounts { skipped: rows.passed_over(), hidden: rows.hidden() })
 }
 
 /// Opens a row reader on a sample, which is either a SOAP response or a file in one of the formats.

@@ -85,7 +85,7 @@ impl PollStatusWriter {
 pub(super) struct ObservedColumns {
     seen: BTreeMap<String, BTreeSet<String>>,
     /// Objects whose changed columns have not been written to the database yet.
-    news: BTreeSet<String>,
+    changed: BTreeSet<String>,
 }
 
 impl ObservedColumns {
@@ -99,7 +99,7 @@ impl ObservedColumns {
                 let names: BTreeSet<String> = cells.iter().take(MAX_COLUMNS).map(|(name, _)| name.to_owned()).collect();
                 if *seen != names {
                     *seen = names;
-                    self.news.insert(row.object.clone());
+                    self.changed.insert(row.object.clone());
                 }
                 continue;
             }
@@ -111,25 +111,25 @@ impl ObservedColumns {
                 .collect::<Vec<_>>()
             {
                 seen.insert(name.clone());
-                self.news.insert(row.object.clone());
+                self.changed.insert(row.object.clone());
             }
         }
     }
 
     /// Writes the changed column lists in the batch's transaction. Only names are stored, with personal numbers masked.
     pub async fn persist(&mut self, tx: &mut Tx, system: &System) -> Result<(), Error> {
-        if self.news.is_empty() {
+        if self.changed.is_empty() {
             return Ok(());
         }
         let row = |object: &String| {
             let names: Vec<String> = self.seen[object].iter().map(|name| redact_numbers(name)).collect();
             json!([object, Value::from(names).to_string()])
         };
-        let rows: Vec<Value> = self.news.iter().map(row).collect();
+        let rows: Vec<Value> = self.changed.iter().map(row).collect();
         let sql = "INSERT INTO source_columns (system, object, columns, at) SELECT $2, value ->> 0, value ->> 1, $3 FROM {rows} WHERE true \
                    ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
         tx.execute(sql, &[Value::Array(rows).to_string().into(), system.as_str().into(), clock::millis().into()]).await?;
-        self.news.clear();
+        self.changed.clear();
         Ok(())
     }
 }
@@ -191,6 +191,6 @@ mod tests {
         let text = store.read("SELECT columns FROM source_columns", &[]).await.unwrap()[0].text(0);
         assert!(text.contains("SFZH") && !text.contains("220171"), "{text}");
         columns.observe_rows(&[row(json!({ "XM": "" }))]);
-        assert!(columns.news.is_empty(), "nothing is written twice");
+        assert!(columns.changed.is_empty(), "nothing is written twice");
     }
 }

@@ -132,38 +132,43 @@ fn complete_gb18030_len(bytes: &[u8]) -> usize {
 /// (`mojibake_repair`).
 #[derive(Debug, Default)]
 pub struct CharsetDetector {
-    beyond_ascii: u64,
-    foreign: u64,
-    first: u64,
+    non_ascii_rows: u64,
+    mismatched_rows: u64,
+    first_mismatch: u64,
 }
 
 impl CharsetDetector {
     pub fn observe_row(&mut self, charset: Charset, number: u64, bytes: &[u8]) {
         // One row in the declared charset settles it.
-        if self.foreign < self.beyond_ascii || bytes.is_ascii() {
+        if self.mismatched_rows < self.non_ascii_rows || bytes.is_ascii() {
             return;
         }
         let is_mismatch = match charset {
             Charset::Utf8 => !Charset::Utf8.can_decode(bytes) && Charset::Gb18030.can_decode(bytes),
             Charset::Gb18030 => is_chinese_utf8(bytes),
         };
-        self.beyond_ascii += u64::from(is_mismatch || charset == Charset::Utf8 || !is_ambiguous_utf8(bytes));
+        self.non_ascii_rows += u64::from(is_mismatch || charset == Charset::Utf8 || !is_ambiguous_utf8(bytes));
         if is_mismatch {
-            self.foreign += 1;
-            if self.first == 0 {
-                self.first = number;
+            self.mismatched_rows += 1;
+            if self.first_mismatch == 0 {
+                self.first_mismatch = number;
             }
         }
     }
 
     /// Returns an error for the whole file if every non-ASCII row is in the other charset.
     pub fn mismatch_error(&self, charset: Charset) -> Option<Fault> {
-        if self.foreign == 0 || self.foreign < self.beyond_ascii {
+        if self.mismatched_rows == 0 || self.mismatched_rows < self.non_ascii_rows {
             return None;
         }
         let real = if charset == Charset::Utf8 { "GB18030" } else { "UTF-8" };
         let fault = Fault::new(ENCODING, format!("the file is declared {} but all its Chinese text is {real}", charset.name()));
-        Some(fault.at_row(self.first).expected(charset.name()).hint(format!("set `encoding = \"{real}\"` for this object")))
+        Some(
+            fault
+                .at_row(self.first_mismatch)
+                .expected(charset.name())
+                .hint(format!("set `encoding = \"{real}\"` for this object")),
+        )
     }
 }
 

@@ -46,12 +46,12 @@ pub struct Limits {
 #[derive(Debug)]
 pub struct InflateBudget {
     limits: Limits,
-    left: u64,
+    remaining: u64,
 }
 
 impl InflateBudget {
     pub fn new(limits: Limits) -> Self {
-        Self { limits, left: limits.total }
+        Self { limits, remaining: limits.total }
     }
 
     /// Inflates one entry into memory and verifies its checksum.
@@ -81,7 +81,7 @@ impl InflateBudget {
         let (declared, max_inflated) = (entry.size(), compressed.saturating_mul(self.limits.ratio).max(RATIO_EXEMPT_BYTES));
         // Reject early if the declared size already exceeds a limit.
         self.check(declared, 0, max_inflated)?;
-        Ok(Inflater { budget: self, entry, declared, most: max_inflated, inflated: 0 })
+        Ok(Inflater { budget: self, entry, declared, max_inflated, inflated: 0 })
     }
 
     fn check(&mut self, entry: u64, read: u64, max_inflated: u64) -> Result<(), Fault> {
@@ -95,7 +95,7 @@ impl InflateBudget {
                 "times its compressed size",
             ));
         }
-        self.left = self.left.checked_sub(read).ok_or_else(|| {
+        self.remaining = self.remaining.checked_sub(read).ok_or_else(|| {
             limit_error("the entries are too large in total when decompressed", self.limits.total, "bytes in total")
         })?;
         Ok(())
@@ -108,7 +108,7 @@ pub struct Inflater<'a> {
     entry: &'a mut dyn Read,
     /// The size declared in the entry's header. `max_inflated` is the size that the ratio limit allows.
     declared: u64,
-    most: u64,
+    max_inflated: u64,
     inflated: u64,
 }
 
@@ -120,7 +120,7 @@ impl Inflater<'_> {
     pub fn append_to(&mut self, bytes: &mut Vec<u8>, count: u64) -> Result<bool, Fault> {
         let read = Read::take(&mut *self.entry, count).read_to_end(bytes).map_err(|_| damaged())? as u64;
         self.inflated += read;
-        self.budget.check(self.inflated, read, self.most)?;
+        self.budget.check(self.inflated, read, self.max_inflated)?;
         if read < count && self.inflated != self.declared {
             let fault = broken("the length of an entry does not match its header");
             return Err(fault.hint("the archive is damaged or was tampered with"));

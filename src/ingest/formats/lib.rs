@@ -28,9 +28,9 @@ pub mod jsonfile;
 pub mod lines;
 pub mod options;
 pub mod required;
-pub mod resource_exhaustion;
 #[cfg(test)]
-mod saved;
+mod resave_tests;
+pub mod resource_exhaustion;
 pub mod sidecar;
 pub mod xlsx;
 pub mod xml;

@@ -51,12 +51,12 @@ struct NestingScanner<'a> {
     /// The total number of operators and keywords on all open levels.
     depth: usize,
     /// Whether the last token needs an operand after it.
-    open: bool,
+    needs_operand: bool,
 }
 
 impl<'a> NestingScanner<'a> {
     fn of(text: &'a str) -> Self {
-        Self { bytes: text.as_bytes(), at: 0, levels: vec![Level::default()], depth: 0, open: false }
+        Self { bytes: text.as_bytes(), at: 0, levels: vec![Level::default()], depth: 0, needs_operand: false }
     }
 
     fn token(&mut self) {
@@ -74,20 +74,20 @@ impl<'a> NestingScanner<'a> {
                 // An index is a path segment, like a field name.
                 self.levels.last_mut().iter_mut().for_each(|level| level.parts += usize::from(bracket == b'['));
                 self.levels.push(Level::default());
-                self.open = false;
+                self.needs_operand = false;
             }
             b')' | b']' | b'}' => self.close(),
             b'.' => {
                 self.at += 1;
                 self.levels.last_mut().iter_mut().for_each(|level| level.parts += 1);
-                self.open = false;
+                self.needs_operand = false;
             }
             _ if PAIRS.iter().any(|pair| rest.starts_with(*pair)) => self.operator(2),
             byte if SINGLES.contains(&byte) => self.operator(1),
             byte if byte.is_ascii_alphanumeric() || byte == b'_' => self.word(),
             byte => {
                 self.at += 1;
-                self.open &= byte.is_ascii_whitespace();
+                self.needs_operand &= byte.is_ascii_whitespace();
             }
         }
     }
@@ -105,7 +105,7 @@ impl<'a> NestingScanner<'a> {
             }
         }
         self.at = self.at.min(self.bytes.len());
-        self.open = false;
+        self.needs_operand = false;
     }
 
     fn word(&mut self) {
@@ -115,21 +115,21 @@ impl<'a> NestingScanner<'a> {
             return self.operator(end);
         }
         self.at += end;
-        self.open = false;
+        self.needs_operand = false;
     }
 
     fn operator(&mut self, length: usize) {
         self.at += length;
         self.depth += 1;
         self.levels.last_mut().iter_mut().for_each(|level| level.operators += 1);
-        self.open = true;
+        self.needs_operand = true;
     }
 
     fn close(&mut self) {
         self.at += 1;
         let level = if self.levels.len() > 1 { self.levels.pop() } else { self.levels.last_mut().map(std::mem::take) };
         self.depth -= level.map_or(0, |level| level.operators);
-        self.open = false;
+        self.needs_operand = false;
     }
 
     /// Handles a newline. It ends the statement unless the token before or after it continues the expression.
@@ -138,7 +138,7 @@ impl<'a> NestingScanner<'a> {
         self.at += 1;
         let continues =
             rest.starts_with(b"else") || rest.starts_with(b"#") || rest.first().is_some_and(|byte| b"|&?+*/=<>".contains(byte));
-        if !self.open && !continues {
+        if !self.needs_operand && !continues {
             self.end_statement();
         }
     }
@@ -146,7 +146,7 @@ impl<'a> NestingScanner<'a> {
     fn end_statement(&mut self) {
         let level = self.levels.last_mut().map(std::mem::take);
         self.depth -= level.map_or(0, |level| level.operators);
-        self.open = false;
+        self.needs_operand = false;
     }
 }
 

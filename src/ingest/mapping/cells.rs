@@ -40,25 +40,25 @@ impl Deref for ColumnNames {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PackedStrings {
     all: String,
-    places: Vec<Option<Range<usize>>>,
+    ranges: Vec<Option<Range<usize>>>,
 }
 
 impl PackedStrings {
     /// Creates an empty list with capacity for `count` strings of `bytes` bytes in total.
     #[inline]
     pub fn with_capacity(count: usize, bytes: usize) -> Self {
-        Self { all: String::with_capacity(bytes), places: Vec::with_capacity(count) }
+        Self { all: String::with_capacity(bytes), ranges: Vec::with_capacity(count) }
     }
 
     /// Wraps an existing buffer. `ranges` are the byte ranges of the values, and must lie on character boundaries.
     pub fn from_ranges(all: String, ranges: Vec<Option<Range<usize>>>) -> Self {
-        Self { all, places: ranges }
+        Self { all, ranges }
     }
 
     #[inline]
     pub fn push(&mut self, text: Option<&str>) {
         let start = self.all.len();
-        self.places.push(text.map(|text| {
+        self.ranges.push(text.map(|text| {
             self.all.push_str(text);
             start..self.all.len()
         }));
@@ -66,7 +66,7 @@ impl PackedStrings {
 
     /// Appends to the last string, unless it is null.
     pub fn extend_last(&mut self, more: &str) {
-        if let Some(Some(range)) = self.places.last_mut() {
+        if let Some(Some(range)) = self.ranges.last_mut() {
             self.all.push_str(more);
             range.end = self.all.len();
         }
@@ -75,16 +75,16 @@ impl PackedStrings {
     /// Truncates the list to `count` values, or pads it with empty strings.
     pub fn resize(&mut self, count: usize) {
         let end = self.all.len();
-        self.places.resize(count, Some(end..end));
+        self.ranges.resize(count, Some(end..end));
     }
 
     #[inline]
     pub fn get(&self, index: usize) -> Option<&str> {
-        self.slice(self.places.get(index)?.as_ref())
+        self.slice(self.ranges.get(index)?.as_ref())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Option<&str>> {
-        self.places.iter().map(|range| self.slice(range.as_ref()))
+        self.ranges.iter().map(|range| self.slice(range.as_ref()))
     }
 
     /// Returns the whole buffer, which may include bytes between the values.
@@ -93,11 +93,11 @@ impl PackedStrings {
     }
 
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.ranges.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.ranges.is_empty()
     }
 
     #[inline]

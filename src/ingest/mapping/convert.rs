@@ -141,14 +141,14 @@ mod tests {
 
     use super::*;
 
-    fn there(json: &Json) -> Value {
+    fn vrl_of(json: &Json) -> Value {
         to_vrl(json, &mut 0).unwrap()
     }
 
     #[test]
     fn json_round_trips_through_vrl() {
         let row = json!({"a": "吉林", "b": [1, -2, null, true, {"c": 1.5, "": ""}], "d": i64::MIN});
-        assert_eq!(to_json(there(&row)).unwrap(), row);
+        assert_eq!(to_json(vrl_of(&row)).unwrap(), row);
         let mut values = 0;
         to_vrl(&row, &mut values);
         assert_eq!(values, 11);
@@ -158,9 +158,9 @@ mod tests {
     fn numbers_that_a_float_cannot_hold_become_strings() {
         for text in ["18446744073709551615", "0.1234567890123456"] {
             let number: Json = serde_json::from_str(text).unwrap();
-            assert_eq!(to_json(there(&number)).unwrap(), json!(text), "{text}");
+            assert_eq!(to_json(vrl_of(&number)).unwrap(), json!(text), "{text}");
         }
-        assert_eq!(to_json(there(&json!(480.25))).unwrap(), json!(480.25));
+        assert_eq!(to_json(vrl_of(&json!(480.25))).unwrap(), json!(480.25));
     }
 
     #[test]

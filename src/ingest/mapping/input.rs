@@ -137,7 +137,7 @@ mod tests {
     use crate::{MapContext, MapRuntime, Mapper};
     use model::{china::keyed_hash::KeyedHash, clock};
 
-    fn answer(text: &str, input: &ConditionInput) -> Json {
+    fn evaluate(text: &str, input: &ConditionInput) -> Json {
         let mapper = Mapper::compile(text, "rule", &MapContext::default()).unwrap();
         mapper.evaluate(&mut MapRuntime::new(&KeyedHash::new(b"key"), clock::now()), input).unwrap()
     }
@@ -147,7 +147,7 @@ mod tests {
     fn a_condition_hashes_with_the_key() {
         let mut input = ConditionInput::default();
         input.put(&["fact"], &json!("a")).unwrap();
-        assert_eq!(answer("hmac(.fact)", &input), json!(KeyedHash::new(b"key").hex("a")));
+        assert_eq!(evaluate("hmac(.fact)", &input), json!(KeyedHash::new(b"key").hex("a")));
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
         input.put(&["facts", "a-b"], &json!([1, 2])).unwrap();
         input.put(&["fact"], &json!({ "old": 1 })).unwrap();
         input.put(&["fact"], &json!({ "new": 2 })).unwrap();
-        assert_eq!(answer(".", &input), json!({ "facts": { "a-b": [1, 2] }, "fact": { "new": 2 } }));
+        assert_eq!(evaluate(".", &input), json!({ "facts": { "a-b": [1, 2] }, "fact": { "new": 2 } }));
         assert_eq!((input.values(), input.has(&["facts", "a-b"]), input.has(&["facts", "a"])), (5, true, false));
     }
 
@@ -164,7 +164,7 @@ mod tests {
     fn writes_of_one_script_are_not_visible_to_the_next() {
         let mut input = ConditionInput::default();
         input.put(&[], &json!({ "a": 1, "b": 2 })).unwrap();
-        assert_eq!(answer(".a = 5\ndel(.b)\n.", &input), json!({ "a": 5 }));
-        assert_eq!(answer(".", &input), json!({ "a": 1, "b": 2 }));
+        assert_eq!(evaluate(".a = 5\ndel(.b)\n.", &input), json!({ "a": 5 }));
+        assert_eq!(evaluate(".", &input), json!({ "a": 1, "b": 2 }));
     }
 }

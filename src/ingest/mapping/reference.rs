@@ -18,7 +18,7 @@ pub(super) fn unresolved_ref_error(row: &Json, queries: &[OwnedTargetPath]) -> O
     if !has_any(row) || paths().flatten().any(is_mark) {
         return None;
     }
-    let path = paths().find(|path| meets(row, path))?;
+    let path = paths().find(|path| reaches_reference(row, path))?;
     let fault = Fault::new(REFERENCE, "the program reads a field that is only a `$ref`")
         .expected("the object itself")
         .hint("have the sender write every object in full");
@@ -43,7 +43,7 @@ fn has_any(value: &Json) -> bool {
 }
 
 /// Returns whether there is a reference along the path, at its end, or in a list at its end.
-fn meets(value: &Json, path: &[OwnedSegment]) -> bool {
+fn reaches_reference(value: &Json, path: &[OwnedSegment]) -> bool {
     match (value, path) {
         _ if is_reference(value) => true,
         (Json::Array(items), []) => items.iter().any(|item| meets(item, path)),

@@ -53,7 +53,7 @@ impl RowTimeout {
 pub struct MapRuntime {
     runtime: Runtime,
     secrets: Secrets,
-    beside: Option<MetadataCache>,
+    metadata_cache: Option<MetadataCache>,
     read_at: Value,
     today: Value,
     zone: TimeZone,
@@ -63,7 +63,7 @@ pub struct MapRuntime {
 /// The cached `%` metadata object. Scripts cannot modify it, and rows of one file differ only in their row number.
 struct MetadataCache {
     context: Arc<MapContext>,
-    facts: RowMetadata,
+    row_meta: RowMetadata,
     object: String,
     file: String,
     value: Value,
@@ -71,7 +71,7 @@ struct MetadataCache {
 
 impl MetadataCache {
     fn is_valid_for(&self, context: &Arc<MapContext>, row: &Row) -> bool {
-        let same = Arc::ptr_eq(&self.context, context) && Arc::ptr_eq(&self.facts, &row.meta);
+        let same = Arc::ptr_eq(&self.context, context) && Arc::ptr_eq(&self.row_meta, &row.meta);
         same && self.object == row.object && self.file == row.file
     }
 }
@@ -86,7 +86,7 @@ impl MapRuntime {
         let zone = TimeZone::parse("Etc/GMT-8").unwrap_or_default();
         let engine = Runtime::new(RuntimeState::default());
         let mut runtime =
-            Self { runtime: engine, secrets, beside: None, read_at: Value::Null, today: Value::Null, zone, steps: 0 };
+            Self { runtime: engine, secrets, metadata_cache: None, read_at: Value::Null, today: Value::Null, zone, steps: 0 };
         runtime.set_clock(read_at);
         runtime
     }
@@ -98,7 +98,7 @@ impl MapRuntime {
 
     /// Sets `%read_at` and `%today`. Calling it once per batch is enough.
     pub fn set_clock(&mut self, read_at: OffsetDateTime) {
-        self.beside = None;
+        self.metadata_cache = None;
         self.read_at = clock::rfc3339(read_at).into();
         self.today = clock::iso_date(clock::in_china(read_at).date()).into();
     }
@@ -148,7 +148,7 @@ impl Mapper {
         let result = self.resolve(runtime, &mut target, BASE_STEPS + STEPS_PER_VALUE * values);
         runtime.secrets = target.secrets;
         cache.value = target.metadata;
-        runtime.beside = Some(cache);
+        runtime.metadata_cache = Some(cache);
         match result {
             Ok(_) => output::read(target.value, row, &self.context, &self.source),
             Err(fault) => Err(vec![locate_at_row(invisible_chars::add_invisible_char_hint(*fault, row), row)]),
@@ -202,7 +202,7 @@ impl Mapper {
 
     fn metadata_for(&self, runtime: &mut MapRuntime, row: &Row) -> Option<MetadataCache> {
         let number = Value::Integer(i64::try_from(row.number).unwrap_or(i64::MAX));
-        if let Some(mut cache) = runtime.beside.take().filter(|cache| cache.is_valid_for(&self.context, row)) {
+        if let Some(mut cache) = runtime.metadata_cache.take().filter(|cache| cache.is_valid_for(&self.context, row)) {
             if let Some(row) = cache.value.as_object_mut().and_then(|metadata| metadata.get_mut("row")) {
                 *row = number;
             }
@@ -224,7 +224,7 @@ impl Mapper {
         metadata.entry("today".into()).or_insert_with(|| runtime.today.clone());
         Some(MetadataCache {
             context: Arc::clone(&self.context),
-            facts: Arc::clone(&row.meta),
+            row_meta: Arc::clone(&row.meta),
             object: row.object.clone(),
             file: row.file.clone(),
             value: Value::Object(metadata),

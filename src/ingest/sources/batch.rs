@@ -34,7 +34,7 @@ pub struct Batch {
     /// are left unchanged.
     pub present: Vec<RowData>,
     /// The number of skipped non-data rows, such as totals and remarks, in files that were read to their end.
-    pub passed_over: u64,
+    pub skipped_rows: u64,
     /// The number of finished files without rows that contain a row-like element under another name.
     pub seem_renamed: u64,
     /// The position after this batch.
@@ -43,7 +43,7 @@ pub struct Batch {
     pub load: Option<Load>,
     /// Requests a reread from this point, in the form that [`Source::since`](super::Source::since) takes, because polling may
     /// have missed rows. An empty string means from the start.
-    pub again: Option<String>,
+    pub reread_from: Option<String>,
     /// Whether paging ended with far fewer rows than the server's reported total.
     pub is_below_total: bool,
     /// Whether pages shifted while being read, so that rows may have been skipped until the next poll.
@@ -51,7 +51,7 @@ pub struct Batch {
     /// For a file that is being reread: details of its first read.
     pub first_read: Option<FirstRead>,
     /// A file that failed during a reread and is skipped.
-    pub unread: Option<String>,
+    pub skipped_file: Option<String>,
     /// Whether more data is available now. Otherwise the source waits for its next scheduled poll.
     pub more: bool,
 }
@@ -60,7 +60,7 @@ impl Batch {
     /// Returns whether everything must be reread, because the adapter now names other columns or pages than the stored
     /// position refers to.
     pub fn requests_full_reread(&self) -> bool {
-        self.again.as_deref() == Some("")
+        self.reread_from.as_deref() == Some("")
     }
 }
 
@@ -71,7 +71,7 @@ pub struct FirstRead {
     pub at: i64,
     /// Whether a later file exists that this reread will not repeat, because it belongs to another object or was not
     /// requested.
-    pub is_overtaken: bool,
+    pub is_superseded: bool,
 }
 
 impl FirstRead {

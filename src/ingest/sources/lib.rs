@@ -53,12 +53,12 @@ pub enum Error {
     Refused(Fault),
     /// A reread cannot continue until the regular poll has run.
     #[error("{0}")]
-    AwaitsTurn(Fault),
+    AwaitsPoll(Fault),
 }
 
 impl Error {
     pub fn fault(self) -> Fault {
-        let (Self::Unreachable(fault) | Self::Refused(fault) | Self::AwaitsTurn(fault)) = self;
+        let (Self::Unreachable(fault) | Self::Refused(fault) | Self::AwaitsPoll(fault)) = self;
         fault
     }
 }
@@ -210,7 +210,7 @@ pub struct RereadScope {
     /// Only files that match this name or glob.
     pub file: Option<String>,
     /// Whether this is a dry run, in which nothing is fetched or moved.
-    pub look: bool,
+    pub dry_run: bool,
 }
 
 /// Like [`open`], but creates sources for a reread. File sources read from the archive. All other sources are the regular

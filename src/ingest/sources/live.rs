@@ -19,7 +19,7 @@ pub struct SampleRequest<'a> {
     /// The adapter's slug, used to name environment variables.
     pub slug: &'a str,
     /// The URL of a database or a JSON API. It may contain `${NAME}` variables.
-    pub address: &'a str,
+    pub url: &'a str,
     /// The SQL dialect, if neither the URL nor the driver implies it.
     pub dialect: Option<&'a str>,
     pub tables: &'a [String],
@@ -70,8 +70,8 @@ pub fn is_source_url(text: &str) -> bool {
 /// The URL is invalid, the source is unavailable, or no table was chosen.
 pub async fn sample_source(request: &SampleRequest<'_>, env: &BTreeMap<String, String>) -> Result<SourceSample, Vec<Fault>> {
     let to_faults = |fault: Fault| vec![fault];
-    let (shown, variables) = without_secrets(request.address, request.slug);
-    let mut given = toml::Table::from_iter([("url".to_owned(), request.address.into())]);
+    let (shown, variables) = without_secrets(request.url, request.slug);
+    let mut given = toml::Table::from_iter([("url".to_owned(), request.url.into())]);
     given.extend(request.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
     let given = secrets::resolve(&given, env)?;
     let text = |name: &str| given.get(name).and_then(toml::Value::as_str);
@@ -79,7 +79,7 @@ pub async fn sample_source(request: &SampleRequest<'_>, env: &BTreeMap<String, S
     let mut source = toml::Table::new();
     let objects = if url.starts_with("http:") || url.starts_with("https:") {
         let url = parse_http_url("--from", url).map_err(to_faults)?;
-        let base_path = shown_path(request.address, &url, env);
+        let base_path = shown_path(request.url, &url, env);
         let mut sample = http_pull::live::sample_endpoint(&url, &base_path, request.token_header, text("token"))
             .await
             .map_err(|error| to_faults(error.fault()))?;

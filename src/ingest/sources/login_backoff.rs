@@ -72,14 +72,14 @@ struct AccountState {
 enum LastLogin {
     #[default]
     Untried,
-    LetIn,
-    Refused(Box<LoginRejection>),
+    Succeeded,
+    Rejected(Box<LoginRejection>),
 }
 
 struct LoginRejection {
     fault: Fault,
     /// The number of consecutive rejections before this one.
-    before: usize,
+    earlier_rejections: usize,
     at: Instant,
     wait: Duration,
 }
@@ -93,10 +93,10 @@ impl LoginRejection {
 /// A login (server, user, and password or key) with backoff after rejections.
 #[derive(Clone)]
 pub(super) struct Account {
-    known: Arc<AccountState>,
+    state: Arc<AccountState>,
     user: Arc<str>,
-    is_refusal: IsLoginRejection,
-    waits: &'static [u64],
+    is_rejection: IsLoginRejection,
+    backoff_minutes: &'static [u64],
 }
 
 impl Account {
@@ -106,56 +106,59 @@ impl Account {
         let name = hex::encode(Sha256::digest(format!("{user:?} {login:?}")));
         let new = |name: &String| Arc::new(AccountState { name: name.clone(), ..AccountState::default() });
         let state = Arc::clone(ACCOUNTS.lock().unwrap_or_else(PoisonError::into_inner).entry(name).or_insert_with_key(new));
-        Self { known: state, user: user.into(), is_refusal: is_rejection, waits: PASSWORD_BACKOFF_MINUTES }
+        Self { state, user: user.into(), is_rejection, backoff_minutes: PASSWORD_BACKOFF_MINUTES }
     }
 
     /// Returns the account of an object that sends its password or token with each request. Any change of the options resets
     /// the backoff. Each object has its own backoff, so that one forbidden path does not block the others.
     pub(super) fn for_request_auth(source: &toml::Table, object: &ObjectOptions, is_rejection: IsLoginRejection) -> Self {
-        Self { waits: REQUEST_BACKOFF_MINUTES, ..Self::new("", &[format!("{source:?} {object:?}").as_str()], is_rejection) }
+        Self {
+            backoff_minutes: REQUEST_BACKOFF_MINUTES,
+            ..Self::new("", &[format!("{source:?} {object:?}").as_str()], is_rejection)
+        }
     }
 
     /// Switches to the backoff schedule for key authentication.
     pub(super) fn with_key(self) -> Self {
-        Self { waits: KEY_BACKOFF_MINUTES, ..self }
+        Self { backoff_minutes: KEY_BACKOFF_MINUTES, ..self }
     }
 
     /// Records that the server has answered a request made with this login.
     pub(super) fn record_success(&self) {
-        self.known.has_worked.store(true, Ordering::Relaxed);
+        self.state.has_worked.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether this login has ever worked in this process. If so it is not mistyped, but may have been changed on the
     /// server since.
     pub(super) fn has_worked(&self) -> bool {
-        self.known.has_worked.load(Ordering::Relaxed)
+        self.state.has_worked.load(Ordering::Relaxed)
     }
 
     /// Runs `login` unless the account is still in backoff, and records a rejection. `login` must have its own timeout.
     pub(super) async fn log_in<T>(&self, login: BoxFuture<'_, Result<T, Error>>) -> Result<T, Error> {
-        let mut last = self.known.last.lock().await;
+        let mut last = self.state.last.lock().await;
         if matches!(*last, LastLogin::Untried)
-            && let Some(rejection) = Box::pin(rejection_store::load_rejection(&self.known.name)).await
+            && let Some(rejection) = Box::pin(rejection_store::load_rejection(&self.state.name)).await
         {
-            *last = LastLogin::Refused(rejection);
+            *last = LastLogin::Rejected(rejection);
         }
-        if let LastLogin::Refused(rejection) = &*last
+        if let LastLogin::Rejected(rejection) = &*last
             && rejection.is_in_backoff()
         {
             return Err(self.backoff_error(rejection));
         }
         // Serialize logins until one has succeeded. Many systems sharing an account would otherwise use up its attempts in a
         // second.
-        let lock = (!matches!(*last, LastLogin::LetIn)).then_some(last);
+        let lock = (!matches!(*last, LastLogin::Succeeded)).then_some(last);
         let has_lock = lock.is_some();
         let fault = match login.await {
             Err(Error::Refused(fault)) if (self.is_refusal)(&fault) => fault,
             result => {
                 if let (Some(mut last), true) = (lock, result.is_ok()) {
-                    let was_rejected = matches!(*last, LastLogin::Refused(_));
-                    *last = LastLogin::LetIn;
+                    let was_rejected = matches!(*last, LastLogin::Rejected(_));
+                    *last = LastLogin::Succeeded;
                     if was_rejected {
-                        Box::pin(rejection_store::clear_rejection(&self.known.name)).await;
+                        Box::pin(rejection_store::clear_rejection(&self.state.name)).await;
                     }
                 }
                 return result;
@@ -163,21 +166,21 @@ impl Account {
         };
         let mut last = match lock {
             Some(last) => last,
-            None => self.known.last.lock().await,
+            None => self.state.last.lock().await,
         };
         let earlier_rejections = match &*last {
             // Concurrent logins count as one attempt.
-            LastLogin::Refused(rejection) if !has_lock => return Err(self.backoff_error(rejection)),
-            LastLogin::Refused(rejection) => rejection.before + 1,
-            LastLogin::Untried | LastLogin::LetIn => 0,
+            LastLogin::Rejected(rejection) if !has_lock => return Err(self.backoff_error(rejection)),
+            LastLogin::Rejected(rejection) => rejection.earlier_rejections + 1,
+            LastLogin::Untried | LastLogin::Succeeded => 0,
         };
-        let wait = Duration::from_secs(60 * self.waits[earlier_rejections.min(self.waits.len() - 1)]);
-        let rejection = Box::new(LoginRejection { fault, before: earlier_rejections, at: Instant::now(), wait });
+        let wait = Duration::from_secs(60 * self.backoff_minutes[earlier_rejections.min(self.backoff_minutes.len() - 1)]);
+        let rejection = Box::new(LoginRejection { fault, earlier_rejections, at: Instant::now(), wait });
         let error = self.backoff_error(&rejection);
         // Update memory first, because the caller may be cancelled during the database write.
-        *last = LastLogin::Refused(rejection);
-        if let LastLogin::Refused(rejection) = &*last {
-            Box::pin(rejection_store::save_rejection(&self.known.name, rejection)).await;
+        *last = LastLogin::Rejected(rejection);
+        if let LastLogin::Rejected(rejection) = &*last {
+            Box::pin(rejection_store::save_rejection(&self.state.name, rejection)).await;
         }
         Err(error)
     }
@@ -202,13 +205,13 @@ mod tests {
     use errors::Code;
     use settings::keys::Keys;
 
-    fn is_refusal(fault: &Fault) -> bool {
+    fn is_rejection(fault: &Fault) -> bool {
         fault.code == REFUSED
     }
 
     /// Returns the error message of a login that fails with `code`, or an empty string on success. It yields once, so that other
     /// logins can start meanwhile.
-    async fn said(account: &Account, code: Option<Code>) -> String {
+    async fn login_error(account: &Account, code: Option<Code>) -> String {
         let login = async move {
             tokio::task::yield_now().await;
             code.map_or(Ok(()), |code| Err(Error::Refused(Fault::new(code, "no"))))
@@ -216,8 +219,8 @@ mod tests {
         account.log_in(Box::pin(login)).await.err().map(|error| error.to_string()).unwrap_or_default()
     }
 
-    async fn let_the_wait_pass(account: &Account) {
-        if let LastLogin::Refused(rejection) = &mut *account.known.last.lock().await {
+    async fn expire_backoff(account: &Account) {
+        if let LastLogin::Rejected(rejection) = &mut *account.state.last.lock().await {
             rejection.wait = Duration::ZERO;
         }
     }
@@ -225,23 +228,23 @@ mod tests {
     #[tokio::test]
     async fn backoff_grows_until_a_login_succeeds() {
         let (password, key) =
-            (Account::new("hub", &["password"], is_refusal), Account::new("hub", &["key"], is_refusal).with_key());
+            (Account::new("hub", &["password"], is_rejection), Account::new("hub", &["key"], is_rejection).with_key());
         let requests = Account {
             user: "hub".into(),
-            ..Account::for_request_auth(&toml::Table::new(), &ObjectOptions::default(), is_refusal)
+            ..Account::for_request_auth(&toml::Table::new(), &ObjectOptions::default(), is_rejection)
         };
         for (account, waits) in
             [(password, [1, 5, 15, 60, 240, 240]), (key, [1, 5, 5, 5, 5, 5]), (requests, [1, 5, 15, 15, 15, 15])]
         {
             for minutes in waits {
-                assert!(said(&account, Some(UNREACHABLE)).await.ends_with(": no"), "only a rejection starts a backoff");
-                let rejection = said(&account, Some(REFUSED)).await;
+                assert!(login_error(&account, Some(UNREACHABLE)).await.ends_with(": no"), "only a rejection starts a backoff");
+                let rejection = login_error(&account, Some(REFUSED)).await;
                 assert!(rejection.contains("(login `hub`)") && rejection.ends_with(&format!("for {minutes} min")), "{rejection}");
-                assert_eq!(said(&account, None).await, rejection, "the login is not attempted");
-                let_the_wait_pass(&account).await;
+                assert_eq!(login_error(&account, None).await, rejection, "the login is not attempted");
+                expire_backoff(&account).await;
             }
-            assert_eq!(said(&account, None).await, "");
-            assert!(said(&account, Some(REFUSED)).await.ends_with("for 1 min"));
+            assert_eq!(login_error(&account, None).await, "");
+            assert!(login_error(&account, Some(REFUSED)).await.ends_with("for 1 min"));
         }
     }
 
@@ -251,18 +254,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let rejections = RejectionStore::new(&store, &Keys::dry_run(), "toy");
-        let account = Account::new("hub", &["restarted"], is_refusal);
+        let account = Account::new("hub", &["restarted"], is_rejection);
         let started = async |code: Option<Code>| {
-            *account.known.last.lock().await = LastLogin::Untried;
-            rejections.clone().scope(Box::pin(said(&account, code))).await
+            *account.state.last.lock().await = LastLogin::Untried;
+            rejections.clone().scope(Box::pin(login_error(&account, code))).await
         };
         let rejection = started(Some(REFUSED)).await;
         assert!(rejection.ends_with("for 1 min") && rejection.contains("`civilhub adapter read-now toy`"), "{rejection}");
         assert_eq!(started(None).await, rejection, "the login is not attempted");
         store.write("UPDATE login_refused SET at = at - 60000", &[]).await.unwrap();
         assert!(started(Some(REFUSED)).await.ends_with("for 5 min"));
-        let corrected = Account::new("hub", &["corrected"], is_refusal);
-        assert_eq!(rejections.clone().scope(Box::pin(said(&corrected, None))).await, "");
+        let corrected = Account::new("hub", &["corrected"], is_rejection);
+        assert_eq!(rejections.clone().scope(Box::pin(login_error(&corrected, None))).await, "");
         assert!(started(None).await.ends_with("for 5 min"));
         store.write("UPDATE login_refused SET at = at + 86400000", &[]).await.unwrap();
         assert!(started(Some(REFUSED)).await.ends_with("for 15 min"), "after the clock was set back it is tried once");
@@ -276,11 +279,14 @@ mod tests {
     /// One brief server failure during two concurrent logins must not escalate to the second backoff step.
     #[tokio::test]
     async fn concurrent_rejections_count_as_one() {
-        let account = Account::new("hub", &["together"], is_refusal);
-        assert_eq!(said(&account, None).await, "");
-        let (first, second, third) =
-            tokio::join!(biased; said(&account, Some(REFUSED)), said(&account, Some(REFUSED)), said(&account, None));
+        let account = Account::new("hub", &["together"], is_rejection);
+        assert_eq!(login_error(&account, None).await, "");
+        let (first, second, third) = tokio::join!(biased; login_error(&account, Some(REFUSED)), login_error(&account, Some(REFUSED)), login_error(&account, None));
         assert!(first.ends_with("for 1 min") && second == first && third.is_empty(), "{first} {second} {third}");
-        assert_eq!(said(&account, None).await, first, "a login that started before the rejection does not end the backoff");
+        assert_eq!(
+            login_error(&account, None).await,
+            first,
+            "a login that started before the rejection does not end the backoff"
+        );
     }
 }

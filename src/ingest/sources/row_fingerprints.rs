@@ -15,16 +15,16 @@ use crate::window::CAPACITY;
 pub struct RowFingerprints {
     last: FxHashMap<u64, u64>,
     /// The hash of the previous row in this page.
-    before: Option<u64>,
+    previous_row: Option<u64>,
     /// The start of a needed reread that is not stored in the database yet. It is kept because a change is seen only once and
     /// its batch may be lost.
-    pub wanted: Option<String>,
+    pub pending_reread: Option<String>,
 }
 
 impl RowFingerprints {
     /// Starts a page or a run of pages, and clears the map if it is too large. The next poll fills it again.
     pub fn start_page(&mut self) {
-        self.before = None;
+        self.previous_row = None;
         if self.last.len() > 4 * CAPACITY {
             self.last.clear();
         }
@@ -34,7 +34,7 @@ impl RowFingerprints {
     /// key, only the first counts.
     pub fn has_changed(&mut self, watermark: &str, key: &[String], fingerprint: u64) -> bool {
         let row = FxBuildHasher.hash_one((watermark, key));
-        self.before.replace(row) != Some(row) && self.last.insert(row, fingerprint).is_some_and(|last| last != fingerprint)
+        self.previous_row.replace(row) != Some(row) && self.last.insert(row, fingerprint).is_some_and(|last| last != fingerprint)
     }
 }
 

@@ -49,7 +49,7 @@ pub struct Agreement {
     /// Set if the partner receives pseudonyms instead of the source's keys.
     pub(super) concealment: Option<Concealment>,
     /// Whether all listed fields exist in version 1 of the dataset and are unchanged in later versions.
-    pub(super) is_of_first: bool,
+    pub(super) fits_first_version: bool,
 }
 
 /// When data is disclosed under an agreement.
@@ -194,12 +194,12 @@ impl Agreement {
 
 /// Returns whether the field has the wanted value, or is absent from a `partial` record.
 fn admits(record: &Value, field: &str, wanted: &Value, partial: bool) -> bool {
-    fits(record, field, wanted) == Some(true) || partial && !tells(record, field)
+    fits(record, field, wanted) == Some(true) || partial && !has_value(record, field)
 }
 
 /// Returns whether the record has a non-null value for the field. Null counts as absent, because tables of deletions have
 /// null in their non-key columns.
-fn tells(record: &Value, field: &str) -> bool {
+fn has_value(record: &Value, field: &str) -> bool {
     match (record, field.split_once('.')) {
         (Value::Array(items), _) => items.iter().any(|item| tells(item, field)),
         (_, Some((head, rest))) => tells(&record[head], rest),

@@ -211,7 +211,7 @@ fn money_band(text: &str) -> Option<String> {
         return Some("<0".to_owned());
     }
     let mut from = 0;
-    for to in borders() {
+    for to in band_bounds() {
         if yuan < to {
             return Some(format!("{from}-{to}"));
         }
@@ -220,7 +220,7 @@ fn money_band(text: &str) -> Option<String> {
     Some(format!("{from}+"))
 }
 
-fn borders() -> impl Iterator<Item = u64> {
+fn band_bounds() -> impl Iterator<Item = u64> {
     (2..8).flat_map(|power| [1, 2, 5].map(|step| step * 10_u64.pow(power)))
 }
 

@@ -49,7 +49,7 @@ pub(super) fn project(event: &Event, agreement: &Agreement, receiver: &Receiver,
     let data = Data { quality, record };
     // Partners identify an object by `dataschema`. One that sees no field of the later version would otherwise get a
     // duplicate object.
-    let widens = event.widens && !agreement.is_of_first;
+    let widens = event.widens && !agreement.fits_first_version;
     let screens = || agreement.fields.values().any(|form| *form == Form::Screened);
     let authorization = event.authorization.as_ref().map(|no| if screens() { screened(no, &receiver.keys) } else { no.clone() });
     let mut event = Event {

@@ -112,7 +112,7 @@ fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mu
     let mut narrowed = Vec::new();
     for agreement in in_force {
         let withheld = agreement.plan.narrow(&mut record);
-        if withheld.is_empty() && agreement.tells_all_of(&copy.division) {
+        if withheld.is_empty() && agreement.discloses_full_division(&copy.division) {
             return Some(None);
         }
         narrowed.push((agreement, withheld, std::mem::replace(&mut record, record_value(copy))));
@@ -148,7 +148,7 @@ impl Agreement {
         self.own.as_ref().is_none_or(|field| self.codes.iter().any(|code| may_hold(field, code)))
     }
 
-    fn tells_all_of(&self, division: &str) -> bool {
+    fn discloses_full_division(&self, division: &str) -> bool {
         division.bytes().skip(self.division_digits).all(|digit| digit == b'0')
     }
 

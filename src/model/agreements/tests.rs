@@ -12,11 +12,11 @@ use crate::event::{ContentHash, DeliveryId, EventId, Quality, QualityLevel, Syst
 
 mod attributes;
 mod filter;
-mod halves;
-mod last_good;
+mod last_known_good;
 mod lists;
+mod reidentification;
+mod revalidate;
 mod versions;
-mod waiting;
 
 const TODAY: Date = date!(2017 - 07 - 03);
 

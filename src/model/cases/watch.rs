@@ -23,7 +23,7 @@ pub const MACHINES: [TrackedDataset; 7] = [
 ];
 
 /// The public notice states. A case must stay in them for the full notice period.
-const PUBLICITIES: [&str; 2] = ["REVIEW_PUBLICITY", "APPROVAL_PUBLICITY"];
+const NOTICE_STATES: [&str; 2] = ["REVIEW_PUBLICITY", "APPROVAL_PUBLICITY"];
 /// The states that an objection may lead to at any time. All other states require a completed notice period.
 const AFTER_OBJECTION: [&str; 3] = ["OBJECTION", "REJECTED", "REVIEW_PUBLICITY"];
 const PUBLICITY_DAYS: i64 = 7;
@@ -134,7 +134,7 @@ fn step(machine: &StateMachine, previous: &CaseState, current: &CaseState) -> Op
 
 /// Returns a flag if the case left a public notice state before the notice period ended.
 fn check_notice_elapsed(previous: &CaseState, current: &CaseState) -> Option<Flag> {
-    let ends = PUBLICITIES.contains(&previous.state.as_str()) && !AFTER_OBJECTION.contains(&current.state.as_str());
+    let ends = NOTICE_STATES.contains(&previous.state.as_str()) && !AFTER_OBJECTION.contains(&current.state.as_str());
     let days = (current.since - previous.since).whole_days();
     let evidence = serde_json::json!({ "from": previous.state, "to": current.state, "days": days });
     (ends && days < PUBLICITY_DAYS).then(|| flag(PUBLICITY_SHORT, "publicity-short", "high", evidence))
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
     use crate::cases::steps;
 
-    fn known(state: &str, since: &str) -> CaseState {
+    fn case_state(state: &str, since: &str) -> CaseState {
         CaseState { state: state.to_owned(), since: date::cn_date(since).unwrap() }
     }
 
@@ -195,7 +195,7 @@ mod tests {
                 for to in machines()[machine].states() {
                     let legal = steps().iter().any(|step| step.machine == machine && step.from == from && step.to == to);
                     let record = json!({ "status": to });
-                    let flags = rules(dataset, &record, "2017-07-20", Some(&known(from, "2017-07-01")));
+                    let flags = rules(dataset, &record, "2017-07-20", Some(&case_state(from, "2017-07-01")));
                     assert_eq!(flags.is_empty(), legal || from == to, "{dataset}: {from} -> {to}: {flags:?}");
                 }
             }
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn flags_a_notice_period_under_seven_days() {
         let record = json!({ "status": "COUNTY_REVIEW" });
-        let before = known("REVIEW_PUBLICITY", "2017-07-01");
+        let before = case_state("REVIEW_PUBLICITY", "2017-07-01");
         assert_eq!(rules("assistance-case", &record, "2017-07-07", Some(&before)), ["publicity-short"]);
         assert!(rules("assistance-case", &record, "2017-07-08", Some(&before)).is_empty());
         // Skipped steps do not hide a short notice period. An objection may end the period at once.
@@ -246,7 +246,7 @@ mod tests {
             ("SUBMITTED", "IN_BENEFIT", "2017-06-10", Some("step-skipped")),
         ] {
             let record = json!({ "status": status, "apply_date": applied });
-            let found = rules("assistance-case", &record, "2017-07-20", Some(&known(before, "2017-03-01")));
+            let found = rules("assistance-case", &record, "2017-07-20", Some(&case_state(before, "2017-03-01")));
             assert_eq!(found.first().copied(), expected, "{before} {status} {applied}");
         }
     }
@@ -256,7 +256,7 @@ mod tests {
         assert!(rules("assistance-case", &json!({ "status": "IN_BENEFIT" }), "2017-07-20", None).is_empty());
         assert_eq!(rules("assistance-case", &json!({ "status": "WAITING" }), "2017-07-20", None), ["unknown-state"]);
         assert!(rules("person", &json!({}), "2017-07-20", None).is_empty());
-        let column = known("IN_BENEFIT", "2017-07-01");
+        let column = case_state("IN_BENEFIT", "2017-07-01");
         assert_eq!(CaseState::read(&column.text()), Some(column));
         assert_eq!(CaseState::read(""), None);
     }

@@ -64,7 +64,7 @@ pub struct CodeList {
     pub entries: Vec<Entry>,
     index: FxHashMap<String, usize>,
     /// For a translation table, the source system's values. They differ from the entries' codes.
-    taken: Vec<String>,
+    source_values: Vec<String>,
 }
 
 impl CodeList {
@@ -75,7 +75,7 @@ impl CodeList {
             // The normalised key of `a` must not shadow an exact entry `A`.
             list.index.entry(key(&from)).or_insert(list.entries.len());
             list.index.insert(from.clone(), list.entries.len());
-            list.taken.push(from);
+            list.source_values.push(from);
             list.entries.push(Entry { code, ..Entry::default() });
         }
         list
@@ -117,9 +117,9 @@ impl CodeList {
     }
 
     /// Builds the validation error for a value that is not in the list.
-    pub fn refusal(&self) -> InvalidValue {
-        let codes = self.entries.iter().map(|entry| &entry.code).filter(|_| self.taken.is_empty());
-        let examples: Vec<&str> = self.taken.iter().chain(codes).map(String::as_str).take(12).collect();
+    pub fn not_found_error(&self) -> InvalidValue {
+        let codes = self.entries.iter().map(|entry| &entry.code).filter(|_| self.source_values.is_empty());
+        let examples: Vec<&str> = self.source_values.iter().chain(codes).map(String::as_str).take(12).collect();
         let more = if self.entries.len() > examples.len() { ", …" } else { "" };
         InvalidValue {
             code: CODE_VALUE,
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn translation_error_lists_the_source_values() {
         let list = CodeList::translation("unit", ["万", "万人"].map(|unit| (unit.to_owned(), "10000".to_owned())));
-        assert!(list.refusal().expected.ends_with("(万, 万人)"));
+        assert!(list.not_found_error().expected.ends_with("(万, 万人)"));
     }
 
     fn code(list: &str, value: &str) -> Option<String> {
@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn error_names_the_list_and_its_codes() {
-        let error = CodeLists::embedded().get("sex").unwrap().refusal();
+        let error = CodeLists::embedded().get("sex").unwrap().not_found_error();
         assert!(error.expected.contains("0, 1, 2, 9") && error.message.contains("`sex`"));
     }
 

@@ -38,7 +38,7 @@ pub fn cn_date(value: &str) -> Result<Date, InvalidValue> {
     let is_moment = |text: &str, moment: OffsetDateTime| has_zone(text) && moment.time() != Time::MIDNIGHT;
     let day = |text: &str| parse_time(text).map(|moment| if is_moment(text, moment) { day_of(moment) } else { moment.date() });
     let day = day(&text).or_else(|| day(&spelled::plain(value)?));
-    day.ok_or_else(|| refuse(&text, "the date has an invalid format or does not exist", EXPECTED_DATE))
+    day.ok_or_else(|| parse_error(&text, "the date has an invalid format or does not exist", EXPECTED_DATE))
 }
 
 /// Returns the date of an instant in China, allowing for historical offsets.
@@ -62,7 +62,7 @@ pub fn cn_time(value: &str) -> Result<OffsetDateTime, InvalidValue> {
     }
     let moment = unix(&text).or_else(|| serial_time(&text)).or_else(|| parse_time(&text));
     let moment = moment.or_else(|| parse_time(&spelled::plain(value)?)).and_then(|moment| moment.checked_to_offset(CHINA));
-    moment.ok_or_else(|| refuse(&text, "the time has an invalid format or does not exist", EXPECTED_TIME))
+    moment.ok_or_else(|| parse_error(&text, "the time has an invalid format or does not exist", EXPECTED_TIME))
 }
 
 /// Parses a Unix timestamp counted in units of `unit` milliseconds. The unit cannot be guessed: 631123200 is in 1990 as
@@ -110,7 +110,7 @@ fn reject_range(value: &str, text: &str, expected: &'static str) -> Result<(), I
 
 /// Builds the error for an unparsable date, with a specific message for Unix timestamps and for ambiguous dates such as
 /// `3/7/2017` and `03-JUL-17`.
-fn refuse(text: &str, message: &'static str, expected: &'static str) -> InvalidValue {
+fn parse_error(text: &str, message: &'static str, expected: &'static str) -> InvalidValue {
     if unix(text).is_some() || matches!(text.strip_prefix('-').and_then(digits), Some(9..=13)) {
         return InvalidValue::new(DATE, "the value looks like a Unix timestamp, which needs `unix` or `unix_ms`", expected);
     }

@@ -174,17 +174,21 @@ pub fn all() -> Vec<&'static Division> {
 /// accepted.
 pub fn normalise(value: &str) -> Result<String, InvalidValue> {
     let code = text::compact_upper(value, 12);
-    let number = widen(&code).ok_or_else(|| refuse("the division code has an invalid format"))?;
-    nearest(number).map(|_| format!("{number:012}")).ok_or_else(|| refuse("no division ever had this code"))
+    let number = widen(&code).ok_or_else(|| invalid("the division code has an invalid format"))?;
+    nearest(number).map(|_| format!("{number:012}")).ok_or_else(|| invalid("no division ever had this code"))
 }
 
 /// Like [`normalise`], but also takes well-formed codes of other provinces, which the table does not list: for registered
 /// residence and places of origin.
 pub fn normalise_anywhere(value: &str) -> Result<String, InvalidValue> {
     let code = text::compact_upper(value, 12);
-    let number = widen(&code).ok_or_else(|| refuse("the division code has an invalid format"))?;
+    let number = widen(&code).ok_or_else(|| invalid("the division code has an invalid format"))?;
     let foreign = !code.starts_with(JILIN) && is_province(&code);
-    if foreign || nearest(number).is_some() { Ok(format!("{number:012}")) } else { Err(refuse("no division ever had this code")) }
+    if foreign || nearest(number).is_some() {
+        Ok(format!("{number:012}"))
+    } else {
+        Err(invalid("no division ever had this code"))
+    }
 }
 
 /// Returns the code of a county's township, looked up by name. The type suffix may be omitted if the name is still unique
@@ -230,7 +234,7 @@ pub fn full_name(value: &str) -> Result<String, InvalidValue> {
 /// Returns the known names from the province down, one per level.
 pub fn path(value: &str) -> Result<Vec<&'static str>, InvalidValue> {
     let code = text::compact_upper(value, 12);
-    let mut current = widen(&code).and_then(nearest).ok_or_else(|| refuse("no division ever had this code"))?;
+    let mut current = widen(&code).and_then(nearest).ok_or_else(|| invalid("no division ever had this code"))?;
     let mut names = vec![current.name];
     while let Some(parent) = listed(current.parent) {
         names.push(parent.name);
@@ -263,7 +267,7 @@ fn widen(code: &str) -> Option<u64> {
     }
 }
 
-fn refuse(message: &'static str) -> InvalidValue {
+fn invalid(message: &'static str) -> InvalidValue {
     InvalidValue::new(DIVISION, message, EXPECTED)
 }
 

@@ -65,11 +65,11 @@ fn is_document(word: &str, after: &str) -> bool {
 /// match, and doubtful cases do not.
 fn is_office(word: &str) -> bool {
     // The province and its cities, except 白, which is a common surname.
-    const PLACES: [char; 7] = ['吉', '长', '四', '辽', '通', '松', '延'];
+    const REGIONS: [char; 7] = ['吉', '长', '四', '辽', '通', '松', '延'];
     // Given names can end in 函 too, and a long abbreviation could contain a name.
     let is_series = |rest: &str| rest.ends_with(['字', '函']) && rest.chars().count() <= 3;
     let Some((prefix, rest)) = word.split_once('民') else { return false };
-    if prefix.strip_prefix(PLACES).unwrap_or(prefix).is_empty() {
+    if prefix.strip_prefix(REGIONS).unwrap_or(prefix).is_empty() {
         return is_series(rest) || ["", "发", "办发", "救"].contains(&rest);
     }
     // The leading character may be a county or a surname.

@@ -8,19 +8,19 @@ use crypto::{fast_hex::hexed, sha::Mac};
 /// An HMAC-SHA-256 hasher with a secret key. Clones start from the same key state and are otherwise independent.
 #[derive(Clone)]
 pub struct KeyedHash {
-    ready: Mac,
+    mac: Mac,
     key: Box<[u8]>,
 }
 
 impl KeyedHash {
     /// Creates a hasher. Any key length works, but 32 random bytes are recommended.
     pub fn new(key: &[u8]) -> Self {
-        Self { ready: Mac::new(key), key: key.into() }
+        Self { mac: Mac::new(key), key: key.into() }
     }
 
     /// Returns the hash of `text` as 64 hex digits.
     pub fn hex(&self, text: &str) -> String {
-        hexed(self.ready.of(text.as_bytes()))
+        hexed(self.mac.of(text.as_bytes()))
     }
 
     /// Returns the key as hex, for the opaque container that passes it to mapping scripts.

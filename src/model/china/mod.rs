@@ -22,11 +22,11 @@ pub mod mojibake;
 pub mod money;
 pub mod name;
 pub mod phone;
+pub mod placeholder_name;
 pub mod private_use;
 pub mod residence;
 pub mod resident_id;
 pub mod text;
-pub mod unnamed;
 pub mod uscc;
 pub mod workday;
 

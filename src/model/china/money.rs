@@ -11,7 +11,7 @@ pub const MONEY: Code = Code::new(3106);
 /// The exclusive upper limit of an amount, 10^10: canonical records allow ten digits before the point.
 const LIMIT: Decimal = Decimal::from_parts(1_410_065_408, 2, 0, false, 0);
 /// The maximum length of an amount string. Longer input is rejected.
-const LONGEST: usize = 40;
+const MAX_LENGTH: usize = 40;
 
 /// Converts whole fen (hundredths of a yuan) to yuan: `48000` becomes `480.00`.
 pub fn fen(value: &str) -> Result<String, InvalidValue> {
@@ -63,7 +63,7 @@ fn figure(value: &str) -> String {
     let mut figure = String::new();
     let mut gap = None;
     for c in value.trim().chars().map(text::half_width) {
-        if figure.len() > LONGEST {
+        if figure.len() > MAX_LENGTH {
             if c == '0' && figure.contains('.') {
                 continue;
             }

@@ -53,19 +53,19 @@ impl ResidentId {
         match length {
             18 => Self::of_18(chars),
             15 => Self::of_15(&chars),
-            _ => Err(refuse("the identity number has a wrong length")),
+            _ => Err(invalid("the identity number has a wrong length")),
         }
     }
 
     fn of_18(chars: [u8; 18]) -> Result<Self, InvalidValue> {
         if !chars[..17].iter().all(u8::is_ascii_digit) {
-            return Err(refuse("the identity number has a character that is not a digit"));
+            return Err(invalid("the identity number has a character that is not a digit"));
         }
         let id = Self { chars, upgraded: false };
         if check_character(&chars) != chars[17] {
             // Spreadsheets keep fifteen significant digits: the last three turn into zeros and cannot be recovered.
             let lost = chars.ends_with(b"000");
-            return Err(refuse(if lost {
+            return Err(invalid(if lost {
                 "the identity number lost its last three digits in a spreadsheet"
             } else {
                 "the check character of the identity number is wrong"
@@ -76,7 +76,7 @@ impl ResidentId {
 
     fn of_15(digits: &[u8; 18]) -> Result<Self, InvalidValue> {
         if !digits[..15].iter().all(u8::is_ascii_digit) {
-            return Err(refuse("the identity number has a character that is not a digit"));
+            return Err(invalid("the identity number has a character that is not a digit"));
         }
         let mut chars = [0; 18];
         chars[..6].copy_from_slice(&digits[..6]);
@@ -88,10 +88,10 @@ impl ResidentId {
 
     fn check_parts(self) -> Result<Self, InvalidValue> {
         if self.date().is_none() {
-            return Err(refuse("the birth date of the identity number does not exist"));
+            return Err(invalid("the birth date of the identity number does not exist"));
         }
         if !division::is_issuing_place(&self.as_str()[..6]) {
-            return Err(refuse(NO_SUCH_DIVISION));
+            return Err(invalid(NO_SUCH_DIVISION));
         }
         Ok(self)
     }
@@ -142,7 +142,7 @@ pub fn classify(text: &str, stated_birth: Option<Date>) -> IdNumberClass {
     }
 }
 
-fn refuse(message: &'static str) -> InvalidValue {
+fn invalid(message: &'static str) -> InvalidValue {
     InvalidValue::new(RESIDENT_ID, message, EXPECTED)
 }
 
@@ -162,10 +162,10 @@ fn compact(text: &str) -> Result<([u8; 18], usize), InvalidValue> {
     let mut chars = [0; 18];
     let mut length = 0;
     for c in text.chars().filter(|c| !c.is_whitespace()) {
-        let slot = chars.get_mut(length).ok_or_else(|| refuse("the identity number has a wrong length"))?;
+        let slot = chars.get_mut(length).ok_or_else(|| invalid("the identity number has a wrong length"))?;
         *slot = match super::text::half_width(c).to_ascii_uppercase() {
             c @ ('0'..='9' | 'X') => c as u8,
-            _ => return Err(refuse("the identity number has a character that is not a digit")),
+            _ => return Err(invalid("the identity number has a character that is not a digit")),
         };
         length += 1;
     }

@@ -182,7 +182,7 @@ impl DeliveryId {
     }
 
     /// Returns the locality prefix, which the delivery shares with its occurrence. `None` if the hub's ids have no prefixes.
-    pub fn place(&self) -> Option<&str> {
+    pub fn prefix(&self) -> Option<&str> {
         prefix_of(self.as_str())
     }
 }
@@ -218,7 +218,7 @@ pub fn bytes_of(value: &impl Serialize) -> Vec<u8> {
 ///
 /// `event` is the id of an event about the object. The result has a locality prefix only if `event` has one.
 pub fn object_of(event: &str, source: &str, dataschema: &str, subject: &str) -> String {
-    object_by(if prefix_of(event).is_some() { IdScheme::Placed } else { IdScheme::Hashed }, source, dataschema, subject)
+    object_by(if prefix_of(event).is_some() { IdScheme::Prefixed } else { IdScheme::Hashed }, source, dataschema, subject)
 }
 
 /// Returns version 1 of a schema name: `person/v1` for `person/v2`.
@@ -234,13 +234,13 @@ fn object_by(ids: IdScheme, source: &str, dataschema: &str, subject: &str) -> St
     let digest = digest([source, dataschema, subject]);
     match ids {
         IdScheme::Hashed => hexed(&digest[..16]),
-        IdScheme::Placed => grouped(IdPrefix::of_key(&[source, dataschema], subject).as_str(), &digest),
+        IdScheme::Prefixed => grouped(IdPrefix::of_key(&[source, dataschema], subject).as_str(), &digest),
     }
 }
 
 /// Returns an object's id under both id schemes, for callers that have no event about it.
 pub fn objects_of(source: &str, dataschema: &str, subject: &str) -> [String; 2] {
-    [IdScheme::Hashed, IdScheme::Placed].map(|ids| object_by(ids, source, dataschema, subject))
+    [IdScheme::Hashed, IdScheme::Prefixed].map(|ids| object_by(ids, source, dataschema, subject))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ pub enum IdScheme {
     #[default]
     Hashed,
     /// A locality prefix followed by a hash.
-    Placed,
+    Prefixed,
 }
 
 /// The number of consecutive records that share a bucket.
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
     use crate::event::{ContentHash, DeliveryId, EventId, Occurrence, object_of, objects_of};
 
-    fn shelf(prefix: &IdPrefix) -> &str {
+    fn bucket(prefix: &IdPrefix) -> &str {
         &prefix.as_str()[..8]
     }
 
@@ -110,17 +110,17 @@ mod tests {
         for (one, next) in
             [("JZ000120", "JZ000121"), ("22010000000096202607", "22010000000097202607"), ("7", "0008"), ("A-1-2", "A-1-3")]
         {
-            assert_eq!(shelf(&of(one)), shelf(&of(next)), "{one}");
+            assert_eq!(bucket(&of(one)), bucket(&of(next)), "{one}");
             assert!(of(one).as_str() < of(next).as_str(), "{one}");
         }
         for (one, other) in [("100", "9100"), ("96202607", "96202608"), ("1", "5000")] {
-            assert_ne!(shelf(&of(one)), shelf(&of(other)), "{one}");
+            assert_ne!(bucket(&of(one)), bucket(&of(other)), "{one}");
         }
         assert_ne!(of("1"), IdPrefix::of_key(&["tekun", "household"], "1"));
         assert_eq!(of("no digits"), of("none"));
         let row = |origin| IdPrefix::of_row(origin).unwrap();
         assert!(row("abcd#9").as_str() < row("abcd#10").as_str());
-        assert_ne!(shelf(&row("abcd#9")), shelf(&row("abce#9")));
+        assert_ne!(bucket(&row("abcd#9")), bucket(&row("abce#9")));
         for origin in ["2017-07-03 09:00:00/k1/00ff00ff", "x#gone/1", "", "a#"] {
             assert_eq!(IdPrefix::of_row(origin), None, "{origin}");
         }

@@ -116,7 +116,7 @@ pub(super) fn explain<'a>(errors: impl Iterator<Item = ValidationError<'a>>, nam
     let mut more = 0_usize;
     for error in errors {
         if faults.len() < MAX_ERRORS {
-            one(&error, names, &mut faults);
+            add_faults(&error, names, &mut faults);
         } else {
             more += 1;
         }
@@ -129,7 +129,7 @@ pub(super) fn explain<'a>(errors: impl Iterator<Item = ValidationError<'a>>, nam
     faults
 }
 
-fn one(error: &ValidationError<'_>, names: &SchemaNames, faults: &mut Vec<Fault>) {
+fn add_faults(error: &ValidationError<'_>, names: &SchemaNames, faults: &mut Vec<Fault>) {
     if let Some(branch) = intended_branch(error) {
         for error in branch {
             one(error, names, faults);

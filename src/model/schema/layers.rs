@@ -14,9 +14,9 @@ pub(super) enum Applicability {
     /// running hubs have schemas with errors elsewhere.
     Direct,
     /// Another subschema that always applies.
-    Sure,
+    Always,
     /// A subschema that applies only to some values.
-    Maybe,
+    Conditional,
 }
 
 /// The subschemas that apply to one value, the most certain first.
@@ -45,7 +45,7 @@ impl<'a> Layers<'a> {
     }
 
     fn first(&self, keyword: &str) -> Option<&'a Value> {
-        let loosest = self.0.first()?.0.max(Applicability::Sure);
+        let loosest = self.0.first()?.0.max(Applicability::Always);
         self.all(keyword).first().filter(|(applicability, _)| *applicability <= loosest).map(|(_, value)| *value)
     }
 
@@ -67,7 +67,7 @@ impl<'a> Layers<'a> {
     /// Returns the same layers, with `Direct` downgraded to `Always` unless the value is directly declared with this type.
     pub(super) fn as_type(&self, name: &str) -> Self {
         let is_declared = matches!(self.all("type").first(), Some((Applicability::Direct, said)) if not_null(said) == Some(name));
-        let strongest = if is_declared { Applicability::Direct } else { Applicability::Sure };
+        let strongest = if is_declared { Applicability::Direct } else { Applicability::Always };
         Self(self.0.iter().map(|&(applicability, layer)| (applicability.max(strongest), layer)).collect())
     }
 
@@ -88,7 +88,7 @@ impl<'a> Layers<'a> {
     }
 
     pub(super) fn requires(&self, name: &str) -> bool {
-        let lists = self.all("required").into_iter().filter(|(applicability, _)| *applicability < Applicability::Maybe);
+        let lists = self.all("required").into_iter().filter(|(applicability, _)| *applicability < Applicability::Conditional);
         lists.filter_map(|(_, list)| list.as_array()).flatten().any(|required| required.as_str() == Some(name))
     }
 
@@ -104,7 +104,7 @@ impl<'a> Layers<'a> {
                 None if more.is_empty() => more.extend(layer.get("additionalProperties")),
                 None => {}
             }
-            unnamed.extend(more.into_iter().map(|schema| (applicability.max(Applicability::Sure), schema)));
+            unnamed.extend(more.into_iter().map(|schema| (applicability.max(Applicability::Always), schema)));
         }
         Self::of(named.into_iter().chain(unnamed))
     }
@@ -112,7 +112,7 @@ impl<'a> Layers<'a> {
     /// Returns the layers of an array's items.
     pub(super) fn items(&self) -> Self {
         let some = self.below(&["prefixItems", "contains", "unevaluatedItems"]);
-        Self::of(self.all("items").into_iter().chain(some.into_iter().map(|schema| (Applicability::Maybe, schema))))
+        Self::of(self.all("items").into_iter().chain(some.into_iter().map(|schema| (Applicability::Conditional, schema))))
     }
 
     /// The schemas under these keywords.
@@ -129,7 +129,7 @@ impl<'a> Layers<'a> {
         let mut layers = Vec::new();
         while let Some(schema) = pending.pop() {
             let Value::Object(layer) = schema else { continue };
-            layers.push((Applicability::Maybe, layer));
+            layers.push((Applicability::Conditional, layer));
             pending.extend(
                 layer.iter().filter(|(keyword, _)| *keyword != "not").flat_map(|(keyword, value)| subschemas(keyword, value)),
             );
@@ -148,7 +148,7 @@ impl<'a> Layers<'a> {
 }
 
 fn nth(index: usize, applicability: Applicability) -> Applicability {
-    if index == 0 { applicability } else { applicability.max(Applicability::Sure) }
+    if index == 0 { applicability } else { applicability.max(Applicability::Always) }
 }
 
 fn not_null(types: &Value) -> Option<&str> {
@@ -175,12 +175,12 @@ fn collect<'a>(applicability: Applicability, schema: &'a Value, layers: &mut Vec
         let mut others = members(keyword);
         others.retain(|member| member.get("type").and_then(Value::as_str) != Some("null"));
         // In "null or X", X is not conditional.
-        let applicability = if others.len() == 1 { applicability } else { Applicability::Maybe };
+        let applicability = if others.len() == 1 { applicability } else { Applicability::Conditional };
         for member in others {
             collect(applicability, member, layers);
         }
     }
     for member in BRANCHES.into_iter().flat_map(members) {
-        collect(Applicability::Maybe, member, layers);
+        collect(Applicability::Conditional, member, layers);
     }
 }

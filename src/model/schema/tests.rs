@@ -24,7 +24,7 @@ fn load(files: &[(&str, Value)]) -> Result<SchemaRegistry, Vec<Fault>> {
 }
 
 #[track_caller]
-fn check_refused(files: &[(&str, Value)], expected: &[Code]) {
+fn check_rejected(files: &[(&str, Value)], expected: &[Code]) {
     let faults = load(files).err().unwrap_or_default();
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), expected, "{faults:#?}");
 }
@@ -210,11 +210,11 @@ fn rejects_external_missing_and_circular_references() {
         "#anchor",
     ] {
         let schema = object(json!({"a": {"$ref": reference, "x-sensitivity": 0}}));
-        check_refused(&[("a/v1.json", schema)], &[inline::BAD_REFERENCE]);
+        check_rejected(&[("a/v1.json", schema)], &[inline::BAD_REFERENCE]);
     }
     let circular = json!({"type": "object", "properties": {"a": {"$ref": "#/properties/a", "x-sensitivity": 0}}});
-    check_refused(&[("a/v1.json", circular)], &[inline::BAD_REFERENCE]);
-    check_refused(&[("common/t.json", json!({"$ref": "http://x/"}))], &[inline::BAD_REFERENCE]);
+    check_rejected(&[("a/v1.json", circular)], &[inline::BAD_REFERENCE]);
+    check_rejected(&[("common/t.json", json!({"$ref": "http://x/"}))], &[inline::BAD_REFERENCE]);
 }
 
 /// pydantic's `Decimal` generates such a pattern.
@@ -232,11 +232,11 @@ fn look_ahead_error_suggests_a_working_pattern() {
 
 #[test]
 fn custom_keywords_are_checked() {
-    check_refused(&[("a/v1.json", object(json!({"a": {"type": "string"}})))], &[field::NO_SENSITIVITY]);
-    check_refused(&[("a/v1.json", object(json!({"a": {"type": "string", "x-sensitivity": 4}})))], &[meta::BAD_SCHEMA]);
-    check_refused(&[("a/v1.json", object(json!({"a": {"type": "string", "x-sensitivty": 1}})))], &[meta::BAD_SCHEMA]);
+    check_rejected(&[("a/v1.json", object(json!({"a": {"type": "string"}})))], &[field::NO_SENSITIVITY]);
+    check_rejected(&[("a/v1.json", object(json!({"a": {"type": "string", "x-sensitivity": 4}})))], &[meta::BAD_SCHEMA]);
+    check_rejected(&[("a/v1.json", object(json!({"a": {"type": "string", "x-sensitivty": 1}})))], &[meta::BAD_SCHEMA]);
     let list = object(json!({"a": {"type": "string", "x-sensitivity": 1, "x-codes": "no_such_list"}}));
-    check_refused(&[("a/v1.json", list)], &[field::NO_SUCH_LIST]);
+    check_rejected(&[("a/v1.json", list)], &[field::NO_SUCH_LIST]);
     for (person, code) in [
         (json!({"name": "a", "key": "b"}), person::NO_SUCH_FIELD),
         (json!({"name": "a"}), meta::BAD_SCHEMA),
@@ -245,7 +245,7 @@ fn custom_keywords_are_checked() {
     ] {
         let mut schema = object(json!({"a": leaf()}));
         schema["x-person"] = person;
-        check_refused(&[("a/v1.json", schema)], &[code]);
+        check_rejected(&[("a/v1.json", schema)], &[code]);
     }
 }
 
@@ -260,7 +260,7 @@ fn warnings_name_their_file_and_the_shipped_schemas_have_none() {
 
 #[test]
 fn broken_files_are_all_reported_at_once() {
-    check_refused(
+    check_rejected(
         &[
             ("a/v1.json", json!("{")),
             ("b/v1.json", object(json!({"a": {"type": "sting", "x-sensitivity": 1}}))),

@@ -11,7 +11,7 @@ use super::{
 use errors::{Code, Fault};
 
 /// A person reference or field is declared where the hub cannot use it, and is ignored.
-pub const PASSED_OVER: Code = Code::new(4010);
+pub const IGNORED_DECLARATION: Code = Code::new(4010);
 
 /// Keywords about members that have no name in the schema.
 const UNNAMED: [&str; 4] = ["additionalProperties", "patternProperties", "unevaluatedProperties", "propertyNames"];
@@ -53,7 +53,7 @@ impl<'a> SchemaWalk<'a> {
     }
 
     fn warn_ignored(&mut self, pointer: &str, message: &str, hint: &str) {
-        self.report_problem(Applicability::Maybe, Fault::new(PASSED_OVER, message).at_pointer(pointer).hint(hint));
+        self.report_problem(Applicability::Conditional, Fault::new(IGNORED_DECLARATION, message).at_pointer(pointer).hint(hint));
     }
 
     /// Collects an object's person references and properties. Returns their highest sensitivity.
@@ -87,13 +87,13 @@ impl<'a> SchemaWalk<'a> {
         let is_taken = self.persons.iter().any(|other| other.object == slot.object && other.fields.key == *key);
         match applicability {
             // In another branch, `name` may be a company's name.
-            Applicability::Maybe => {
+            Applicability::Conditional => {
                 let message = format!("the person of `{key}` is not matched: `x-person` applies to some values only");
                 let hint =
                     "move `x-person` out of the branch, and give the person fields that have no other meaning in any branch";
                 self.warn_ignored(&slot.object, &message, hint);
             }
-            Applicability::Sure if is_taken => {
+            Applicability::Always if is_taken => {
                 let message = format!("a second `x-person` with the key `{key}` is ignored");
                 self.warn_ignored(
                     &slot.object,
@@ -178,7 +178,7 @@ mod tests {
 
     use super::*;
 
-    fn sex_alone(list: &str, _: &str) -> Option<bool> {
+    fn only_sex_list(list: &str, _: &str) -> Option<bool> {
         (list == "sex").then_some(true)
     }
 
@@ -188,7 +188,7 @@ mod tests {
 
     /// Walks a record with the single field `a`, and asserts that there is no error.
     fn of_field(schema: &Value) -> SchemaWalk<'static> {
-        let walk = SchemaWalk::through(&json!({"properties": {"a": schema}}), &sex_alone);
+        let walk = SchemaWalk::through(&json!({"properties": {"a": schema}}), &only_sex_list);
         assert_eq!(walk.faults, [], "{schema}");
         walk
     }
@@ -250,7 +250,7 @@ mod tests {
                 "{schema}"
             );
             let codes: Vec<Code> = walk.warnings.iter().map(|fault| fault.code).collect();
-            assert_eq!(codes, Vec::from_iter(object.is_none().then_some(PASSED_OVER)), "{schema}");
+            assert_eq!(codes, Vec::from_iter(object.is_none().then_some(IGNORED_DECLARATION)), "{schema}");
             assert_eq!(walk.fields[0].sensitivity, 3, "{schema}");
         }
     }
@@ -261,9 +261,12 @@ mod tests {
         let members =
             [member("a", "k"), member("b", "l"), member("b", "k"), member("gone", "b"), json!({"properties": {"c": text(1)}})];
         let schema = json!({"properties": {"a": text(2), "b": text(2), "k": text(1), "l": text(1)}, "allOf": members});
-        let walk = SchemaWalk::through(&schema, &sex_alone);
+        let walk = SchemaWalk::through(&schema, &only_sex_list);
         assert_eq!(walk.persons.iter().map(|slot| slot.fields.key.as_str()).collect::<Vec<_>>(), ["k", "l"]);
-        assert_eq!(warned(&walk), [(PASSED_OVER, String::new()), (NO_SUCH_FIELD, String::new()), (PASSED_OVER, "/c".to_owned())]);
+        assert_eq!(
+            warned(&walk),
+            [(IGNORED_DECLARATION, String::new()), (NO_SUCH_FIELD, String::new()), (IGNORED_DECLARATION, "/c".to_owned())]
+        );
         assert_eq!(walk.faults, []);
     }
 

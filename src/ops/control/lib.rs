@@ -55,8 +55,8 @@ pub struct Pause {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ControlState {
     pub paused: BTreeMap<(PauseTarget, String), Pause>,
-    turns: BTreeMap<String, i64>,
-    again: BTreeSet<String>,
+    poll_requests: BTreeMap<String, i64>,
+    open_rereads: BTreeSet<String>,
 }
 
 /// A shared, live view of the operator requests. The default value is empty and never updates.
@@ -86,12 +86,12 @@ impl ControlView {
 
     /// Returns when an immediate poll of the system was last requested, in Unix milliseconds, or 0 if never.
     pub fn poll_requested_at(&self, system: &str) -> i64 {
-        self.0.borrow().turns.get(system).copied().unwrap_or_default()
+        self.0.borrow().poll_requests.get(system).copied().unwrap_or_default()
     }
 
     /// Returns whether the system has an open reread.
     pub fn has_open_reread(&self, system: &str) -> bool {
-        self.0.borrow().again.contains(system)
+        self.0.borrow().open_rereads.contains(system)
     }
 }
 
@@ -132,7 +132,7 @@ pub async fn load_state(store: &Store) -> Result<ControlState, Error> {
             "adapter" => PauseTarget::Adapter,
             "partner" => PauseTarget::Partner,
             _ => {
-                state.again.insert(row.text(1));
+                state.open_rereads.insert(row.text(1));
                 continue;
             }
         };
@@ -140,7 +140,7 @@ pub async fn load_state(store: &Store) -> Result<ControlState, Error> {
             state.paused.insert((subject, row.text(1)), pause_of(&row));
         }
         if row.int(6) != 0 {
-            state.turns.insert(row.text(1), row.int(6));
+            state.poll_requests.insert(row.text(1), row.int(6));
         }
     }
     Ok(state)
@@ -153,7 +153,7 @@ pub async fn load_state(store: &Store) -> Result<ControlState, Error> {
 pub async fn is_paused(store: &Store, subject: PauseTarget, name: &str) -> Result<bool, Error> {
     let sql = "SELECT name FROM control WHERE kind = $1 AND name = $2 AND paused = 1";
     // A database that has not been migrated yet lacks this table.
-    Ok(!store.read_if_there("control", sql, &[subject.as_str().into(), name.into()]).await?.is_empty())
+    Ok(!store.read_if_exists("control", sql, &[subject.as_str().into(), name.into()]).await?.is_empty())
 }
 
 fn pause_of(row: &Row) -> Pause {
@@ -175,7 +175,7 @@ pub async fn pause(
     let sql = "INSERT INTO control (kind, name, paused, who, why, at, turn_at) VALUES ($1, $2, 1, $3, $4, $5, 0) \
                ON CONFLICT (kind, name) DO UPDATE SET paused = 1, who = excluded.who, why = excluded.why, at = excluded.at \
                WHERE control.paused = 0";
-    decide(store, key, sql, Kind::Paused, (subject, name), by).await
+    set_pause_state(store, key, sql, Kind::Paused, (subject, name), by).await
 }
 
 /// Resumes a system or partner, and records the user and reason (`by`) in the ledger. Returns false if it was not paused.
@@ -190,10 +190,10 @@ pub async fn resume(
     by: (&str, &str),
 ) -> Result<bool, Error> {
     let sql = "UPDATE control SET paused = 0, who = $3, why = $4, at = $5 WHERE kind = $1 AND name = $2 AND paused = 1";
-    decide(store, key, sql, Kind::Resumed, (subject, name), by).await
+    set_pause_state(store, key, sql, Kind::Resumed, (subject, name), by).await
 }
 
-async fn decide(
+async fn set_pause_state(
     store: &Store,
     key: &Arc<SigningKey>,
     sql: &str,

@@ -21,7 +21,7 @@ pub enum QuotaStatus {
     /// The last lookup that the quota allows.
     Last,
     /// The quota is exceeded. The lookup is not recorded.
-    Beyond,
+    Exceeded,
 }
 
 /// Counts the lookup `id` against a caller's daily `limit` under an agreement. Repeating an id on the same day is free.
@@ -40,7 +40,7 @@ pub async fn count(store: &Store, caller: &str, agreement: &str, id: &str, limit
     }
     let used = tx.read(ADD, &sum).await?.first().map_or(0, |row| row.int(0));
     if used > i64::from(limit) {
-        return Ok(QuotaStatus::Beyond);
+        return Ok(QuotaStatus::Exceeded);
     }
     if used == 1 {
         // Earlier days no longer count. The ledger records what was disclosed.

@@ -52,7 +52,7 @@ pub async fn reseal(
 ///
 /// Code that reads such JSON and writes it back must call this, because a rotation may have run in between.
 pub fn reencrypt_text(keys: &Keys, text: &str, purposes: &[&str]) -> Option<String> {
-    if keys.before.is_none() || !text.starts_with(['{', '[']) {
+    if keys.previous.is_none() || !text.starts_with(['{', '[']) {
         return keys.reseal(text, purposes);
     }
     // Base64 needs no escapes, so an encrypted string is everything between two quotes. The rest is left unchanged.
@@ -62,7 +62,7 @@ pub fn reencrypt_text(keys: &Keys, text: &str, purposes: &[&str]) -> Option<Stri
 
 /// Re-encrypts one table. If concurrent updates can move rows past the scan, repeats until a pass finds no old value.
 async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> Result<u64, Error> {
-    let rows_move = table.is_by_place() || RENAMED.contains(&table.name.as_str());
+    let rows_move = table.is_keyed_by_ctid() || RENAMED.contains(&table.name.as_str());
     let mut count = 0;
     for _ in 0..PASSES {
         let (mut last, mut is_clean) = (None::<Vec<String>>, true);
@@ -78,7 +78,7 @@ async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&st
             return Ok(count);
         }
     }
-    Err(Error::Taken(format!("values encrypted with the old key keep being written to `{}`", table.name)))
+    Err(Error::Conflict(format!("values encrypted with the old key keep being written to `{}`", table.name)))
 }
 
 /// The keys and text columns of a page of rows, and the position to continue from.
@@ -95,7 +95,7 @@ async fn page(store: &Store, table: &Table, last: Option<&[String]>) -> Result<P
         let key = (0..width).map(|at| row.text(at)).collect();
         (key, (width..width + table.texts.len()).map(|at| row.text(at)).collect())
     };
-    if table.is_by_place() {
+    if table.is_keyed_by_ctid() {
         // Scan a few disk pages at a time. Rewritten rows move further on and are seen again.
         let first: i64 = last.and_then(|last| last.first()?.parse().ok()).unwrap_or_default();
         let size = format!(
@@ -162,7 +162,7 @@ async fn rewrite(
 /// # Errors
 /// The database failed. Signatures already replaced stay so.
 pub async fn resign_ledger(store: &Store, keys: &Keys) -> Result<u64, Error> {
-    let Some(old_keys) = &keys.before else { return Ok(0) };
+    let Some(old_keys) = &keys.previous else { return Ok(0) };
     let mut count = root::resign_roots(store, &old_keys.ledger, &keys.ledger).await?;
     for table in ["ledger_head", "ledger_checkpoint"] {
         let rows = store.read(&format!("SELECT chain, seq, hash, signature FROM {table}"), &[]).await?;

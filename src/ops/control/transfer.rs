@@ -15,7 +15,7 @@ use db::{
 use ledger::books::TALLIES;
 
 /// The timeout for opening the SQLite file.
-const LIMIT: Duration = Duration::from_secs(30);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of rows per batch.
 const ROWS: i64 = 256;
 /// The size at which a batch is closed, in bytes. One row may hold a whole file, and PostgreSQL limits JSON to 256 MiB.
@@ -36,12 +36,12 @@ pub async fn ensure_not_in_use(from: &str) -> Result<(), Error> {
     if sqlite::file(from).is_none() {
         return Ok(());
     }
-    let Ok(mut connection) = health::connect(from, LIMIT).await else { return Ok(()) };
+    let Ok(mut connection) = health::connect(from, OPEN_TIMEOUT).await else { return Ok(()) };
     let alone = "PRAGMA busy_timeout = 1000; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT";
     let tried = sqlx::query(alone).execute(&mut connection).await;
     let _ = connection.close().await;
     match tried.map_err(Error::from) {
-        Err(Error::Taken(_)) => Err(unfit("a hub or another program has the old database open", "stop it first")),
+        Err(Error::Conflict(_)) => Err(unfit("a hub or another program has the old database open", "stop it first")),
         _ => Ok(()),
     }
 }

@@ -19,7 +19,7 @@ pub fn title(code: Code) -> &'static str {
 pub fn what_to_do(code: Code) -> String {
     let page = page(code);
     let advice = page.split_once("**What to do:** ").map_or("", |(_, advice)| advice.split("\n\n").next().unwrap_or_default());
-    let advice = unlinked(advice).replace(['\n', '`'], " ");
+    let advice = strip_links(advice).replace(['\n', '`'], " ");
     if advice.is_empty() {
         format!("see docs/errors.md, {code}")
     } else {
@@ -28,7 +28,7 @@ pub fn what_to_do(code: Code) -> String {
 }
 
 /// Replaces each Markdown link by its text, followed by the target path in parentheses.
-fn unlinked(text: &str) -> String {
+fn strip_links(text: &str) -> String {
     let mut parts = text.split("](");
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -43,7 +43,7 @@ fn unlinked(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{title, unlinked, what_to_do};
+    use super::{strip_links, title, what_to_do};
     use errors::Code;
 
     #[test]
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn markdown_links_become_plain_text() {
         let text = "See [keys](keys.md#change-the-keys), or [this](books.md).";
-        assert_eq!(unlinked(text), "See keys (docs/keys.md#change-the-keys), or this (docs/books.md).");
-        assert_eq!(unlinked("[x] stays"), "[x] stays");
+        assert_eq!(strip_links(text), "See keys (docs/keys.md#change-the-keys), or this (docs/books.md).");
+        assert_eq!(strip_links("[x] stays"), "[x] stays");
     }
 }

@@ -17,13 +17,13 @@ use settings::Config;
 /// How long a gap is reported, in milliseconds. It may have been repaired in a way that the check cannot see.
 const REPORT_FOR_MS: i64 = 90 * clock::DAY_MS;
 /// Tolerance in milliseconds, because the ledger entries of one edit may have different timestamps.
-const EDIT: i64 = 1_000;
+const EDIT_TOLERANCE_MS: i64 = 1_000;
 /// Tolerance in milliseconds for a backfill requested right after the edit. Such a request is older than the renewal's ledger
 /// entry and waits for it.
-const AHEAD: i64 = 60_000;
+const BACKFILL_TOLERANCE_MS: i64 = 60_000;
 
 const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
-const FILLED: &str = "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' \
+const COMPLETED_BACKFILLS: &str = "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' \
                       AND at >= $3 AND asked_at >= $4";
 
 /// A period in which an agreement was in force, as (start, end, agreement ID). The times are Unix milliseconds.
@@ -45,7 +45,11 @@ async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Findi
         if to < now - REPORT_FOR_MS || !slugs.contains(&partner) {
             continue;
         }
-        if store.read(FILLED, &[partner.as_str().into(), id.into(), to.into(), (to - AHEAD).into()]).await?.is_empty() {
+        if store
+            .read(COMPLETED_BACKFILLS, &[partner.as_str().into(), id.into(), to.into(), (to - BACKFILL_TOLERANCE_MS).into()])
+            .await?
+            .is_empty()
+        {
             // Show exact times: a briefly missing file also leaves a gap, and only the operator knows whether records arrived
             // during it.
             let (from, to) = (clock::rfc3339_of(from), clock::rfc3339_of(to));
@@ -88,7 +92,7 @@ fn last_gap(mut periods: Vec<Span>, now: i64) -> Option<Span> {
     periods.sort();
     let (mut until, mut gap) = (periods.first()?.1, None);
     for (from, to, id) in periods {
-        if from > until + EDIT {
+        if from > until + EDIT_TOLERANCE_MS {
             gap = Some((until, from, id));
         }
         until = until.max(to);

@@ -32,7 +32,7 @@ pub const MESSAGE_LIMIT_TOO_LOW: Code = Code::new(8222);
 /// The broker's connection or queue limit is reached.
 pub const NO_CONNECTION: Code = Code::new(8223);
 
-const LIMIT: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> {
     if config.bus.kind == BusKind::Embedded {
@@ -58,7 +58,7 @@ pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> 
 async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> CheckOutput {
     let nodes = multi_host::split_hosts(url);
     let results =
-        futures_util::future::join_all(nodes.iter().map(|node| health::check_broker(node, prefix, queues, LIMIT))).await;
+        futures_util::future::join_all(nodes.iter().map(|node| health::check_broker(node, prefix, queues, TIMEOUT))).await;
     let status = if results.iter().any(Result::is_ok) { Status::Warn } else { Status::Fail };
     let (mut findings, mut serving) = (Vec::new(), None);
     for (node, result) in nodes.iter().zip(&results) {
@@ -76,7 +76,7 @@ async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> 
     }
     // Check one node only, because the queue limit applies to the whole vhost.
     if let Some((node, needed @ 1..)) = serving
-        && let Some(capacity) = health::queue_capacity(node, prefix, needed, LIMIT).await
+        && let Some(capacity) = health::queue_capacity(node, prefix, needed, TIMEOUT).await
     {
         let message = format!("the vhost allows {capacity} more queues, but the hub needs {needed}");
         findings.retain(|finding| finding.status != Status::Ok);
@@ -89,7 +89,7 @@ async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> 
 /// because a test message would reach the receiver.
 async fn rejecting_queues(store: Option<&str>) -> Vec<Finding> {
     let Some(url) = store else { return Vec::new() };
-    match db::process::refusals(url, LIMIT).await {
+    match db::process::rejecting_queues(url, TIMEOUT).await {
         Ok(refusals) => refusals.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect(),
         Err(error) => vec![check_incomplete(Broker, "queues that reject messages", &error)],
     }
@@ -104,7 +104,7 @@ fn node_findings(shown: &str, warnings: &BrokerWarnings, pre: bool) -> Vec<Findi
         findings.push(Finding::warn(Broker, NO_QUEUES, message, hint));
     }
     // Only a warning: most records are a few kilobytes, so the limit may never be reached.
-    if warnings.small {
+    if warnings.rejects_large {
         let message =
             format!("`{shown}`: the broker rejects messages of 4 MiB, so records above its size limit become dead letters");
         let hint = "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node";
@@ -124,7 +124,7 @@ fn advice(problem: &BrokerProblem) -> (Code, &'static str) {
              Write the vhost `/` as `%2f`, and percent-encode `#`, `/` and `?` in the password",
         ),
         BrokerProblem::File(_) => (NOT_TRUSTED, "provide a PEM file that the hub's user can read"),
-        BrokerProblem::Unusable(_) => (UNREACHABLE, multi_host::CORRECT_ADDRESS),
+        BrokerProblem::Unusable(_) => (UNREACHABLE, multi_host::FIX_URL_HINT),
         BrokerProblem::Certificate(_) => (
             NOT_TRUSTED,
             "set the broker's CA file, as in `amqps://host:5671/vhost?cacertfile=/etc/civilhub/ca.pem`, and use the host \
@@ -162,7 +162,12 @@ fn certificate(url: &str) -> Option<Check> {
     Some(Check::new(super::Category::Certificate, "the broker's certificate", 20, async move {
         let addresses = probe::resolve(&target).await.unwrap_or_default();
         let probed = probe::probe_server(&target, &addresses).await.unwrap_or_default();
-        CheckOutput::from(probed.certificate.map(|validity| crate::pem::check_validity(&validity, "the broker")).into_iter().collect::<Vec<_>>(),
+        CheckOutput::from(
+            probed
+                .certificate
+                .map(|validity| crate::pem::check_validity(&validity, "the broker"))
+                .into_iter()
+                .collect::<Vec<_>>(),
         )
     }))
 }

@@ -13,11 +13,11 @@ const WARN_SKEW_SECS: i64 = 30;
 #[derive(Debug, Clone)]
 pub struct ClockOffset {
     /// The name of the other server.
-    pub of: String,
+    pub server: String,
     /// How far this machine is ahead, in milliseconds. It is negative if this machine is behind.
     pub ahead: i64,
     /// Whether the other server belongs to the hub's own infrastructure.
-    pub own: bool,
+    pub internal: bool,
 }
 
 pub(super) fn judge(readings: &[ClockOffset]) -> Vec<Finding> {
@@ -34,11 +34,11 @@ pub(super) fn judge(readings: &[ClockOffset]) -> Vec<Finding> {
 fn assess_offset(reading: &ClockOffset, confirmed: bool) -> Finding {
     let seconds = (reading.ahead + reading.ahead.signum() * 500) / 1000;
     let direction = if seconds < 0 { "behind" } else { "ahead of" };
-    let message = format!("this machine's clock is {} s {direction} that of {}", seconds.abs(), reading.of);
+    let message = format!("this machine's clock is {} s {direction} that of {}", seconds.abs(), reading.server);
     let hint = "synchronise the clock with NTP (`timedatectl`, chrony). If only one of several clocks differs, that one is wrong";
     let status = match seconds.abs() {
         skew if skew <= WARN_SKEW_SECS => return Finding::ok(Clock, message),
-        skew if skew <= FAIL_SKEW_SECS || (confirmed && !reading.own) => Status::Warn,
+        skew if skew <= FAIL_SKEW_SECS || (confirmed && !reading.internal) => Status::Warn,
         _ => Status::Fail,
     };
     Finding::new(Clock, status, WRONG_CLOCK, message, hint)
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     fn reading(seconds: i64, internal: bool) -> ClockOffset {
-        ClockOffset { of: "x".to_owned(), ahead: seconds * 1000, own: internal }
+        ClockOffset { server: "x".to_owned(), ahead: seconds * 1000, internal }
     }
 
     #[test]

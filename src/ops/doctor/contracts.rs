@@ -14,7 +14,7 @@ use settlement::institution_api::contracts_ending;
 pub const CONTRACTS_END: Code = Code::new(7231);
 
 /// Maximum number of institutions named in one finding.
-const NAMED: usize = 5;
+const MAX_NAMED: usize = 5;
 
 /// Returns the contract check, or `None` if no partner uses settlement. An unreadable key file is reported by another check.
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Option<Check> {
@@ -30,8 +30,8 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Option<Check> {
 async fn ending(store: &Store, keys: &Keys, today: Date) -> Result<Vec<Finding>, Error> {
     let ending = contracts_ending(store, keys, today, usize::try_from(SOON_DAYS).unwrap_or_default()).await?;
     let finding = |(last, codes): (Date, Vec<String>)| {
-        let (last, named) = (clock::iso_date(last), codes[..codes.len().min(NAMED)].join("`, `"));
-        let more = if codes.len() > NAMED { format!(" and {} more", codes.len() - NAMED) } else { String::new() };
+        let (last, named) = (clock::iso_date(last), codes[..codes.len().min(MAX_NAMED)].join("`, `"));
+        let more = if codes.len() > MAX_NAMED { format!(" and {} more", codes.len() - MAX_NAMED) } else { String::new() };
         let message = format!("the contract of `{named}`{more} ends on {last}, and none follows it");
         let hint = "ask the counties to renew them in their system, or patients get no assistance there from the next day";
         Finding::warn(Partners, CONTRACTS_END, message, hint)

@@ -35,17 +35,17 @@ pub const NO_INDEX: Code = Code::new(8225);
 /// Pages of the SQLite file are damaged.
 pub const DAMAGED: Code = Code::new(8226);
 
-const LIMIT: Duration = Duration::from_secs(8);
-const SECOND_LOOK: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(8);
+const FOLLOW_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn check(config: &Config, pre: bool) -> Check {
     let url = config.store_url();
     // With several servers, monitoring each one takes an extra connection.
     let connections = u32::from(config.store.connections) + u32::from(multi_host::split_hosts(&url).len() > 1);
-    Check::new(Database, "the database", 20, async move { look(&url, connections, pre).await })
+    Check::new(Database, "the database", 20, async move { inspect_database(&url, connections, pre).await })
 }
 
-async fn look(url: &str, connections: u32, pre: bool) -> CheckOutput {
+async fn inspect_database(url: &str, connections: u32, pre: bool) -> CheckOutput {
     if let Err(error) = db::moved::ensure_not_moved(url).and_then(|()| db::reject_orphaned_wal(url)) {
         return Finding::fault(Database, &error.fault()).into();
     }
@@ -59,11 +59,12 @@ async fn look(url: &str, connections: u32, pre: bool) -> CheckOutput {
         }
         Err(error) => connection_failure(&error, &shown).into(),
         Ok(report) => {
-            let clocks = report.ahead.map(|ahead| ClockOffset { of: "the database".to_owned(), ahead, own: true });
-            let mut findings = tables(&report.steps, &shown, pre);
+            let clocks =
+                report.clock_skew_ms.map(|ahead| ClockOffset { server: "the database".to_owned(), ahead, internal: true });
+            let mut findings = tables(&report.migrations, &shown, pre);
             // Check indexes only if the schema is current, because other versions have other indexes.
-            if report.steps.iter().all(|step| step.state == MigrationState::Applied) {
-                let missing = tokio::time::timeout(SECOND_LOOK, Box::pin(indexes::find_missing(url, LIMIT))).await;
+            if report.migrations.iter().all(|step| step.state == MigrationState::Applied) {
+                let missing = tokio::time::timeout(FOLLOW_UP_TIMEOUT, Box::pin(indexes::find_missing(url, TIMEOUT))).await;
                 match missing.unwrap_or(Err(ConnectError::Unreachable)) {
                     Ok(missing) => findings.extend(missing.iter().map(missing_index)),
                     Err(error) => findings.push(check_incomplete(Database, "the indexes", &error)),
@@ -73,8 +74,8 @@ async fn look(url: &str, connections: u32, pre: bool) -> CheckOutput {
                 findings.extend(Box::pin(pages(url, &shown)).await);
             }
             findings.extend(report.setup.iter().flat_map(settings));
-            if let Some(permissions) = &report.rights {
-                let has_pending = report.steps.iter().any(|step| step.state == MigrationState::Pending);
+            if let Some(permissions) = &report.privileges {
+                let has_pending = report.migrations.iter().any(|step| step.state == MigrationState::Pending);
                 findings.extend(permissions.missing_permission(has_pending).map(|fault| Finding::fault(Database, &fault)));
                 let processes = Box::pin(running(url)).await.max(1);
                 findings.extend(permissions.too_few_connections(processes, connections).as_ref().map(warning));
@@ -86,7 +87,7 @@ async fn look(url: &str, connections: u32, pre: bool) -> CheckOutput {
 
 /// Checks the SQLite file for damaged pages. A damaged page fails only when it is read, which may be months later.
 async fn pages(url: &str, shown: &str) -> Option<Finding> {
-    match tokio::time::timeout(LIMIT, health::passes_integrity_check(url, LIMIT)).await {
+    match tokio::time::timeout(TIMEOUT, health::passes_integrity_check(url, TIMEOUT)).await {
         Ok(Ok(Some(true))) => None,
         Ok(Ok(Some(false))) => {
             let hint = "stop the hub, keep the file, check the disk, and restore the latest intact backup";
@@ -101,7 +102,7 @@ async fn pages(url: &str, shown: &str) -> Option<Finding> {
 
 /// Counts the hub's live processes. Returns 0 if the query fails or times out.
 async fn running(url: &str) -> usize {
-    match tokio::time::timeout(SECOND_LOOK, process::list_from_url(url, LIMIT)).await {
+    match tokio::time::timeout(FOLLOW_UP_TIMEOUT, process::list_from_url(url, TIMEOUT)).await {
         Ok(Ok(processes)) => processes.iter().filter(|process| process.is_alive()).count(),
         _ => 0,
     }
@@ -110,18 +111,18 @@ async fn running(url: &str) -> usize {
 /// Inspects the database, connecting twice to detect a connection pooler. An unused pooler shows only on the second
 /// connection, which finds the first one's prepared statements.
 async fn inspect_twice(url: &str) -> Result<HealthReport, ConnectError> {
-    let first = health::inspect(url, LIMIT).await?;
+    let first = health::inspect(url, TIMEOUT).await?;
     if first.setup.is_none() {
         return Ok(first);
     }
-    match tokio::time::timeout(SECOND_LOOK, Box::pin(health::inspect(url, LIMIT))).await {
-        Ok(Err(error @ ConnectError::Hindered(ServerMisconfiguration::Pooler))) => Err(error),
+    match tokio::time::timeout(FOLLOW_UP_TIMEOUT, Box::pin(health::inspect(url, TIMEOUT))).await {
+        Ok(Err(error @ ConnectError::Misconfigured(ServerMisconfiguration::Pooler))) => Err(error),
         _ => Ok(first),
     }
 }
 
 fn missing_index(index: &Index) -> Finding {
-    let Index { name, table, cure, .. } = index;
+    let Index { name, table, repair_sql: cure, .. } = index;
     let problem =
         format!("the index `{name}` of the table `{table}` is {}", if index.is_invalid { "invalid" } else { "missing" });
     let hint = format!("run `{cure}`. If a restore was interrupted, restore again");
@@ -133,7 +134,7 @@ fn missing_index(index: &Index) -> Finding {
 }
 
 fn settings(setup: &ServerSetup) -> Vec<Finding> {
-    let unsupported = setup.unfit().map(|fault| Finding::fault(Database, &fault));
+    let unsupported = setup.incompatibility().map(|fault| Finding::fault(Database, &fault));
     unsupported.into_iter().chain(setup.drawbacks().iter().map(warning)).collect()
 }
 
@@ -143,12 +144,12 @@ fn warning(fault: &Fault) -> Finding {
 
 fn connection_failure(error: &ConnectError, shown: &str) -> Finding {
     let (code, hint) = match error {
-        ConnectError::Hindered(misconfiguration) => return Finding::fault(Database, &misconfiguration.fault()),
+        ConnectError::Misconfigured(misconfiguration) => return Finding::fault(Database, &misconfiguration.fault()),
         ConnectError::Url => (
             UNREACHABLE,
             "write `store.url` as `postgres://user:password@host:5432/database`, and percent-encode special characters",
         ),
-        ConnectError::Unusable(_) => (UNREACHABLE, multi_host::CORRECT_ADDRESS),
+        ConnectError::Unusable(_) => (UNREACHABLE, multi_host::FIX_URL_HINT),
         ConnectError::NoFile => {
             (NO_DATABASE, "`civilhub migrate` or the first start creates it. Otherwise check `hub.data` and `store.url`")
         }
@@ -157,7 +158,7 @@ fn connection_failure(error: &ConnectError, shown: &str) -> Finding {
             "check the host and port in `store.url`, that the server is running, and that no network policy blocks the \
                  connection",
         ),
-        ConnectError::Full => {
+        ConnectError::TooManyConnections => {
             (UNREACHABLE, "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database")
         }
         ConnectError::Certificate(_) => (
@@ -168,8 +169,8 @@ fn connection_failure(error: &ConnectError, shown: &str) -> Finding {
         ConnectError::Credentials => {
             (CREDENTIALS, "check user and password in `store.url` (CIVILHUB__STORE__URL) and the server's pg_hba.conf")
         }
-        ConnectError::Incompatible(cause) => (REFUSED, cause.cure()),
-        ConnectError::Unreadable => (REFUSED, multi_host::READ_THE_LOG),
+        ConnectError::Incompatible(cause) => (REFUSED, cause.hint()),
+        ConnectError::Unreadable => (REFUSED, multi_host::SERVER_LOG_HINT),
         ConnectError::NoDatabase => (NO_DATABASE, "create the database (`createdb`), or correct its name in `store.url`"),
         ConnectError::Refused(_) if shown.starts_with("sqlite") => (
             REFUSED,

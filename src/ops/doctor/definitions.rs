@@ -8,8 +8,8 @@ use time::Date;
 use super::{
     Category::{Adapters, Agreements, Configuration, Schemas},
     Finding, Status,
-    ineffective_settings::moot,
-    masking_forms::unfit,
+    ineffective_settings::ineffective_settings,
+    masking_forms::unsupported_forms,
     queries::unanswerable,
     shared_resources::shared,
     unmet::{NEVER_MET, unmet},
@@ -80,7 +80,7 @@ pub(super) fn read(config: &Config, file: Option<&Path>) -> LoadedDefinitions {
         let misspelt = rules.iter().flat_map(|rule| rule.warnings(&registry));
         loaded.findings.extend(misspelt.map(|fault| Finding::warn_from(Configuration, &fault)));
     }
-    let mut warnings = moot(config, &loaded.adapters, &loaded.partners);
+    let mut warnings = ineffective_settings(config, &loaded.adapters, &loaded.partners);
     warnings.extend(shared(config, &loaded.adapters, &loaded.partners));
     loaded.findings.extend(warnings.iter().map(|fault| Finding::warn_from(Configuration, fault)));
     loaded
@@ -126,7 +126,7 @@ fn adapters(config: &Config, file: Option<&Path>, loaded: &mut LoadedDefinitions
         ));
         return;
     }
-    match runtime::connected(all.clone(), &config.hub.systems, file) {
+    match runtime::select_adapters(all.clone(), &config.hub.systems, file) {
         Ok(connected) => {
             let message = format!("{} adapters are valid, {} of them connected", all.len(), connected.len());
             loaded.findings.push(Finding::ok(Adapters, message));
@@ -183,7 +183,8 @@ fn partners(config: &Config, registry: &SchemaRegistry, loaded: &mut LoadedDefin
          division";
     let unmatchable = loaded.partners.iter().flat_map(|partner| unmet(partner, registry));
     loaded.findings.extend(unmatchable.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
-    let ineffective = loaded.partners.iter().flat_map(|partner| [withheld(partner, registry), unfit(partner, registry)].concat());
+    let ineffective =
+        loaded.partners.iter().flat_map(|partner| [withheld(partner, registry), unsupported_forms(partner, registry)].concat());
     loaded.findings.extend(ineffective.map(|fault| Finding::warn_from(Agreements, &fault)));
     loaded.findings.extend(loaded.partners.iter().flat_map(unanswerable).map(|fault| Finding::warn_from(Agreements, &fault)));
 }

@@ -40,14 +40,14 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::IN_ORDER;
+    use crate::NO_PROBLEM;
 
     #[test]
     fn reports_current_and_earlier_bus_damage() {
         let data = tempfile::tempdir().unwrap();
         let dir = data.path().join("bus");
         let codes = || inspect(&dir).iter().map(|finding| finding.code).collect::<Vec<_>>();
-        assert_eq!(codes(), [IN_ORDER]);
+        assert_eq!(codes(), [NO_PROBLEM]);
         fs::create_dir_all(dir.join("damaged-1")).unwrap();
         fs::create_dir(data.path().join("bus.damaged-2")).unwrap();
         fs::write(dir.join("0.jnl"), "all that is left").unwrap();

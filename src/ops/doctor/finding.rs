@@ -6,7 +6,7 @@ use super::advice;
 use errors::{Code, Fault};
 
 /// The code of a finding that reports no problem.
-pub const IN_ORDER: Code = Code::new(8200);
+pub const NO_PROBLEM: Code = Code::new(8200);
 
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -60,7 +60,7 @@ impl Finding {
     }
 
     pub(super) fn ok(category: Category, message: impl Into<String>) -> Self {
-        Self::new(category, Status::Ok, IN_ORDER, message, "")
+        Self::new(category, Status::Ok, NO_PROBLEM, message, "")
     }
 
     pub(super) fn warn(category: Category, code: Code, message: impl Into<String>, hint: impl Into<String>) -> Self {

@@ -50,7 +50,7 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
     if config.bus.kind == BusKind::Embedded {
         let (lock, listen) = (config.bus_dir().join("lock"), config.http.listen.clone());
         checks.push(Check::new(Disk, "the lock of the data folder", 20, async move {
-            let is_responding = !pre && super::http::answers(&listen).await;
+            let is_responding = !pre && super::http::is_hub_listening(&listen).await;
             locked(&lock, is_responding)
         }));
     }

@@ -24,15 +24,15 @@ pub const COMMITS: Code = Code::new(8219);
 /// Error code: records were published to the bus but never reached a router.
 pub const GAP: Code = Code::new(8277);
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The default retention of new hubs, in milliseconds. Older data counts as archivable.
 const AGE_MS: i64 = 400 * clock::DAY_MS;
 /// Minimum number of old rows that causes a warning.
-const MANY: i64 = 1_000_000;
+const MANY_ROWS: i64 = 1_000_000;
 /// Bytes saved per archived ledger row: its size with indexes, less the entry that locates it in the archive.
-const ROW: i64 = 290;
+const LEDGER_ROW_BYTES: i64 = 290;
 /// Bytes of a record's row in `arrival` and of one receipt, with their indexes.
-const RECORD: i64 = 390;
+const RECORD_BYTES: i64 = 390;
 /// Daily number of commits that exceeds what an initial load and the default pacing produce.
 const MANY_COMMITS: i64 = 10_000;
 /// How long a reconciliation gap is reported, in milliseconds. The gap stays in its day's totals until it is written off,
@@ -69,7 +69,7 @@ fn held_back(day: &str) -> Finding {
 /// Counts the records delivered on days before `before`, whose receipts are still in the database.
 async fn delivered_before(store: &Store, before: i64) -> Result<i64, db::Error> {
     let sql = "SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'delivered' AND bookdate < $1";
-    Ok(store.read_if_there("tally", sql, &[clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(store.read_if_exists("tally", sql, &[clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 pub(super) fn archive(config: &Config) -> Check {
@@ -143,7 +143,7 @@ fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
 /// The database is unavailable, times out or cannot be read.
 pub async fn has_run(url: &str) -> Result<bool, db::Error> {
     let sql = "SELECT 1 AS one WHERE EXISTS (SELECT 1 FROM handed_over) OR EXISTS (SELECT 1 FROM queue_depth)";
-    let rows = query_database(url, |store| async move { store.read_if_there("queue_depth", sql, &[]).await }).await?;
+    let rows = query_database(url, |store| async move { store.read_if_exists("queue_depth", sql, &[]).await }).await?;
     Ok(!rows.is_empty())
 }
 
@@ -163,7 +163,7 @@ pub(super) async fn query_database<T: Default, F: Future<Output = Result<T, db::
         result
     };
     let timed_out = |_| db::Error::Unreachable("the query timed out".to_owned());
-    tokio::time::timeout(LIMIT, run).await.map_err(timed_out)?
+    tokio::time::timeout(TIMEOUT, run).await.map_err(timed_out)?
 }
 
 fn size(bytes: i64) -> String {
@@ -173,20 +173,20 @@ fn size(bytes: i64) -> String {
 /// Builds the warning about old receipts. The size assumes one receipt per record, because the counters do not track
 /// receivers.
 fn advice_on_receipts(records: i64) -> Option<Finding> {
-    let size = size(records * RECORD);
+    let size = size(records * RECORD_BYTES);
     let message = format!(
         "{records} records were delivered over 400 days ago: at one receipt each, they take about {size} in the database"
     );
     let hint =
         "set `retention.receipts = \"400d\"` to delete their receipts once `retention.ledger` has archived their ledger entries";
-    (records >= MANY).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
+    (records >= MANY_ROWS).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
 }
 
 fn advice(rows: i64) -> Option<Finding> {
-    let size = size(rows * ROW);
+    let size = size(rows * LEDGER_ROW_BYTES);
     let message = format!("{rows} ledger rows are older than 400 days and take about {size} in the database");
     let hint = "set `retention.ledger = \"400d\"`, and on RabbitMQ `retention.archive`, to move them to the archive";
-    (rows >= MANY).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
+    (rows >= MANY_ROWS).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
 }
 
 #[cfg(test)]
@@ -195,8 +195,8 @@ mod tests {
 
     #[test]
     fn advice_states_the_space_that_archiving_saves() {
-        assert!(advice(MANY - 1).is_none());
-        assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "small sizes are shown in MB, not as 0 GB");
+        assert!(advice(MANY_ROWS - 1).is_none());
+        assert!(advice(MANY_ROWS).unwrap().message.contains("some 276 MB"), "small sizes are shown in MB, not as 0 GB");
         assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
     }
 

@@ -20,7 +20,7 @@ pub const NOT_READY: Code = Code::new(8294);
 /// A background loop of a process panics repeatedly.
 pub const PANICS: Code = Code::new(9002);
 
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn check(config: &Config, pre: bool) -> Check {
     let listen = config.http.listen.clone();
@@ -46,7 +46,7 @@ async fn inspect_tls(listen: &str, tls: &Tls, pre: bool) -> Finding {
     let Err(error) = TcpListener::bind(address).await else {
         return Finding::ok(Http, format!("`{address}` is free, and the `[tls]` files are valid"));
     };
-    if error.kind() == ErrorKind::AddrInUse && !pre && answers(listen).await {
+    if error.kind() == ErrorKind::AddrInUse && !pre && is_hub_listening(listen).await {
         return Finding::ok(Http, format!("the `[tls]` files are valid, and a running hub is using `{address}`"));
     }
     let message = format!("cannot listen on `{address}`: {}", error.kind());
@@ -57,7 +57,7 @@ async fn inspect_tls(listen: &str, tls: &Tls, pre: bool) -> Finding {
 pub(super) fn login(config: &Config) -> Option<Check> {
     let config = Some(config.clone()).filter(|config| !config.oidc.issuer.is_empty())?;
     Some(Check::new(Http, "the OIDC provider", 15, async move {
-        match auth::oidc::answers(&config).await {
+        match auth::oidc::check_provider(&config).await {
             Ok(()) => vec![Finding::ok(Http, "the OIDC provider is reachable")],
             Err(faults) => faults.iter().map(|fault| Finding::fault(Http, fault)).collect(),
         }
@@ -103,13 +103,13 @@ async fn ready(listen: &str) -> Option<String> {
         stream.take(16 << 10).read_to_end(&mut response).await.ok()?;
         String::from_utf8(response).ok()
     };
-    let response = timeout(LIMIT, fetch).await.ok()??;
+    let response = timeout(TIMEOUT, fetch).await.ok()??;
     let ours = response.contains("store:") && response.contains("bus:");
     ours.then_some(response)
 }
 
 /// Returns whether a hub responds on `listen`.
-pub(super) async fn answers(listen: &str) -> bool {
+pub(super) async fn is_hub_listening(listen: &str) -> bool {
     ready(listen).await.is_some()
 }
 
@@ -120,6 +120,6 @@ mod tests {
     #[test]
     fn a_ready_process_with_a_panicking_loop_fails() {
         let code = |status: u16, more: &str| judge("here", &format!("HTTP/1.1 {status}\r\n\r\nstore: ready\n{more}")).code;
-        assert_eq!([code(200, ""), code(200, PANICKING), code(503, "")], [super::super::IN_ORDER, PANICS, NOT_READY]);
+        assert_eq!([code(200, ""), code(200, PANICKING), code(503, "")], [super::super::NO_PROBLEM, PANICS, NOT_READY]);
     }
 }

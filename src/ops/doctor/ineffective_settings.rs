@@ -19,11 +19,11 @@ use sources::secrets;
 pub const NO_EFFECT: Code = Code::new(8267);
 
 /// The permissions that a partner file's `may` can grant.
-const RIGHTS: [&str; 4] = ["settlement", "verification", WORK, PLATFORM];
+const PERMISSIONS: [&str; 4] = ["settlement", "verification", WORK, PLATFORM];
 
 /// Returns a warning for each ineffective setting of the hub, its adapters and its partners. Values are never quoted, because
 /// they may contain passwords.
-pub fn moot(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
+pub fn ineffective_settings(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
     let mut found = of_hub(config);
     found.extend(adapters.iter().flat_map(|spec| of_adapter(config, spec)));
     for partner in partners {
@@ -115,7 +115,7 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
         (query.is_some_and(is_off_sftp), "`host_key` of `[query]`", "`url` is not an SFTP folder", "use an `sftp://` URL"),
         (files_are_off_sftp, "`host_key` of `[transport]`", "files are written to a local folder", "use an `sftp://` URL"),
     ]);
-    found.extend(unknown_rights(&partner.may));
+    found.extend(unknown_permissions(&partner.may));
     for agreement in
         partner.agreements.iter().filter(|agreement| agreement.authorisation && agreement.when == DisclosureMode::Recorded)
     {
@@ -129,15 +129,18 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
     found
 }
 
-fn unknown_rights(may: &[String]) -> Vec<Fault> {
+fn unknown_permissions(may: &[String]) -> Vec<Fault> {
     let (unknown, all) = (
-        may.iter().filter(|permission| !RIGHTS.contains(&permission.as_str())),
-        format!("the permissions are {}", RIGHTS.join(", ")),
+        may.iter().filter(|permission| !PERMISSIONS.contains(&permission.as_str())),
+        format!("the permissions are {}", PERMISSIONS.join(", ")),
     );
     unknown
         .map(|permission| {
-            Fault::new(NO_EFFECT, "an item of `may` has no effect: there is no such permission")
-                .suggest_closest(permission, RIGHTS, &all)
+            Fault::new(NO_EFFECT, "an item of `may` has no effect: there is no such permission").suggest_closest(
+                permission,
+                PERMISSIONS,
+                &all,
+            )
         })
         .collect()
 }
@@ -161,7 +164,7 @@ mod tests {
         config.bus.url = "amqp://u:geheim@a/v".to_owned();
         config.tls.client_ca = "partners.pem".into();
         config.retention.ledger = None;
-        let found = moot(&config, &[], &[]);
+        let found = ineffective_settings(&config, &[], &[]);
         assert_eq!(settings(&found), ["`bus.url`", "`[tls]`", "`retention.receipts`"]);
         assert!(!format!("{found:?}").contains("geheim"));
         config.bus.kind = BusKind::Rabbitmq;
@@ -172,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_misspelt_permission_is_reported_with_a_suggestion() {
-        let found = unknown_rights(&["settlement".to_owned(), "service-wrk".to_owned()]);
+        let found = unknown_permissions(&["settlement".to_owned(), "service-wrk".to_owned()]);
         assert_eq!(found.iter().map(|fault| fault.hint.as_deref()).collect::<Vec<_>>(), [Some("did you mean `service-work`?")]);
     }
 
@@ -183,7 +186,7 @@ mod tests {
         spec.source.insert("url".to_owned(), "${MOOT_URL}".into());
         assert!(of_adapter(&config, &spec).is_empty());
         config.env.insert("MOOT_URL".to_owned(), "postgres://u@a/b?currentSchema=hub".to_owned());
-        assert_eq!(settings(&moot(&config, &[Arc::new(spec)], &[])), ["`currentSchema` in `url`"]);
+        assert_eq!(settings(&ineffective_settings(&config, &[Arc::new(spec)], &[])), ["`currentSchema` in `url`"]);
     }
 
     /// For example, `authorisation = true` does not restrict the deliveries of recorded events.

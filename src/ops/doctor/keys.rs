@@ -26,7 +26,7 @@ pub(super) fn matches_database(config: &Config) -> Check {
         let Ok(keys) = keys::Keys::load(&path) else { return Ok(Vec::new()) };
         let keys = IdentityKeys::of(&keys);
         match query_database(&url, |store| async move { keys.verify_against(&store).await }).await {
-            Err(db::Error::Unfit(fault)) if fault.code == WRONG_KEY => Ok(vec![Finding::fault(Keys, &fault)]),
+            Err(db::Error::Incompatible(fault)) if fault.code == WRONG_KEY => Ok(vec![Finding::fault(Keys, &fault)]),
             fits => fits.map(|()| Vec::new()),
         }
     })
@@ -48,7 +48,7 @@ fn inspect(path: &Path, is_configured: bool, shared: bool, pre: bool) -> Finding
         );
     }
     match keys::Keys::load(path) {
-        Ok(keys) if keys.before.is_some() => Finding::warn(
+        Ok(keys) if keys.previous.is_some() => Finding::warn(
             Keys,
             NOT_ROTATED,
             format!("the key rotation in `{shown}` is not finished: the old keys still decrypt the database and sign its ledger"),

@@ -15,7 +15,7 @@ use settings::Config;
 /// The file system of the lake has no hard links.
 pub const NO_LINKS: Code = Code::new(8255);
 
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn check(config: &Config) -> Check {
     if let Some(folder) = folders::lake_folder(config) {
@@ -26,7 +26,7 @@ pub(super) fn check(config: &Config) -> Check {
     }
     let (root, access) = (config.lake_url(), lake::access(|name| config.variable(name)));
     Check::new(Disk, "the lake", 20, async move {
-        let finding = match lake::probe_storage(&root, &access, LIMIT).await {
+        let finding = match lake::probe_storage(&root, &access, TIMEOUT).await {
             Ok(()) => Finding::ok(Disk, "the lake's object store accepts writes and does not overwrite existing objects"),
             Err(error) => Finding::fault(Disk, &error.fault()),
         };

@@ -5,7 +5,6 @@
 
 mod advice;
 mod agreement_gaps;
-mod aid;
 mod broker;
 mod clocks;
 mod contracts;
@@ -21,6 +20,7 @@ mod keys;
 mod lake_storage;
 mod lost_deliveries;
 mod masking_forms;
+mod medical_policy;
 mod misnamed;
 mod missing_lake_rows;
 mod operations;
@@ -56,14 +56,14 @@ use settings::Config;
 pub use advice::{title, what_to_do};
 pub use clocks::ClockOffset;
 pub use database::UNREACHABLE as STORE_AWAY;
-pub use finding::{Category, Finding, IN_ORDER, Status};
+pub use finding::{Category, Finding, NO_PROBLEM, Status};
 pub use folders::lake_folder;
 pub use history::has_run;
-pub use ineffective_settings::moot;
-pub use masking_forms::unfit;
+pub use ineffective_settings::ineffective_settings;
+pub use masking_forms::unsupported_forms;
 pub use misnamed::misnamed;
 pub use operations::redact_finding;
-pub use pem::look as certificates;
+pub use pem::inspect_file as certificates;
 pub use queries::unanswerable;
 pub use shared_resources::shared;
 pub use start::{degrading_errors, malformed_addresses, misleading, startup_errors};
@@ -99,8 +99,8 @@ impl From<Vec<Finding>> for CheckOutput {
 /// A runnable check, with its category, description and timeout.
 struct Check {
     category: Category,
-    what: String,
-    limit: Duration,
+    description: String,
+    timeout: Duration,
     work: Pin<Box<dyn Future<Output = CheckOutput> + Send>>,
 }
 
@@ -112,7 +112,7 @@ impl Check {
         work: impl Future<Output = S> + Send + 'static,
     ) -> Self {
         let work = Box::pin(async move { work.await.into() });
-        Self { category, what: description.into(), limit: Duration::from_secs(seconds), work }
+        Self { category, description: description.into(), timeout: Duration::from_secs(seconds), work }
     }
 
     /// Creates a check that queries the database. A failed query is reported, so that it is not mistaken for a clean result.
@@ -136,15 +136,15 @@ impl Check {
             let (sender, receiver) = tokio::sync::oneshot::channel::<CheckOutput>();
             // Use a plain thread. With a runtime thread, a hung disk would keep the process from exiting.
             std::thread::spawn(move || drop(sender.send(work().into())));
-            receiver.await.unwrap_or_else(|_| broken())
+            receiver.await.unwrap_or_else(|_| panicked())
         })
     }
 
     async fn run(self) -> CheckOutput {
-        match tokio::time::timeout(self.limit, self.work).await {
+        match tokio::time::timeout(self.timeout, self.work).await {
             Ok(output) => output,
             Err(_) => {
-                let message = format!("{}: timed out after {} s", self.what, self.limit.as_secs());
+                let message = format!("{}: timed out after {} s", self.description, self.timeout.as_secs());
                 Finding::fail(
                     self.category,
                     CHECK_INCOMPLETE,
@@ -158,7 +158,7 @@ impl Check {
 }
 
 /// Returns the finding for a check that panicked, so that it is not mistaken for a clean result.
-fn broken() -> CheckOutput {
+fn panicked() -> CheckOutput {
     let hint = "report this bug, with the source location printed on standard error";
     Finding::fail(Category::Configuration, CHECK_INCOMPLETE, "a check was aborted by an internal error", hint).into()
 }
@@ -236,7 +236,7 @@ fn checks(config: &Config, loaded: definitions::LoadedDefinitions, pre: bool) ->
     checks.extend(broker::check(config, &loaded.queues(config), pre));
     checks.extend(reachability::checks(&loaded.partners));
     checks.extend(sftp::checks(&loaded.partners));
-    checks.extend(aid::check(config, &loaded.partners));
+    checks.extend(medical_policy::check(config, &loaded.partners));
     checks.extend(contracts::check(config, &loaded.partners).filter(|_| !pre));
     checks.extend(sources::checks(config, &loaded.adapters));
     checks.extend((!pre).then(|| operations::check(config, &loaded.adapters, &loaded.partners)));
@@ -266,7 +266,7 @@ async fn run(checks: Vec<Check>) -> CheckOutput {
     }
     let mut all = CheckOutput::default();
     while let Some(done) = tasks.join_next().await {
-        let output = done.unwrap_or_else(|_| broken());
+        let output = done.unwrap_or_else(|_| panicked());
         all.findings.extend(output.findings);
         all.clocks.extend(output.clocks);
     }

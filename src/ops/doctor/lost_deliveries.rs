@@ -15,7 +15,7 @@ const RECENT_MS: i64 = 15 * 60_000;
 
 pub(super) async fn inspect(store: &Store) -> Result<Vec<Finding>, Error> {
     let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
-    let rows = store.read_if_there("astray", sql, &[(clock::millis() - RECENT_MS).into()]).await?;
+    let rows = store.read_if_exists("astray", sql, &[(clock::millis() - RECENT_MS).into()]).await?;
     let hint = "unless the queue was purged or lost, check for other consumers (`rabbitmqctl list_consumers`) and for shovels";
     let finding = |row: &db::Row| {
         let message =

@@ -15,10 +15,10 @@ use model::{
 use runtime::catalog::tables;
 
 /// Error code: an agreement uses a masking form that the field's type does not support, or that its lake column cannot store.
-pub const UNFIT_FORM: Code = Code::new(5116);
+pub const UNSUPPORTED_FORM: Code = Code::new(5116);
 
 /// Returns a warning for each field whose masking form would keep the value, or the whole record, from reaching the receiver.
-pub fn unfit(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
+pub fn unsupported_forms(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
     let mut found = Vec::new();
     for agreement in &partner.agreements {
         let Some(schema) = registry.latest(&agreement.dataset.as_str().into()) else { continue };
@@ -28,12 +28,12 @@ pub fn unfit(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
             let kind = schema.fields.iter().find(|field| dotted(&field.pointer) == *name).map(|field| &field.kind);
             let outcome = if *form == Form::Coarse && matches!(kind, Some(Kind::Integer | Kind::Number | Kind::Boolean)) {
                 "but numbers and booleans do not support that form: the field is withheld"
-            } else if columns.as_ref().is_some_and(|columns| columns.refuses_text(name)) {
+            } else if columns.as_ref().is_some_and(|columns| columns.rejects_text(name)) {
                 "but its lake column cannot store text: every record with a value in it is parked"
             } else {
                 continue;
             };
-            let fault = Fault::new(UNFIT_FORM, format!("agreement `{}` has `{name}` {form}, {outcome}", agreement.id));
+            let fault = Fault::new(UNSUPPORTED_FORM, format!("agreement `{}` has `{name}` {form}, {outcome}", agreement.id));
             found.push(
                 fault.in_file(format!("{}.toml", partner.slug)).at_column(name).hint("remove the field, or make it `plain`"),
             );
@@ -74,7 +74,7 @@ mod tests {
             );
             fs::write(dir.path().join("p1.toml"), text).unwrap();
             let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap();
-            let found = unfit(&agreements.partners()[0], &registry);
+            let found = unsupported_forms(&agreements.partners()[0], &registry);
             assert_eq!(found.first().and_then(|fault| fault.message.rsplit(' ').next()), expected, "{kind} {field} {form}");
         }
     }

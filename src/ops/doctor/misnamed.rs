@@ -9,7 +9,7 @@ use errors::Fault;
 use settings::{BAD_CONFIG, Config};
 
 /// The extensions of the hub's configuration files.
-const ENDINGS: [&str; 4] = [".toml", ".json", ".csv", ".vrl"];
+const EXTENSIONS: [&str; 4] = [".toml", ".json", ".csv", ".vrl"];
 
 /// Returns a warning for each configuration file with an extra `.txt` extension, which Notepad adds and Windows hides. These
 /// are not errors, because a file may have been disabled this way on purpose.
@@ -28,7 +28,8 @@ fn folder_entries(folder: &Path) -> Vec<PathBuf> {
 
 fn warning(file: &Path) -> Option<Fault> {
     let name = file.file_name()?.to_str().filter(|name| !name.starts_with('.'))?;
-    let intended = name.strip_suffix(".txt").filter(|intended| ENDINGS.iter().any(|extension| intended.ends_with(extension)))?;
+    let intended =
+        name.strip_suffix(".txt").filter(|intended| EXTENSIONS.iter().any(|extension| intended.ends_with(extension)))?;
     let fault = Fault::new(BAD_CONFIG, "the file is ignored because its name ends in `.txt`").in_file(file.display().to_string());
     Some(fault.hint(format!("rename it to `{intended}`, or remove it from the folder")))
 }

@@ -10,7 +10,7 @@ use super::{
     lost_deliveries, unserved,
 };
 use adapter::{
-    again::{audit, order},
+    reread::{audit, job},
     source_status::LEFT_OUT,
     spec::AdapterSpec,
 };
@@ -29,7 +29,7 @@ pub const PAUSED: Code = Code::new(8274);
 /// Records of a source never arrived.
 pub const MISSING: Code = Code::new(8275);
 /// The latest poll of a source failed.
-pub const FAILS: Code = Code::new(8276);
+pub const POLL_FAILED: Code = Code::new(8276);
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
     let providers: Vec<String> = partners.iter().filter_map(|partner| Some(partner.answers.as_ref()?.code.clone())).collect();
@@ -42,7 +42,7 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[
 
 /// Removes operator-typed reasons and source error text from a finding, because they may name a citizen.
 pub fn redact_finding(mut finding: Finding) -> Finding {
-    if [PAUSED, MISSING, FAILS].contains(&finding.code) {
+    if [PAUSED, MISSING, POLL_FAILED].contains(&finding.code) {
         finding.message.truncate([" by ", ": "].iter().filter_map(|end| finding.message.find(end)).min().unwrap_or(usize::MAX));
     }
     finding
@@ -54,9 +54,9 @@ async fn inspect(
     partners: Vec<String>,
     providers: Vec<String>,
 ) -> Result<Vec<Finding>, db::Error> {
-    let (paused, found) = (control::load_state(&store).await, audit::found(&store).await);
+    let (paused, found) = (control::load_state(&store).await, audit::latest_results(&store).await);
     let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
-    let incomplete = order::incomplete(&store).await;
+    let incomplete = job::incomplete(&store).await;
     let mut findings = unserved::inspect(&store, &partners).await?;
     findings.extend(unserved::queries(&store, &providers).await?);
     findings.extend(lost_deliveries::inspect(&store).await?);
@@ -66,7 +66,7 @@ async fn inspect(
         let message = format!("the last poll of source `{}` failed: {}", row.str(0), row.str(1));
         findings.push(Finding::warn(
             Sources,
-            FAILS,
+            POLL_FAILED,
             message,
             "look up the error code in the manual. The hub retries automatically",
         ));
@@ -82,7 +82,7 @@ async fn inspect(
             format!("run `civilhub {} resume {name}` to resume it", subject.as_str()),
         ));
     }
-    findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audited));
+    findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audit_findings));
     for system in adapters.iter().map(|spec| spec.slug.as_str()) {
         findings.extend(held_loads_warning(system, held::count(&store, system).await?));
     }
@@ -111,10 +111,10 @@ fn skipped_files_warning(name: &str, object: &str) -> Finding {
     let hint = format!(
         "`civilhub adapter reread {name} --status` lists them. Make them readable, then run `civilhub adapter reread {name}`"
     );
-    Finding::warn(Sources, order::NOT_READ_AGAIN, message, hint)
+    Finding::warn(Sources, job::FILES_SKIPPED, message, hint)
 }
 
-fn audited(audit: &audit::Found) -> Vec<Finding> {
+fn audit_findings(audit: &audit::AuditResult) -> Vec<Finding> {
     let (name, object, mut findings) = (&audit.system, &audit.object, Vec::new());
     if audit.is_below_total() {
         let message =
@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn the_missing_rows_hint_explains_how_to_clear_the_finding() {
-        let one = audit::Found { system: "toy".into(), object: "T".into(), at: 0, seen: 2, missing: 1, reason: String::new() };
-        assert!(format!("{:?}", audited(&one)).contains("`civilhub adapter audit toy`"));
+        let one =
+            audit::AuditResult { system: "toy".into(), object: "T".into(), at: 0, seen: 2, missing: 1, reason: String::new() };
+        assert!(format!("{:?}", audit_findings(&one)).contains("`civilhub adapter audit toy`"));
     }
 }

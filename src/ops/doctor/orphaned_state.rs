@@ -16,7 +16,7 @@ use model::{
     clock,
 };
 use settings::Config;
-use sources::load::Loads;
+use sources::load::LoadConfig;
 
 /// Error code: full load keys are stored under a name that no source object uses any more.
 pub const FORMER_KEYS: Code = Code::new(8278);
@@ -53,7 +53,8 @@ async fn inspect(store: Store, adapters: Vec<Arc<AdapterSpec>>, is_former: impl 
 
 /// Returns the names under which an adapter currently stores its full load keys.
 fn keys_of(spec: &AdapterSpec) -> Vec<String> {
-    let loads = spec.objects.iter().filter_map(|object| Loads::take(&object.name, &mut object.options.clone()).ok().flatten());
+    let loads =
+        spec.objects.iter().filter_map(|object| LoadConfig::take(&object.name, &mut object.options.clone()).ok().flatten());
     loads.map(|loads| loads.keys).collect()
 }
 

@@ -24,31 +24,6 @@ pub const NO_CERTIFICATE: Code = Code::new(8233);
 /// A certificate is not valid yet.
 pub const NOT_YET_VALID: Code = Code::new(8234);
 
-/// Returns a finding on whether the certificate is valid now or expires soon. `whose` names its owner in the message.
-pub fn check_validity(validity: &Validity, whose: &str) -> Finding {
-    let now = clock::millis() / 1000;
-    let day = |seconds: i64| clock::day_of(seconds.saturating_mul(1000));
-    if now > validity.to {
-        let message = format!("the certificate of {whose} expired on {}", day(validity.to));
-        return Finding::fail(Certificate, EXPIRED, message, "have it renewed by its owner, or put the new file in its place");
-    }
-    if now < validity.from {
-        let message = format!("the certificate of {whose} is valid from {} on", day(validity.from));
-        return Finding::fail(
-            Certificate,
-            NOT_YET_VALID,
-            message,
-            "check the clock of this machine; else the certificate was made for later",
-        );
-    }
-    let days = (validity.to - now) / 86_400;
-    if days < SOON_DAYS {
-        let message = format!("the certificate of {whose} expires in {days} days, on {}", day(validity.to));
-        return Finding::warn(Certificate, EXPIRES_SOON, message, "have it renewed now: after that day nothing gets through");
-    }
-    Finding::ok(Certificate, format!("the certificate of {whose} is valid until {}", day(validity.to)))
-}
-
 /// Returns the check of all certificate files that the configuration and partner files name, including values that only look
 /// like certificate paths.
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
@@ -70,7 +45,7 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
     files.extend(partners.iter().filter_map(|partner| partner.query.as_ref()?.ca_file.clone()));
     Check::local(Certificate, "certificate files", move || {
         let all: BTreeSet<&PathBuf> = files.iter().chain(guessed.iter().filter(|file| !is_only_a_key(file))).collect();
-        all.into_iter().flat_map(|file| look(file)).collect::<Vec<_>>()
+        all.into_iter().flat_map(|file| inspect_file(file)).collect::<Vec<_>>()
     })
 }
 
@@ -110,7 +85,7 @@ fn collect(value: &toml::Value, found: &mut Vec<PathBuf>) {
 }
 
 /// Checks the validity period of every certificate in a PEM file.
-pub fn look(file: &Path) -> Vec<Finding> {
+pub fn inspect_file(file: &Path) -> Vec<Finding> {
     let shown = format!("`{}`", file.display());
     let bad = |problem: String| {
         vec![Finding::fail(
@@ -133,6 +108,31 @@ pub fn look(file: &Path) -> Vec<Finding> {
     } else {
         found.into_iter().map(|validity| check_validity(&validity, &shown)).collect()
     }
+}
+
+/// Returns a finding on whether the certificate is valid now or expires soon. `owner` names its owner in the message.
+pub(crate) fn check_validity(validity: &Validity, owner: &str) -> Finding {
+    let now = clock::millis() / 1000;
+    let day = |seconds: i64| clock::day_of(seconds.saturating_mul(1000));
+    if now > validity.to {
+        let message = format!("the certificate of {owner} expired on {}", day(validity.to));
+        return Finding::fail(Certificate, EXPIRED, message, "ask its owner to renew it, or install the new file");
+    }
+    if now < validity.from {
+        let message = format!("the certificate of {owner} is not valid until {}", day(validity.from));
+        return Finding::fail(
+            Certificate,
+            NOT_YET_VALID,
+            message,
+            "check this machine's clock. If it is correct, the certificate was issued for a later date",
+        );
+    }
+    let days = (validity.to - now) / 86_400;
+    if days < SOON_DAYS {
+        let message = format!("the certificate of {owner} expires in {days} days, on {}", day(validity.to));
+        return Finding::warn(Certificate, EXPIRES_SOON, message, "have it renewed now, because connections fail after that day");
+    }
+    Finding::ok(Certificate, format!("the certificate of {owner} is valid until {}", day(validity.to)))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ use model::clock;
 use server::certificates::Validity;
 
 /// Timeout for each step: connecting, the handshake and the response.
-pub(super) const LIMIT: Duration = Duration::from_secs(5);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The host, port and protocol to probe.
 #[derive(Debug, Clone)]
@@ -58,7 +58,7 @@ pub(super) enum ProbeError {
 }
 
 impl ProbeError {
-    pub fn why(self) -> &'static str {
+    pub fn reason(self) -> &'static str {
         match self {
             Self::Name => "its host name cannot be resolved",
             Self::Connection => "the connection was refused or timed out",
@@ -71,7 +71,7 @@ impl ProbeError {
 pub(super) async fn probe_server(target: &ProbeTarget, addresses: &[SocketAddr]) -> Result<ProbeResult, ProbeError> {
     let mut stream = None;
     for address in addresses {
-        if let Ok(Ok(open)) = timeout(LIMIT, TcpStream::connect(address)).await {
+        if let Ok(Ok(open)) = timeout(TIMEOUT, TcpStream::connect(address)).await {
             stream = Some(open);
             break;
         }
@@ -80,7 +80,7 @@ pub(super) async fn probe_server(target: &ProbeTarget, addresses: &[SocketAddr])
     let mut result = ProbeResult::default();
     if target.tls {
         let name = ServerName::try_from(bare(&target.host)).map_err(|_| ProbeError::Name)?;
-        let mut secured = match timeout(LIMIT, connector()?.connect(name, stream)).await {
+        let mut secured = match timeout(TIMEOUT, connector()?.connect(name, stream)).await {
             Ok(Ok(secured)) => secured,
             _ => return Err(ProbeError::Tls),
         };
@@ -102,7 +102,7 @@ fn bare(host: &str) -> String {
 
 /// Resolves the target's host name to socket addresses.
 pub(super) async fn resolve(target: &ProbeTarget) -> Result<Vec<SocketAddr>, ProbeError> {
-    match timeout(LIMIT, tokio::net::lookup_host((bare(&target.host), target.port))).await {
+    match timeout(TIMEOUT, tokio::net::lookup_host((bare(&target.host), target.port))).await {
         Ok(Ok(found)) => Ok(found.collect()),
         _ => Err(ProbeError::Name),
     }
@@ -111,10 +111,10 @@ pub(super) async fn resolve(target: &ProbeTarget) -> Result<Vec<SocketAddr>, Pro
 /// Sends `HEAD /` and computes the clock offset from the `Date` header, which is accurate to one second.
 async fn read_clock_offset(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), host: &str) -> Option<ClockOffset> {
     let request = format!("HEAD / HTTP/1.1\r\nHost: {host}\r\nUser-Agent: civilhub-doctor\r\nConnection: close\r\n\r\n");
-    timeout(LIMIT, stream.write_all(request.as_bytes())).await.ok()?.ok()?;
+    timeout(TIMEOUT, stream.write_all(request.as_bytes())).await.ok()?.ok()?;
     let (mut response, mut buffer) = (Vec::new(), [0; 2048]);
     while response.len() < 16 << 10 && !response.windows(4).any(|end| end == b"\r\n\r\n") {
-        match timeout(LIMIT, stream.read(&mut buffer)).await {
+        match timeout(TIMEOUT, stream.read(&mut buffer)).await {
             Ok(Ok(read @ 1..)) => response.extend_from_slice(&buffer[..read]),
             _ => break,
         }
@@ -125,7 +125,7 @@ async fn read_clock_offset(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), h
         line.split_once(':').filter(|(name, _)| name.eq_ignore_ascii_case("date")).map(|(_, date)| date.trim().to_owned())
     })?;
     let server_time = OffsetDateTime::parse(&date.replace("GMT", "+0000"), &Rfc2822).ok()?;
-    Some(ClockOffset { of: host.to_owned(), ahead: local_ms - server_time.unix_timestamp() * 1000, own: false })
+    Some(ClockOffset { server: host.to_owned(), ahead: local_ms - server_time.unix_timestamp() * 1000, internal: false })
 }
 
 fn connector() -> Result<TlsConnector, ProbeError> {

@@ -16,12 +16,13 @@ pub const OTHER_FILES: Code = Code::new(8293);
 /// Several processes have the role `exchange`.
 pub const TWO_EXCHANGES: Code = Code::new(8295);
 
-const LIMIT: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(super) fn check(config: &Config) -> Check {
-    let (url, digests) = (config.store_url(), Keys::load(&config.key_file()).ok().map(|keys| digest::plans(config, &keys)));
+    let (url, digests) =
+        (config.store_url(), Keys::load(&config.key_file()).ok().map(|keys| digest::config_digests(config, &keys)));
     Check::with_database(Processes, "the processes of the hub", async move {
-        process::list_from_url(&url, LIMIT).await.map(|processes| judge(&processes, digests.as_ref()))
+        process::list_from_url(&url, TIMEOUT).await.map(|processes| judge(&processes, digests.as_ref()))
     })
 }
 
@@ -84,12 +85,12 @@ mod tests {
             let local = process("", "new").plans;
             judge(processes, Some(&local)).iter().map(|finding| finding.code).collect::<Vec<_>>()
         };
-        assert_eq!(codes(&[Process { ended: true, ..process("router", "new") }]), [super::super::IN_ORDER]);
-        assert_eq!(codes(&[process("all", "new")]), [super::super::IN_ORDER]);
+        assert_eq!(codes(&[Process { ended: true, ..process("router", "new") }]), [super::super::NO_PROBLEM]);
+        assert_eq!(codes(&[process("all", "new")]), [super::super::NO_PROBLEM]);
         assert_eq!(codes(&[process("adapters", "new")]), [SILENT_ROLE]);
         assert_eq!(codes(&[process("all", "old")]), [OTHER_FILES]);
         assert_eq!(codes(&[process("all", "new"), process("exchange", "new")]), [TWO_EXCHANGES]);
         let successor = Process { started_at: clock::millis(), ..process("all", "new") };
-        assert_eq!(codes(&[process("all", "new"), successor]), [super::super::IN_ORDER]);
+        assert_eq!(codes(&[process("all", "new"), successor]), [super::super::NO_PROBLEM]);
     }
 }

@@ -14,12 +14,13 @@ use settings::Config;
 pub const RETIRED: Code = Code::new(8279);
 
 /// SQL for the systems that an adapter has ever read. Partners and internal services are systems too, but have no such rows.
-const KNOWN: &str = "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
+const KNOWN_SYSTEMS: &str =
+    "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
 /// SQL for recently polled systems. A process with different settings may still be reading one.
-const TURNS: &str = "SELECT system FROM source_turn WHERE at > $1";
+const RECENTLY_POLLED: &str = "SELECT system FROM source_turn WHERE at > $1";
 /// SQL that counts assistance records per system. Its condition must match the index `fact_aid`. It scans that whole index,
 /// so it runs only once, and only if a system is disconnected.
-const AID: &str = "SELECT system, COUNT(*) FROM fact \
+const ASSISTANCE_COUNTS: &str = "SELECT system, COUNT(*) FROM fact \
      WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system ORDER BY system";
 const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
 
@@ -35,12 +36,12 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
 
 /// Builds the findings. `read` maps each connected system to its objects.
 async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<Finding>, Error> {
-    let polled = store.read(TURNS, &[(clock::millis() - clock::DAY_MS).into()]).await?;
+    let polled = store.read(RECENTLY_POLLED, &[(clock::millis() - clock::DAY_MS).into()]).await?;
     let is_retired = |system: &str| !read.contains_key(system) && !polled.iter().any(|row| row.str(0) == system);
     let mut findings = Vec::new();
-    let mut retired = store.read(KNOWN, &[]).await?;
+    let mut retired = store.read(KNOWN_SYSTEMS, &[]).await?;
     retired.retain(|row| is_retired(row.str(0)));
-    let aid = if retired.is_empty() { Vec::new() } else { store.read(AID, &[]).await? };
+    let aid = if retired.is_empty() { Vec::new() } else { store.read(ASSISTANCE_COUNTS, &[]).await? };
     for row in aid {
         let (system, records) = (row.str(0), row.int(1));
         if retired.iter().any(|known| known.str(0) == system) {

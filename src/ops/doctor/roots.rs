@@ -19,7 +19,7 @@ pub const NO_ROOT: Code = Code::new(8297);
 const OVERDUE_MS: i64 = 2 * clock::DAY_MS;
 /// How long a router must have been running, in milliseconds, before the check applies. It tries every minute. Until then,
 /// old rows may be uncovered after an upgrade, a restore or a long stop.
-const TRIED_MS: i64 = 10 * 60_000;
+const MIN_UPTIME_MS: i64 = 10 * 60_000;
 
 pub(super) fn check(config: &Config) -> Check {
     let (path, url) = (config.key_file(), config.store_url());
@@ -45,7 +45,8 @@ async fn inspect(store: &Store, keys: &Keys, processes: &[Process], now: i64) ->
         let message = format!("a chain is omitted from the ledger root: {}", finding.message);
         findings.push(Finding { status: Status::Warn, message, ..finding });
     }
-    let has_tried = |process: &Process| process.covers("router") && process.is_alive() && now - process.started_at > TRIED_MS;
+    let has_tried =
+        |process: &Process| process.covers("router") && process.is_alive() && now - process.started_at > MIN_UPTIME_MS;
     if processes.iter().any(has_tried)
         && let Some(since) = root::uncovered_since(store, &root).await?
         && now - since > OVERDUE_MS

@@ -6,10 +6,10 @@ use super::{Category, Check, Finding};
 use errors::Fault;
 use exchange::file_transport;
 use model::agreements::partner::{Partner, QueryEndpoint, Transport};
-use sources::file::remote::{SFTP_UNREACHABLE, SftpConnection, SftpTarget};
+use sources::file::sftp::{SFTP_UNREACHABLE, SftpConnection, SftpTarget};
 
 /// Total timeout for the handshake, login and listings.
-const LIMIT: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Returns the checks of the SFTP folders in which partners receive deliveries or queries.
 pub(super) fn checks(partners: &[Partner]) -> Vec<Check> {
@@ -27,7 +27,7 @@ pub(super) fn checks(partners: &[Partner]) -> Vec<Check> {
 
 fn check(description: String, endpoint: &QueryEndpoint) -> Option<Check> {
     let endpoint = endpoint.url.starts_with("sftp:").then(|| endpoint.clone())?;
-    Some(Check::new(Category::Partners, description.clone(), LIMIT.as_secs() + 5, async move {
+    Some(Check::new(Category::Partners, description.clone(), TIMEOUT.as_secs() + 5, async move {
         match file_transport::server(&endpoint) {
             Ok(target) => vec![probe_server(Category::Partners, &description, &target, &["out", "in"]).await],
             Err(faults) => faults.iter().map(|fault| failed(Category::Partners, &description, fault)).collect(),
@@ -38,11 +38,11 @@ fn check(description: String, endpoint: &QueryEndpoint) -> Option<Check> {
 /// Logs in as the hub would and lists `folders` under the server's base path. No file is downloaded or uploaded.
 pub(super) async fn probe_server(category: Category, description: &str, target: &SftpTarget, folders: &[&str]) -> Finding {
     let description = format!("{description} at {}:{}", target.host, target.port);
-    match tokio::time::timeout(LIMIT, Box::pin(list(target, folders))).await {
+    match tokio::time::timeout(TIMEOUT, Box::pin(list(target, folders))).await {
         Ok(Ok(())) => Finding::ok(category, format!("{description} accepts the hub's login")),
         Ok(Err(fault)) => failed(category, &description, &fault),
         Err(_) => {
-            let message = format!("{description}: the SFTP server did not respond within {} s", LIMIT.as_secs());
+            let message = format!("{description}: the SFTP server did not respond within {} s", TIMEOUT.as_secs());
             Finding::fail(category, SFTP_UNREACHABLE, message, "check the address and the network, and that it is an SSH server")
         }
     }

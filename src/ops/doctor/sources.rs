@@ -12,7 +12,7 @@ use super::{
     proxy, reachability, sftp,
 };
 use adapter::{
-    again::options_of,
+    reread::options_of,
     spec::{AdapterSpec, SourceKind},
 };
 use db::{
@@ -31,9 +31,9 @@ pub const REFUSED: Code = Code::new(8272);
 /// The drop folder of a source cannot be used.
 pub const NO_INBOX: Code = Code::new(8273);
 
-const LIMIT: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout for logging in and reading one row through a database driver.
-const DRIVER_LIMIT: Duration = Duration::from_secs(20);
+const DRIVER_TIMEOUT: Duration = Duration::from_secs(20);
 const HINT: &str = "check the URL in the adapter's variables, that the system is running, and that no network policy blocks the \
      connection. The hub keeps reading the other sources";
 
@@ -119,22 +119,19 @@ fn with_charset(url: &str, dialect: &str) -> String {
 }
 
 async fn database(slug: &str, url: &str) -> Finding {
-    match health::connect(url, LIMIT).await {
+    match health::connect(url, TIMEOUT).await {
         Ok(connection) => {
-            let _ = tokio::time::timeout(LIMIT, connection.close()).await;
+            let _ = tokio::time::timeout(TIMEOUT, connection.close()).await;
             Finding::ok(Sources, format!("the database of source `{slug}` accepts the hub's login"))
         }
-        Err(error @ (ConnectError::Unreachable | ConnectError::Full | ConnectError::NoFile | ConnectError::Url)) => {
-            Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {error}"), HINT)
+        Err(
+            error @ (ConnectError::Unreachable | ConnectError::TooManyConnections | ConnectError::NoFile | ConnectError::Url),
+        ) => Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {error}"), HINT),
+        Err(error @ ConnectError::Unusable(_)) => {
+            Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {error}"), multi_host::FIX_URL_HINT)
         }
-        Err(error @ ConnectError::Unusable(_)) => Finding::fail(
-            Sources,
-            UNREACHABLE,
-            format!("the database of source `{slug}`: {error}"),
-            multi_host::CORRECT_ADDRESS,
-        ),
         Err(ConnectError::Incompatible(cause)) => {
-            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {cause}"), cause.cure())
+            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {cause}"), cause.hint())
         }
         Err(error @ ConnectError::Certificate(_)) => {
             let hint = "set its CA file in `url` (`sslrootcert=`, or `ssl-ca=` for MySQL). The certificate must list the host in \
@@ -151,7 +148,7 @@ async fn database(slug: &str, url: &str) -> Finding {
 /// Reads one row of the first table as the hub would, to check that the driver `name` is installed and the table is readable.
 async fn driver(slug: &str, name: &str, sources: &mut sources::Sources) -> Finding {
     let Some((_, first)) = sources.first_mut() else { return unread(slug, name) };
-    match tokio::time::timeout(DRIVER_LIMIT, first.read(&Position::default(), 1)).await {
+    match tokio::time::timeout(DRIVER_TIMEOUT, first.read(&Position::default(), 1)).await {
         Ok(Ok(_)) => Finding::ok(Sources, format!("source `{slug}` is read through {name}")),
         Ok(Err(error)) => Finding::fault(Sources, &error.fault()),
         Err(_) => unread(slug, name),
@@ -172,7 +169,7 @@ async fn service(slug: &str, address: &str) -> CheckOutput {
         Ok(probed) => {
             reachability::connected_output(probed, Finding::ok(Sources, format!("{location} accepts connections")), &location)
         }
-        Err(error) => Finding::fail(Sources, UNREACHABLE, format!("{location}: {}", error.why()), HINT).into(),
+        Err(error) => Finding::fail(Sources, UNREACHABLE, format!("{location}: {}", error.reason()), HINT).into(),
     };
     let proxied = proxy::proxy_warning(Sources, &location, address);
     // Skip this behind a proxy, which may present a different certificate than the server.

@@ -8,7 +8,7 @@ use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use tokio_util::sync::CancellationToken;
 
-use adapter::again::order;
+use adapter::reread::job;
 use db::{Error, Store};
 use lake::LakeTarget;
 use ledger::archive::{close, purge::forget};
@@ -17,7 +17,7 @@ use runtime::Hub;
 use sources::file;
 use telemetry::record;
 
-const EVERY: Duration = Duration::from_secs(3_600);
+const INTERVAL: Duration = Duration::from_secs(3_600);
 /// Delay before the first run, to stay out of the way while the process starts its other work.
 const INITIAL_DELAY: Duration = Duration::from_secs(60);
 
@@ -27,7 +27,7 @@ pub async fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: Cancellatio
     clock::pause(INITIAL_DELAY, &cancel).await;
     while !cancel.is_cancelled() {
         round(&hub, &lakes, &cancel).await;
-        clock::pause(EVERY, &cancel).await;
+        clock::pause(INTERVAL, &cancel).await;
     }
 }
 
@@ -57,7 +57,7 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
 pub async fn apply_retention(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
     let (settings, downtime) = (&hub.config.retention, storage_usage::apparent_downtime(&hub.store).await?);
     let before = |age| before(age) - downtime;
-    order::forget_words(&hub.store, cancel).await?;
+    job::purge_versions(&hub.store, cancel).await?;
     if let Some(age) = settings.dead_letters {
         purge_dead_letters(&hub.store, before(age)).await?;
     }
@@ -103,7 +103,7 @@ pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
     clock::pause(INITIAL_DELAY, &cancel).await;
     while !cancel.is_cancelled() {
         sweep_once(&hub).await;
-        clock::pause(EVERY, &cancel).await;
+        clock::pause(INTERVAL, &cancel).await;
     }
 }
 

@@ -10,13 +10,13 @@ use lake::LakeTarget;
 use model::clock;
 use telemetry::record;
 
-const EVERY: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_secs(60);
 
 pub async fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: CancellationToken) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => return,
-            () = tokio::time::sleep(EVERY) => {}
+            () = tokio::time::sleep(INTERVAL) => {}
         }
         round(&lakes, &store, &cancel).await;
     }

@@ -40,7 +40,7 @@ impl HubDefinitions {
     /// Loads schemas, partners and adapters, and reports all their errors. With [`SecretsPolicy::Required`], as at startup, invalid
     /// partners and adapters are logged and skipped.
     pub fn load(config: &Config, keys: &Keys, secrets: SecretsPolicy) -> Result<Self, Vec<Fault>> {
-        Self::load_with(config, keys, secrets, CompileMode::AtOnce)
+        Self::load_with(config, keys, secrets, CompileMode::Eager)
     }
 
     /// Like [`Self::load`], with `compile` choosing when mapping scripts are compiled. A caller that maps no rows can skip
@@ -144,7 +144,7 @@ pub fn registry(config: &Config) -> Result<SchemaRegistry, Vec<Fault>> {
 }
 
 /// Selects the adapters of `systems`, or all if the list is empty. Fails if a named system has no adapter.
-pub fn connected(
+pub fn select_adapters(
     adapters: Vec<Arc<AdapterSpec>>,
     systems: &[String],
     file: Option<&Path>,
@@ -169,7 +169,7 @@ fn no_such_system(name: &str, adapters: &[Arc<AdapterSpec>], file: Option<&Path>
 }
 
 /// Derives the master key from which each partner's hash and data keys are derived.
-pub fn govern_keys(keys: &Keys) -> AgreementKeys {
+pub fn agreement_keys(keys: &Keys) -> AgreementKeys {
     AgreementKeys::new(keys.derive("govern"))
 }
 
@@ -235,7 +235,7 @@ fn with_validation_context<T>(
     load: impl FnOnce(&AgreementKeys, &ValidationContext<'_>) -> T,
 ) -> T {
     let env = config.env.clone();
-    let govern = govern_keys(keys).with_lookup(move |name| settings::variable(&env, name));
+    let govern = agreement_keys(keys).with_lookup(move |name| settings::variable(&env, name));
     let fields = |dataset: &str| {
         let schema = registry.get(dataset).or_else(|| registry.latest(&dataset.into()))?;
         let values = registry.unchanged(schema).into_iter().filter(|field| !schema.structures.contains(&field.pointer));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    catalog::{AT_START, HubDefinitions, SecretsPolicy, connected, policies::Policies},
+    catalog::{AT_START, HubDefinitions, SecretsPolicy, policies::Policies, select_adapters},
     former_prefix::FormerFiles,
     monitor::liveness,
     sandbox::Sandbox,
@@ -29,7 +29,7 @@ use identity::{
 };
 use ledger::books::RecentBooks;
 use model::{agreements::Agreements, china::keyed_hash::KeyedHash, schema::SchemaRegistry};
-use poison::probe::{ProbeCommand, TIME_LIMIT};
+use poison::probe::{PROBE_TIMEOUT, ProbeCommand};
 use settings::{BusKind, Config, keys::Keys, sqlite};
 
 /// The resources shared by all roles: configuration, keys, database, bus and definitions.
@@ -46,7 +46,7 @@ pub struct Hub {
     pub agreements: Arc<Agreements>,
     pub adapters: Vec<Arc<AdapterSpec>>,
     /// Systems that should be read but whose adapters failed to load.
-    pub left_out: Vec<String>,
+    pub failed_adapters: Vec<String>,
     pub policies: Arc<Policies>,
     pub index: Arc<StoreIndex>,
     pub child: Option<ProbeCommand>,
@@ -79,7 +79,7 @@ impl Hub {
         let systems: Vec<String> = config.hub.systems.iter().filter(|name| !left_out.contains(name)).cloned().collect();
         // An empty list would select every adapter, so handle "all named systems failed" separately.
         let none = systems.is_empty() && !config.hub.systems.is_empty();
-        definitions.adapters = if none { Vec::new() } else { connected(definitions.adapters, &systems, file)? };
+        definitions.adapters = if none { Vec::new() } else { select_adapters(definitions.adapters, &systems, file)? };
         let faults = auth::oidc::faults(&config);
         if !faults.is_empty() {
             return Err(faults);
@@ -117,7 +117,7 @@ impl Hub {
             registry: Arc::new(definitions.registry),
             agreements: Arc::new(definitions.agreements.with_schemes(schemes)),
             adapters: definitions.adapters,
-            left_out,
+            failed_adapters: left_out,
             config,
             keys,
             store,
@@ -171,7 +171,7 @@ async fn has_keys(url: &str) -> Result<bool, db::Error> {
         return Ok(false);
     }
     let store = Store::open(url).await?;
-    let rows = store.read_if_there("identity_key_check", "SELECT name FROM identity_key_check WHERE name = 'hmac'", &[]).await;
+    let rows = store.read_if_exists("identity_key_check", "SELECT name FROM identity_key_check WHERE name = 'hmac'", &[]).await;
     store.close().await;
     Ok(!rows?.is_empty())
 }
@@ -192,7 +192,7 @@ impl Hub {
             registry,
             agreements,
             adapters,
-            left_out: self.left_out.clone(),
+            failed_adapters: self.failed_adapters.clone(),
             keys: self.keys.clone(),
             store: self.store.clone(),
             bus: Arc::clone(&self.bus),
@@ -250,7 +250,7 @@ fn child(config: &Config, file: Option<&Path>) -> Option<ProbeCommand> {
     if let Some(file) = file {
         arguments.extend(["--config".to_owned(), file.display().to_string()]);
     }
-    Some(ProbeCommand { program, arguments, limit: TIME_LIMIT })
+    Some(ProbeCommand { program, arguments, limit: PROBE_TIMEOUT })
 }
 
 #[cfg(test)]

@@ -18,10 +18,12 @@ mod subjects;
 mod wiring;
 
 pub use crate::catalog::{
-    digest::{KEYS, plans as digests},
+    digest::{KEYS, config_digests as digests},
     tables::lake_faults,
 };
 pub use archive::archive;
-pub use catalog::{AT_START, HubDefinitions, SecretsPolicy, agreements, connected, govern_keys, registry, valid_agreements};
+pub use catalog::{
+    AT_START, HubDefinitions, SecretsPolicy, agreement_keys, agreements, registry, select_adapters, valid_agreements,
+};
 pub use hub::{Hub, load_hub_keys, person_index};
 pub use wiring::depths;

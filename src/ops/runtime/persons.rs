@@ -9,9 +9,9 @@ use super::Hub;
 
 /// How long startup waits for the index, so that a small hub is fully ready when it reports that it runs.
 pub const STARTUP_WAIT: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Interval between checks for other routers' identity decisions.
-const EVERY: Duration = Duration::from_secs(10);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Loads the index, signals completion by cancelling `loaded`, and keeps it up to date until cancelled.
 pub async fn run(hub: Arc<Hub>, loaded: CancellationToken, cancel: CancellationToken) {
@@ -19,11 +19,11 @@ pub async fn run(hub: Arc<Hub>, loaded: CancellationToken, cancel: CancellationT
     let work = async {
         while let Err(error) = hub.index.prepare(&log_progress).await {
             tracing::warn!(%error, "cannot load the person index, will retry");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         loaded.cancel();
         loop {
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(REFRESH_INTERVAL).await;
             if let Err(error) = hub.index.refresh().await {
                 tracing::debug!(%error, "cannot read the identity decisions of other routers");
             }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use adapter::{again::options_of, spec::AdapterSpec};
+use adapter::{reread::options_of, spec::AdapterSpec};
 use errors::{Fault, Faults};
 use model::{
     agreements::{last_known_good::LastKnownGood, partner::Partner},
@@ -22,11 +22,11 @@ use sources::SourceContext;
 use super::{
     Hub,
     catalog::{self, digest},
-    connected, subjects,
+    select_adapters, subjects,
 };
 
 /// Polling interval. A file that changes between two polls is assumed to be still being written.
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The digest names of the definitions that a reload reads besides the partners.
 const MAPPING: [&str; 2] = ["adapters", "schemas"];
@@ -42,7 +42,7 @@ type ReloadResult = (Hub, Vec<Fault>);
 /// Watches a hub's adapter and partner folders, and reloads their files when they change.
 pub struct ReloadWatcher {
     /// The snapshot that was last evaluated, whether its files were valid or not.
-    judged: FileSnapshot,
+    evaluated: FileSnapshot,
     /// The snapshot of the adapter files that were last loaded.
     adapters: Option<FileSnapshot>,
     /// Whether the last reload applied only the partner files.
@@ -53,7 +53,7 @@ pub struct ReloadWatcher {
 struct PollState {
     last: FileSnapshot,
     /// Whether the previous poll's load was doubtful and needs confirming by a second one.
-    is_doubted: bool,
+    needs_confirmation: bool,
 }
 
 impl PollState {
@@ -62,7 +62,7 @@ impl PollState {
     /// again starts over.
     fn observe_snapshot(&mut self, current: &FileSnapshot, evaluated: &FileSnapshot) -> Option<bool> {
         let is_stable = *current == std::mem::replace(&mut self.last, current.clone());
-        let is_second = std::mem::take(&mut self.is_doubted);
+        let is_second = std::mem::take(&mut self.needs_confirmation);
         (is_stable && is_changed(current, evaluated)).then_some(is_second)
     }
 }
@@ -83,12 +83,12 @@ impl ReloadWatcher {
     /// already loaded.
     pub fn of(config: &Config) -> Self {
         let evaluated = snapshot_files(config);
-        Self { adapters: Some(of_adapters(&evaluated, config)), judged: evaluated, is_partial: false }
+        Self { adapters: Some(of_adapters(&evaluated, config)), evaluated, is_partial: false }
     }
 
     /// Forces a reload at the next poll. This also picks up schemas and secrets, which are not watched.
     pub fn force_reload(&mut self) {
-        self.judged.clear();
+        self.evaluated.clear();
         self.adapters = None;
     }
 
@@ -98,22 +98,22 @@ impl ReloadWatcher {
     /// can an error in another file. If errors persist, a partner with an invalid file stays unchanged, an invalid adapter or
     /// schema keeps all adapters and schemas unchanged, and everything else is applied.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
-        let mut polls = PollState { last: self.judged.clone(), is_doubted: false };
+        let mut polls = PollState { last: self.evaluated.clone(), needs_confirmation: false };
         // A task of its own, so that a slow database does not delay changed files. Dropping the set aborts it.
         let mut schemes = tokio::task::JoinSet::new();
         schemes.spawn(subjects::changed(Arc::clone(hub)));
         loop {
             tokio::select! {
                 Some(Ok(renewed)) = schemes.join_next() => return renewed,
-                () = tokio::time::sleep(EVERY) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
             let shared = Arc::clone(hub);
             let Ok(current) = tokio::task::spawn_blocking(move || snapshot_files(&shared.config)).await else { continue };
-            let Some(is_second) = polls.observe_snapshot(&current, &self.judged) else { continue };
+            let Some(is_second) = polls.observe_snapshot(&current, &self.evaluated) else { continue };
             let adapters = Some(of_adapters(&current, &hub.config));
             let (shared, untouched) = (Arc::clone(hub), adapters == self.adapters);
-            let evaluated = std::mem::replace(&mut self.judged, current);
-            match tokio::task::spawn_blocking(move || renewed(&shared, untouched)).await {
+            let evaluated = std::mem::replace(&mut self.evaluated, current);
+            match tokio::task::spawn_blocking(move || reload(&shared, untouched)).await {
                 Ok(Ok(reloaded)) if is_second || needs_no_confirmation(&reloaded, hub) => {
                     (self.adapters, self.is_partial) = (adapters, false);
                     return finish_reload(reloaded, hub);
@@ -126,7 +126,7 @@ impl ReloadWatcher {
                     }
                 }
                 Ok(read) => {
-                    (self.judged, polls.is_doubted) = (evaluated, true);
+                    (self.evaluated, polls.needs_confirmation) = (evaluated, true);
                     if let Err(faults) = read {
                         tracing::error!(error = %Faults(faults), "the changed adapter or partner files are invalid, keeping the current ones");
                     }
@@ -191,7 +191,7 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
 
 /// Loads the current files into a hub that shares the database, bus and person index. Adapters are not compiled again if they
 /// are `untouched`.
-fn renewed(hub: &Hub, untouched: bool) -> Result<ReloadResult, Vec<Fault>> {
+fn reload(hub: &Hub, untouched: bool) -> Result<ReloadResult, Vec<Fault>> {
     let digests = digests(hub)?;
     if untouched && MAPPING.iter().all(|part| digests.get(*part) == hub.process.plans.get(*part)) {
         return with_partners(hub, &digests);
@@ -210,7 +210,7 @@ fn renewed(hub: &Hub, untouched: bool) -> Result<ReloadResult, Vec<Fault>> {
     reloaded.process.plans.extend(digests);
     stamp_partner_change(&mut reloaded, hub);
     // All adapters are valid at this point.
-    reloaded.left_out.clear();
+    reloaded.failed_adapters.clear();
     Ok((reloaded, faults))
 }
 
@@ -220,7 +220,7 @@ fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>
     if !faults.is_empty() {
         return Err(faults);
     }
-    let adapters = connected(adapters, &hub.config.hub.systems, hub.file.as_deref())?;
+    let adapters = select_adapters(adapters, &hub.config.hub.systems, hub.file.as_deref())?;
     let context = SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() };
     let open = |spec: &AdapterSpec| sources::open(&spec.slug, &spec.source, &options_of(spec), &context);
     // An adapter that was skipped at startup for a missing secret must not block the reload of the others.
@@ -271,7 +271,7 @@ fn stamp_partner_change(reloaded: &mut Hub, old: &Hub) {
 /// digests. The digests of all other files stay as they were at startup.
 fn digests(hub: &Hub) -> Result<BTreeMap<String, String>, Vec<Fault>> {
     assets::extract_if_missing(&hub.config).map_err(|fault| vec![fault])?;
-    let mut digests = digest::plans(&hub.config, &hub.keys);
+    let mut digests = digest::config_digests(&hub.config, &hub.keys);
     digests.retain(|part, _| part == PARTNERS || MAPPING.contains(&part.as_str()));
     Ok(digests)
 }
@@ -288,7 +288,7 @@ mod tests {
     }
 
     /// Returns a configuration without adapters or policies, and with these partners in the folder `b`.
-    fn with(dir: &Path, slugs: &[&str]) -> Config {
+    fn config_with(dir: &Path, slugs: &[&str]) -> Config {
         let mut config = Config::load(None, Some(dir)).unwrap();
         let paths = &mut config.paths;
         for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
@@ -307,7 +307,7 @@ mod tests {
     #[test]
     fn a_start_without_the_partners_folder_keeps_last_good_copies() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = with(dir.path(), &["bank"]);
+        let mut config = config_with(dir.path(), &["bank"]);
         let keys = settings::keys::Keys::dry_run();
         let start = |config: &Config| {
             catalog::HubDefinitions::load_with(config, &keys, catalog::SecretsPolicy::Required, catalog::AT_START).map(drop)
@@ -323,7 +323,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn only_connected_adapters_are_reloaded() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = with(dir.path(), &[]);
+        let mut config = config_with(dir.path(), &[]);
         let funeral = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../adapters/funeral");
         std::os::unix::fs::symlink(funeral, dir.path().join("a/funeral")).unwrap();
         fs::create_dir(dir.path().join("a/draft")).unwrap();
@@ -338,13 +338,13 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn serving_extra_partitions_does_not_change_the_settings_digest() {
         let dir = tempfile::tempdir().unwrap();
-        let config = with(dir.path(), &[]);
+        let config = config_with(dir.path(), &[]);
         let store = db::Store::open(&config.store_url()).await.unwrap();
         store.migrate().await.unwrap();
         store.write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.3', 0, 0)", &[]).await.unwrap();
         store.close().await;
         let hub = Box::pin(Hub::open(config.clone(), None)).await.unwrap();
-        assert_eq!((hub.config.bus.partitions, &hub.process.plans), (4, &digest::plans(&config, &hub.keys)));
+        assert_eq!((hub.config.bus.partitions, &hub.process.plans), (4, &digest::config_digests(&config, &hub.keys)));
         hub.bus.close().await;
     }
 
@@ -352,7 +352,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_briefly_missing_file_does_not_remove_its_partner() {
         let dir = tempfile::tempdir().unwrap();
-        let config = with(dir.path(), &["bank"]);
+        let config = config_with(dir.path(), &["bank"]);
         let (file, copy) = (dir.path().join("b/bank.toml"), dir.path().join(".partners/bank.toml"));
         let mut watcher = ReloadWatcher::of(&config);
         let hub = Box::pin(Hub::open(config, None)).await.unwrap();
@@ -383,10 +383,10 @@ mod tests {
     fn a_pending_confirmation_is_reset_when_the_file_returns() {
         let (present, absent): (FileSnapshot, FileSnapshot) =
             (vec![(PathBuf::from("bank.toml"), (1, 1, 1, 1), true)], Vec::new());
-        let mut polls = PollState { last: present.clone(), is_doubted: false };
+        let mut polls = PollState { last: present.clone(), needs_confirmation: false };
         let seen = [&absent, &absent, &present, &present, &absent, &absent, &absent].map(|now| {
             let reading = polls.observe_snapshot(now, &present);
-            polls.is_doubted |= reading == Some(false);
+            polls.needs_confirmation |= reading == Some(false);
             reading
         });
         assert_eq!(seen, [None, Some(false), None, None, None, Some(false), Some(true)]);
@@ -396,7 +396,7 @@ mod tests {
     #[test]
     fn dangling_symlinks_are_watched_except_editor_locks() {
         let dir = tempfile::tempdir().unwrap();
-        let config = with(dir.path(), &[]);
+        let config = config_with(dir.path(), &[]);
         for name in ["b/bank.toml", "b/.#bank.toml"] {
             std::os::unix::fs::symlink("nowhere", dir.path().join(name)).unwrap();
         }
@@ -410,7 +410,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn an_invalid_partner_file_blocks_only_its_own_update() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = with(dir.path(), &["broken", "ended", "narrowed"]);
+        let mut config = config_with(dir.path(), &["broken", "ended", "narrowed"]);
         config.hub.partners = vec!["ended".to_owned()];
         let file = |slug: &str| dir.path().join(format!("b/{slug}.toml"));
         let mut watcher = ReloadWatcher::of(&config);
@@ -431,7 +431,11 @@ mod tests {
                 partners.flat_map(|one| one.agreements[0].fields.values().map(move |form| (one.slug.as_str(), form.as_str())));
             assert_eq!(forms.collect::<Vec<_>>(), [("broken", "plain"), ("narrowed", "masked")]);
             assert_eq!((Arc::ptr_eq(&reloaded.registry, &hub.registry), watcher.is_partial), (!reads_all, false));
-            assert_eq!(reloaded.process.plans[PARTNERS], digest::plans(&hub.config, &hub.keys)[PARTNERS], "as after a start");
+            assert_eq!(
+                reloaded.process.plans[PARTNERS],
+                digest::config_digests(&hub.config, &hub.keys)[PARTNERS],
+                "as after a start"
+            );
             assert!(reloaded.process.plans[db::process::RENEWED].parse::<i64>().unwrap() > hub.process.started_at);
         }
         hub.bus.close().await;
@@ -441,10 +445,10 @@ mod tests {
     #[test]
     fn becoming_readable_is_a_change_but_becoming_unreadable_is_not() {
         let dir = tempfile::tempdir().unwrap();
-        let readable = snapshot_files(&with(dir.path(), &["bank"]));
+        let readable = snapshot_files(&config_with(dir.path(), &["bank"]));
         let unreadable: FileSnapshot = readable.iter().map(|(file, stamp, _)| (file.clone(), *stamp, false)).collect();
         let seen = |now: &FileSnapshot, evaluated: &FileSnapshot| {
-            PollState { last: now.clone(), is_doubted: false }.observe_snapshot(now, evaluated)
+            PollState { last: now.clone(), needs_confirmation: false }.observe_snapshot(now, evaluated)
         };
         assert_eq!(
             [seen(&readable, &unreadable), seen(&unreadable, &readable), seen(&readable, &readable)],

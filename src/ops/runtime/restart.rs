@@ -13,7 +13,7 @@ use model::clock;
 use telemetry::record;
 
 /// Delay before a restart, since the cause of the panic may persist.
-const PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The time window in which panics are counted.
 const PANIC_WINDOW: Duration = Duration::from_secs(600);
 
@@ -46,7 +46,7 @@ pub async fn run<F: Future<Output = ()>>(cancel: CancellationToken, mut begin: i
             return;
         }
         note_panic();
-        clock::pause(PAUSE, &cancel).await;
+        clock::pause(RESTART_DELAY, &cancel).await;
     }
 }
 

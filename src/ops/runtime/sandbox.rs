@@ -92,13 +92,13 @@ impl Sandbox {
 /// The database failed.
 pub async fn seed_household(hub: &Hub, partner: &str) -> Result<(), Fault> {
     sign(hub, AUTHORISATION_NO, &ACCOUNTS).await?;
-    ask(hub, "found", Some("HD-SANDBOX-1"), "sandbox", None).await?;
+    start_verification(hub, "found", Some("HD-SANDBOX-1"), "sandbox", None).await?;
     if let Some(kinds) = other_kinds(hub, partner) {
         let list = CodeLists::embedded().get("query_kind");
         let all: Vec<&str> = list.iter().flat_map(|list| &list.entries).map(|entry| entry.code.as_str()).collect();
         sign(hub, ALL_KINDS_AUTHORISATION_NO, &all).await?;
         // Derive the request number from the content, because the partner file may name other kinds at the next start.
-        ask(hub, "found", None, "sandbox", Some(kinds)).await?;
+        start_verification(hub, "found", None, "sandbox", Some(kinds)).await?;
     }
     Ok(())
 }
@@ -125,12 +125,18 @@ async fn sign(hub: &Hub, no: &str, scope: &[&str]) -> Result<(), Fault> {
 /// # Errors
 /// The outcome is unknown, or the database failed.
 pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Result<usize, Fault> {
-    ask(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
+    start_verification(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
 }
 
 /// Starts a verification for the account kinds, through which the simulated banks produce the outcome, plus any extra
 /// `kinds`.
-async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds: Option<&[String]>) -> Result<usize, Fault> {
+async fn start_verification(
+    hub: &Hub,
+    outcome: &str,
+    request_no: Option<&str>,
+    by: &str,
+    kinds: Option<&[String]>,
+) -> Result<usize, Fault> {
     let Some((_, name, number)) = CITIZENS.iter().find(|(label, ..)| *label == outcome) else {
         return Err(unknown("outcome", &CITIZENS.map(|(label, ..)| label)));
     };
@@ -145,7 +151,7 @@ async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds
     let body = serde_json::from_value(body).map_err(|_| unknown("request", request_no.as_slice()))?;
     match request::begin(&hub.books(), &body, by).await? {
         RequestOutcome::Open { queries, .. } => Ok(queries),
-        RequestOutcome::Known { .. } => Ok(0),
+        RequestOutcome::Duplicate { .. } => Ok(0),
         RequestOutcome::Refused { fault, .. } => Err(fault),
     }
 }

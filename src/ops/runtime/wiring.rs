@@ -25,7 +25,11 @@ impl Hub {
 
     /// Returns the context of asset verification: the database, the keys and the list of providers.
     pub fn books(&self) -> VerificationStore {
-        VerificationStore { store: self.store.clone(), keys: self.keys.clone(), roll: ProviderRegistry::new(&self.agreements) }
+        VerificationStore {
+            store: self.store.clone(),
+            keys: self.keys.clone(),
+            providers: ProviderRegistry::new(&self.agreements),
+        }
     }
 
     /// Returns the allowed values of metric labels: system, subscription and queue names.
@@ -73,8 +77,8 @@ impl Hub {
             index: Arc::<StoreIndex>::clone(&self.index),
             keys: self.keys.clone(),
             hash: KeyedHash::new(&self.keys.hmac),
-            registers: registers(),
-            child: self.child.clone(),
+            projections: registers(),
+            probe: self.child.clone(),
             batch: self.config.router.batch,
             linger: self.config.router.linger,
             prefetch: self.config.bus.prefetch,

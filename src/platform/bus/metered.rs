@@ -16,7 +16,7 @@ use telemetry::{
 };
 
 /// How long a confirm counts as proof that publishing works. Without traffic, a small probe is sent at this interval.
-const FRESH: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The number of messages that this process has acknowledged or dead-lettered per queue, since the last [`Self::take`].
 #[derive(Debug, Default)]
@@ -41,14 +41,14 @@ impl SettledCounts {
 /// A bus wrapper that records metrics and publishing health.
 pub struct MeteredBus {
     inner: Arc<dyn Bus>,
-    departures: Arc<SettledCounts>,
+    settled: Arc<SettledCounts>,
     publishing: PassiveHealth,
 }
 
 impl MeteredBus {
     /// Wraps `inner`, counting settled messages in `settled`.
     pub fn new(inner: Arc<dyn Bus>, settled: Arc<SettledCounts>) -> Self {
-        Self { inner, departures: settled, publishing: PassiveHealth::default() }
+        Self { inner, settled, publishing: PassiveHealth::default() }
     }
 
     fn record_health(&self, confirms: &[Confirm]) {
@@ -81,7 +81,7 @@ impl Bus for MeteredBus {
 
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         let inner = self.inner.consume(queue, prefetch).await?;
-        Ok(Box::new(MeteredConsumer { inner, queue: queue.name(), departures: Arc::clone(&self.departures) }))
+        Ok(Box::new(MeteredConsumer { inner, queue: queue.name(), settled: Arc::clone(&self.settled) }))
     }
 
     async fn depth(&self, queue: &Queue) -> Result<Depth, Error> {
@@ -90,9 +90,9 @@ impl Bus for MeteredBus {
 
     async fn takes_messages(&self) -> Result<(), Error> {
         self.inner.depth(&Queue::Records(0)).await?;
-        match self.publishing.status(FRESH) {
-            HealthStatus::Works => return Ok(()),
-            HealthStatus::Refuses => return Err(self.inner.refusal()),
+        match self.publishing.status(PROBE_INTERVAL) {
+            HealthStatus::Healthy => return Ok(()),
+            HealthStatus::Rejecting => return Err(self.inner.refusal()),
             HealthStatus::Unknown => {}
         }
         let result = self.inner.takes_messages().await;
@@ -110,7 +110,7 @@ impl Bus for MeteredBus {
 struct MeteredConsumer {
     inner: Box<dyn Consumer>,
     queue: String,
-    departures: Arc<SettledCounts>,
+    settled: Arc<SettledCounts>,
 }
 
 #[async_trait]
@@ -123,7 +123,7 @@ impl Consumer for MeteredConsumer {
         self.inner.settle(verdicts).await?;
         let count = verdicts.iter().filter(|(_, settle)| *settle != Settle::Requeue).count();
         if count > 0 {
-            self.departures.add(&self.queue, count as u64);
+            self.settled.add(&self.queue, count as u64);
         }
         Ok(())
     }

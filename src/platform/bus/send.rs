@@ -43,7 +43,7 @@ pub enum PublishOutcome {
     /// Publishing was cancelled. The caller must treat the whole batch as unpublished.
     Stopped,
     /// Some messages in `remaining` exceed `limit` bytes. The caller dead-letters those and publishes the rest.
-    TooLarge { limit: usize, left: Vec<Ordered> },
+    TooLarge { limit: usize, remaining: Vec<Ordered> },
 }
 
 /// Publishes a batch, retrying each unconfirmed message and the later ones of its key with exponential backoff. Ends when all
@@ -80,7 +80,7 @@ async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToke
         match until_stored(bus, round, cancel).await {
             PublishOutcome::All => {}
             PublishOutcome::Stopped => return PublishOutcome::Stopped,
-            PublishOutcome::TooLarge { limit, left: mut remaining } => {
+            PublishOutcome::TooLarge { limit, remaining: mut remaining } => {
                 remaining.extend(rest.flatten());
                 return PublishOutcome::TooLarge { limit, left: remaining };
             }
@@ -251,9 +251,7 @@ mod tests {
 
         // A caller that must dead-letter a message also gets the later rounds back.
         let bus = Scripted { answers: Mutex::new(vec![vec![Stored, TooLarge { limit: 9 }]]), ..Scripted::default() };
-        let PublishOutcome::TooLarge { left: remaining, .. } = publish(&bus, batch, &cancel).await else {
-            panic!("one is too large")
-        };
+        let PublishOutcome::TooLarge { remaining, .. } = publish(&bus, batch, &cancel).await else { panic!("one is too large") };
         assert_eq!(remaining.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>(), ["by1", "ax2"]);
     }
 

@@ -7,7 +7,7 @@ use aws_lc_rs::{digest, hmac};
 
 /// SHA-256.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
-    whole(digest::digest(&digest::SHA256, bytes).as_ref())
+    to_array(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 /// HMAC-SHA-256 under one key, ready for use.
@@ -21,7 +21,7 @@ impl Mac {
     }
 
     pub fn of(&self, bytes: &[u8]) -> [u8; 32] {
-        whole(hmac::sign(&self.0, bytes).as_ref())
+        to_array(hmac::sign(&self.0, bytes).as_ref())
     }
 }
 
@@ -36,7 +36,7 @@ pub fn framed<P: AsRef<[u8]>>(beginning: &[u8], parts: impl IntoIterator<Item = 
     bytes
 }
 
-fn whole(hash: &[u8]) -> [u8; 32] {
+fn to_array(hash: &[u8]) -> [u8; 32] {
     let mut bytes = [0; 32];
     bytes.copy_from_slice(hash);
     bytes

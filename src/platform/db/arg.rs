@@ -56,7 +56,7 @@ impl From<Option<String>> for Arg {
 }
 
 impl Store {
-    fn unfold(&self, sql: &str) -> String {
+    fn expand_rows(&self, sql: &str) -> String {
         match self.backend {
             Backend::Sqlite => rows::over_jsonb(sql),
             Backend::Postgres => sql.replace("{rows}", "jsonb_array_elements(CAST($1 AS jsonb)) AS t(value)"),
@@ -80,7 +80,8 @@ pub(super) fn bind(store: &Store, sql: &str, args: &[Arg]) -> sqlx::query::Query
         (Backend::Postgres, Some(Arg::Rows(rows))) => rows.columns(),
         _ => None,
     };
-    let text = columns.as_ref().map_or_else(|| store.unfold(sql), |columns| rows::over_columns(sql, columns.len(), args.len()));
+    let text =
+        columns.as_ref().map_or_else(|| store.expand_rows(sql), |columns| rows::over_columns(sql, columns.len(), args.len()));
     let mut columns = columns.into_iter().flatten();
     let query = args.iter().enumerate().fold(sqlx::query(AssertSqlSafe(text)), |query, (index, arg)| match arg {
         Arg::Text(text) if has_rows && index == 0 => query.bind(escaped_without_nul(text).into_owned()),

@@ -30,13 +30,13 @@ pub enum ConnectError {
     #[error("the server has no database of that name")]
     NoDatabase,
     #[error("it has reached the connection limit for this user")]
-    Full,
+    TooManyConnections,
     #[error("{}", multi_host::UNREADABLE)]
     Unreadable,
     #[error("{0}")]
     Incompatible(Incompatibility),
     #[error("{0}")]
-    Hindered(ServerMisconfiguration),
+    Misconfigured(ServerMisconfiguration),
     /// Another error, with the database's error code.
     #[error("it rejected the connection (code {0})")]
     Refused(String),
@@ -58,19 +58,22 @@ impl From<sqlx::Error> for ConnectError {
             if multi_host::is_unreadable(&text) {
                 return Self::Unreadable;
             }
-            return multi_host::certificate_rejection(&text).map_or(Self::Unreachable, |reason| Self::Certificate(reason.to_owned()));
+            return multi_host::certificate_rejection(&text)
+                .map_or(Self::Unreachable, |reason| Self::Certificate(reason.to_owned()));
         };
         if let Some(misconfiguration) = ServerMisconfiguration::of(&**database) {
-            return Self::Hindered(misconfiguration);
+            return Self::Misconfigured(misconfiguration);
         }
         let code = database.code().unwrap_or_default();
         match code.get(..2) {
             // A query's arguments were bound to another client's prepared statement of the same name.
-            Some("08") if routine(&**database) == Some("exec_bind_message") => Self::Hindered(ServerMisconfiguration::Pooler),
+            Some("08") if routine(&**database) == Some("exec_bind_message") => {
+                Self::Misconfigured(ServerMisconfiguration::Pooler)
+            }
             Some("28") => Self::Credentials,
             // MariaDB's unknown database is 42000, with its own number in the message only.
             Some("3D") => Self::NoDatabase,
-            Some("53") if code == "53300" => Self::Full,
+            Some("53") if code == "53300" => Self::TooManyConnections,
             Some("08" | "57" | "53") => Self::Unreachable,
             _ => Self::Refused(code.into_owned()),
         }
@@ -147,7 +150,7 @@ mod tests {
     }
 
     /// Starts a fake PostgreSQL server that rejects every client with this code and message.
-    fn refusing(code: &str, message: &[u8]) -> std::net::SocketAddr {
+    fn rejecting_server(code: &str, message: &[u8]) -> std::net::SocketAddr {
         use std::io::{Read, Write};
         let mut fields = format!("SFATAL\0VFATAL\0C{code}\0M").into_bytes();
         fields.extend_from_slice(message);
@@ -170,7 +173,7 @@ mod tests {
     #[tokio::test]
     async fn wrong_password_or_database_error_has_a_hint() {
         for (code, hint) in [("28P01", "user and password"), ("28000", "pg_hba.conf"), ("3D000", "createdb")] {
-            let (one, other) = (refusing(code, b"no"), refusing(code, b"no"));
+            let (one, other) = (rejecting_server(code, b"no"), rejecting_server(code, b"no"));
             for servers in [one.to_string(), format!("{one},{other}")] {
                 let url = format!("postgres://hub@{servers}/hub?sslmode=disable");
                 let fault = crate::Store::open(&url).await.err().unwrap().fault();
@@ -181,7 +184,7 @@ mod tests {
 
     #[tokio::test]
     async fn unencoded_percent_sign_is_a_url_error() {
-        let url = format!("postgres://hub:hush%ffa@{}/hub?sslmode=disable", refusing("3D000", b"no"));
+        let url = format!("postgres://hub:hush%ffa@{}/hub?sslmode=disable", rejecting_server("3D000", b"no"));
         assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), ConnectError::Url);
         let message = crate::Store::open(&url).await.err().unwrap().fault().to_string();
         assert!(message.contains("CH-8001") && message.contains("%25") && !message.contains("hush"), "{message}");
@@ -190,7 +193,7 @@ mod tests {
     /// The error must point to `lc_messages`, not to the network or the disk.
     #[tokio::test]
     async fn reports_a_gbk_server_error_as_unreadable() {
-        let url = format!("postgres://hub@{}/hub?sslmode=disable", refusing("28P01", b"\xb4\xed\xce\xf3"));
+        let url = format!("postgres://hub@{}/hub?sslmode=disable", rejecting_server("28P01", b"\xb4\xed\xce\xf3"));
         assert_eq!(connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err(), ConnectError::Unreadable);
         let fault = crate::Store::open(&url).await.err().unwrap().fault();
         assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains("lc_messages"), "{fault}");

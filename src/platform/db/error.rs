@@ -20,17 +20,17 @@ pub const NO_ROOM: Code = Code::new(8004);
 pub const POOLED: Code = Code::new(8006);
 
 /// The reason why a SQLite database is [unreachable](Error::Unreachable) until the next start.
-pub const GONE: &str = "its file or its `-wal` file was removed, moved or replaced while the hub was running";
+pub const FILE_GONE: &str = "its file or its `-wal` file was removed, moved or replaced while the hub was running";
 
 pub(super) const READ_ONLY: &str = "it is read-only, like a standby or a paused recovery (code 25006)";
-const TIME_IS_UP: &str = "the server cancelled the statement, as it does on a server-side timeout";
-const NO_URL: &str = "the URL is invalid";
-const NO_USE: &str = "its URL is unusable";
-const NO_LOGIN: &str = "authentication failed";
+const SERVER_TIMEOUT: &str = "the server cancelled the statement, as it does on a server-side timeout";
+const INVALID_URL: &str = "the URL is invalid";
+const UNUSABLE_URL: &str = "its URL is unusable";
+const LOGIN_REJECTED: &str = "authentication failed";
 const NO_DATABASE: &str = "the server has no database of that name";
 /// A pool keeps retrying while the server is down or full, and finally reports only a timeout.
 const NO_CONNECTION: &str = "timed out waiting for a connection";
-const LACKING: &str = "a table, column or permission is missing";
+const MISSING_OBJECT: &str = "a table, column or permission is missing";
 /// Prepared statement names are per connection, so behind a pooler another client's statement may run.
 const STATEMENT_MISMATCH: &str = "the result does not match the statement that was sent";
 const DAMAGED: &str = "the database file is damaged";
@@ -43,14 +43,14 @@ pub enum Error {
     #[error("{FAILED}: a statement failed: {0}")]
     Failed(String),
     #[error("{WRITE_CONFLICT}: conflict with a concurrent write: {0}")]
-    Taken(String),
+    Conflict(String),
     #[error("{FAILED}: the migration failed: {0}")]
     Migration(String),
     #[error("{NO_ROOM}: the database cannot write to its disk: {0}")]
     NoRoom(String),
     /// The database, its content or the data to be written is incompatible with this hub. The inner error has its own code.
     #[error("{0}")]
-    Unfit(Box<Fault>),
+    Incompatible(Box<Fault>),
 }
 
 impl Error {
@@ -59,19 +59,19 @@ impl Error {
     pub fn is_infrastructure_error(&self) -> bool {
         match self {
             Self::Unreachable(_) | Self::NoRoom(_) => true,
-            Self::Failed(reason) => reason.starts_with(LACKING),
-            Self::Unfit(fault) => [POOLED, MISCONFIGURED].contains(&fault.code),
-            Self::Taken(_) | Self::Migration(_) => false,
+            Self::Failed(reason) => reason.starts_with(MISSING_OBJECT),
+            Self::Incompatible(fault) => [POOLED, MISCONFIGURED].contains(&fault.code),
+            Self::Conflict(_) | Self::Migration(_) => false,
         }
     }
 
     pub fn fault(&self) -> Fault {
         match self {
             Self::Unreachable(reason) => Fault::new(UNREACHABLE, self.to_string()).hint(hint_for(reason)),
-            Self::Taken(_) => Fault::new(WRITE_CONFLICT, self.to_string()).hint("try again"),
+            Self::Conflict(_) => Fault::new(WRITE_CONFLICT, self.to_string()).hint("try again"),
             Self::NoRoom(_) => Fault::new(NO_ROOM, self.to_string())
                 .hint("free up space on the database's disk, and the hub resumes automatically"),
-            Self::Unfit(fault) => Fault::clone(fault),
+            Self::Incompatible(fault) => Fault::clone(fault),
             Self::Failed(reason) if reason.starts_with(DAMAGED) => {
                 Fault::new(FAILED, self.to_string()).hint("restore the database from a complete backup")
             }
@@ -85,17 +85,17 @@ impl Error {
 /// Returns the hint for an unreachable database, chosen by the prefix of the reason.
 fn hint_for(message: &str) -> &'static str {
     let hints = [
-        (multi_host::UNREADABLE, multi_host::READ_THE_LOG),
+        (multi_host::UNREADABLE, multi_host::SERVER_LOG_HINT),
         (
-            GONE,
+            FILE_GONE,
             "free up disk space, put back a moved database file but not its `-wal`, then stop the hub (do not kill it) and \
              start it again",
         ),
         (READ_ONLY, "promote it, or point `store.url` at the primary"),
-        (TIME_IS_UP, "check which sessions hold locks, and raise `lock_timeout` and `statement_timeout` for the hub's user"),
-        (NO_URL, "correct `store.url`, and write a `%` in the password as `%25`"),
-        (NO_USE, multi_host::CORRECT_ADDRESS),
-        (NO_LOGIN, "check the user and password in `store.url` (write `%` as `%25`), and the server's pg_hba.conf"),
+        (SERVER_TIMEOUT, "check which sessions hold locks, and raise `lock_timeout` and `statement_timeout` for the hub's user"),
+        (INVALID_URL, "correct `store.url`, and write a `%` in the password as `%25`"),
+        (UNUSABLE_URL, multi_host::FIX_URL_HINT),
+        (LOGIN_REJECTED, "check the user and password in `store.url` (write `%` as `%25`), and the server's pg_hba.conf"),
         (NO_DATABASE, "create the database (`createdb`), or correct its name in `store.url`"),
         (NO_CONNECTION, "check `store.url`, that the server is running, and that it has a connection left (`civilhub doctor`)"),
     ];
@@ -106,7 +106,7 @@ fn hint_for(message: &str) -> &'static str {
 /// Returns the reason if PostgreSQL rejected the login or the database name, where retrying would not help.
 pub(super) fn login_rejection(error: &sqlx::Error) -> Option<&'static str> {
     match error.as_database_error()?.code().as_deref()? {
-        "28000" | "28P01" => Some(NO_LOGIN),
+        "28000" | "28P01" => Some(LOGIN_REJECTED),
         "3D000" => Some(NO_DATABASE),
         _ => None,
     }
@@ -125,10 +125,10 @@ pub(super) fn unusable(error: &sqlx::Error) -> Option<&'static str> {
 impl From<sqlx::Error> for Error {
     fn from(error: sqlx::Error) -> Self {
         if let Some(reason) = unusable(&error) {
-            return Self::Unreachable(format!("{NO_USE}: {reason}"));
+            return Self::Unreachable(format!("{UNUSABLE_URL}: {reason}"));
         }
         match &error {
-            sqlx::Error::Configuration(cause) => Self::Unreachable(format!("{NO_URL}: {cause}")),
+            sqlx::Error::Configuration(cause) => Self::Unreachable(format!("{INVALID_URL}: {cause}")),
             sqlx::Error::PoolTimedOut => Self::Unreachable(NO_CONNECTION.to_owned()),
             sqlx::Error::Io(_) | sqlx::Error::Tls(_) | sqlx::Error::PoolClosed | sqlx::Error::WorkerCrashed => {
                 Self::Unreachable(error.to_string())
@@ -139,7 +139,7 @@ impl From<sqlx::Error> for Error {
             // A database error's detail may quote row values, so only its code and constraint leave this module.
             sqlx::Error::Database(database) => {
                 if let Some(misconfiguration) = ServerMisconfiguration::of(&**database) {
-                    return Self::Unfit(Box::new(misconfiguration.fault()));
+                    return Self::Incompatible(Box::new(misconfiguration.fault()));
                 }
                 let code = database.code().unwrap_or_default();
                 if let Some(reason) = login_rejection(&error) {
@@ -148,11 +148,11 @@ impl From<sqlx::Error> for Error {
                 let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
                 match &*code {
                     "25006" => Self::Unreachable(READ_ONLY.to_owned()),
-                    code if is_timeout(code) => Self::Unreachable(format!("{TIME_IS_UP} (code {code})")),
+                    code if is_timeout(code) => Self::Unreachable(format!("{SERVER_TIMEOUT} (code {code})")),
                     code if is_unavailable(code) => Self::Unreachable(text),
-                    code if is_conflict(code) || database.is_unique_violation() => Self::Taken(text),
+                    code if is_conflict(code) || database.is_unique_violation() => Self::Conflict(text),
                     code if is_no_room(code) => Self::NoRoom(text),
-                    code if is_missing_object(code, database.message()) => Self::Failed(format!("{LACKING} ({text})")),
+                    code if is_missing_object(code, database.message()) => Self::Failed(format!("{MISSING_OBJECT} ({text})")),
                     code if is_damaged(code) => Self::Failed(format!("{DAMAGED} ({text})")),
                     "22P03" => Self::Failed(format!("{STATEMENT_MISMATCH} ({text})")),
                     _ => Self::Failed(text),
@@ -173,7 +173,7 @@ impl From<MigrateError> for Error {
         };
         match Self::from(cause) {
             Self::Failed(reason) if reason.starts_with(DAMAGED) || reason.starts_with(STATEMENT_MISMATCH) => Self::Failed(reason),
-            Self::Failed(_) | Self::Taken(_) => Self::Migration(text),
+            Self::Failed(_) | Self::Conflict(_) => Self::Migration(text),
             other => other,
         }
     }
@@ -216,7 +216,7 @@ pub enum ServerMisconfiguration {
     #[error("a connection pooler between the hub and PostgreSQL rejects the parameter `extra_float_digits`")]
     Parameter,
     #[error("the user has no permission to connect to the database")]
-    NoRight,
+    NoPermission,
 }
 
 impl ServerMisconfiguration {
@@ -228,7 +228,7 @@ impl ServerMisconfiguration {
             "08P01" if matches!(routine(error), Some("exec_bind_message" | "PortalSetResultFormat")) => Some(Self::Pooler),
             // PgBouncer uses one code for all rejections.
             "08P01" if error.message().contains("extra_float_digits") => Some(Self::Parameter),
-            "42501" if routine(error) == Some("CheckMyDatabase") => Some(Self::NoRight),
+            "42501" if routine(error) == Some("CheckMyDatabase") => Some(Self::NoPermission),
             _ => None,
         }
     }
@@ -244,7 +244,7 @@ impl ServerMisconfiguration {
                 POOLED,
                 "set `ignore_startup_parameters = extra_float_digits` in PgBouncer, or point `store.url` directly at the server",
             ),
-            Self::NoRight => (MISCONFIGURED, "as the database's owner, run `GRANT CONNECT ON DATABASE … TO …`"),
+            Self::NoPermission => (MISCONFIGURED, "as the database's owner, run `GRANT CONNECT ON DATABASE … TO …`"),
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn server_timeout_hint_names_the_timeout_settings() {
         assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_timeout), [true, true, false, false]);
-        assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
+        assert!(Error::Unreachable(format!("{SERVER_TIMEOUT} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::{
 use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
 use tokio::sync::Mutex;
 
-use super::{Error, GONE, UNREACHABLE, with_timeout};
+use super::{Error, FILE_GONE, UNREACHABLE, with_timeout};
 use errors::Fault;
 use files::durable::{if_exists, is_same_file};
 use settings::sqlite;
@@ -34,7 +34,7 @@ pub fn reject_orphaned_wal(url: &str) -> Result<(), Error> {
         let text = format!("the database file `{}` is missing, but its `-wal` with the latest changes exists", file.display());
         let hint =
             "put the database file back, or restore a backup if it is lost. To start with an empty database, remove the `-wal`";
-        return Err(Error::Unfit(Box::new(Fault::new(UNREACHABLE, text).hint(hint))));
+        return Err(Error::Incompatible(Box::new(Fault::new(UNREACHABLE, text).hint(hint))));
     }
     Ok(())
 }
@@ -42,7 +42,7 @@ pub fn reject_orphaned_wal(url: &str) -> Result<(), Error> {
 /// Watches a SQLite database's files from its first transaction on. Only the holder of the write lock runs the checks.
 #[derive(Default)]
 pub(super) struct FileGuard {
-    held: Mutex<Option<GuardedFiles>>,
+    guarded: Mutex<Option<GuardedFiles>>,
     is_lost: AtomicBool,
 }
 
@@ -53,38 +53,38 @@ struct GuardedFiles {
     /// The database file and its WAL. `None` for an in-memory database.
     files: Option<(FileIdentity, FileIdentity)>,
     /// Whether the files were checked at the end of the last transaction.
-    is_seen: bool,
+    is_checked: bool,
 }
 
 struct FileIdentity {
     path: String,
-    first: Metadata,
+    original: Metadata,
 }
 
 impl FileGuard {
     /// Fails permanently once a file has gone missing. Reads fail too, because a new connection would create an empty file or
     /// WAL and ruin the recovery.
     pub(super) fn ensure_intact(&self) -> Result<(), Error> {
-        if self.is_lost.load(Ordering::Acquire) { Err(Error::Unreachable(GONE.to_owned())) } else { Ok(()) }
+        if self.is_lost.load(Ordering::Acquire) { Err(Error::Unreachable(FILE_GONE.to_owned())) } else { Ok(()) }
     }
 
     /// Runs before a transaction. Checks the files if the last transaction failed before its check, as on a full disk,
     /// because the pool may now open a new connection.
-    pub(super) async fn before(&self, readers: &AnyPool) -> Result<(), Error> {
+    pub(super) async fn before_transaction(&self, readers: &AnyPool) -> Result<(), Error> {
         self.ensure_intact()?;
-        let mut guarded = self.held.lock().await;
+        let mut guarded = self.guarded.lock().await;
         let Some(files) = guarded.as_mut() else {
             *guarded = Some(with_timeout(GuardedFiles::of(readers)).await?);
             return Ok(());
         };
-        if mem::take(&mut files.is_seen) { Ok(()) } else { self.check_files(files).await }
+        if mem::take(&mut files.is_checked) { Ok(()) } else { self.check_files(files).await }
     }
 
     /// Checks after a commit that it went to the right files.
-    pub(super) async fn after(&self) -> Result<(), Error> {
-        let mut guarded = self.held.lock().await;
+    pub(super) async fn after_commit(&self) -> Result<(), Error> {
+        let mut guarded = self.guarded.lock().await;
         let Some(files) = guarded.as_mut() else { return Ok(()) };
-        files.is_seen = true;
+        files.is_checked = true;
         self.check_files(files).await
     }
 
@@ -95,7 +95,7 @@ impl FileGuard {
             return Ok(());
         }
         self.is_lost.store(true, Ordering::Release);
-        let fault = Error::Unreachable(GONE.to_owned()).fault();
+        let fault = Error::Unreachable(FILE_GONE.to_owned()).fault();
         tracing::error!(code = %fault.code, error = %fault, "the database rejects all work until the hub is restarted");
         // If the WAL is gone, checkpoint it, or its content is lost when this process exits. A WAL that is still in place is
         // kept, because the database file may be the one that was lost.
@@ -109,7 +109,7 @@ impl FileGuard {
     /// Closes the dedicated connection. Call it after all others, because the last connection checkpoints the WAL and this
     /// one has the right WAL open.
     pub(super) async fn close(&self) {
-        let guarded = self.held.lock().await.take();
+        let guarded = self.guarded.lock().await.take();
         if let Some(guarded) = guarded {
             let _ = guarded.connection.close().await;
         }
@@ -122,17 +122,17 @@ impl GuardedFiles {
         let rows = sqlx::query(FILE).fetch_all(&mut connection).await?;
         let file = rows.first().and_then(|row| row.try_get::<String, _>(0).ok()).unwrap_or_default();
         let log = FileIdentity::at(format!("{file}-wal"));
-        Ok(Self { connection, files: FileIdentity::at(file).zip(log), is_seen: false })
+        Ok(Self { connection, files: FileIdentity::at(file).zip(log), is_checked: false })
     }
 }
 
 impl FileIdentity {
     fn at(path: String) -> Option<Self> {
-        Some(Self { first: fs::metadata(&path).ok()?, path })
+        Some(Self { original: fs::metadata(&path).ok()?, path })
     }
 
     fn is_gone(&self) -> bool {
-        if_exists(fs::metadata(&self.path)).is_ok_and(|now| now.is_none_or(|now| !is_same_file(&now, &self.first)))
+        if_exists(fs::metadata(&self.path)).is_ok_and(|now| now.is_none_or(|now| !is_same_file(&now, &self.original)))
     }
 }
 
@@ -160,7 +160,7 @@ mod tests {
         open(file).await.read("SELECT COUNT(*) FROM one", &[]).await.unwrap()[0].int(0)
     }
 
-    fn is_told<T>(result: Result<T, Error>) -> bool {
+    fn is_file_gone_error<T>(result: Result<T, Error>) -> bool {
         result.is_err_and(|error| error.is_infrastructure_error() && error.fault().to_string().contains("do not kill"))
     }
 
@@ -175,8 +175,11 @@ mod tests {
             if is_replaced {
                 fs::write(&target, "").unwrap();
             }
-            assert!(is_told(store.write(ROW, &[]).await), "{name}");
-            assert!(is_told(store.check_writable().await) && is_told(store.read("SELECT 1", &[]).await), "{name}");
+            assert!(is_file_gone_error(store.write(ROW, &[]).await), "{name}");
+            assert!(
+                is_file_gone_error(store.check_writable().await) && is_file_gone_error(store.read("SELECT 1", &[]).await),
+                "{name}"
+            );
             if target == file {
                 fs::rename(&moved_to, &file).unwrap();
             }
@@ -207,7 +210,7 @@ mod tests {
         let store = with_a_row(&file).await;
         drop(store.begin().await.unwrap());
         fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
-        assert!(is_told(store.begin().await));
+        assert!(is_file_gone_error(store.begin().await));
         fs::copy(&file, &copy).unwrap();
         assert_eq!(rows(&copy).await, 1);
     }
@@ -231,6 +234,6 @@ mod tests {
         other.close().await;
         store.write(ROW, &[]).await.unwrap();
         fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
-        assert!(is_told(store.write(ROW, &[]).await), "the WAL is next to the file, not next to the symlink");
+        assert!(is_file_gone_error(store.write(ROW, &[]).await), "the WAL is next to the file, not next to the symlink");
     }
 }

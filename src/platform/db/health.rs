@@ -13,7 +13,7 @@ pub use super::{
 };
 
 /// The estimated migration speed on two shared cores, in rows per second.
-const ROWS_A_SECOND: u64 = 200_000;
+const ROWS_PER_SECOND: u64 = 200_000;
 
 /// The largest SQLite file that gets an integrity check, in bytes. The check takes seconds, cannot be cancelled, and blocks
 /// WAL truncation in a running hub.
@@ -48,12 +48,12 @@ pub struct MigrationInfo {
 #[derive(Debug, Clone, Default)]
 pub struct HealthReport {
     /// How far the local clock is ahead of the database's, in milliseconds. `None` for SQLite.
-    pub ahead: Option<i64>,
-    pub steps: Vec<MigrationInfo>,
+    pub clock_skew_ms: Option<i64>,
+    pub migrations: Vec<MigrationInfo>,
     /// The server settings. PostgreSQL only.
     pub setup: Option<ServerSetup>,
     /// The user's permissions. PostgreSQL only.
-    pub rights: Option<UserPrivileges>,
+    pub privileges: Option<UserPrivileges>,
 }
 
 /// Connects to the database and reports its clock skew, migrations, settings and permissions.
@@ -70,7 +70,7 @@ pub async fn inspect(url: &str, timeout: Duration) -> Result<HealthReport, Conne
             if postgres { Some(ServerSetup::of(&mut connection).await?.with_standbys(&mut connection).await) } else { None };
         let privileges =
             if postgres { Some(UserPrivileges::of(&mut connection).await?.with_limits(&mut connection).await) } else { None };
-        Ok(HealthReport { ahead, steps: compare(applied, setup.as_ref()), setup, rights: privileges })
+        Ok(HealthReport { clock_skew_ms: ahead, migrations: compare(applied, setup.as_ref()), setup, privileges })
     };
     let report = tokio::time::timeout(timeout, report).await.unwrap_or(Err(ConnectError::Unreachable));
     let _ = tokio::time::timeout(timeout, connection.close()).await;
@@ -78,7 +78,7 @@ pub async fn inspect(url: &str, timeout: Duration) -> Result<HealthReport, Conne
 }
 
 /// Runs a query on a new connection with a timeout. Returns no rows if a table is missing.
-pub(super) async fn ask(url: &str, sql: String, timeout: Duration) -> Result<Vec<sqlx::any::AnyRow>, ConnectError> {
+pub(super) async fn query_once(url: &str, sql: String, timeout: Duration) -> Result<Vec<sqlx::any::AnyRow>, ConnectError> {
     let mut connection = connect(url, timeout).await?;
     let result = tokio::time::timeout(timeout, sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection)).await;
     let _ = tokio::time::timeout(timeout, connection.close()).await;
@@ -100,10 +100,10 @@ pub async fn estimate_duration(url: &str, pending: &[MigrationInfo], timeout: Du
             true => format!("SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE oid = to_regclass('{table}')"),
             false => format!("SELECT MAX(rowid) - (SELECT MIN(rowid) FROM {table}) FROM {table}"),
         };
-        let found = ask(url, sql, timeout).await?;
+        let found = query_once(url, sql, timeout).await?;
         rows += found.first().and_then(|row| u64::try_from(row.try_get::<i64, _>(0).ok()?).ok()).unwrap_or_default();
     }
-    Ok(Duration::from_secs(rows / ROWS_A_SECOND))
+    Ok(Duration::from_secs(rows / ROWS_PER_SECOND))
 }
 
 /// Runs SQLite's `quick_check` and returns whether it passed, or `None` if the file is too large to check.
@@ -111,12 +111,13 @@ pub async fn estimate_duration(url: &str, pending: &[MigrationInfo], timeout: Du
 /// # Errors
 /// The database cannot be used.
 pub async fn passes_integrity_check(url: &str, timeout: Duration) -> Result<Option<bool>, ConnectError> {
-    let size = ask(url, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size".to_owned(), timeout).await?;
+    let size =
+        query_once(url, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size".to_owned(), timeout).await?;
     if size.first().and_then(|row| row.try_get::<i64, _>(0).ok()).is_none_or(|bytes| bytes > MAX_CHECKED_BYTES) {
         return Ok(None);
     }
     // Pass no error limit: in this form SQLite would read the number as a table name.
-    match ask(url, "SELECT COUNT(*) FROM pragma_quick_check WHERE quick_check = 'ok'".to_owned(), timeout).await {
+    match query_once(url, "SELECT COUNT(*) FROM pragma_quick_check WHERE quick_check = 'ok'".to_owned(), timeout).await {
         // Some corruption aborts the check itself with SQLITE_CORRUPT.
         Err(ConnectError::Refused(code)) if code == "11" => Ok(Some(false)),
         rows => Ok(rows?.first().and_then(|row| row.try_get::<i64, _>(0).ok()).map(|good| good == 1)),
@@ -124,7 +125,7 @@ pub async fn passes_integrity_check(url: &str, timeout: Duration) -> Result<Opti
 }
 
 /// Returns all migrations as pending, for a database that does not exist yet.
-pub fn fresh() -> Vec<MigrationInfo> {
+pub fn all_pending() -> Vec<MigrationInfo> {
     compare(BTreeMap::new(), None)
 }
 
@@ -201,7 +202,7 @@ mod tests {
         let (file, timeout) = (dir.path().join("hub.db"), Duration::from_secs(30));
         let url = settings::sqlite::url(&file);
         std::fs::write(&file, "").unwrap();
-        ask(&url, "CREATE TABLE one (a TEXT)".to_owned(), timeout).await.unwrap();
+        query_once(&url, "CREATE TABLE one (a TEXT)".to_owned(), timeout).await.unwrap();
         assert_eq!(passes_integrity_check(&url, timeout).await, Ok(Some(true)));
         // The second of the two pages holds the table.
         let mut bytes = std::fs::read(&file).unwrap();
@@ -219,7 +220,7 @@ mod tests {
         let timeout = Duration::from_secs(5);
         assert_eq!(inspect(&url, timeout).await.map(|_| ()).unwrap_err(), ConnectError::NoFile);
         let store = super::super::Store::open(&url).await.unwrap();
-        let states = async || inspect(&url, timeout).await.unwrap().steps.iter().map(|step| step.state).collect::<Vec<_>>();
+        let states = async || inspect(&url, timeout).await.unwrap().migrations.iter().map(|step| step.state).collect::<Vec<_>>();
         assert!(states().await.iter().all(|state| *state == MigrationState::Pending));
         store.migrate().await.unwrap();
         assert!(states().await.iter().all(|state| *state == MigrationState::Applied));

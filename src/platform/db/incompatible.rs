@@ -33,7 +33,7 @@ impl Incompatibility {
     }
 
     /// What the operator can do about it.
-    pub fn cure(self) -> &'static str {
+    pub fn hint(self) -> &'static str {
         match self {
             Self::Tls => {
                 "enable TLS 1.2 on the server (MySQL: `tls_version`, which may need an upgrade to 5.7.28), or on a trusted network \

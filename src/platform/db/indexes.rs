@@ -28,7 +28,7 @@ pub struct Index {
     /// The index exists, but PostgreSQL has not finished building it.
     pub is_invalid: bool,
     /// The statement that creates or repairs the index.
-    pub cure: String,
+    pub repair_sql: String,
 }
 
 /// Returns the missing and invalid indexes of a fully migrated database.
@@ -37,14 +37,16 @@ pub struct Index {
 /// The database cannot be used.
 pub async fn find_missing(url: &str, timeout: Duration) -> Result<Vec<Index>, ConnectError> {
     let postgres = url.starts_with("postgres");
-    let rows = health::ask(url, if postgres { OF_POSTGRES } else { OF_SQLITE }.to_owned(), timeout).await?;
+    let rows = health::query_once(url, if postgres { OF_POSTGRES } else { OF_SQLITE }.to_owned(), timeout).await?;
     let mut existing = BTreeMap::new();
     for row in &rows {
         existing.insert(row.try_get::<String, _>(0)?, row.try_get::<i64, _>(1)? == 1);
     }
     let if_missing = |index: Index| match existing.get(&index.name) {
         None => Some(index),
-        Some(false) => Some(Index { is_invalid: true, cure: format!("REINDEX INDEX CONCURRENTLY {}", index.name), ..index }),
+        Some(false) => {
+            Some(Index { is_invalid: true, repair_sql: format!("REINDEX INDEX CONCURRENTLY {}", index.name), ..index })
+        }
         Some(true) => None,
     };
     Ok(expected(postgres).into_iter().filter_map(if_missing).collect())
@@ -59,13 +61,7 @@ fn expected(postgres: bool) -> Vec<Index> {
                 // Build concurrently, because the hub keeps writing.
                 let repair_sql = statement.replacen("INDEX ", if postgres { "INDEX CONCURRENTLY " } else { "INDEX " }, 1);
                 let is_unique = tokens[1] == "UNIQUE";
-                all.push(Index {
-                    name: name.to_owned(),
-                    table: table.to_owned(),
-                    is_unique,
-                    is_invalid: false,
-                    cure: repair_sql,
-                });
+                all.push(Index { name: name.to_owned(), table: table.to_owned(), is_unique, is_invalid: false, repair_sql });
             }
             // SQLite cannot lose a table's keys without losing the table.
             ["CREATE", "TABLE", table, ..] if postgres => all.extend(keys(table, &statement)),
@@ -84,7 +80,7 @@ fn keys(table: &str, statement: &str) -> Vec<Index> {
         table: table.to_owned(),
         is_unique: true,
         is_invalid: false,
-        cure: format!("ALTER TABLE {table} ADD {kind} ({columns})"),
+        repair_sql: format!("ALTER TABLE {table} ADD {kind} ({columns})"),
     };
     let mut keys = Vec::new();
     if let Some((columns, _)) = statement.split_once("PRIMARY KEY (").and_then(|(_, rest)| rest.split_once(')')) {
@@ -121,7 +117,7 @@ mod tests {
         let is_unique = |name: &str| dropped.iter().find(|index| index.name == name).unwrap().is_unique;
         assert!(is_unique("settlement_idem") && !is_unique("settlement_day"));
         for index in &dropped {
-            store.write(&index.cure, &[]).await.unwrap();
+            store.write(&index.repair_sql, &[]).await.unwrap();
         }
         assert_eq!(missing().await, []);
     }

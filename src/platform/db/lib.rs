@@ -52,7 +52,7 @@ mod write_lock;
 
 pub use archive_storage::ArchiveStorage;
 pub use arg::Arg;
-pub use error::{Error, FAILED, GONE, NO_ROOM, POOLED, ServerMisconfiguration, UNREACHABLE, WRITE_CONFLICT};
+pub use error::{Error, FAILED, FILE_GONE, NO_ROOM, POOLED, ServerMisconfiguration, UNREACHABLE, WRITE_CONFLICT};
 pub use file_guard::reject_orphaned_wal;
 pub use pages::{Pages, Slices};
 pub use pool::poll_eagerly;
@@ -70,9 +70,9 @@ use model::opaque::Opaque;
 use telemetry::passive_health::{HealthStatus, PassiveHealth};
 
 /// How long a successful write counts as proof that the database is writable. A running hub writes every second.
-const FRESH: Duration = Duration::from_secs(3);
+const WRITE_HEALTH_TTL: Duration = Duration::from_secs(3);
 /// The timeout for acquiring a connection or running one statement.
-const TIME_LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A boxed future of a database result.
 pub type Pending<'a, T> = BoxFuture<'a, Result<T, Error>>;
@@ -99,8 +99,8 @@ pub struct Store {
     backend: Backend,
     writer: Opaque<WriteLock>,
     /// Detects replaced SQLite files.
-    anchor: Opaque<FileGuard>,
-    hurried: bool,
+    file_guard: Opaque<FileGuard>,
+    is_high_priority: bool,
     /// The health of recent writes.
     writes: Arc<PassiveHealth>,
     /// The storage of archived ledger parts.
@@ -121,19 +121,19 @@ impl Store {
     /// write queue. On PostgreSQL they use reserved connections.
     pub fn high_priority(&self) -> Self {
         let pick = |pool: &Opaque<AnyPool>| self.reserved.as_ref().unwrap_or(pool).clone();
-        Self { pool: pick(&self.pool), writers: pick(&self.writers), hurried: true, ..self.clone() }
+        Self { pool: pick(&self.pool), writers: pick(&self.writers), is_high_priority: true, ..self.clone() }
     }
 
     /// Returns the size for the next batch, at most `limit`. On SQLite it is smaller while [high-priority](Self::high_priority)
     /// work would be delayed.
     pub fn batch(&self, limit: usize) -> usize {
-        if self.hurried { limit } else { self.writer.batch(limit, Instant::now()) }
+        if self.is_high_priority { limit } else { self.writer.batch(limit, Instant::now()) }
     }
 
     /// Reads outside a transaction.
     pub fn read<'a>(&'a self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
         Box::pin(async move {
-            self.anchor.ensure_intact()?;
+            self.file_guard.ensure_intact()?;
             let query = bind(self, sql, args);
             let rows = match self.backend {
                 Backend::Sqlite => with_timeout(query.fetch_all(&*self.pool)).await?,
@@ -153,7 +153,7 @@ impl Store {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn read_if_there(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
+    pub async fn read_if_exists(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
         let exists_sql = match self.backend {
             Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = $1",
             Backend::Postgres => "SELECT $1 WHERE to_regclass($1) IS NOT NULL",
@@ -168,13 +168,13 @@ impl Store {
     /// and on a primary whose commits wait for a missing standby. Uses the result of recent writes, or else writes a few
     /// bytes.
     pub async fn check_writable(&self) -> Result<(), Error> {
-        self.anchor.ensure_intact()?;
+        self.file_guard.ensure_intact()?;
         if self.writers.is_closed() {
             return Err(Error::Unreachable("it is closed".to_owned()));
         }
-        match self.writes.status(FRESH) {
-            HealthStatus::Works => return Ok(()),
-            HealthStatus::Refuses => return Err(Error::NoRoom("a recent write was rejected".to_owned())),
+        match self.writes.status(WRITE_HEALTH_TTL) {
+            HealthStatus::Healthy => return Ok(()),
+            HealthStatus::Rejecting => return Err(Error::NoRoom("a recent write was rejected".to_owned())),
             HealthStatus::Unknown => {}
         }
         let mut tx = self.begin().await?;
@@ -232,7 +232,7 @@ impl Store {
         Box::pin(async {
             self.pool.close().await;
             self.writers.close().await;
-            self.anchor.close().await;
+            self.file_guard.close().await;
             if let Some(reserved) = &self.reserved {
                 reserved.close().await;
             }
@@ -241,9 +241,9 @@ impl Store {
 }
 
 async fn with_timeout<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, Error> {
-    match tokio::time::timeout(TIME_LIMIT, work).await {
+    match tokio::time::timeout(TIMEOUT, work).await {
         Ok(result) => Ok(result?),
-        Err(_) => Err(Error::Unreachable(format!("timed out after {} s", TIME_LIMIT.as_secs()))),
+        Err(_) => Err(Error::Unreachable(format!("timed out after {} s", TIMEOUT.as_secs()))),
     }
 }
 

@@ -14,14 +14,14 @@ use sqlx::{
 use super::setup::{ServerSetup, TextCollation};
 
 /// The version, description and SQL of each migration.
-const STEPS: &[(i64, &str, &str)] = &include!(concat!(env!("OUT_DIR"), "/migrations.rs"));
+const MIGRATIONS: &[(i64, &str, &str)] = &include!(concat!(env!("OUT_DIR"), "/migrations.rs"));
 
 /// The interval between progress messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Builds the migrator for a PostgreSQL server with this setup, or for SQLite if it is `None`.
 pub(super) fn of(postgres: Option<&ServerSetup>) -> Migrator {
-    let (database, order) = postgres.map_or(("sqlite", TextCollation::OfTheDatabase), |setup| ("postgres", setup.order()));
+    let (database, order) = postgres.map_or(("sqlite", TextCollation::DatabaseDefault), |setup| ("postgres", setup.order()));
     let migration = |&(version, name, sql): &(i64, &'static str, &'static str)| {
         let sql = for_backend(sql, database);
         let text = |sql: String| AssertSqlSafe(sql).into_sql_str();
@@ -29,22 +29,22 @@ pub(super) fn of(postgres: Option<&ServerSetup>) -> Migrator {
         match order {
             // The checksum is the same for either collation.
             TextCollation::Bytes => Migration { sql: text(with_c_collation(&sql)), ..migration },
-            TextCollation::OfTheDatabase => migration,
+            TextCollation::DatabaseDefault => migration,
         }
     };
-    Migrator::with_migrations(STEPS.iter().map(migration).collect())
+    Migrator::with_migrations(MIGRATIONS.iter().map(migration).collect())
 }
 
 /// Returns the names of all tables that the migrations create.
 pub fn tables() -> Vec<&'static str> {
-    let lines = STEPS.iter().flat_map(|migration| migration.2.lines());
+    let lines = MIGRATIONS.iter().flat_map(|migration| migration.2.lines());
     lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
 }
 
 /// Returns all migration statements of one backend, each on one line without comments. Trigger bodies are split at their
 /// semicolons.
 pub(super) fn statements(database: &str) -> Vec<String> {
-    let all: String = STEPS.iter().map(|migration| for_backend(migration.2, database) + "\n").collect();
+    let all: String = MIGRATIONS.iter().map(|migration| for_backend(migration.2, database) + "\n").collect();
     let tokens: Vec<&str> = all.lines().flat_map(|line| line.split("--").next().unwrap_or_default().split_whitespace()).collect();
     tokens.join(" ").split(';').map(|statement| statement.trim().to_owned()).collect()
 }
@@ -79,7 +79,7 @@ fn for_backend(sql: &str, database: &str) -> String {
 /// Returns the tables that a migration scans fully, once per scan: to index, count, search or update their rows.
 pub(super) fn scanned_tables(sql: &str) -> impl Iterator<Item = &str> {
     /// Statement prefixes, each with the word before the table name. Statements in triggers are indented and do not match.
-    const BEFORE: [(&str, &str); 5] = [
+    const PATTERNS: [(&str, &str); 5] = [
         ("CREATE INDEX", " ON "),
         ("CREATE UNIQUE INDEX", " ON "),
         ("INSERT", " FROM "),
@@ -87,7 +87,7 @@ pub(super) fn scanned_tables(sql: &str) -> impl Iterator<Item = &str> {
         ("UPDATE", " FROM "),
     ];
     sql.lines().flat_map(|line| {
-        let patterns = BEFORE.into_iter().filter(move |(start, _)| line.starts_with(*start));
+        let patterns = PATTERNS.into_iter().filter(move |(start, _)| line.starts_with(*start));
         patterns.filter_map(move |(_, keyword)| line.split_once(keyword)?.1.split([' ', ';']).next())
     })
 }
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn scanned_tables_include_updated_and_searched_tables() {
         let tables = |version: i64| {
-            let sql = for_backend(STEPS.iter().find(|step| step.0 == version).unwrap().2, "postgres");
+            let sql = for_backend(MIGRATIONS.iter().find(|step| step.0 == version).unwrap().2, "postgres");
             scanned_tables(&sql).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(tables(390), "household_source fact");

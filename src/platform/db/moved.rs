@@ -18,16 +18,16 @@ pub fn mark(url: &str) -> Option<PathBuf> {
     Some(name.into())
 }
 
-/// Rejects a database that [`mark_moved`] has marked.
+/// Rejects a database that a transfer has marked.
 ///
 /// # Errors
 /// The database has been moved.
 pub fn ensure_not_moved(url: &str) -> Result<(), Error> {
     let Some(mark) = mark(url).filter(|mark| mark.exists()) else { return Ok(()) };
-    let hint = format!("set `store.url` to the new database; to go back to the old store, remove `{}`", mark.display());
-    Err(unfit("this store has moved to PostgreSQL", &hint))
+    let hint = format!("set `store.url` to the new database, or remove `{}` to go back to the old one", mark.display());
+    Err(unfit("this database has moved to PostgreSQL", &hint))
 }
 
 pub fn unfit(text: &str, hint: &str) -> Error {
-    Error::Unfit(Box::new(Fault::new(NOT_MOVED, text).hint(hint)))
+    Error::Incompatible(Box::new(Fault::new(NOT_MOVED, text).hint(hint)))
 }

@@ -40,12 +40,12 @@ fn is_deadlock(error: &MigrateError) -> bool {
 /// Returns an error if permissions prevent writing the SQLite file. Checked only after opening failed, because read-only
 /// commands need fewer permissions.
 fn permission_error(url: &str) -> Option<Error> {
-    Some(Error::Unfit(Box::new(permissions::check_sqlite_access(&sqlite::file(url)?)?)))
+    Some(Error::Incompatible(Box::new(permissions::check_sqlite_access(&sqlite::file(url)?)?)))
 }
 
 /// Returns the path of the empty template database for tests. It is next to the test binaries, and its name changes with the
 /// migrations.
-fn blank() -> Option<PathBuf> {
+fn template_path() -> Option<PathBuf> {
     let mut hasher = DefaultHasher::new();
     for migration in migrations::of(None).iter() {
         hasher.write_i64(migration.version);
@@ -94,7 +94,7 @@ impl Store {
             && backend == Backend::Postgres
         {
             let [pool, reserved] = primary::pools(servers, pool::split_connections(connections)).await?;
-            return Ok(Self::over(backend, [pool.clone(), pool], Some(reserved)));
+            return Ok(Self::from_pools(backend, [pool.clone(), pool], Some(reserved)));
         }
         let url = if backend == Backend::Sqlite && !url.contains('?') { format!("{url}?mode=rwc") } else { url.to_owned() };
         let options =
@@ -106,7 +106,7 @@ impl Store {
                 ([pool.clone(), pool], Some(reserved))
             }
         };
-        Ok(Self::over(backend, pools, reserved))
+        Ok(Self::from_pools(backend, pools, reserved))
     }
 
     /// Opens a migrated SQLite database in `folder`, for tests. New databases are copied from a template, because migrating
@@ -114,7 +114,7 @@ impl Store {
     pub async fn scratch(folder: &Path) -> Result<Self, Error> {
         let file = folder.join("hub.db");
         if !file.exists()
-            && let Some(template) = blank()
+            && let Some(template) = template_path()
             && fs::copy(&template, &file).is_err()
         {
             let first = Self::migrated(&file).await?;
@@ -130,15 +130,15 @@ impl Store {
         Ok(store)
     }
 
-    fn over(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {
+    fn from_pools(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {
         Self {
             pool: Opaque::new(pool),
             writers: Opaque::new(writers),
             reserved: reserved.map(Opaque::new),
             backend,
             writer: Opaque::default(),
-            anchor: Opaque::default(),
-            hurried: false,
+            file_guard: Opaque::default(),
+            is_high_priority: false,
             writes: Arc::default(),
             archive: None,
         }
@@ -157,8 +157,8 @@ impl Store {
             }
         };
         // Only a new installation is rejected. An existing hub continues, and `civilhub doctor` reports the problem.
-        if let Some(fault) = setup.as_ref().filter(|setup| !setup.has_tables()).and_then(setup::ServerSetup::unfit) {
-            return Err(Error::Unfit(Box::new(fault)));
+        if let Some(fault) = setup.as_ref().filter(|setup| !setup.has_tables()).and_then(setup::ServerSetup::incompatibility) {
+            return Err(Error::Incompatible(Box::new(fault)));
         }
         if let Some(setup) = &setup
             && Box::pin(self.is_migrated_externally(setup)).await?
@@ -199,12 +199,12 @@ impl Store {
     async fn is_migrated_externally(&self, setup: &setup::ServerSetup) -> Result<bool, Error> {
         let mut connection = with_timeout(self.pool.acquire()).await?;
         let privileges = with_timeout(privileges::UserPrivileges::of(&mut connection)).await?;
-        if privileges.makes_tables {
+        if privileges.can_create_tables {
             return Ok(false);
         }
         if with_timeout(health::is_up_to_date(&mut connection, setup)).await? {
             return Ok(true);
         }
-        privileges.missing_permission(true).map_or(Ok(false), |fault| Err(Error::Unfit(Box::new(fault))))
+        privileges.missing_permission(true).map_or(Ok(false), |fault| Err(Error::Incompatible(Box::new(fault))))
     }
 }

@@ -60,7 +60,7 @@ impl<'a> Pages<'a> {
     /// The given error, unless rows may have caused it.
     pub fn record_result(&mut self, result: Result<usize, Error>) -> Result<(), Error> {
         match result {
-            Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) => self.error = Some(error),
+            Err(error @ (Error::Conflict(_) | Error::Failed(_) | Error::Incompatible(_))) => self.error = Some(error),
             result => self.done += result?,
         }
         Ok(())

@@ -9,7 +9,7 @@ use sqlx::{
     error::DatabaseError,
 };
 
-use super::{Error, FAILED, TIME_LIMIT, setup};
+use super::{Error, FAILED, TIMEOUT, setup};
 use errors::Fault;
 
 /// The default number of PostgreSQL connections.
@@ -17,7 +17,7 @@ pub(super) const CONNECTIONS: u16 = 24;
 
 /// The WAL size at which SQLite checkpoints, in pages (256 MiB). Most pages change many times by then and are written only
 /// once. With 32 MiB, a record in a large database cost 50 % more.
-const LOG_PAGES: u32 = 65_536;
+const WAL_CHECKPOINT_PAGES: u32 = 65_536;
 
 /// The number of SQLite read connections. Writes use one separate connection.
 const READERS: u32 = 3;
@@ -31,7 +31,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 const SLOW: Duration = Duration::from_secs(1);
 
 /// The number of times that a login is polled in a row, which takes a few milliseconds.
-const STEPS: usize = 64;
+const EAGER_POLLS: usize = 64;
 
 /// Polls a future that may log in to the database many times in a row, without waiting for wake-ups.
 ///
@@ -40,7 +40,7 @@ const STEPS: usize = 64;
 pub fn poll_eagerly<F: Future>(login: F) -> impl Future<Output = F::Output> {
     let mut login = Box::pin(login);
     poll_fn(move |context| {
-        for _ in 0..STEPS {
+        for _ in 0..EAGER_POLLS {
             if let Poll::Ready(done) = login.as_mut().poll(context) {
                 return Poll::Ready(done);
             }
@@ -50,7 +50,7 @@ pub fn poll_eagerly<F: Future>(login: F) -> impl Future<Output = F::Output> {
 }
 
 fn options(connections: u32) -> AnyPoolOptions {
-    let options = AnyPoolOptions::new().max_connections(connections).acquire_timeout(TIME_LIMIT);
+    let options = AnyPoolOptions::new().max_connections(connections).acquire_timeout(TIMEOUT);
     options.test_before_acquire(false).before_acquire(|connection, meta| {
         let free = !connection.is_in_transaction();
         Box::pin(async move {
@@ -109,7 +109,7 @@ async fn is_usable(file: &AnyConnectOptions) -> Result<(), Error> {
     let Err(error) = tried else { return Ok(()) };
     if matches!(error.as_database_error().and_then(DatabaseError::code).as_deref(), Some("11" | "26")) {
         let fault = Fault::new(FAILED, "the database file is damaged, truncated or not a SQLite database");
-        return Err(Error::Unfit(Box::new(fault.hint("restore the database from a complete backup"))));
+        return Err(Error::Incompatible(Box::new(fault.hint("restore the database from a complete backup"))));
     }
     match Error::from(error) {
         error @ Error::NoRoom(_) => Err(error),
@@ -123,7 +123,7 @@ fn cached(connections: u32, cache_mib: u32) -> AnyPoolOptions {
         Box::pin(async move {
             let setup = format!(
                 "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA busy_timeout = 20000; \
-                     PRAGMA cache_size = -{}; PRAGMA temp_store = MEMORY; PRAGMA wal_autocheckpoint = {LOG_PAGES}",
+                     PRAGMA cache_size = -{}; PRAGMA temp_store = MEMORY; PRAGMA wal_autocheckpoint = {WAL_CHECKPOINT_PAGES}",
                 cache_mib * 1024
             );
             sqlx::raw_sql(AssertSqlSafe(setup)).execute(connection).await?;

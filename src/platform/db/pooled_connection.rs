@@ -19,13 +19,13 @@ const WATCHDOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Counts this user's sessions whose statement started more than `$1` milliseconds ago and that are not waiting for their
 /// client. With `track_activities = off`, all other sessions count.
-const AT_WORK: &str = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user \
+const COUNT_RUNNING: &str = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user \
      AND backend_type = 'client backend' AND wait_event_type IS DISTINCT FROM 'Client' \
      AND (state = 'active' AND query_start < now() - CAST($1 AS BIGINT) * INTERVAL '1 millisecond' \
      OR state = 'disabled' AND pid <> pg_backend_pid())";
 
 /// Limits each process to one watchdog connection at a time.
-static ASKING: Mutex<()> = Mutex::const_new(());
+static WATCHDOG_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// A pooled PostgreSQL connection. It manages its transaction itself, because a sqlx transaction would return it to the pool
 /// without the watchdog.
@@ -82,7 +82,7 @@ impl Drop for PooledConnection {
         tokio::spawn(async move {
             tokio::select! {
                 biased;
-                () = give_back(connection, is_open) => {}
+                () = release(connection, is_open) => {}
                 () = wait_until_dead(pool) => tracing::warn!("replacing an unresponsive database connection"),
             }
         });
@@ -91,7 +91,7 @@ impl Drop for PooledConnection {
 
 /// Rolls back if needed and returns the connection to the pool. If this future is dropped, the connection is closed and its
 /// slot freed.
-async fn give_back(mut connection: PoolConnection<Any>, is_open: bool) {
+async fn release(mut connection: PoolConnection<Any>, is_open: bool) {
     if !is_open || execute_raw(&mut connection, "ROLLBACK").await.is_ok() {
         Box::pin(connection.return_to_pool()).await;
     }
@@ -103,7 +103,7 @@ async fn wait_until_dead(pool: AnyPool) {
     let since = Instant::now();
     loop {
         tokio::time::sleep(WATCHDOG_INTERVAL).await;
-        let _guard = ASKING.lock().await;
+        let _guard = WATCHDOG_LOCK.lock().await;
         // Allow for the statement's transit time.
         let age = since.elapsed().saturating_sub(WATCHDOG_INTERVAL / 2);
         if matches!(timeout(WATCHDOG_INTERVAL, Box::pin(count_running(&pool, age))).await, Ok(Ok(0))) {
@@ -115,7 +115,7 @@ async fn wait_until_dead(pool: AnyPool) {
 async fn count_running(pool: &AnyPool, age: Duration) -> Result<i64, sqlx::Error> {
     let (server, age) = (pool.connect_options(), i64::try_from(age.as_millis()).unwrap_or_default());
     let mut connection = poll_eagerly(AnyConnection::connect_with(&server)).await?;
-    let sessions: i64 = sqlx::query(AT_WORK).bind(age).fetch_one(&mut connection).await?.try_get(0)?;
+    let sessions: i64 = sqlx::query(COUNT_RUNNING).bind(age).fetch_one(&mut connection).await?.try_get(0)?;
     let _ = connection.close().await;
     Ok(sessions)
 }

@@ -25,9 +25,9 @@ use urls::multi_host::{certificate_rejection, for_client};
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for acquiring a connection. It is shorter than usual, because the server may be gone.
-const ACQUIRE: Duration = Duration::from_secs(10);
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a primary at startup, when a promotion may be in progress.
-const START: Duration = Duration::from_secs(20);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the server's timeline, or an empty string on a standby.
 const TIMELINE: &str =
@@ -50,7 +50,7 @@ pub(super) async fn pools(urls: &[String], connections: [u32; 2]) -> Result<[Any
     let server = |url: &String| AnyConnectOptions::from_str(&for_client(url));
     let servers: Vec<AnyConnectOptions> = urls.iter().map(server).collect::<Result<_, _>>()?;
     let mut probes: Vec<ServerProbe> = servers.iter().cloned().map(ServerProbe::new).collect();
-    let (chosen, timeline) = first(&mut probes).await?;
+    let (chosen, timeline) = wait_for_primary(&mut probes).await?;
     let current = Arc::new(Mutex::new(CurrentPrimary { chosen, timeline, since: Instant::now() }));
     let pools = connections.map(|connections| pool(connections, servers[chosen].clone(), &current));
     drop(pools[0].acquire().await?);
@@ -63,7 +63,7 @@ pub(super) async fn find_primary(urls: &[String]) -> Option<usize> {
     sqlx::any::install_default_drivers();
     let probe = |url: &String| AnyConnectOptions::from_str(&for_client(url)).ok().map(ServerProbe::new);
     let mut probes: Vec<ServerProbe> = urls.iter().map(probe).collect::<Option<_>>()?;
-    newest(&look(&mut probes).await, 0).map(|(index, _)| index)
+    newest(&probe_all(&mut probes).await, 0).map(|(index, _)| index)
 }
 
 /// Creates a lazy pool that accepts connections only to the primary.
@@ -71,7 +71,7 @@ fn pool(connections: u32, server: AnyConnectOptions, current: &Shared) -> AnyPoo
     let (for_connect, for_acquire) = (Arc::clone(current), Arc::clone(current));
     pool::with_buffer_shrinking(AnyPoolOptions::new())
         .max_connections(connections)
-        .acquire_timeout(ACQUIRE)
+        .acquire_timeout(ACQUIRE_TIMEOUT)
         .after_connect(move |connection, _| {
             let current = Arc::clone(&for_connect);
             Box::pin(async move { admit(connection, &current).await })
@@ -87,21 +87,21 @@ fn pool(connections: u32, server: AnyConnectOptions, current: &Shared) -> AnyPoo
                 if meta.age > switched_at.elapsed() {
                     return Err(sqlx::Error::Protocol("the connection is to a former primary".to_owned()));
                 }
-                within(connection.ping()).await.map(|()| true)
+                with_probe_timeout(connection.ping()).await.map(|()| true)
             })
         })
         .connect_lazy_with(server)
 }
 
 /// Waits for a primary at startup, and returns its index and timeline.
-async fn first(probes: &mut [ServerProbe]) -> Result<(usize, String), sqlx::Error> {
+async fn wait_for_primary(probes: &mut [ServerProbe]) -> Result<(usize, String), sqlx::Error> {
     let began = Instant::now();
     loop {
-        if let Some(found) = newest(&look(probes).await, 0) {
+        if let Some(found) = newest(&probe_all(probes).await, 0) {
             return Ok(found);
         }
-        if began.elapsed() > START || probes.iter().all(|probe| probe.refused.as_ref().is_some_and(is_permanent)) {
-            let rejection = probes.iter_mut().filter_map(|probe| probe.refused.take()).min_by_key(|error| !is_permanent(error));
+        if began.elapsed() > STARTUP_TIMEOUT || probes.iter().all(|probe| probe.rejection.as_ref().is_some_and(is_permanent)) {
+            let rejection = probes.iter_mut().filter_map(|probe| probe.rejection.take()).min_by_key(|error| !is_permanent(error));
             return Err(rejection.unwrap_or_else(|| io_error("no server in `store.url` accepts writes")));
         }
         tokio::time::sleep(PROBE_INTERVAL).await;
@@ -116,7 +116,7 @@ async fn follow(pools: [AnyPool; 2], servers: Vec<AnyConnectOptions>, mut probes
             () = &mut closed => return,
             () = tokio::time::sleep(PROBE_INTERVAL) => {}
         }
-        let timelines = look(&mut probes).await;
+        let timelines = probe_all(&mut probes).await;
         let mut current = lock(&current);
         let Some((chosen, timeline)) = newest(&timelines, current.chosen).filter(|(_, timeline)| *timeline >= current.timeline)
         else {
@@ -135,14 +135,14 @@ async fn follow(pools: [AnyPool; 2], servers: Vec<AnyConnectOptions>, mut probes
 
 /// Accepts a new connection only if its server is a primary on the newest known timeline.
 async fn admit(connection: &mut AnyConnection, current: &Shared) -> Result<(), sqlx::Error> {
-    let timeline = within(timeline(connection)).await?;
+    let timeline = with_probe_timeout(timeline(connection)).await?;
     if timeline.is_empty() {
         return Err(io_error("the server is a standby"));
     }
     if timeline < lock(current).timeline {
         return Err(io_error("the server is a former primary"));
     }
-    within(setup::session(connection)).await
+    with_probe_timeout(setup::session(connection)).await
 }
 
 /// A probe of one server, with a persistent connection.
@@ -150,17 +150,17 @@ struct ServerProbe {
     options: AnyConnectOptions,
     connection: Option<AnyConnection>,
     /// The error with which the server rejected the last probe, if any.
-    refused: Option<sqlx::Error>,
+    rejection: Option<sqlx::Error>,
 }
 
 impl ServerProbe {
     fn new(options: AnyConnectOptions) -> Self {
-        Self { options, connection: None, refused: None }
+        Self { options, connection: None, rejection: None }
     }
 
     /// Returns the server's timeline: empty for a standby, `None` if it does not respond.
-    async fn look(&mut self) -> Option<String> {
-        let attempt = within(async {
+    async fn probe(&mut self) -> Option<String> {
+        let attempt = with_probe_timeout(async {
             // Take the connection out during the probe, so that one that timed out is not reused.
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
@@ -172,7 +172,7 @@ impl ServerProbe {
         });
         let result: Result<String, sqlx::Error> = attempt.await;
         let timeline = result.as_ref().ok().cloned();
-        self.refused = result.err().filter(|error| is_permanent(error) || error.as_database_error().is_some());
+        self.rejection = result.err().filter(|error| is_permanent(error) || error.as_database_error().is_some());
         timeline
     }
 }
@@ -183,8 +183,8 @@ fn is_permanent(error: &sqlx::Error) -> bool {
 }
 
 /// Probes all servers concurrently.
-async fn look(probes: &mut [ServerProbe]) -> Vec<Option<String>> {
-    futures_util::future::join_all(probes.iter_mut().map(ServerProbe::look)).await
+async fn probe_all(probes: &mut [ServerProbe]) -> Vec<Option<String>> {
+    futures_util::future::join_all(probes.iter_mut().map(ServerProbe::probe)).await
 }
 
 /// Returns the primary with the newest timeline, preferring the current server on a tie.
@@ -199,7 +199,7 @@ async fn timeline(connection: &mut AnyConnection) -> Result<String, sqlx::Error>
     sqlx::query(TIMELINE).fetch_one(connection).await?.try_get(0)
 }
 
-async fn within<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, sqlx::Error> {
+async fn with_probe_timeout<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, sqlx::Error> {
     tokio::time::timeout(PROBE_TIMEOUT, work)
         .await
         .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))

@@ -10,7 +10,7 @@ use errors::Fault;
 ///
 /// Without a usable schema, there is no current schema. The ledger may be append-only, because only archiving deletes its
 /// rows.
-const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
+const PRIVILEGES_QUERY: &str = "SELECT current_setting('transaction_read_only') = 'off', \
      COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false), \
      (SELECT MIN(CAST(c.relname AS TEXT)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
       WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
@@ -28,10 +28,10 @@ const LIMITS: &str = "SELECT CAST(LEAST(CAST(current_setting('max_connections') 
 /// The permissions and connection limit of the database user.
 #[derive(Debug, Clone)]
 pub struct UserPrivileges {
-    writes: bool,
-    pub(super) makes_tables: bool,
+    can_write: bool,
+    pub(super) can_create_tables: bool,
     /// A table that the user cannot read and modify, if any.
-    closed: Option<String>,
+    inaccessible_table: Option<String>,
     /// The connection limit from server, database and role, if it is known.
     connections: Option<i64>,
 }
@@ -39,8 +39,13 @@ pub struct UserPrivileges {
 impl UserPrivileges {
     pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
         let tables = migrations::tables().join(",");
-        let row = sqlx::query(ASK).bind(tables).fetch_one(connection).await?;
-        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)?, connections: None })
+        let row = sqlx::query(PRIVILEGES_QUERY).bind(tables).fetch_one(connection).await?;
+        Ok(Self {
+            can_write: row.try_get(0)?,
+            can_create_tables: row.try_get(1)?,
+            inaccessible_table: row.try_get(2)?,
+            connections: None,
+        })
     }
 
     /// Adds the connection limit if the user may read it. The hub also runs without it.
@@ -63,13 +68,13 @@ impl UserPrivileges {
     /// Returns the missing permission that prevents a hub from working, if any. Creating tables is required only if migrations
     /// are pending.
     pub fn missing_permission(&self, has_pending_migrations: bool) -> Option<Fault> {
-        if !self.writes {
+        if !self.can_write {
             let hint = "point `store.url` at the primary, or turn `default_transaction_read_only` off";
             return Some(
                 Fault::new(MISCONFIGURED, "the database does not accept writes: it is a standby, or set to read-only").hint(hint),
             );
         }
-        if let Some(table) = &self.closed {
+        if let Some(table) = &self.inaccessible_table {
             let hint = "as the table's owner, run `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA … TO …`";
             return Some(
                 Fault::new(MISCONFIGURED, format!("the user has no permission to read and modify the table `{table}`"))
@@ -78,6 +83,6 @@ impl UserPrivileges {
         }
         let message = "migrations are pending, and the user has no schema in which it may create tables";
         let hint = "`GRANT USAGE, CREATE ON SCHEMA … TO …`, or run `civilhub migrate` as the owner of the schema";
-        (has_pending_migrations && !self.makes_tables).then(|| Fault::new(MISCONFIGURED, message).hint(hint))
+        (has_pending_migrations && !self.can_create_tables).then(|| Fault::new(MISCONFIGURED, message).hint(hint))
     }
 }

@@ -31,7 +31,7 @@ const LATE_MS: i64 = 3_000;
 /// How far the clock may be set back without processes counting as dead, in milliseconds.
 const AHEAD_MS: i64 = 900_000;
 /// The time without a heartbeat after which a process is deleted: one day.
-const FORGOTTEN_MS: i64 = clock::DAY_MS;
+const RETENTION_MS: i64 = clock::DAY_MS;
 
 const COLUMNS: &str = "id, role, host, pid, version, expects, plans, held, room, started_at, ended";
 
@@ -51,7 +51,7 @@ pub struct Process {
     /// The number of unacknowledged messages that it holds, by queue.
     pub held: BTreeMap<String, u64>,
     /// Its prefetch limit: the most records that the bus gives it at a time.
-    pub room: u64,
+    pub prefetch: u64,
     /// Milliseconds since 1970.
     pub started_at: i64,
     /// Whether it shut down cleanly.
@@ -83,7 +83,7 @@ impl Process {
     /// Returns how many records the process may have received since its last heartbeat. A hung process does not report them.
     pub fn unreported_records(&self) -> u64 {
         let records: u64 = self.held.iter().filter(|(queue, _)| queue.starts_with("records.")).map(|(_, held)| held).sum();
-        if self.may_hold_messages() && self.silent_ms > LATE_MS { self.room.saturating_sub(records) } else { 0 }
+        if self.may_hold_messages() && self.silent_ms > LATE_MS { self.prefetch.saturating_sub(records) } else { 0 }
     }
 }
 
@@ -154,7 +154,7 @@ pub async fn write_heartbeat(tx: &mut Tx, process: &Process) -> Result<(), Error
         json!(process.expects).to_string().into(),
         json!(process.plans).to_string().into(),
         json!(process.held).to_string().into(),
-        i64::try_from(process.room).unwrap_or(i64::MAX).into(),
+        i64::try_from(process.prefetch).unwrap_or(i64::MAX).into(),
         process.started_at.into(),
         i64::from(process.ended).into(),
     ];
@@ -173,10 +173,10 @@ pub async fn report_rejecting_queues(tx: &mut Tx, id: &str, queues: &str) -> Res
 ///
 /// # Errors
 /// The database cannot be used.
-pub async fn refusals(url: &str, timeout: Duration) -> Result<Vec<String>, ConnectError> {
+pub async fn rejecting_queues(url: &str, timeout: Duration) -> Result<Vec<String>, ConnectError> {
     let is_alive = format!("ended = 0 AND {} - seen_at BETWEEN -{AHEAD_MS} AND {SILENT_MS}", now(backend_of(url)));
     let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND {is_alive}");
-    Ok(health::ask(url, sql, timeout).await?.into_iter().map(|row| Row(row).text(0)).collect())
+    Ok(health::query_once(url, sql, timeout).await?.into_iter().map(|row| Row(row).text(0)).collect())
 }
 
 fn backend_of(url: &str) -> Backend {
@@ -184,9 +184,9 @@ fn backend_of(url: &str) -> Backend {
 }
 
 /// Deletes processes that have sent no heartbeat for a day.
-pub async fn forget(store: &Store) -> Result<u64, Error> {
+pub async fn delete_expired(store: &Store) -> Result<u64, Error> {
     let sql = format!("DELETE FROM process WHERE seen_at - {} NOT BETWEEN $1 AND $2", now(store.backend()));
-    store.write(&sql, &[(-FORGOTTEN_MS).into(), AHEAD_MS.into()]).await
+    store.write(&sql, &[(-RETENTION_MS).into(), AHEAD_MS.into()]).await
 }
 
 fn query(backend: Backend) -> String {
@@ -196,7 +196,7 @@ fn query(backend: Backend) -> String {
 /// Normalises a heartbeat's age. One far in the future predates a clock change, so the process is dead, or it would have sent
 /// another.
 fn silence(millis: i64) -> i64 {
-    if millis < -AHEAD_MS { FORGOTTEN_MS } else { millis.max(0) }
+    if millis < -AHEAD_MS { RETENTION_MS } else { millis.max(0) }
 }
 
 fn read(row: &Row) -> Process {
@@ -209,7 +209,7 @@ fn read(row: &Row) -> Process {
         expects: serde_json::from_str(&row.text(5)).unwrap_or_default(),
         plans: serde_json::from_str(&row.text(6)).unwrap_or_default(),
         held: serde_json::from_str(&row.text(7)).unwrap_or_default(),
-        room: u64::try_from(row.int(8)).unwrap_or_default(),
+        prefetch: u64::try_from(row.int(8)).unwrap_or_default(),
         started_at: row.int(9),
         ended: row.int(10) != 0,
         silent_ms: silence(row.int(11)),
@@ -232,7 +232,7 @@ pub async fn list_in(tx: &mut Tx) -> Result<Vec<Process>, Error> {
 /// # Errors
 /// The database cannot be used.
 pub async fn list_from_url(url: &str, timeout: Duration) -> Result<Vec<Process>, ConnectError> {
-    let rows = health::ask(url, query(backend_of(url)), timeout).await?;
+    let rows = health::query_once(url, query(backend_of(url)), timeout).await?;
     Ok(rows.into_iter().map(|row| read(&Row(row))).collect())
 }
 
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn silent_process_may_hold_unreported_records_for_a_while() {
         let held = BTreeMap::from([("records.0".to_owned(), 40), ("deliver.bank".to_owned(), 7)]);
-        let process = |silent_ms, ended| Process { held: held.clone(), room: 100, silent_ms, ended, ..Process::default() };
+        let process = |silent_ms, ended| Process { held: held.clone(), prefetch: 100, silent_ms, ended, ..Process::default() };
         assert_eq!(process(1_000, false).unreported_records(), 0);
         assert_eq!(process(5_000, false).unreported_records(), 60);
         assert_eq!(process(5_000, true).unreported_records(), 0);
@@ -264,7 +264,7 @@ mod tests {
         store.write("UPDATE process SET seen_at = seen_at + 8 * 3600000 WHERE id = 'ahead'", &[]).await.unwrap();
         let may_hold = async || list(&store).await.unwrap().iter().map(Process::may_hold_messages).collect::<Vec<_>>();
         assert_eq!(may_hold().await, [false, true]);
-        assert_eq!((forget(&store).await.unwrap(), may_hold().await), (1, vec![true]));
+        assert_eq!((delete_expired(&store).await.unwrap(), may_hold().await), (1, vec![true]));
     }
 
     /// After a kill, backfills and replays must not wait for the previous owner of the embedded bus.

@@ -12,7 +12,7 @@ const STEP: i64 = 10_000;
 /// The number of files assumed sent at the start of a day. One more is assumed every `SECONDS_PER_FILE`, which keeps numbers
 /// within four digits.
 const FILES: i64 = 1_000;
-const SECONDS_A_FILE: i64 = 12;
+const SECONDS_PER_FILE: i64 = 12;
 
 /// Records a restore and advances the cursors of waiting mailbox deliveries. Returns their number. Safe to repeat.
 ///
@@ -22,7 +22,7 @@ pub async fn record_restore(store: &Store) -> Result<i64, Error> {
     // Reads are identified by the last restore, so its time must increase even if an earlier clock was ahead.
     let at = clock::millis().max(last(store).await?.map_or(0, |last| last + 1));
     let now = clock::in_china(clock::now());
-    let seq = FILES + (now - now.truncate_to_day()).whole_seconds() / SECONDS_A_FILE;
+    let seq = FILES + (now - now.truncate_to_day()).whole_seconds() / SECONDS_PER_FILE;
     let mut tx = store.begin().await?;
     let args = [at.into(), clock::iso_date(now.date()).replace('-', "").into(), seq.into()];
     tx.execute("INSERT INTO restored (at, day, seq) VALUES ($1, $2, $3)", &args).await?;

@@ -36,5 +36,5 @@ pub fn json<T: DeserializeOwned + Default>(keys: &Keys, sealed: &str) -> Result<
 /// Builds the error for a value that cannot be decrypted.
 pub fn decryption_error() -> Error {
     let fault = Fault::new(UNDECRYPTABLE, "a value in the database was encrypted with other keys, or is damaged");
-    Error::Unfit(Box::new(fault.hint("after `civilhub keys rotate`, restart every process")))
+    Error::Incompatible(Box::new(fault.hint("after `civilhub keys rotate`, restart every process")))
 }

@@ -29,7 +29,7 @@ const KEEPALIVES: &str = "SELECT set_config(name, ours, false) FROM pg_settings 
 /// The table collation is read from the key of `fence`, which the first migration creates. A `fence` in another schema
 /// belongs to someone else. A writable ledger later in the search path is an existing installation that new tables would
 /// hide. So is one outside a default search path, because a dump omits database and role settings.
-const ASK: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
+const SETUP_QUERY: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
      (SELECT c.collname = 'default' FROM pg_attribute a JOIN pg_collation c ON c.oid = a.attcollation \
       WHERE a.attrelid = to_regclass(quote_ident(current_schema()) || '.fence') AND a.attname = 'object_id'), \
      CAST(current_setting('server_version_num') AS BIGINT) / 10000, \
@@ -44,7 +44,7 @@ const ASYNC_STANDBYS: &str = "SELECT COUNT(*) FROM pg_stat_replication r \
      AND COALESCE(r.state, '') <> 'backup' \
      AND NOT EXISTS (SELECT 1 FROM pg_replication_slots s WHERE s.active_pid = r.pid AND s.slot_type = 'logical')";
 /// The oldest supported PostgreSQL major version.
-const OLDEST: i64 = 12;
+const MIN_VERSION: i64 = 12;
 
 /// Applies the hub's session settings to a new connection, overriding server, database and role defaults.
 pub(super) async fn session(connection: &mut AnyConnection) -> Result<(), sqlx::Error> {
@@ -58,7 +58,7 @@ pub(super) async fn session(connection: &mut AnyConnection) -> Result<(), sqlx::
 pub(super) enum TextCollation {
     Bytes,
     /// The database's default collation, as used by data format 1.
-    OfTheDatabase,
+    DatabaseDefault,
 }
 
 /// The settings of a PostgreSQL server that matter to the hub.
@@ -66,30 +66,30 @@ pub(super) enum TextCollation {
 pub struct ServerSetup {
     version: i64,
     encoding: String,
-    syncs: bool,
+    has_fsync: bool,
     /// Whether the database's default collation is byte order.
     is_plain: bool,
     /// The collation of the hub's tables, or `None` if there are none yet.
     tables: Option<TextCollation>,
     /// A schema with hub tables that the first schema of the search path hides.
-    behind: Option<String>,
+    hidden_schema: Option<String>,
     /// Zero until [`ServerSetup::with_standbys`] has counted them.
     async_standbys: i64,
 }
 
 impl ServerSetup {
     pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
-        let row = sqlx::query(ASK).fetch_one(connection).await?;
+        let row = sqlx::query(SETUP_QUERY).fetch_one(connection).await?;
         let tables = row
             .try_get::<Option<bool>, _>(3)?
-            .map(|default| if default { TextCollation::OfTheDatabase } else { TextCollation::Bytes });
+            .map(|default| if default { TextCollation::DatabaseDefault } else { TextCollation::Bytes });
         Ok(Self {
             version: row.try_get(4)?,
             encoding: row.try_get(0)?,
-            syncs: row.try_get(1)?,
+            has_fsync: row.try_get(1)?,
             is_plain: row.try_get(2)?,
             tables,
-            behind: row.try_get(5)?,
+            hidden_schema: row.try_get(5)?,
             async_standbys: 0,
         })
     }
@@ -110,12 +110,12 @@ impl ServerSetup {
 
     /// Returns the reason why a new hub must not use this database, if any. `SQL_ASCII` is accepted, because it stores any
     /// bytes.
-    pub fn unfit(&self) -> Option<Fault> {
-        if self.version < OLDEST {
-            let message = format!("the server is PostgreSQL {}, and the hub needs {OLDEST} or later", self.version);
+    pub fn incompatibility(&self) -> Option<Fault> {
+        if self.version < MIN_VERSION {
+            let message = format!("the server is PostgreSQL {}, and the hub needs {MIN_VERSION} or later", self.version);
             return Some(Fault::new(MISCONFIGURED, message).hint("upgrade the server, or point `store.url` at another one"));
         }
-        if let Some(schema) = &self.behind {
+        if let Some(schema) = &self.hidden_schema {
             let message = format!("the hub's tables are in the schema `{schema}`, and `search_path` now begins with another");
             let hint = format!(
                 "run `ALTER ROLE … SET search_path = {schema}` to use them again. For a second hub, put only its own \
@@ -132,9 +132,9 @@ impl ServerSetup {
 
     /// Returns warnings for settings that work but risk data or performance.
     pub fn drawbacks(&self) -> Vec<Fault> {
-        let is_slow = self.order() == TextCollation::OfTheDatabase && !self.is_plain;
+        let is_slow = self.order() == TextCollation::DatabaseDefault && !self.is_plain;
         let all = [
-            (!self.syncs, "the server runs with `fsync = off`: a power failure can lose committed data", "set `fsync = on`"),
+            (!self.has_fsync, "the server runs with `fsync = off`: a power failure can lose committed data", "set `fsync = on`"),
             (
                 self.async_standbys > 0,
                 "the server has an asynchronous standby: a failover to it can lose acknowledged records and settlements",
@@ -162,13 +162,13 @@ mod tests {
         let of = |version| ServerSetup {
             version,
             encoding: "UTF8".to_owned(),
-            syncs: true,
+            has_fsync: true,
             is_plain: true,
             tables: None,
-            behind: None,
+            hidden_schema: None,
             async_standbys: 0,
         };
-        assert!(of(11).unfit().unwrap().message.contains("PostgreSQL 11"));
-        assert!(of(12).unfit().is_none());
+        assert!(of(11).incompatibility().unwrap().message.contains("PostgreSQL 11"));
+        assert!(of(12).incompatibility().is_none());
     }
 }

@@ -13,7 +13,7 @@ pub struct Tx {
     store: Store,
     /// `None` until the transaction begins. A trait object, for the same reason as [opaque](model::opaque) values.
     running: Box<dyn BorrowMut<Option<ActiveTransaction>> + Send>,
-    waiting: Vec<Statement>,
+    buffered: Vec<Statement>,
     /// Whether it wrote anything. Only then does its commit prove write health, because PostgreSQL commits an empty
     /// transaction without its standby.
     pub(super) wrote: bool,
@@ -35,12 +35,12 @@ struct Statement {
     sql: String,
     args: Vec<Arg>,
     /// If set, the statement must affect exactly one row, and this is the conflict message otherwise.
-    one: Option<String>,
+    conflict_message: Option<String>,
 }
 
 impl Tx {
     pub(super) fn draft(store: Store) -> Self {
-        Self { store, running: Box::new(None), waiting: Vec::new(), wrote: false }
+        Self { store, running: Box::new(None), buffered: Vec::new(), wrote: false }
     }
 
     fn running(&mut self) -> &mut Option<ActiveTransaction> {
@@ -58,12 +58,12 @@ impl Tx {
             inject_delay().await;
             let began = Instant::now();
             let writer = match self.store.backend {
-                Backend::Sqlite => Some(self.store.writer.take(self.store.hurried).await),
+                Backend::Sqlite => Some(self.store.writer.acquire(self.store.is_high_priority).await),
                 Backend::Postgres => None,
             };
             let inner = match self.store.backend {
                 Backend::Sqlite => {
-                    let files_intact = self.store.anchor.before(&self.store.pool).await;
+                    let files_intact = self.store.file_guard.before_transaction(&self.store.pool).await;
                     self.store.track_write_health(files_intact)?;
                     with_timeout(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(BackendTransaction::Sqlite)
                 }
@@ -72,7 +72,7 @@ impl Tx {
                 }
             };
             *self.running() = Some(ActiveTransaction { inner: self.store.track_write_health(inner)?, began, writer });
-            for statement in std::mem::take(&mut self.waiting) {
+            for statement in std::mem::take(&mut self.buffered) {
                 self.run(&statement).await?;
             }
             Ok(())
@@ -81,8 +81,8 @@ impl Tx {
 
     async fn run(&mut self, statement: &Statement) -> Result<(), Error> {
         let touched = self.execute(&statement.sql, &statement.args).await?;
-        match &statement.one {
-            Some(message) if touched != 1 => Err(Error::Taken(message.clone())),
+        match &statement.conflict_message {
+            Some(message) if touched != 1 => Err(Error::Conflict(message.clone())),
             _ => Ok(()),
         }
     }
@@ -92,7 +92,7 @@ impl Tx {
     /// # Errors
     /// The database failed, if the transaction has already begun.
     pub async fn put(&mut self, sql: impl Into<String>, args: impl Into<Vec<Arg>>) -> Result<(), Error> {
-        self.add(Statement { sql: sql.into(), args: args.into(), one: None }).await
+        self.add(Statement { sql: sql.into(), args: args.into(), conflict_message: None }).await
     }
 
     /// Like [`Tx::put`], for a statement that must affect exactly one row. Otherwise the transaction fails with a conflict that
@@ -101,14 +101,14 @@ impl Tx {
     /// # Errors
     /// As for [`Tx::put`].
     pub async fn put_one(&mut self, sql: &str, args: impl Into<Vec<Arg>>, message: String) -> Result<(), Error> {
-        self.add(Statement { sql: sql.to_owned(), args: args.into(), one: Some(message) }).await
+        self.add(Statement { sql: sql.to_owned(), args: args.into(), conflict_message: Some(message) }).await
     }
 
     async fn add(&mut self, statement: Statement) -> Result<(), Error> {
         if self.running().is_some() {
             return self.run(&statement).await;
         }
-        self.waiting.push(statement);
+        self.buffered.push(statement);
         Ok(())
     }
 
@@ -175,7 +175,7 @@ impl Tx {
         let Some(ActiveTransaction { inner, began, writer }) = self.running().take() else { return Ok(()) };
         let committed = match inner {
             BackendTransaction::Sqlite(transaction) => match with_timeout(transaction.commit()).await {
-                Ok(()) => self.store.anchor.after().await,
+                Ok(()) => self.store.file_guard.after_commit().await,
                 failed => failed,
             },
             BackendTransaction::Postgres(pooled) => with_timeout(pooled.commit()).await,

@@ -15,7 +15,7 @@ use super::{Store, pooled_connection::PooledConnection};
 use model::clock;
 
 /// How often the open connections are counted. This does not contact the server.
-const EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Store {
     /// Opens half of the connections for [high-priority](Self::high_priority) work. The other slots stay free for callers, which
@@ -33,7 +33,7 @@ impl Store {
     pub async fn keep_reserve(self, cancel: CancellationToken) {
         while !cancel.is_cancelled() {
             cancel.run_until_cancelled(self.open_reserve()).await;
-            clock::pause(EVERY, &cancel).await;
+            clock::pause(CHECK_INTERVAL, &cancel).await;
         }
     }
 }

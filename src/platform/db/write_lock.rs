@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 /// How long high-priority transactions may go first before a normal one gets the lock.
 const MAX_YIELD_TIME: Duration = Duration::from_millis(50);
 /// How long after a high-priority transaction another one is expected.
-const EXPECTED: Duration = Duration::from_secs(10);
+const HIGH_PRIORITY_WINDOW: Duration = Duration::from_secs(10);
 /// The maximum batch size while high-priority transactions are expected.
 const SMALL_BATCH: usize = 512;
 
@@ -30,23 +30,25 @@ pub(super) type WriteGuard = OwnedMutexGuard<YieldingSince>;
 pub(super) struct WriteLock {
     writer: Arc<Mutex<YieldingSince>>,
     /// The number of waiting high-priority transactions.
-    hurried: AtomicUsize,
+    high_priority_waiters: AtomicUsize,
     /// When the last high-priority transaction arrived.
-    last_hurried: std::sync::Mutex<Option<Instant>>,
+    last_high_priority: std::sync::Mutex<Option<Instant>>,
 }
 
 impl WriteLock {
     /// Acquires the write lock. A high-priority caller waits only for the running transaction, because the others yield and queue
     /// again.
-    pub(super) async fn take(&self, high_priority: bool) -> WriteGuard {
+    pub(super) async fn acquire(&self, high_priority: bool) -> WriteGuard {
         if high_priority {
-            *self.last_hurried.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-            let _waiting = WaiterGuard::on(&self.hurried);
+            *self.last_high_priority.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            let _waiting = WaiterGuard::on(&self.high_priority_waiters);
             return Arc::clone(&self.writer).lock_owned().await;
         }
         loop {
             let mut guard = Arc::clone(&self.writer).lock_owned().await;
-            if self.hurried.load(Ordering::Acquire) == 0 || guard.get_or_insert_with(Instant::now).elapsed() >= MAX_YIELD_TIME {
+            if self.high_priority_waiters.load(Ordering::Acquire) == 0
+                || guard.get_or_insert_with(Instant::now).elapsed() >= MAX_YIELD_TIME
+            {
                 *guard = None;
                 return guard;
             }
@@ -57,8 +59,12 @@ impl WriteLock {
 
     /// Returns the batch size allowed now, at most `limit`.
     pub(super) fn batch(&self, limit: usize, now: Instant) -> usize {
-        let last = *self.last_hurried.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.is_some_and(|last| now.saturating_duration_since(last) < EXPECTED) { limit.min(SMALL_BATCH) } else { limit }
+        let last = *self.last_high_priority.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.is_some_and(|last| now.saturating_duration_since(last) < HIGH_PRIORITY_WINDOW) {
+            limit.min(SMALL_BATCH)
+        } else {
+            limit
+        }
     }
 }
 
@@ -89,8 +95,8 @@ mod tests {
     #[tokio::test]
     async fn high_priority_waiter_goes_before_earlier_waiters() {
         let lock = WriteLock::default();
-        let running = lock.take(false).await;
-        let (mut other, mut high_priority) = (pin!(lock.take(false)), pin!(lock.take(true)));
+        let running = lock.acquire(false).await;
+        let (mut other, mut high_priority) = (pin!(lock.acquire(false)), pin!(lock.acquire(true)));
         assert!((&mut other).now_or_never().is_none() && (&mut high_priority).now_or_never().is_none());
         drop(running);
         assert!((&mut other).now_or_never().is_none());
@@ -100,12 +106,12 @@ mod tests {
     #[tokio::test]
     async fn batches_are_small_only_while_high_priority_work_arrives() {
         let lock = WriteLock::default();
-        drop(lock.take(false).await);
+        drop(lock.acquire(false).await);
         assert_eq!(lock.batch(2_048, Instant::now()), 2_048);
         let before = Instant::now();
-        drop(lock.take(true).await);
+        drop(lock.acquire(true).await);
         assert_eq!([lock.batch(2_048, before), lock.batch(64, before)], [SMALL_BATCH, 64]);
-        assert_eq!(lock.batch(2_048, Instant::now() + EXPECTED), 2_048);
+        assert_eq!(lock.batch(2_048, Instant::now() + HIGH_PRIORITY_WINDOW), 2_048);
     }
 
     /// With several senders, a high-priority transaction is always waiting. Routing must still make progress.
@@ -113,13 +119,13 @@ mod tests {
     async fn constant_high_priority_work_does_not_starve_others() {
         let lock = WriteLock::default();
         let sender = async || loop {
-            let _guard = lock.take(true).await;
+            let _guard = lock.acquire(true).await;
             tokio::time::sleep(Duration::from_millis(1)).await;
         };
         tokio::select! {
             biased;
             _ = async { tokio::join!(sender(), sender(), sender()) } => {}
-            _ = lock.take(false) => {}
+            _ = lock.acquire(false) => {}
             () = tokio::time::sleep(Duration::from_secs(10)) => panic!("the normal writer never got the lock"),
         }
     }

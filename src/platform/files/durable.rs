@@ -15,7 +15,7 @@ use rustix::{
 use crate::permissions;
 
 /// The maximum length of a file name on Linux, in bytes.
-const LONGEST_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// Fsyncs a directory. Succeeds if a network share does not support it or the directory is unreadable, because every retry
 /// would fail although the file is in place.
@@ -91,7 +91,7 @@ pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
 /// Appends a short suffix to a file name. A name that would become too long is shortened in the middle, because patterns
 /// match its start and end.
 pub fn with_suffix(name: &str, ending: &str) -> String {
-    let excess = (name.len() + ending.len()).saturating_sub(LONGEST_NAME);
+    let excess = (name.len() + ending.len()).saturating_sub(MAX_NAME_BYTES);
     if excess == 0 {
         return format!("{name}{ending}");
     }

@@ -23,7 +23,7 @@ pub const BY_ROOT: Code = Code::new(1047);
 
 /// The uid range of service users. Root may legitimately run a hub in a person's directory, as in a container, or on a share
 /// owned by `nobody`.
-const SERVICES: std::ops::Range<u32> = 1..1_000;
+const SERVICE_UIDS: std::ops::Range<u32> = 1..1_000;
 
 /// Returns a warning if the process is root and the data directory, or its closest existing ancestor, belongs to a service
 /// user.
@@ -33,7 +33,7 @@ const SERVICES: std::ops::Range<u32> = 1..1_000;
 pub fn root_user_warning(data: &Path) -> Option<Fault> {
     let absolute = std::path::absolute(data).ok()?;
     let owner = absolute.ancestors().find_map(|folder| fs::metadata(folder).ok())?.uid();
-    (SERVICES.contains(&owner) && rustix::process::geteuid().is_root()).then(|| {
+    (SERVICE_UIDS.contains(&owner) && rustix::process::geteuid().is_root()).then(|| {
         let fault = Fault::new(BY_ROOT, "running as root: the owner of the data folder cannot use files that root creates there");
         fault.in_file(data.display().to_string()).hint(format!("run commands as that user: `sudo -u '#{owner}' civilhub …`"))
     })

@@ -132,7 +132,7 @@ fn has_utf8(bytes: &[u8]) -> bool {
 /// Returns whether the path definitely does not exist. Unlike `!exists()`, permission and disk errors do not count. An
 /// inaccessible working directory, such as root's after `sudo -u`, counts as empty.
 pub fn is_missing(path: &Path) -> bool {
-    fs::metadata(path).is_err_and(|error| is_none(&error)) || (path.is_relative() && !Path::new(".").exists())
+    fs::metadata(path).is_err_and(|error| is_not_found(&error)) || (path.is_relative() && !Path::new(".").exists())
 }
 
 /// Like `is_file`, but also true on a disk error, so that the following read reports it. False if permission is denied.
@@ -148,11 +148,11 @@ pub fn may_be_folder(path: &Path) -> bool {
 fn may_be(path: &Path, is: fn(&fs::Metadata) -> bool) -> bool {
     match fs::metadata(path) {
         Ok(found) => is(&found),
-        Err(error) => !is_none(&error) && error.kind() != io::ErrorKind::PermissionDenied,
+        Err(error) => !is_not_found(&error) && error.kind() != io::ErrorKind::PermissionDenied,
     }
 }
 
-fn is_none(error: &io::Error) -> bool {
+fn is_not_found(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 

@@ -92,7 +92,7 @@ impl ArrivalHistory {
 mod tests {
     use super::*;
 
-    fn look(second: i64, depth: u64, settled: i64) -> DepthSample {
+    fn sample(second: i64, depth: u64, settled: i64) -> DepthSample {
         DepthSample { now: second * 1000, depth, settled, oldest_at: None }
     }
 
@@ -103,12 +103,12 @@ mod tests {
     #[test]
     fn stalled_queue_ages_and_empty_queue_does_not() {
         let mut ages = QueueAges::default();
-        assert_eq!(seconds(&mut ages, look(0, 0, 5)), 0);
-        assert_eq!(seconds(&mut ages, look(10, 3, 5)), 0);
-        assert_eq!(seconds(&mut ages, look(20, 4, 5)), 10);
-        assert_eq!(seconds(&mut ages, look(70, 9, 5)), 60);
-        assert_eq!(seconds(&mut ages, look(71, 0, 14)), 0);
-        assert_eq!(seconds(&mut ages, look(99, 1, 14)), 0, "a message that arrives afterwards is new");
+        assert_eq!(seconds(&mut ages, sample(0, 0, 5)), 0);
+        assert_eq!(seconds(&mut ages, sample(10, 3, 5)), 0);
+        assert_eq!(seconds(&mut ages, sample(20, 4, 5)), 10);
+        assert_eq!(seconds(&mut ages, sample(70, 9, 5)), 60);
+        assert_eq!(seconds(&mut ages, sample(71, 0, 14)), 0);
+        assert_eq!(seconds(&mut ages, sample(99, 1, 14)), 0, "a message that arrives afterwards is new");
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
         let mut ages = QueueAges::default();
         // A hundred messages arrive and leave each second, and the depth stays at two hundred.
         for second in 0..1000 {
-            assert!(seconds(&mut ages, look(second, 200, second * 100)) <= 2, "at {second}");
+            assert!(seconds(&mut ages, sample(second, 200, second * 100)) <= 2, "at {second}");
         }
     }
 
@@ -124,43 +124,43 @@ mod tests {
     fn a_backlog_ages_by_the_message_at_its_head() {
         let mut ages = QueueAges::default();
         for second in 0..100 {
-            seconds(&mut ages, look(second, (second as u64 + 1) * 10, 0));
+            seconds(&mut ages, sample(second, (second as u64 + 1) * 10, 0));
         }
         // Half of the messages of a hundred seconds have left, so the head arrived at second 50.
-        assert_eq!(seconds(&mut ages, look(100, 500, 500)), 50);
-        assert_eq!(seconds(&mut ages, look(101, 1, 999)), 2);
+        assert_eq!(seconds(&mut ages, sample(100, 500, 500)), 50);
+        assert_eq!(seconds(&mut ages, sample(101, 1, 999)), 2);
     }
 
     #[test]
     fn new_process_resumes_from_the_recorded_oldest_time() {
         let mut ages = QueueAges::default();
-        assert_eq!(seconds(&mut ages, DepthSample { oldest_at: Some(0), ..look(60, 10, 5) }), 60);
-        assert_eq!(seconds(&mut ages, look(61, 12, 10)), 61);
-        assert_eq!(seconds(&mut ages, look(62, 2, 20)), 1);
-        let clock_went_back = DepthSample { oldest_at: Some(90_000), ..look(60, 10, 5) };
+        assert_eq!(seconds(&mut ages, DepthSample { oldest_at: Some(0), ..sample(60, 10, 5) }), 60);
+        assert_eq!(seconds(&mut ages, sample(61, 12, 10)), 61);
+        assert_eq!(seconds(&mut ages, sample(62, 2, 20)), 1);
+        let clock_went_back = DepthSample { oldest_at: Some(90_000), ..sample(60, 10, 5) };
         assert_eq!(QueueAges::default().record_sample("q", clock_went_back), Duration::ZERO);
     }
 
     #[test]
     fn purged_messages_inflate_the_age_until_the_queue_is_empty() {
         let mut ages = QueueAges::default();
-        seconds(&mut ages, look(0, 100, 0));
+        seconds(&mut ages, sample(0, 100, 0));
         // A manual purge removed ninety messages without settling them.
-        assert_eq!(seconds(&mut ages, look(50, 10, 0)), 50);
-        assert_eq!(seconds(&mut ages, look(60, 0, 10)), 0);
-        assert_eq!(seconds(&mut ages, look(61, 7, 10)), 0);
+        assert_eq!(seconds(&mut ages, sample(50, 10, 0)), 50);
+        assert_eq!(seconds(&mut ages, sample(60, 0, 10)), 0);
+        assert_eq!(seconds(&mut ages, sample(61, 7, 10)), 0);
     }
 
     #[test]
     fn history_of_a_stalled_queue_stays_small() {
         let mut ages = QueueAges::default();
         for second in 0..100_000 {
-            seconds(&mut ages, look(second, second as u64 + 1, 0));
+            seconds(&mut ages, sample(second, second as u64 + 1, 0));
         }
         assert!(ages.0["q"].arrived.len() < 2000);
-        assert_eq!(seconds(&mut ages, look(100_000, 100_001, 0)), 100_000);
+        assert_eq!(seconds(&mut ages, sample(100_000, 100_001, 0)), 100_000);
         // The message of second 50,000 is at the head. Merged samples cause an error below 1%.
-        let age = seconds(&mut ages, look(100_000, 50_000, 50_001));
+        let age = seconds(&mut ages, sample(100_000, 50_000, 50_001));
         assert!((49_600..=50_010).contains(&age), "{age}");
     }
 }

@@ -60,11 +60,11 @@ impl Label {
 pub const OTHER: &str = "other";
 
 /// The slugs allowed as label values, with the labels that each is valid for. A system may also be a partner.
-static KNOWN: RwLock<BTreeMap<String, Vec<Label>>> = RwLock::new(BTreeMap::new());
+static REGISTERED: RwLock<BTreeMap<String, Vec<Label>>> = RwLock::new(BTreeMap::new());
 
 /// Registers configured slugs as allowed label values. Called when a hub starts.
 pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
-    let mut registered = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut registered = REGISTERED.write().unwrap_or_else(PoisonError::into_inner);
     for (label, slug) in slugs {
         let labels = registered.entry(slug).or_default();
         if !labels.contains(&label) {
@@ -75,7 +75,7 @@ pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
 
 /// Unregisters slugs that were removed from the configuration, whose gauges will not be updated again.
 pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
-    let mut registered = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut registered = REGISTERED.write().unwrap_or_else(PoisonError::into_inner);
     for (label, slug) in slugs {
         if let Some(labels) = registered.get_mut(&slug) {
             labels.retain(|one| *one != label);
@@ -89,7 +89,7 @@ pub(super) fn is_forgotten(name: &str, text: &str) -> bool {
     let is_named = |labels: &[Label]| labels.iter().any(|label| label.name() == name);
     is_named(&[Label::System, Label::Subscription, Label::Queue])
         && text != OTHER
-        && !KNOWN.read().unwrap_or_else(PoisonError::into_inner).get(text).is_some_and(|labels| is_named(labels))
+        && !REGISTERED.read().unwrap_or_else(PoisonError::into_inner).get(text).is_some_and(|labels| is_named(labels))
 }
 
 /// A label with its value. Built from constants or registered slugs, never from data.
@@ -131,7 +131,7 @@ impl LabelValue {
     }
 
     fn slug(label: Label, slug: &str) -> Self {
-        let is_registered = KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains_key(slug);
+        let is_registered = REGISTERED.read().unwrap_or_else(PoisonError::into_inner).contains_key(slug);
         Self { label, text: if is_registered { slug } else { OTHER }.to_owned() }
     }
 }

@@ -16,33 +16,33 @@ pub struct PassiveHealth(Mutex<CallTimes>);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct CallTimes {
-    worked: Option<Instant>,
-    refused: Option<Instant>,
+    last_success: Option<Instant>,
+    last_rejection: Option<Instant>,
 }
 
 /// The health inferred from recent calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthStatus {
-    Works,
+    Healthy,
     /// A recent call was rejected, because of a lack of space or by the server.
-    Refuses,
+    Rejecting,
     /// There was no recent call, or the last one got no response. The caller should probe.
     Unknown,
 }
 
 impl PassiveHealth {
     pub fn worked(&self) {
-        self.change(|times| times.worked = Some(Instant::now()));
+        self.change(|times| times.last_success = Some(Instant::now()));
     }
 
     /// Records a call that got no response or could not connect.
     pub fn failed(&self) {
-        self.change(|times| times.worked = None);
+        self.change(|times| times.last_success = None);
     }
 
     /// Records a rejection that is expected to recur for similar calls.
     pub fn refused(&self) {
-        self.change(|times| *times = CallTimes { worked: None, refused: Some(Instant::now()) });
+        self.change(|times| *times = CallTimes { last_success: None, last_rejection: Some(Instant::now()) });
     }
 
     /// Returns the current health. A success older than `max_age` is ignored.
@@ -58,10 +58,10 @@ impl PassiveHealth {
 impl CallTimes {
     fn status(&self, now: Instant, max_age: Duration) -> HealthStatus {
         let within = |at: Option<Instant>, limit| at.is_some_and(|at| now.saturating_duration_since(at) < limit);
-        if within(self.refused, REJECTION_WINDOW) {
-            HealthStatus::Refuses
-        } else if within(self.worked, max_age) {
-            HealthStatus::Works
+        if within(self.last_rejection, REJECTION_WINDOW) {
+            HealthStatus::Rejecting
+        } else if within(self.last_success, max_age) {
+            HealthStatus::Healthy
         } else {
             HealthStatus::Unknown
         }
@@ -77,9 +77,9 @@ mod tests {
         let (start, max_age) = (Instant::now(), Duration::from_secs(3));
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(CallTimes::default().status(start, max_age), HealthStatus::Unknown);
-        let times = CallTimes { worked: Some(at(9)), refused: Some(at(0)) };
-        assert_eq!(times.status(at(9), max_age), HealthStatus::Refuses);
-        assert_eq!(times.status(at(11), max_age), HealthStatus::Works);
+        let times = CallTimes { last_success: Some(at(9)), last_rejection: Some(at(0)) };
+        assert_eq!(times.status(at(9), max_age), HealthStatus::Rejecting);
+        assert_eq!(times.status(at(11), max_age), HealthStatus::Healthy);
         assert_eq!(times.status(at(13), max_age), HealthStatus::Unknown);
     }
 
@@ -87,11 +87,11 @@ mod tests {
     fn call_without_a_response_makes_the_health_unknown() {
         let (health, max_age) = (PassiveHealth::default(), Duration::from_secs(3600));
         health.worked();
-        assert_eq!(health.status(max_age), HealthStatus::Works);
+        assert_eq!(health.status(max_age), HealthStatus::Healthy);
         health.failed();
         assert_eq!(health.status(max_age), HealthStatus::Unknown);
         health.refused();
         health.worked();
-        assert_eq!(health.status(max_age), HealthStatus::Refuses);
+        assert_eq!(health.status(max_age), HealthStatus::Rejecting);
     }
 }

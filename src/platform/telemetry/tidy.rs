@@ -66,7 +66,7 @@ fn split(text: &str) -> Vec<String> {
 }
 
 /// Returns the rule that an argument violates, if any.
-fn complaint(argument: &str) -> Option<String> {
+fn violation(argument: &str) -> Option<String> {
     if let Some(message) = argument.strip_prefix('"') {
         return message.contains('{').then(|| "the message interpolates a value: make it a field".to_owned());
     }
@@ -86,7 +86,7 @@ fn log_calls_use_listed_fields_only() {
             // Format arguments would follow the message. Compliant calls have none.
             violations.extend(
                 call.iter()
-                    .filter_map(|argument| complaint(argument))
+                    .filter_map(|argument| violation(argument))
                     .map(|problem| format!("{}: {problem}: {call:?}", file.display())),
             );
         }
@@ -115,6 +115,6 @@ fn scan_finds_violations() {
     let source = r#"tracing::warn!(system = %x, name, error = %f(a, "b,c"), "text, with (brackets)"); tracing::info!(%who.name, "is {who}");"#;
     let calls = calls(source);
     assert_eq!(calls[0], ["system = %x", "name", r#"error = %f(a, "b,c")"#, r#""text, with (brackets)""#]);
-    let violations: Vec<String> = calls.iter().flatten().filter_map(|argument| complaint(argument)).collect();
+    let violations: Vec<String> = calls.iter().flatten().filter_map(|argument| violation(argument)).collect();
     assert_eq!(violations.len(), 3, "{violations:?}");
 }

@@ -118,12 +118,12 @@ pub fn explain_tls_error(error: &str) -> Option<&'static str> {
 }
 
 /// The hint for an error that [`explain_tls_error`] recognises.
-pub const CORRECT_ADDRESS: &str = "correct the URL or the files that it names (see certificates in docs/servers.md)";
+pub const FIX_URL_HINT: &str = "correct the URL or the files that it names (see certificates in docs/servers.md)";
 
 /// The message for an error that [`is_unreadable`] recognises.
 pub const UNREADABLE: &str = "the server rejected the connection with a message that is not UTF-8";
 /// The hint for an error that [`is_unreadable`] recognises.
-pub const READ_THE_LOG: &str = "see the server's log for the reason, usually the user, password, database name or a connection limit. With \
+pub const SERVER_LOG_HINT: &str = "see the server's log for the reason, usually the user, password, database name or a connection limit. With \
      `lc_messages = 'C'` on the server, the hub can report it";
 
 /// Returns whether the PostgreSQL client failed to decode the server's error, which then has no code. Before login, a server

@@ -91,13 +91,13 @@ mod tests {
 
     /// A queue with one message. Settling it cancels the task.
     #[derive(Clone, Default)]
-    struct One {
+    struct SingleMessageQueue {
         verdicts: Arc<Mutex<Vec<(Tag, Settle)>>>,
         cancel: CancellationToken,
     }
 
     #[async_trait]
-    impl Bus for One {
+    impl Bus for SingleMessageQueue {
         async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
             Ok(())
         }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[async_trait]
-    impl Consumer for One {
+    impl Consumer for SingleMessageQueue {
         async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, bus::Error> {
             Ok(vec![Received { tag: Tag(1), id: "a".to_owned(), body: b"{}".as_slice().into(), redelivered: false }])
         }
@@ -136,7 +136,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         // The database has no tables.
         let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        let queue = One::default();
+        let queue = SingleMessageQueue::default();
         assert_eq!(session(&queue, &store, &Keys::dry_run(), &queue.cancel).await, Ok(()));
         assert_eq!(*queue.verdicts.lock().unwrap(), [(Tag(1), Settle::Requeue)]);
     }

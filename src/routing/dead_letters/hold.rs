@@ -49,7 +49,7 @@ pub struct KeyedDeadLetter {
     pub occurrence: String,
     pub state: String,
     /// The ordinal among the dead letters of its key.
-    pub place: i64,
+    pub ordinal: i64,
 }
 
 impl KeyedDeadLetter {
@@ -72,7 +72,7 @@ pub struct BatchDeadLetters(FxHashMap<String, KeyDeadLetters>);
 struct KeyDeadLetters {
     by_event: FxHashMap<String, Vec<KeyedDeadLetter>>,
     /// The ordinals and ids of the blocking dead letters.
-    holding: BTreeSet<(i64, String)>,
+    blocking: BTreeSet<(i64, String)>,
 }
 
 impl BatchDeadLetters {
@@ -86,7 +86,7 @@ impl BatchDeadLetters {
                 event_id: row.text(2),
                 occurrence: row.text(3),
                 state: row.text(4),
-                place: row.int(5),
+                ordinal: row.int(5),
             };
             dead_letters.add(row.text(0), dead_letter);
         }
@@ -95,7 +95,7 @@ impl BatchDeadLetters {
 
     fn add(&mut self, key: String, dead_letter: KeyedDeadLetter) {
         let dead_letters = self.0.entry(key).or_default();
-        dead_letters.holding.extend(dead_letter.blocks_key().then(|| (dead_letter.place, dead_letter.id.clone())));
+        dead_letters.blocking.extend(dead_letter.blocks_key().then(|| (dead_letter.ordinal, dead_letter.id.clone())));
         dead_letters.by_event.entry(dead_letter.event_id.clone()).or_default().push(dead_letter);
     }
 
@@ -107,14 +107,14 @@ impl BatchDeadLetters {
     /// Returns whether a message of this key must wait behind a dead letter. `own` is the message's own dead letter, if it is
     /// a replay.
     pub fn is_held(&self, key: &str, own: Option<&KeyedDeadLetter>) -> bool {
-        let ordinal = own.map_or(i64::MAX, |own| own.place);
-        self.0.get(key).and_then(|dead_letters| dead_letters.holding.first()).is_some_and(|(oldest, _)| *oldest < ordinal)
+        let ordinal = own.map_or(i64::MAX, |own| own.ordinal);
+        self.0.get(key).and_then(|dead_letters| dead_letters.blocking.first()).is_some_and(|(oldest, _)| *oldest < ordinal)
     }
 
     /// Removes a successfully replayed dead letter, so that it no longer blocks its key.
     pub fn mark_replayed(&mut self, key: &str, dead_letter: &KeyedDeadLetter) {
         let Some(dead_letters) = self.0.get_mut(key) else { return };
-        dead_letters.holding.remove(&(dead_letter.place, dead_letter.id.clone()));
+        dead_letters.blocking.remove(&(dead_letter.ordinal, dead_letter.id.clone()));
         if let Some(others) = dead_letters.by_event.get_mut(&dead_letter.event_id) {
             others.retain(|other| other.id != dead_letter.id);
         }
@@ -154,13 +154,13 @@ fn in_each_state<'a>(keys: impl Iterator<Item = (&'a str, &'a str, &'a str)>) ->
 mod tests {
     use super::*;
 
-    fn letters(states: &[(&str, i64)]) -> BatchDeadLetters {
+    fn dead_letters(states: &[(&str, i64)]) -> BatchDeadLetters {
         let dead_letter = |(state, ordinal): &(&str, i64)| KeyedDeadLetter {
             id: format!("l{ordinal}"),
             event_id: format!("e{ordinal}"),
             occurrence: "o".into(),
             state: (*state).to_owned(),
-            place: *ordinal,
+            ordinal: *ordinal,
         };
         let mut batch = BatchDeadLetters::default();
         states.iter().for_each(|state| batch.add("k".to_owned(), dead_letter(state)));
@@ -176,14 +176,14 @@ mod tests {
             (vec![("replayed", 1), ("discarded", 2), ("rejected", 3)], false),
             (vec![], false),
         ] {
-            assert_eq!(letters(&states).is_held("k", None), expected, "{states:?}");
-            assert!(!letters(&states).is_held("other", None));
+            assert_eq!(dead_letters(&states).is_held("k", None), expected, "{states:?}");
+            assert!(!dead_letters(&states).is_held("other", None));
         }
     }
 
     #[test]
     fn replay_waits_only_behind_older_dead_letters() {
-        let mut batch = letters(&[("replaying", 1), ("replayed", 2), ("parked", 3)]);
+        let mut batch = dead_letters(&[("replaying", 1), ("replayed", 2), ("parked", 3)]);
         let is_held = |batch: &BatchDeadLetters, event: &str| batch.is_held("k", batch.of_event("k", event).first());
         assert!(!is_held(&batch, "e1"));
         assert!(is_held(&batch, "e2"));

@@ -69,14 +69,14 @@ pub struct DeadLetter {
     /// The original message. Encrypted in the database.
     pub body: Vec<u8>,
     /// The ordinal among its key's dead letters, if inherited from an earlier dead letter of the same message.
-    pub place: Option<i64>,
+    pub ordinal: Option<i64>,
 }
 
 impl DeadLetter {
     /// Creates the dead letter of an event. Its id is derived, so storing it is idempotent.
     pub fn of_event<R>(event: &Event<R>, stage: &str, subscription: &str, state: State, faults: Vec<Fault>, body: &[u8]) -> Self {
         Self {
-            id: letter_id(event, stage, subscription),
+            id: dead_letter_id(event, stage, subscription),
             state,
             stage: stage.to_owned(),
             subscription: subscription.to_owned(),
@@ -89,13 +89,13 @@ impl DeadLetter {
             division: event.division.clone(),
             faults,
             body: body.to_vec(),
-            place: None,
+            ordinal: None,
         }
     }
 }
 
 /// Returns the id that an event's dead letter has at a stage and for a receiver.
-pub fn letter_id<R>(event: &Event<R>, stage: &str, subscription: &str) -> String {
+pub fn dead_letter_id<R>(event: &Event<R>, stage: &str, subscription: &str) -> String {
     model::event::Occurrence::derive(&event.id, &format!("{stage}/{subscription}/{}", event.occurrence)).as_str().to_owned()
 }
 
@@ -109,7 +109,7 @@ pub struct FilingResult {
 }
 
 /// Matches a rejected row that was valid when it was read again. If it is rejected once more, it counts as new.
-const MENDED: &str = "(dead.state = 'replayed' AND dead.stage IN ('decode', 'map'))";
+const FIXED_ROW: &str = "(dead.state = 'replayed' AND dead.stage IN ('decode', 'map'))";
 
 /// Stores dead letters in a transaction, idempotently. A replayed or discarded dead letter is reopened and keeps its ordinal
 /// within its key. A body that retention removed is restored.
@@ -122,7 +122,7 @@ pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Resu
     }
     let ids_json = json_ids(ids.iter().copied());
     let existing =
-        format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {MENDED}, FALSE)");
+        format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {FIXED_ROW}, FALSE)");
     let existing = tx.read(&existing, &[ids_json.into()]).await?.len();
     // The clock may go backwards, so make sure that new ordinals follow the key's existing ones.
     let keyed = dead_letters.iter().filter(|dead_letter| !dead_letter.partition_key.is_empty());
@@ -148,7 +148,7 @@ pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Resu
             code,
             faults,
             keys.seal(&dead_letter.body),
-            dead_letter.place.unwrap_or(first + index as i64),
+            dead_letter.ordinal.unwrap_or(first + index as i64),
             dead_letter.division
         ])
     };
@@ -159,7 +159,7 @@ pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Resu
          value ->> 10, value ->> 11, value ->> 12, $2, '', CAST(value ->> 13 AS BIGINT), value ->> 14 FROM {{rows}} WHERE true \
          ON CONFLICT (id) DO UPDATE SET state = excluded.state, code = excluded.code, faults = excluded.faults, at = excluded.at, \
          body = CASE WHEN dead.body = '' THEN excluded.body ELSE dead.body END, \
-         bookdate = CASE WHEN {MENDED} THEN excluded.bookdate ELSE dead.bookdate END \
+         bookdate = CASE WHEN {FIXED_ROW} THEN excluded.bookdate ELSE dead.bookdate END \
          WHERE dead.state NOT IN ('parked', 'rejected') RETURNING id"
     );
     let filed = tx.read(&sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;

@@ -53,8 +53,8 @@ pub fn masked(bytes: &[u8], is_event: bool, declared: &[String]) -> Value {
         return json!(format!("{} bytes that are not JSON", bytes.len()));
     };
     if is_event && body.pointer("/data/record").is_some() {
-        mask_but(&mut body, &ATTRIBUTES);
-        mask_but(&mut body["data"], &["quality"]);
+        mask_except(&mut body, &ATTRIBUTES);
+        mask_except(&mut body["data"], &["quality"]);
     } else {
         mask(&mut body, declared);
     }
@@ -72,7 +72,7 @@ pub fn masked(bytes: &[u8], is_event: bool, declared: &[String]) -> Value {
 }
 
 /// Masks all members of an object except `shown`.
-fn mask_but(value: &mut Value, shown: &[&str]) {
+fn mask_except(value: &mut Value, shown: &[&str]) {
     let unmasked: Vec<(String, Value)> = shown.iter().filter_map(|name| value.as_object_mut()?.remove_entry(*name)).collect();
     mask(value, &[]);
     if let Value::Object(fields) = value {

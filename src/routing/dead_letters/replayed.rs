@@ -14,9 +14,9 @@ const CLOSE: &str = "UPDATE dead SET state = 'replayed', note = COALESCE(NULLIF(
 #[derive(Debug, Clone, Copy)]
 pub enum CloseReason<'a> {
     /// A replay succeeded. The note about who requested it is kept.
-    Through,
+    Replayed,
     /// Rows that an adapter rejected are now valid.
-    Mended(&'a str),
+    Fixed(&'a str),
     /// Records that the router rejected were replaced by others.
     Replaced(&'a str),
 }
@@ -47,8 +47,8 @@ impl ClosedDeadLetter {
 /// The database failed.
 pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result<Vec<ClosedDeadLetter>, Error> {
     let (mode, note) = match reason {
-        CloseReason::Through => ("through", ""),
-        CloseReason::Mended(note) => ("mended", note),
+        CloseReason::Replayed => ("through", ""),
+        CloseReason::Fixed(note) => ("mended", note),
         CloseReason::Replaced(note) => ("replaced", note),
     };
     let ids = json_ids(ids.iter().copied());

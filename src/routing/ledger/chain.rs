@@ -93,19 +93,19 @@ impl Chain {
         let at = clock::millis();
         let (old, hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
         let mut appended =
-            PendingRows { chain: &self.name, at, seq: old, hash, rows: Rows::default(), near: PackIndex::default() };
+            PendingRows { chain: &self.name, at, seq: old, hash, rows: Rows::default(), pack_index: PackIndex::default() };
         let is_foreign = self.is_foreign && self.pending.is_none();
         if is_foreign {
-            appended.each(&[unverified_head::entry()]);
+            appended.add_rows(&[unverified_head::entry()]);
         }
         for entries in entries.chunks(packed::MAX_ENTRIES) {
             if self.packs && entries.len() >= packed::MIN_ENTRIES {
-                appended.together(entries)?;
+                appended.add_pack(entries)?;
             } else {
-                appended.each(entries);
+                appended.add_rows(entries);
             }
         }
-        let PendingRows { seq, hash, rows, near: pack_index, .. } = appended;
+        let PendingRows { seq, hash, rows, pack_index, .. } = appended;
         tx.put(
             "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
              SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
@@ -157,7 +157,7 @@ struct PendingRows<'c> {
     seq: i64,
     hash: String,
     rows: Rows,
-    near: PackIndex,
+    pack_index: PackIndex,
 }
 
 impl PendingRows<'_> {
@@ -176,7 +176,7 @@ impl PendingRows<'_> {
         self.rows.push((self.seq, <(_, _, _, _, _, _)>::from(columns), &self.hash));
     }
 
-    fn each<B: Serialize>(&mut self, entries: &[Entry<B>]) {
+    fn add_rows<B: Serialize>(&mut self, entries: &[Entry<B>]) {
         let mut text = Vec::new();
         for entry in entries {
             let columns = self.next(entry, &mut text);
@@ -184,13 +184,13 @@ impl PendingRows<'_> {
         }
     }
 
-    fn together<B: Serialize>(&mut self, entries: &[Entry<B>]) -> Result<(), db::Error> {
+    fn add_pack<B: Serialize>(&mut self, entries: &[Entry<B>]) -> Result<(), db::Error> {
         let (previous_hash, mut lines, mut text) = (self.hash.clone(), Pack::default(), Vec::new());
         for entry in entries {
             self.next(entry, &mut text).iter().try_for_each(|column| lines.push(column.as_bytes()))?;
         }
         self.row([packed::KIND, "", "", "", "", &packed::body(&previous_hash, &lines)?]);
-        self.near.add(self.seq, entries.iter().map(|entry| entry.event_id.as_str()));
+        self.pack_index.add(self.seq, entries.iter().map(|entry| entry.event_id.as_str()));
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ pub(super) const MAX_NUMBER: i64 = 1 << 50;
 pub(super) struct CheckedRow {
     row: Row,
     kinds: &'static str,
-    pub is_whole: bool,
+    pub is_intact: bool,
 }
 
 impl CheckedRow {
@@ -26,7 +26,7 @@ impl CheckedRow {
             't' => row.checked::<Option<&str>>(column).is_some(),
             _ => is_number(&row, column),
         });
-        Self { row, kinds, is_whole: is_intact }
+        Self { row, kinds, is_intact }
     }
 
     /// Checks a row of the [`as_bytes`] query.
@@ -36,7 +36,7 @@ impl CheckedRow {
                 't' => str::from_utf8(row.checked::<&[u8]>(column).unwrap_or_default()).is_ok(),
                 _ => is_number(&row, column),
             });
-        Self { row, kinds, is_whole: is_intact }
+        Self { row, kinds, is_intact }
     }
 
     /// Empty when NULL.
@@ -68,21 +68,21 @@ pub(super) async fn read(store: &Store, kinds: &'static str, sql: &str, args: &[
     Box::pin(check_rows(result, store, kinds, sql, args)).await
 }
 
-/// Like [`Store::read_if_there`], but flags damaged rows instead of failing.
-pub(super) async fn read_if_there(
+/// Like [`Store::read_if_exists`], but flags damaged rows instead of failing.
+pub(super) async fn read_if_exists(
     store: &Store,
     table: &str,
     kinds: &'static str,
     sql: &str,
     args: &[Arg],
 ) -> Result<Vec<CheckedRow>, Error> {
-    let result = Box::pin(store.read_if_there(table, sql, args)).await;
+    let result = Box::pin(store.read_if_exists(table, sql, args)).await;
     Box::pin(check_rows(result, store, kinds, sql, args)).await
 }
 
 /// Returns all rows, or the error of the first damaged one. For results that would be wrong without one of them.
 pub(super) fn require_intact(table: &str, rows: Vec<CheckedRow>) -> Result<Vec<CheckedRow>, Error> {
-    let fault = rows.iter().find(|row| !row.is_whole).map(|row| Error::Unfit(Box::new(row.fault(table))));
+    let fault = rows.iter().find(|row| !row.is_intact).map(|row| Error::Incompatible(Box::new(row.fault(table))));
     fault.map_or(Ok(rows), Err)
 }
 
@@ -106,7 +106,7 @@ async fn check_rows(
     match result {
         Ok(rows) => {
             let rows: Vec<CheckedRow> = rows.into_iter().map(|row| CheckedRow::plain(row, kinds)).collect();
-            if !is_sqlite || rows.iter().all(|row| row.is_whole) {
+            if !is_sqlite || rows.iter().all(|row| row.is_intact) {
                 return Ok(rows);
             }
         }

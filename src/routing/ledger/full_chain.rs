@@ -22,7 +22,7 @@ pub(super) enum ChainSegment {
 
 /// Returns the segment after `seq`. Queries the database first: a part is registered before its rows are deleted, so no row
 /// can be missed.
-pub(super) async fn piece(store: &Store, chain: &str, seq: i64) -> Result<ChainSegment, Error> {
+pub(super) async fn next_segment(store: &Store, chain: &str, seq: i64) -> Result<ChainSegment, Error> {
     let rows = page::rows(store, chain, seq, page::LINES).await?;
     Ok(archive::part_after(store, chain, seq).await?.map_or(ChainSegment::Stored(rows), ChainSegment::Archived))
 }
@@ -49,21 +49,21 @@ pub async fn unreachable_errors(store: &Store) -> Result<Vec<Fault>, Error> {
 #[derive(Debug, Clone, Copy)]
 pub enum DayFilter<'a> {
     /// The rows about records read on that day, whenever the rows were written.
-    OfTheBooks(&'a str),
+    BookDate(&'a str),
     Written(&'a str),
 }
 
 impl DayFilter<'_> {
     pub fn has(self, line: &LedgerRow) -> bool {
         match self {
-            Self::OfTheBooks(day) => line.bookdate == day,
+            Self::BookDate(day) => line.bookdate == day,
             Self::Written(day) => clock::day_of(line.at) == day,
         }
     }
 
     async fn is_not_in(self, store: &Store, part: &Part) -> Result<bool, Error> {
         match self {
-            Self::OfTheBooks(day) => index::lacks_day(store, part, day).await,
+            Self::BookDate(day) => index::lacks_day(store, part, day).await,
             Self::Written(day) => Ok(day < clock::day_of(part.since).as_str() || clock::day_of(part.until).as_str() < day),
         }
     }
@@ -83,7 +83,7 @@ pub async fn read_after(
     day: Option<DayFilter<'_>>,
     faults: &mut Vec<Fault>,
 ) -> Result<Option<(Vec<LedgerRow>, i64)>, Error> {
-    match piece(store, chain, seq).await? {
+    match next_segment(store, chain, seq).await? {
         ChainSegment::Archived(part) => {
             if let Some(day) = day
                 && day.is_not_in(store, &part).await?

@@ -39,7 +39,7 @@ pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<Str
     let versions = versions(store, objects).await?;
     let events: Vec<String> = versions.keys().cloned().collect();
     let lines = match line::received(store, events).await {
-        Err(Error::Unfit(fault)) if [ARCHIVE_UNAVAILABLE, BROKEN].contains(&fault.code) => return Ok(Err(*fault)),
+        Err(Error::Incompatible(fault)) if [ARCHIVE_UNAVAILABLE, BROKEN].contains(&fault.code) => return Ok(Err(*fault)),
         lines => lines?,
     };
     let mut found: BTreeMap<String, Holders> = BTreeMap::new();

@@ -10,12 +10,12 @@ use db::{Arg, Error, Rows, Store, Tx};
 use errors::Fault;
 
 /// The length of the id prefix that 256 neighbours share. `LOCALITY_PREFIX_LEN` is the length of the full locality prefix.
-const NEAR: usize = 11;
-const PLACE: usize = 13;
+const NEIGHBOUR_PREFIX_LEN: usize = 11;
+const LOCALITY_PREFIX_LEN: usize = 13;
 /// The length of the id suffix that distinguishes an event from its neighbours. A false positive costs one pack read.
 const TAIL: usize = 4;
 /// The number of packs read per query.
-const STEP: usize = 32;
+const PACKS_PER_QUERY: usize = 32;
 
 /// The index rows for some packs of one chain: `(id prefix, pack)` to the concatenated id suffixes.
 #[derive(Default)]
@@ -25,11 +25,15 @@ impl PackIndex {
     /// Indexes the pack at `seq` under the event ids of its rows.
     pub fn add<'e>(&mut self, seq: i64, events: impl Iterator<Item = &'e str>) {
         let events = Vec::from_iter(events.collect::<BTreeSet<_>>());
-        for neighbours in events.chunk_by(|one, other| head(one, NEAR) == head(other, NEAR)) {
+        for neighbours in events.chunk_by(|one, other| head(one, NEIGHBOUR_PREFIX_LEN) == head(other, NEIGHBOUR_PREFIX_LEN)) {
             // Keys without digits all have the same prefix. Index those by full id, or a lookup for one would match all.
-            let prefixes = neighbours.chunk_by(|one, other| head(one, PLACE) == head(other, PLACE)).count();
+            let prefixes =
+                neighbours.chunk_by(|one, other| head(one, LOCALITY_PREFIX_LEN) == head(other, LOCALITY_PREFIX_LEN)).count();
             if prefixes > 1 && prefixes * 2 >= neighbours.len() {
-                self.0.insert((head(neighbours[0], NEAR).to_owned(), seq), neighbours.iter().map(|event| tail(event)).collect());
+                self.0.insert(
+                    (head(neighbours[0], NEIGHBOUR_PREFIX_LEN).to_owned(), seq),
+                    neighbours.iter().map(|event| tail(event)).collect(),
+                );
             } else {
                 self.0.extend(neighbours.iter().map(|event| (((*event).to_owned(), seq), tail(event).to_owned())));
             }
@@ -87,18 +91,19 @@ fn tail(id: &str) -> &str {
 
 /// Returns the packed rows of these events, from the chains that `chains` accepts.
 pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<LedgerRow>, Error> {
-    let keys: Rows = events.iter().flat_map(|event| [event, head(event, NEAR)].map(|prefix| (prefix, tail(event)))).collect();
+    let keys: Rows =
+        events.iter().flat_map(|event| [event, head(event, NEIGHBOUR_PREFIX_LEN)].map(|prefix| (prefix, tail(event)))).collect();
     // `replace` is the only literal substring search that both databases have.
     let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
                WHERE n.near = value ->> 0 AND replace(n.tails, value ->> 1, '') <> n.tails";
-    let packs = damage::read_if_there(store, "ledger_near", "tn", sql, &[keys.into()]).await?;
+    let packs = damage::read_if_exists(store, "ledger_near", "tn", sql, &[keys.into()]).await?;
     let mut packs = damage::require_intact("ledger_near", packs)?;
     packs.retain(|pack| chains(&pack.text(0)));
     let (columns, mut found) = (LedgerRow::COLUMNS, Vec::new());
     let sql = format!(
         "SELECT {columns} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
     );
-    for packs in packs.chunks(STEP) {
+    for packs in packs.chunks(PACKS_PER_QUERY) {
         let keys = Arg::rows(packs.iter().map(|pack| (pack.text(0), pack.int(1))));
         let rows = damage::read(store, LedgerRow::KINDS, &sql, &[keys]).await?;
         for row in damage::require_intact("ledger", rows)?.iter().map(LedgerRow::of) {
@@ -113,7 +118,7 @@ pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&
 fn modified_pack_error(row: &LedgerRow) -> Error {
     let fault =
         Fault::new(BROKEN, "the pack that ends at this row was modified").in_file(&row.chain).at_row(row.seq.unsigned_abs());
-    Error::Unfit(Box::new(fault.hint("see `civilhub ledger verify`")))
+    Error::Incompatible(Box::new(fault.hint("see `civilhub ledger verify`")))
 }
 
 #[cfg(test)]

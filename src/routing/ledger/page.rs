@@ -18,7 +18,7 @@ pub const LINES: i64 = 2_000;
 /// The database failed.
 pub async fn chains(store: &Store) -> Result<Vec<String>, Error> {
     let rows = damage::read(store, "t", &damage::distinct_values_sql("ledger", "chain", "one"), &[]).await?;
-    Ok(rows.iter().filter(|row| row.is_whole).map(|row| row.text(0)).collect())
+    Ok(rows.iter().filter(|row| row.is_intact).map(|row| row.text(0)).collect())
 }
 
 /// Returns errors for SQLite rows that paging would miss. A row whose `chain` is not text belongs to no chain, and a text
@@ -38,12 +38,12 @@ pub(super) async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
         "one, CAST((SELECT MIN(seq) FROM ledger WHERE chain = one AND seq BETWEEN 0 AND $1) AS INTEGER)",
     );
     for row in damage::read(store, "tn", &sql, &[damage::MAX_NUMBER.into()]).await? {
-        if !row.is_whole {
+        if !row.is_intact {
             faults.push(fault("this is the first row whose `chain` is not text", &row.text(0)).at_row(row.int(1).unsigned_abs()));
         }
     }
     for chain in chains(store).await? {
-        if last(store, &chain).await?.is_some_and(|row| !row.is_whole) {
+        if last(store, &chain).await?.is_some_and(|row| !row.is_intact) {
             faults.push(fault("the database has a row whose `seq` is not an integer", &chain));
         }
     }
@@ -63,8 +63,9 @@ pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Re
          AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
     );
     let rows = damage::read(store, LedgerRow::KINDS, &sql, &[chain.into(), seq.into(), lines.into()]).await?;
-    let line =
-        |row: &CheckedRow| if row.is_whole { LedgerRow::of(row) } else { LedgerRow::unreadable(chain, row.int(1), &row.text(9)) };
+    let line = |row: &CheckedRow| {
+        if row.is_intact { LedgerRow::of(row) } else { LedgerRow::unreadable(chain, row.int(1), &row.text(9)) }
+    };
     Ok(rows.iter().map(line).collect())
 }
 

@@ -15,7 +15,7 @@ pub struct Receipt {
     pub at: i64,
     pub delivery: String,
     /// The receiver's acknowledgement, such as an HTTP status.
-    pub word: String,
+    pub ack: String,
 }
 
 /// Formats a lake receipt, with which any Delta reader can find the transaction in the table.
@@ -61,10 +61,10 @@ impl Receipts {
         let sql = "SELECT at, delivery_id, receipt FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3";
         let rows = self.store.read(sql, &[self.subscription.as_str().into(), slice.start.into(), slice.end.into()]).await?;
         let mut receipts: Vec<Receipt> =
-            rows.into_iter().map(|row| Receipt { at: row.int(0), delivery: row.text(1), word: row.text(2) }).collect();
+            rows.into_iter().map(|row| Receipt { at: row.int(0), delivery: row.text(1), ack: row.text(2) }).collect();
         // Receipts purged from the database meanwhile are now in the archive.
         self.find_parts().await?;
-        self.add_forgotten(&mut receipts, &slice).await?;
+        self.add_archived(&mut receipts, &slice).await?;
         receipts.sort();
         self.from = slice.end;
         Ok(Some(receipts))
@@ -96,7 +96,7 @@ impl Receipts {
     }
 
     /// Adds the slice's receipts that exist only in the archive.
-    async fn add_forgotten(&self, receipts: &mut Vec<Receipt>, slice: &Range<i64>) -> Result<(), Error> {
+    async fn add_archived(&self, receipts: &mut Vec<Receipt>, slice: &Range<i64>) -> Result<(), Error> {
         let mut archived = Vec::new();
         for (part, time) in &self.parts {
             if overlaps(time, slice) {
@@ -131,7 +131,7 @@ fn overlaps(one: &Range<i64>, other: &Range<i64>) -> bool {
 /// Extracts the receipt from a `delivered` ledger row.
 pub fn from_ledger_row(line: &line::LedgerRow) -> Option<Receipt> {
     let body = line.body_json();
-    Some(Receipt { at: line.at, delivery: body["delivery"].as_str()?.to_owned(), word: body["receipt"].as_str()?.to_owned() })
+    Some(Receipt { at: line.at, delivery: body["delivery"].as_str()?.to_owned(), ack: body["receipt"].as_str()?.to_owned() })
 }
 
 /// Returns whether a receiver may have had a delivery in `[from, to)`. Archive files are not opened, so a part counts for its

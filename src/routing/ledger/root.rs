@@ -143,7 +143,7 @@ async fn newest(store: &Store) -> Result<(i64, Option<Root>), Error> {
 
 /// Parses the root in a `(seq, root)` row.
 fn of_row(row: &CheckedRow) -> Option<Root> {
-    serde_json::from_str(&row.text(1)).ok().filter(|_| row.is_whole)
+    serde_json::from_str(&row.text(1)).ok().filter(|_| row.is_intact)
 }
 
 /// Returns the write time, in Unix milliseconds, of the oldest row that `now` covers and the last stored root does not.
@@ -166,7 +166,7 @@ pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, E
 
 /// Returns the stored roots with their numbers. A root that these keys did not sign is `None`.
 pub(super) async fn stored_roots(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
-    let rows = damage::read_if_there(store, "ledger_root", "nt", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
+    let rows = damage::read_if_exists(store, "ledger_root", "nt", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
     Ok(rows.iter().map(|row| (row.int(0), of_row(row).filter(|root| root.is_signed(keys)))).collect())
 }
 
@@ -212,7 +212,7 @@ async fn hashes<'a>(store: &Store, rows: BTreeSet<RowRef<'a>>) -> Result<BTreeMa
 
 fn readable<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
     match read {
-        Err(Error::Unfit(_)) => Ok(None),
+        Err(Error::Incompatible(_)) => Ok(None),
         read => read.map(Some),
     }
 }

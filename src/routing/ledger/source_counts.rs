@@ -9,7 +9,7 @@ use settings::keys::Keys;
 
 /// The number of messages per statement.
 const PAGE: usize = 512;
-const KEEP: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
+const SAVE_TO_OUTBOX: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
                     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
 
 /// Adds published records and rejected rows to a system's reconciliation day.
@@ -30,7 +30,7 @@ pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, rejected): (i64
 pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Result<(), Error> {
     let now = clock::millis();
     for rows in pages(keys, events, now) {
-        tx.execute(KEEP, &[rows.into(), now.into()]).await?;
+        tx.execute(SAVE_TO_OUTBOX, &[rows.into(), now.into()]).await?;
     }
     let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
     for event in events {
@@ -52,7 +52,7 @@ pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Resul
 /// The database failed.
 pub async fn save_in_pages(store: &Store, keys: &Keys, events: &[Event], taken: i64) -> Result<(), Error> {
     for rows in pages(keys, events, taken) {
-        store.write(KEEP, &[rows.into(), clock::millis().into()]).await?;
+        store.write(SAVE_TO_OUTBOX, &[rows.into(), clock::millis().into()]).await?;
     }
     Ok(())
 }

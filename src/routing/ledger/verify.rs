@@ -48,7 +48,7 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     let mut report = Report::default();
     let mut positions: BTreeMap<String, SignedPositions> = BTreeMap::new();
     // Read receipts before the heads, because a receipt is committed with its chain's head.
-    let (receivers, damaged): (Vec<_>, Vec<_>) = receivers(store).await?.into_iter().partition(|row| row.is_whole);
+    let (receivers, damaged): (Vec<_>, Vec<_>) = receivers(store).await?.into_iter().partition(|row| row.is_intact);
     report.faults.extend(damaged.iter().map(|row| row.fault("receipt")));
     // Read roots first too, because a newer root would refer to rows beyond the checkpoints read.
     let roots = root::stored_roots(store, keys).await?;
@@ -101,7 +101,7 @@ fn overlapping(parts: &[Part]) -> Vec<Fault> {
 
 /// Lists the receivers that have receipts. An unmigrated database lacks the index for this, so a sample is used there.
 async fn receivers(store: &Store) -> Result<Vec<CheckedRow>, Error> {
-    if store.read_if_there("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
+    if store.read_if_exists("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
         let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
         return damage::read(store, "t", sql, &[]).await;
     }
@@ -118,10 +118,10 @@ pub(super) fn check_signature(row: &CheckedRow, keys: &[VerifyingKey]) -> Option
     let root::ChainHead { chain, seq, hash } = read_head(row);
     let (text, bytes) = (head_text(&chain, seq, &hash), hex::decode(row.text(3)).unwrap_or_default());
     let is_ours = |signature: Signature| keys.iter().any(|key| key.verify(text.as_bytes(), &signature).is_ok());
-    if row.is_whole && Signature::from_slice(&bytes).is_ok_and(is_ours) {
+    if row.is_intact && Signature::from_slice(&bytes).is_ok_and(is_ours) {
         return None;
     }
-    let message = if row.is_whole { "the signature does not match" } else { "a signed head or checkpoint cannot be read" };
+    let message = if row.is_intact { "the signature does not match" } else { "a signed head or checkpoint cannot be read" };
     let fault = Fault::new(FORGED, message).in_file(chain).at_row(seq.unsigned_abs());
     Some(fault.hint("compare with a backup of the database"))
 }
@@ -140,7 +140,7 @@ impl ChainChecker<'_> {
                     report.faults.push(part.changed().fault());
                 }
             }
-            Err(Error::Unfit(fault)) => report.faults.push(*fault),
+            Err(Error::Incompatible(fault)) => report.faults.push(*fault),
             Err(error) => return Err(error),
         }
         if self.seq != part.last {
@@ -191,7 +191,7 @@ async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, repor
     let first = page::rows(store, chain, i64::MIN, 1).await?;
     report.faults.extend(first.first().filter(|row| row.seq < 1).map(|row| stray_row_error(chain, row.seq)));
     loop {
-        let (mut lines, pack_index) = match full_chain::piece(store, chain, walk.seq).await? {
+        let (mut lines, pack_index) = match full_chain::next_segment(store, chain, walk.seq).await? {
             ChainSegment::Stored(rows) => PackIndex::unpack(rows),
             ChainSegment::Archived(part) => {
                 walk.archived(store, &part, report).await?;
@@ -215,7 +215,7 @@ async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, repor
         report.faults.push(fault.hint("rows were removed from the end"));
         return Ok(());
     }
-    unsigned(store, chain, end, report).await
+    check_unsigned_rows(store, chain, end, report).await
 }
 
 /// Builds the error for a pack or part that searches by event or day would miss.
@@ -229,7 +229,7 @@ fn unindexed_error(chain: &str, seq: i64, table: &str) -> Fault {
 
 /// Reports rows beyond the signed head. Rows up to `end` exist, possibly only in the archive. Rows and head are committed
 /// together, so one query sees both or neither.
-async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
+async fn check_unsigned_rows(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
     let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
     let rows = damage::read(store, "nn", sql, &[chain.into()]).await?;
     let Some(row) = rows.first() else { return Ok(()) };

@@ -22,13 +22,13 @@ const AROUND: &str = "SELECT chain, seq, hash, signature FROM ledger_head WHERE 
 /// The trusted public keys and the chain heads from the stored roots. Loaded once, because there is a root for every day.
 pub(super) struct TrustAnchors {
     keys: Vec<VerifyingKey>,
-    ends: Vec<root::ChainHead>,
+    heads: Vec<root::ChainHead>,
 }
 
 impl TrustAnchors {
     pub async fn of(store: &Store, keys: Vec<VerifyingKey>) -> Result<Self, Error> {
         let roots = root::stored_roots(store, &keys).await?;
-        Ok(Self { keys, ends: roots.into_iter().filter_map(|(_, root)| root).flat_map(|root| root.chains).collect() })
+        Ok(Self { keys, heads: roots.into_iter().filter_map(|(_, root)| root).flat_map(|root| root.chains).collect() })
     }
 }
 
@@ -56,7 +56,7 @@ impl SignedPositions {
             }
             marks.mark(end.seq, end.hash);
         }
-        for end in trusted.ends.iter().filter(|end| (after..=until).contains(&end.seq) && end.chain == chain) {
+        for end in trusted.heads.iter().filter(|end| (after..=until).contains(&end.seq) && end.chain == chain) {
             marks.mark(end.seq, end.hash.clone());
         }
         Ok(Some(marks))
@@ -97,19 +97,19 @@ pub(super) struct ChainChecker<'a> {
     marks: &'a SignedPositions,
     pub seq: i64,
     /// The accepted previous hashes. After an invalid row, both its stored and its recomputed hash.
-    before: Vec<String>,
+    previous_hashes: Vec<String>,
     broken: Option<BrokenRange>,
 }
 
 impl<'a> ChainChecker<'a> {
     /// Starts after the row with this sequence number and hash.
     pub fn starting_after(chain: &'a str, marks: &'a SignedPositions, seq: i64, hash: &str) -> Self {
-        Self { chain, marks, seq, before: vec![hash.to_owned()], broken: None }
+        Self { chain, marks, seq, previous_hashes: vec![hash.to_owned()], broken: None }
     }
 
     /// Skips ahead to the row with this sequence number and hash.
     pub fn skip_to(&mut self, seq: i64, hash: &str) {
-        (self.seq, self.before) = (seq, vec![hash.to_owned()]);
+        (self.seq, self.previous_hashes) = (seq, vec![hash.to_owned()]);
     }
 
     /// Ends the current run of invalid rows, if any, and returns its error.
@@ -132,17 +132,17 @@ impl<'a> ChainChecker<'a> {
                 .push(fault.in_file(self.chain).at_row(self.seq.unsigned_abs()).hint("compare with a backup of the database"));
         }
         let expected = self.seq + 1;
-        let mut hashes: Vec<String> = self.before.iter().map(|hash| line.hash_after(hash, expected)).collect();
+        let mut hashes: Vec<String> = self.previous_hashes.iter().map(|hash| line.hash_after(hash, expected)).collect();
         self.seq = line.seq;
         let marked = self.marks.0.get(&line.seq).is_none_or(|mark| *mark == line.hash);
         if line.chain == self.chain && line.seq == expected && marked && hashes.contains(&line.hash) {
             report.rows += 1;
             report.faults.extend(self.end_of_break());
-            self.before = vec![line.hash.clone()];
+            self.previous_hashes = vec![line.hash.clone()];
         } else {
             self.broken.get_or_insert(BrokenRange { from: expected, to: line.seq }).to = line.seq;
             hashes.truncate(1);
-            self.before = [vec![line.hash.clone()], hashes].concat();
+            self.previous_hashes = [vec![line.hash.clone()], hashes].concat();
         }
     }
 }

@@ -36,7 +36,10 @@ pub async fn write_off(
     ensure_gap_is_certain(store, system).await?;
     let lines = books::confirmed_books(store, Some(date)).await?;
     let Some(line) = lines.iter().find(|line| line.system == system && line.missing() > 0) else {
-        return Err(refused(format!("no records of `{}` are missing on {date}", system.escape_debug()), "see `civilhub books`"));
+        return Err(not_written_off(
+            format!("no records of `{}` are missing on {date}", system.escape_debug()),
+            "see `civilhub books`",
+        ));
     };
     ensure_gap_is_certain(store, system).await?;
     let records = line.missing();
@@ -83,18 +86,18 @@ impl LateArrivals {
 /// Queues do not show whose records they hold.
 async fn ensure_gap_is_certain(store: &Store, system: &str) -> Result<(), Error> {
     if !process::list(store).await?.iter().any(Process::is_alive) {
-        return Err(refused("no hub is running to count the queued records".to_owned(), "start the hub first"));
+        return Err(not_written_off("no hub is running to count the queued records".to_owned(), "start the hub first"));
     }
     if !store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty() {
         let hint = format!("try again when the reread is done, or stop it with `civilhub adapter reread {system} --stop`");
-        return Err(refused(format!("a reread of `{system}` is still running"), &hint));
+        return Err(not_written_off(format!("a reread of `{system}` is still running"), &hint));
     }
     if books::waiting(store).await? > 0 {
-        return Err(refused("records may still be waiting for a router".to_owned(), "try again in a minute"));
+        return Err(not_written_off("records may still be waiting for a router".to_owned(), "try again in a minute"));
     }
     Ok(())
 }
 
-fn refused(reason: String, hint: &str) -> Error {
-    Error::Unfit(Box::new(Fault::new(NOT_WRITTEN_OFF, reason).hint(hint)))
+fn not_written_off(reason: String, hint: &str) -> Error {
+    Error::Incompatible(Box::new(Fault::new(NOT_WRITTEN_OFF, reason).hint(hint)))
 }

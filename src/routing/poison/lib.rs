@@ -42,11 +42,11 @@ const MAX_ISOLATED_CRASHES: i64 = 10;
 pub struct PoisonTracker {
     store: Store,
     stage: &'static str,
-    child: Option<probe::ProbeCommand>,
-    convicted: FxHashSet<String>,
+    probe: Option<probe::ProbeCommand>,
+    known_poison: FxHashSet<String>,
     /// The id of a message that was being handled alone during an unrelated database failure, and whose attempt count could
     /// not be decremented.
-    excused: Option<String>,
+    uncounted: Option<String>,
 }
 
 impl PoisonTracker {
@@ -54,14 +54,14 @@ impl PoisonTracker {
     pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::ProbeCommand>) -> Result<Self, Error> {
         let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[poison_stage(stage).into()]).await?;
         let known_poison = rows.iter().map(|row| row.text(0)).collect();
-        Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted: known_poison, excused: None })
+        Ok(Self { store: store.clone(), stage, probe: child.cloned(), known_poison, uncounted: None })
     }
 
     /// Returns whether an error is unrelated to the current record. A decryption error normally means damaged data and counts
     /// against the record. During a key rotation, however, the data may use newer keys, and the record waits until this
     /// process restarts.
     async fn is_unrelated_error(&self, error: &Error) -> bool {
-        if matches!(error, Error::Unfit(fault) if [UNDECRYPTABLE, WRONG_KEY].contains(&fault.code)) {
+        if matches!(error, Error::Incompatible(fault) if [UNDECRYPTABLE, WRONG_KEY].contains(&fault.code)) {
             return process::list(&self.store).await.ok().is_none_or(|all| process::keys_differ(&all));
         }
         error.is_infrastructure_error()
@@ -79,7 +79,7 @@ impl PoisonTracker {
             counted = count(&self.store, self.stage, &redelivered, 2).await?;
         }
         let attempts = |received: &Received| {
-            let before = self.convicted.contains(&received.id).then_some(PROBE_FROM_ATTEMPT);
+            let before = self.known_poison.contains(&received.id).then_some(PROBE_FROM_ATTEMPT);
             counted.get(&received.id).copied().max(before).filter(|attempts| *attempts >= PROBE_FROM_ATTEMPT)
         };
         Ok(batch.iter().enumerate().filter_map(|(index, received)| Some((index, attempts(received)?))).collect())
@@ -88,8 +88,8 @@ impl PoisonTracker {
 
 /// The suspects and confirmed poison messages of one batch.
 pub struct BatchTriage<'a> {
-    watch: &'a mut PoisonTracker,
-    culprits: FxHashMap<usize, Fault>,
+    tracker: &'a mut PoisonTracker,
+    poison: FxHashMap<usize, Fault>,
     /// The attempt count of each suspect, by batch index.
     suspects: FxHashMap<usize, i64>,
 }
@@ -100,15 +100,16 @@ impl<'a> BatchTriage<'a> {
         let suspects = tracker.suspects(batch).await?;
         // Always probe known poison messages before handling them, however far database failures have raised their attempt
         // count.
-        let is_tried = |index: usize, attempts| attempts < SPLIT_THRESHOLDS[0].0 || tracker.convicted.contains(&batch[index].id);
+        let is_tried =
+            |index: usize, attempts| attempts < SPLIT_THRESHOLDS[0].0 || tracker.known_poison.contains(&batch[index].id);
         let to_try: Vec<(usize, i64)> =
             suspects.iter().copied().filter(|(index, attempts)| is_tried(*index, *attempts)).collect();
         let bodies: Vec<&[u8]> = to_try.iter().map(|(index, _)| batch[*index].body.as_ref()).collect();
-        let fatal = match &tracker.child {
+        let fatal = match &tracker.probe {
             Some(child) => child.try_all(&bodies).await,
             None => Vec::new(),
         };
-        let mut triage = Self { watch: tracker, culprits: FxHashMap::default(), suspects: suspects.into_iter().collect() };
+        let mut triage = Self { tracker, poison: FxHashMap::default(), suspects: suspects.into_iter().collect() };
         for (index, attempts) in fatal.into_iter().map(|fatal| to_try[fatal]) {
             triage.mark_as_poison(batch, index, attempts);
         }
@@ -117,10 +118,10 @@ impl<'a> BatchTriage<'a> {
     }
 
     async fn remember(&mut self, batch: &[Received]) -> Result<(), Error> {
-        let ids: Vec<&str> = self.culprits.keys().map(|index| batch[*index].id.as_str()).collect();
+        let ids: Vec<&str> = self.poison.keys().map(|index| batch[*index].id.as_str()).collect();
         if !ids.is_empty() {
-            count(&self.watch.store, &poison_stage(self.watch.stage), &ids, 1).await?;
-            self.watch.convicted.extend(ids.into_iter().map(str::to_owned));
+            count(&self.tracker.store, &poison_stage(self.tracker.stage), &ids, 1).await?;
+            self.tracker.known_poison.extend(ids.into_iter().map(str::to_owned));
         }
         Ok(())
     }
@@ -154,10 +155,11 @@ impl<'a> BatchTriage<'a> {
     /// Counts an attempt if the part is a single isolated suspect, and marks it as poison after too many crashes. Call this
     /// before handling a part.
     pub async fn begin_part(&mut self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
-        if !self.is_alone(part) || self.watch.excused.take_if(|id| *id == batch[part.start].id).is_some() {
+        if !self.is_alone(part) || self.tracker.uncounted.take_if(|id| *id == batch[part.start].id).is_some() {
             return Ok(());
         }
-        let counted = count(&self.watch.store, &isolated_stage(self.watch.stage), &[batch[part.start].id.as_str()], 1).await?;
+        let counted =
+            count(&self.tracker.store, &isolated_stage(self.tracker.stage), &[batch[part.start].id.as_str()], 1).await?;
         let crashes = counted.values().next().map_or(0, |times| times - 1);
         if crashes >= MAX_ISOLATED_CRASHES {
             self.mark_as_poison(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(crashes));
@@ -170,15 +172,15 @@ impl<'a> BatchTriage<'a> {
     /// Outages, full disks, missing tables or permissions, and key changes never count against a record, however long they
     /// last. Any other failure may be caused by the record, and counts like a crash.
     pub async fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
-        if !self.is_alone(part) || self.culprit(part.start).is_some() || !self.watch.is_unrelated_error(error).await {
+        if !self.is_alone(part) || self.poison_fault(part.start).is_some() || !self.tracker.is_unrelated_error(error).await {
             return;
         }
         // Prefer to record this in the database. The in-memory state ends with the consumer, which the broker cancels every
         // half hour during such a wait.
         let id = &batch[part.start].id;
         let sql = "UPDATE attempt SET attempts = attempts - 1 WHERE message_id = $1 AND stage = $2";
-        if self.watch.store.write(sql, &[id.as_str().into(), isolated_stage(self.watch.stage).into()]).await.is_err() {
-            self.watch.excused = Some(id.clone());
+        if self.tracker.store.write(sql, &[id.as_str().into(), isolated_stage(self.tracker.stage).into()]).await.is_err() {
+            self.tracker.uncounted = Some(id.clone());
         }
     }
 
@@ -188,26 +190,26 @@ impl<'a> BatchTriage<'a> {
 
     fn mark_as_poison(&mut self, batch: &[Received], index: usize, attempts: i64) {
         let fault = fault(attempts);
-        tracing::error!(code = %fault.code, place = self.watch.stage, event_id = %batch[index].id, attempts, "dead-lettering a poison message that crashes the process");
-        self.culprits.insert(index, fault);
+        tracing::error!(code = %fault.code, place = self.tracker.stage, event_id = %batch[index].id, attempts, "dead-lettering a poison message that crashes the process");
+        self.poison.insert(index, fault);
     }
 
     /// Returns the error with which the message at this batch index must be parked, if it is a poison message.
-    pub fn culprit(&self, index: usize) -> Option<&Fault> {
-        self.culprits.get(&index)
+    pub fn poison_fault(&self, index: usize) -> Option<&Fault> {
+        self.poison.get(&index)
     }
 
     /// Deletes the attempt counts of a handled part. A message that was parked as poison keeps that mark, so that it is
     /// probed first when it is replayed after a fix.
     pub async fn clear_attempts(&self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
-        let tracker = &*self.watch;
+        let tracker = &*self.tracker;
         let (mut counted, mut cleared) = (Vec::new(), Vec::new());
         for index in part.clone() {
             let received = &batch[index];
             if received.redelivered {
                 counted.push(json!([received.id]));
             }
-            if tracker.convicted.contains(&received.id) && !self.culprits.contains_key(&index) {
+            if tracker.known_poison.contains(&received.id) && !self.poison.contains_key(&index) {
                 cleared.push(json!([received.id]));
             }
         }

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 /// Timeout for one record in the child process. A record that hangs also counts as a poison message.
-pub const TIME_LIMIT: Duration = Duration::from_secs(10);
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The command that starts the probe: this binary with the hidden `probe` subcommand and the same configuration.
 #[derive(Debug, Clone)]
@@ -57,7 +57,7 @@ impl ProbeCommand {
         let (mut input, output) = (child.stdin.take()?, child.stdout.take()?);
         let mut answers = BufReader::new(output).lines();
         // The child prints `ready` after loading its configuration. A crash before that says nothing about any record.
-        let first = timeout(TIME_LIMIT * 6, answers.next_line()).await.ok()?.ok()??;
+        let first = timeout(PROBE_TIMEOUT * 6, answers.next_line()).await.ok()?.ok()??;
         if first != "ready" {
             return None;
         }
@@ -86,7 +86,8 @@ mod tests {
     async fn child_runs_in_its_own_process_group() {
         let script =
             "echo ready; read body; read pid name state parent group rest </proc/$$/stat; [ $group = $pid ] && echo well";
-        let child = ProbeCommand { program: "sh".into(), arguments: vec!["-c".to_owned(), script.to_owned()], limit: TIME_LIMIT };
+        let child =
+            ProbeCommand { program: "sh".into(), arguments: vec!["-c".to_owned(), script.to_owned()], limit: PROBE_TIMEOUT };
         assert_eq!(child.count_survived(&[b"a".as_slice()]).await, Some(1));
     }
 }

@@ -70,7 +70,7 @@ async fn store() -> (Store, tempfile::TempDir) {
     (store, dir)
 }
 
-async fn watch(store: &Store, stage: &'static str, child: Option<&ProbeCommand>) -> PoisonTracker {
+async fn open_tracker(store: &Store, stage: &'static str, child: Option<&ProbeCommand>) -> PoisonTracker {
     PoisonTracker::open(store, stage, child).await.unwrap()
 }
 
@@ -78,21 +78,21 @@ async fn watch(store: &Store, stage: &'static str, child: Option<&ProbeCommand>)
 async fn handled(tracker: &mut PoisonTracker, batch: &[Received]) -> Vec<usize> {
     let triage = BatchTriage::of(tracker, batch).await.unwrap();
     triage.clear_attempts(batch, &(0..batch.len())).await.unwrap();
-    culprits(&triage, batch.len())
+    poison_indexes(&triage, batch.len())
 }
 
-fn culprits(triage: &BatchTriage<'_>, length: usize) -> Vec<usize> {
-    (0..length).filter(|index| triage.culprit(*index).is_some_and(|fault| fault.code == CRASHES)).collect()
+fn poison_indexes(triage: &BatchTriage<'_>, length: usize) -> Vec<usize> {
+    (0..length).filter(|index| triage.poison_fault(*index).is_some_and(|fault| fault.code == CRASHES)).collect()
 }
 
 #[tokio::test]
 async fn counts_only_redeliveries_and_suspects_the_third_attempt() {
     let (store, _dir) = store().await;
-    let mut route = watch(&store, "route", None).await;
+    let mut route = open_tracker(&store, "route", None).await;
     let batch = [received("new", false, ""), received("again", true, ""), received("again", true, "")];
     assert_eq!(route.suspects(&batch).await.unwrap(), [], "second attempt");
     assert_eq!(route.suspects(&batch).await.unwrap(), [(1, 3), (2, 3)], "the same message twice in a batch is one attempt");
-    assert_eq!(watch(&store, "deliver", None).await.suspects(&batch).await.unwrap(), [], "each stage has its own count");
+    assert_eq!(open_tracker(&store, "deliver", None).await.suspects(&batch).await.unwrap(), [], "each stage has its own count");
     handled(&mut route, &batch).await;
     assert_eq!(route.suspects(&batch).await.unwrap(), []);
     let fresh = [received("new", false, "")];
@@ -107,35 +107,35 @@ async fn only_the_crashing_suspect_is_marked_as_poison() {
     let (store, _dir) = store().await;
     let batch = [received("a", true, "a"), received("b", true, "boom"), received("c", true, "c"), received("d", false, "boom")];
     let child = child("echo ready", DIES);
-    let mut tracker = watch(&store, "route", Some(&child)).await;
+    let mut tracker = open_tracker(&store, "route", Some(&child)).await;
     assert_eq!(
-        culprits(&BatchTriage::of(&mut tracker, &batch).await.unwrap(), 4),
+        poison_indexes(&BatchTriage::of(&mut tracker, &batch).await.unwrap(), 4),
         [0_usize; 0],
         "the second attempt is not probed yet"
     );
-    assert_eq!(culprits(&BatchTriage::of(&mut tracker, &batch).await.unwrap(), 4), [1]);
+    assert_eq!(poison_indexes(&BatchTriage::of(&mut tracker, &batch).await.unwrap(), 4), [1]);
 }
 
 #[tokio::test]
 async fn known_poison_message_is_probed_when_it_is_sent_again() {
     let (store, _dir) = store().await;
     let crashing = child("echo ready", DIES);
-    let mut first = watch(&store, "route", Some(&crashing)).await;
+    let mut first = open_tracker(&store, "route", Some(&crashing)).await;
     let old = received("a", true, "boom");
     BatchTriage::of(&mut first, std::slice::from_ref(&old)).await.unwrap();
     // The database keeps failing after the message is marked, so nothing is settled.
     for attempt in 3..=14 {
         let triage = BatchTriage::of(&mut first, std::slice::from_ref(&old)).await.unwrap();
-        assert_eq!(culprits(&triage, 1), [0], "attempt {attempt}");
+        assert_eq!(poison_indexes(&triage, 1), [0], "attempt {attempt}");
     }
     // The adapter resent it after the crash, so both copies are in one batch.
     assert_eq!(handled(&mut first, &[received("a", false, "boom"), old, received("b", false, "b")]).await, [0, 1]);
     let resent = [received("b", false, "b"), received("a", false, "boom")];
     assert_eq!(handled(&mut first, &resent).await, [1]);
-    assert_eq!(handled(&mut watch(&store, "route", Some(&crashing)).await, &resent).await, [1], "after another start");
+    assert_eq!(handled(&mut open_tracker(&store, "route", Some(&crashing)).await, &resent).await, [1], "after another start");
 
     let fixed = child("echo ready", "");
-    assert_eq!(handled(&mut watch(&store, "route", Some(&fixed)).await, &resent).await, [0_usize; 0]);
+    assert_eq!(handled(&mut open_tracker(&store, "route", Some(&fixed)).await, &resent).await, [0_usize; 0]);
     assert!(store.read("SELECT message_id FROM attempt", &[]).await.unwrap().is_empty(), "no attempt rows may remain");
 }
 
@@ -143,7 +143,7 @@ async fn known_poison_message_is_probed_when_it_is_sent_again() {
 async fn without_a_probe_only_repeated_isolated_crashes_mark_poison() {
     let (store, _dir) = store().await;
     let batch = [received("a", true, "boom")];
-    let mut tracker = watch(&store, "route", None).await;
+    let mut tracker = open_tracker(&store, "route", None).await;
     for _ in 0..11 {
         tracker.suspects(&batch).await.unwrap();
     }
@@ -151,7 +151,7 @@ async fn without_a_probe_only_repeated_isolated_crashes_mark_poison() {
         let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
         assert_eq!(triage.parts(1), vec![Range { start: 0, end: 1 }]);
         triage.begin_part(&batch, &(0..1)).await.unwrap();
-        assert_eq!(triage.culprit(0).is_some(), death == MAX_ISOLATED_CRASHES, "after {death} crashes");
+        assert_eq!(triage.poison_fault(0).is_some(), death == MAX_ISOLATED_CRASHES, "after {death} crashes");
     }
 }
 
@@ -164,16 +164,20 @@ async fn only_a_failing_statement_counts_against_a_message() {
         ("away", Error::Unreachable(reason()), false),
         ("full", Error::NoRoom(reason()), false),
         ("lacking", lacking, false),
-        ("pooled", Error::Unfit(Box::new(db::ServerMisconfiguration::Pooler.fault())), false),
+        ("pooled", Error::Incompatible(Box::new(db::ServerMisconfiguration::Pooler.fault())), false),
         ("refused", Error::Failed(reason()), true),
     ] {
         let batch = [received(id, true, "")];
         for attempt in 2..=12 + 2 * MAX_ISOLATED_CRASHES {
             // The consumer or the process restarts each time.
-            let mut tracker = watch(&store, "route", None).await;
+            let mut tracker = open_tracker(&store, "route", None).await;
             let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
             triage.begin_part(&batch, &(0..1)).await.unwrap();
-            assert_eq!(triage.culprit(0).is_some(), is_poison && attempt >= 12 + MAX_ISOLATED_CRASHES, "{id}, attempt {attempt}");
+            assert_eq!(
+                triage.poison_fault(0).is_some(),
+                is_poison && attempt >= 12 + MAX_ISOLATED_CRASHES,
+                "{id}, attempt {attempt}"
+            );
             // Once it is marked as poison, a full disk does not clear the mark.
             let full = Error::NoRoom(reason());
             triage.failed(&batch, &(0..1), if attempt > 12 + MAX_ISOLATED_CRASHES && is_poison { &full } else { &error }).await;
@@ -185,7 +189,7 @@ async fn only_a_failing_statement_counts_against_a_message() {
 #[tokio::test]
 async fn decryption_errors_count_only_outside_a_key_rotation() {
     let (store, _dir) = store().await;
-    let errors = [Error::Unfit(Box::new(Fault::new(WRONG_KEY, "shut"))), db::sealed::decryption_error()];
+    let errors = [Error::Incompatible(Box::new(Fault::new(WRONG_KEY, "shut"))), db::sealed::decryption_error()];
     // The heartbeats of two processes, in order.
     for (turn, (keys, started_at, ended, expected)) in [
         ("old", 1, false, true),
@@ -203,12 +207,12 @@ async fn decryption_errors_count_only_outside_a_key_rotation() {
         process::write_heartbeat(&mut tx, &heartbeat).await.unwrap();
         tx.commit().await.unwrap();
         let batch = [received(&format!("m{turn}"), true, "")];
-        let (mut tracker, mut is_poison) = (watch(&store, "route", None).await, false);
+        let (mut tracker, mut is_poison) = (open_tracker(&store, "route", None).await, false);
         // Enough attempts for either error to mark the message on its own.
         for error in errors.iter().cycle().take(12 + 2 * MAX_ISOLATED_CRASHES as usize) {
             let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
             triage.begin_part(&batch, &(0..1)).await.unwrap();
-            is_poison |= triage.culprit(0).is_some();
+            is_poison |= triage.poison_fault(0).is_some();
             triage.failed(&batch, &(0..1), error).await;
         }
         assert_eq!(is_poison, expected, "turn {turn}");
@@ -218,7 +222,7 @@ async fn decryption_errors_count_only_outside_a_key_rotation() {
 #[tokio::test]
 async fn parts_shrink_as_attempts_grow() {
     let (store, _dir) = store().await;
-    let mut tracker = watch(&store, "route", None).await;
+    let mut tracker = open_tracker(&store, "route", None).await;
     for (attempts, length, expected) in [
         (&[][..], 0, &[][..]),
         (&[3; 500], 500, &[Range { start: 0, end: 500 }]),
@@ -227,7 +231,7 @@ async fn parts_shrink_as_attempts_grow() {
         (&[9; 10], 12, &[0..8, 8..12]),
     ] {
         let suspects = attempts.iter().copied().enumerate().filter(|(_, attempts)| *attempts >= PROBE_FROM_ATTEMPT).collect();
-        let triage = BatchTriage { watch: &mut tracker, culprits: FxHashMap::default(), suspects };
+        let triage = BatchTriage { tracker: &mut tracker, poison: FxHashMap::default(), suspects };
         assert_eq!(triage.parts(length), expected);
     }
 }
@@ -236,10 +240,10 @@ async fn parts_shrink_as_attempts_grow() {
 #[tokio::test]
 async fn parts_grow_after_successes_and_still_isolate_the_poison_message() {
     let (store, _dir) = store().await;
-    let mut tracker = watch(&store, "deliver", None).await;
+    let mut tracker = open_tracker(&store, "deliver", None).await;
     let mut parts = |length: usize| {
         let suspects = (0..length).map(|index| (index, 40)).collect();
-        BatchTriage { watch: &mut tracker, culprits: FxHashMap::default(), suspects }.parts(length)
+        BatchTriage { tracker: &mut tracker, poison: FxHashMap::default(), suspects }.parts(length)
     };
     assert_eq!(parts(4_095).iter().map(Range::len).collect::<Vec<_>>(), (0..12).map(|power| 1 << power).collect::<Vec<usize>>());
     for mut before in [1, 2, 100, 2_046, 4_094, 4_095] {

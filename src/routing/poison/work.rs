@@ -84,13 +84,13 @@ mod tests {
     use db::Store;
 
     /// A handler that requeues one message, or fails on the part that contains it.
-    struct Stops {
+    struct StopsAt {
         at: Tag,
         fails: bool,
     }
 
     #[async_trait]
-    impl Handler for Stops {
+    impl Handler for StopsAt {
         async fn handle(
             &mut self,
             batch: &[Received],
@@ -139,7 +139,7 @@ mod tests {
             for _ in 0..12 {
                 tracker.suspects(&batch).await.unwrap();
             }
-            let (mut handler, mut settled) = (Stops { at: Tag(2), fails }, Settled::default());
+            let (mut handler, mut settled) = (StopsAt { at: Tag(2), fails }, Settled::default());
             assert_eq!(work(&mut handler, &mut tracker, &mut settled, &batch, &cancel).await.unwrap(), !fails);
             assert_eq!(settled.0, (0..).map(Tag).zip(expected).collect::<Vec<_>>());
         }

@@ -31,7 +31,7 @@ pub(crate) fn check(body: &Bytes, registry: &SchemaRegistry) -> Item {
 /// Runs all processing of a message that could crash the process. Used by the poison message probe.
 pub fn try_one(body: Vec<u8>, registry: &SchemaRegistry, agreements: &Agreements, today: time::Date) {
     let item = check(&Bytes::from(body), registry);
-    if matches!(item.fate, RouteOutcome::Open) {
+    if matches!(item.outcome, RouteOutcome::Open) {
         let _ = agreements.outgoing(&item.event, today);
     }
 }

@@ -19,10 +19,10 @@ pub(crate) async fn commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, lookup): (&mut [Item], late::Asked),
+    (items, lookup): (&mut [Item], late::LookupPoint),
 ) -> Result<(), Error> {
     let mut result = try_commit(router, chain, packer, (items, lookup)).await;
-    if matches!(result, Err(Error::Taken(_))) {
+    if matches!(result, Err(Error::Conflict(_))) {
         // Another partition may have stored a version of an object that looked new. Retry as an update with the same
         // outcomes, because the copies are already published.
         items.iter_mut().for_each(Item::treat_as_update);
@@ -40,14 +40,15 @@ async fn try_commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, lookup): (&[Item], late::Asked),
+    (items, lookup): (&[Item], late::LookupPoint),
 ) -> Result<(), Error> {
-    let decided: Vec<&Item> = items.iter().filter(|item| !matches!(item.fate, RouteOutcome::Open | RouteOutcome::Seen)).collect();
+    let decided: Vec<&Item> =
+        items.iter().filter(|item| !matches!(item.outcome, RouteOutcome::Open | RouteOutcome::Seen)).collect();
     if decided.is_empty() {
         return Ok(());
     }
-    let Router { store, keys, registers, .. } = router;
-    let dead_letters: Vec<DeadLetter> = decided.iter().filter_map(|item| letter(item)).collect();
+    let Router { store, keys, projections: registers, .. } = router;
+    let dead_letters: Vec<DeadLetter> = decided.iter().filter_map(|item| dead_letter(item)).collect();
     let mut tx = store.draft();
     orphans::lock_if_followers(&mut tx, &dead_letters).await?;
     // Hash and pack before a read of earlier versions starts the transaction. On SQLite, all other writers wait from then on.
@@ -64,7 +65,7 @@ async fn try_commit(
     supervise::store_findings(&mut tx, keys, &live).await?;
     // Write this after the facts, to use the same lock order as a person split.
     link_events_to_persons(&mut tx, &decided).await?;
-    let dispatched = live.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let dispatched = live.iter().filter(|item| matches!(item.outcome, RouteOutcome::Dispatched(_)));
     let dispatched: Vec<&Event> = dispatched.map(|item| &item.event).collect();
     for projection in registers.iter() {
         let followed: Vec<&Event> = dispatched.iter().copied().filter(|event| projection.follows(event.dataset_name())).collect();
@@ -76,7 +77,7 @@ async fn try_commit(
     let mut followers = close_dead_letters(&mut tx, &decided).await?;
     followers.extend(orphans::release_orphans(&mut tx, &dead_letters).await?);
     chain.append(&mut tx, &followers).await?;
-    late::note_again(&mut tx, &redelivered_persons(&decided), lookup).await?;
+    late::note_retried(&mut tx, &redelivered_persons(&decided), lookup).await?;
     late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), lookup).await?;
     count_withdrawals(&mut tx, &decided).await?;
     tx.commit().await
@@ -96,7 +97,7 @@ async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> 
 
 /// Closes the replayed dead letters, which now count under their new occurrence, and releases those waiting behind them.
 async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Error> {
-    let replayed: Vec<_> = decided.iter().filter_map(|item| Some((item, item.letter.as_ref()?))).collect();
+    let replayed: Vec<_> = decided.iter().filter_map(|item| Some((item, item.dead_letter.as_ref()?))).collect();
     if replayed.is_empty() {
         return Ok(Vec::new());
     }
@@ -110,7 +111,7 @@ async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
     let mut rows: Vec<_> = decided
         .iter()
         .map(|item| {
-            let (state, open, parked) = match &item.fate {
+            let (state, open, parked) = match &item.outcome {
                 RouteOutcome::Dispatched(copies) => ("dispatched", copies.len(), 0_usize),
                 RouteOutcome::Parked(_) => ("dispatched", 1, 1),
                 RouteOutcome::Rejected(_) => ("rejected", 0, 0),
@@ -135,7 +136,7 @@ async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
 
 /// Records which persons each dispatched event refers to, using the keys that its receivers get.
 async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
-    let dispatched = decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let dispatched = decided.iter().filter(|item| matches!(item.outcome, RouteOutcome::Dispatched(_)));
     let named = dispatched.flat_map(|item| {
         item.persons.iter().zip(&item.marks).map(|(person, mark)| (person.as_str(), item.event.id.as_str(), *mark))
     });
@@ -143,11 +144,11 @@ async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Er
 }
 
 /// Returns the person references of redelivered records, which may have been dispatched before.
-fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::Again<'a>> {
+fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::RetriedMention<'a>> {
     let mut mentions = Vec::new();
-    for item in decided.iter().filter(|item| item.came_again && !item.copies().is_empty()) {
+    for item in decided.iter().filter(|item| item.redelivered && !item.copies().is_empty()) {
         let (event, since) = (item.event.id.as_str(), clock::beginning_of(&item.event.bookdate).unwrap_or_default());
-        mentions.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::Again {
+        mentions.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::RetriedMention {
             person,
             event,
             record: *record,
@@ -157,12 +158,12 @@ fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::Again<'a>> {
     mentions
 }
 
-fn letter(item: &Item) -> Option<DeadLetter> {
-    let (state, faults) = match &item.fate {
+fn dead_letter(item: &Item) -> Option<DeadLetter> {
+    let (state, faults) = match &item.outcome {
         RouteOutcome::Rejected(faults) => (dead_letters::State::Rejected, faults.clone()),
         RouteOutcome::Parked(fault) => (dead_letters::State::Parked, vec![fault.clone()]),
         _ => return None,
     };
     // A record that is dead-lettered again keeps its position in its key's order.
-    Some(DeadLetter { place: item.turn, ..DeadLetter::of_event(&item.event, "route", "", state, faults, &item.body) })
+    Some(DeadLetter { ordinal: item.ordinal, ..DeadLetter::of_event(&item.event, "route", "", state, faults, &item.body) })
 }

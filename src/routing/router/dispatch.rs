@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
 use time::Date;
 use tokio_util::sync::CancellationToken;
 
-use super::{Item, NO_AGREEMENT, RouteOutcome, Router, fence::behind, supervise, withdraw::Holdings};
+use super::{Item, NO_AGREEMENT, RouteOutcome, Router, dedup::blocked_outcome, supervise, withdraw::Holdings};
 use bus::{
     Bus, Message,
     send::{self, Ordered, PublishOutcome, Rounds},
@@ -40,13 +40,13 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
     let mut rounds = Rounds::on(router.bus.as_ref(), items.len());
     for item in items
         .iter_mut()
-        .filter(|item| matches!(item.fate, RouteOutcome::Open | RouteOutcome::Duplicate { .. } | RouteOutcome::Superseded))
+        .filter(|item| matches!(item.outcome, RouteOutcome::Open | RouteOutcome::Duplicate { .. } | RouteOutcome::Superseded))
     {
         // Park duplicates and stale versions too, because the version check may have compared them with the parked version.
         if item.event.backfill.is_none() && held.contains(&item.event.partitionkey) {
-            item.fate = behind();
+            item.outcome = blocked_outcome();
         }
-        if !matches!(item.fate, RouteOutcome::Open) {
+        if !matches!(item.outcome, RouteOutcome::Open) {
             continue;
         }
         let round = rounds.of(&item.event);
@@ -59,7 +59,7 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
             }
             Err(fault) => {
                 held.insert(item.event.partitionkey.clone());
-                item.fate = RouteOutcome::Parked(fault);
+                item.outcome = RouteOutcome::Parked(fault);
                 continue;
             }
         }
@@ -73,7 +73,7 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
         // Send the largest copy first. If the broker rejects it, no other copy is stored, and the record can be dead-lettered
         // as a whole.
         messages[first..].sort_by_key(|one| Reverse(one.message.body.len()));
-        item.fate = if is_covered {
+        item.outcome = if is_covered {
             release_record(item, router);
             RouteOutcome::Dispatched(copies)
         } else if item.event.backfill.is_some() {
@@ -100,7 +100,7 @@ pub(crate) async fn publish(
         messages = match send::publish(bus, messages, cancel).await {
             PublishOutcome::All => return true,
             PublishOutcome::Stopped => return false,
-            PublishOutcome::TooLarge { limit, left } => park_oversized(items, withdrawals, left, limit),
+            PublishOutcome::TooLarge { limit, remaining: left } => park_oversized(items, withdrawals, left, limit),
         };
     }
 }
@@ -117,9 +117,9 @@ fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec
         let is_live = item.event.backfill.is_none();
         // The version check compared this record with a version that is now not applied after all.
         let was_compared =
-            matches!(item.fate, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { .. } | RouteOutcome::Superseded);
+            matches!(item.outcome, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { .. } | RouteOutcome::Superseded);
         let outcome = match size {
-            _ if is_live && was_compared && held.contains(&item.event.partitionkey) => behind(),
+            _ if is_live && was_compared && held.contains(&item.event.partitionkey) => blocked_outcome(),
             Some(size) if is_live => {
                 held.insert(item.event.partitionkey.clone());
                 RouteOutcome::Parked(bus::too_large(size, limit))
@@ -129,7 +129,7 @@ fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec
         };
         unsent.extend(deliveries(item).map(str::to_owned));
         item.withdrawn.clear();
-        item.fate = outcome;
+        item.outcome = outcome;
     }
     withdrawals.retain(|withdrawal| deliveries(withdrawal).all(|delivery| !unsent.contains(delivery)));
     left.retain(|one| !unsent.contains(&one.message.id));
@@ -146,7 +146,7 @@ fn deliveries(item: &Item) -> impl Iterator<Item = &str> {
 /// database.
 fn release_record(item: &mut Item, router: &Router) {
     item.fact = supervise::fact(item, &router.hash);
-    if !router.registers.iter().any(|projection| projection.follows(item.event.dataset_name())) {
+    if !router.projections.iter().any(|projection| projection.follows(item.event.dataset_name())) {
         item.event.data.record = serde_json::Value::Null;
     }
 }

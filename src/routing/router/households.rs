@@ -10,11 +10,11 @@ use identity::index::{Family, FamilyRef, PersonIndex};
 use model::event::{Event, PersonKey};
 
 pub(super) async fn fill(items: &mut [Item], mode: ResolveMode, index: &dyn PersonIndex) -> Result<(), Error> {
-    let is_household = |item: &&mut Item| matches!(item.fate, RouteOutcome::Open) && item.event.dataset_name() == "household";
+    let is_household = |item: &&mut Item| matches!(item.outcome, RouteOutcome::Open) && item.event.dataset_name() == "household";
     let (mut known, mut new, mut is_deleted) = (Vec::new(), Vec::new(), BTreeMap::new());
     for Item { event, .. } in items.iter_mut().filter(is_household) {
         // Do not register a backfilled or already known record, because a newer version may exist.
-        let is_new = mode == ResolveMode::News && event.backfill.is_none();
+        let is_new = mode == ResolveMode::New && event.backfill.is_none();
         let deletes = event.is_deletion();
         is_deleted.extend(is_new.then(|| (name(event), deletes)));
         match family(event).filter(|_| !deletes) {

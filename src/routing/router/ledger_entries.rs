@@ -62,7 +62,7 @@ pub(super) fn entries(item: &Item) -> impl Iterator<Item = Entry<Body<'_>>> {
         withdraws: item.withdraws.as_deref(),
     };
     let code = |fault: &Fault| fault.code;
-    let outcome = match &item.fate {
+    let outcome = match &item.outcome {
         RouteOutcome::Rejected(faults) => Some((Kind::Rejected, coded(faults.iter().map(code), occurrence))),
         RouteOutcome::Parked(fault) => Some((Kind::Parked, coded([fault.code], occurrence))),
         RouteOutcome::Superseded => Some((Kind::Superseded, Body::Plain { occurrence })),

@@ -12,8 +12,8 @@
 
 pub mod check;
 mod commit;
+mod dedup;
 mod dispatch;
-mod fence;
 mod households;
 mod ledger_entries;
 mod metrics;
@@ -63,8 +63,8 @@ pub struct Router {
     /// The keyed hash for ID numbers, which allows joins without the number itself.
     pub hash: KeyedHash,
     /// Projections that are updated in the batch's commit transaction.
-    pub registers: Arc<[Box<dyn RecordProjection>]>,
-    pub child: Option<ProbeCommand>,
+    pub projections: Arc<[Box<dyn RecordProjection>]>,
+    pub probe: Option<ProbeCommand>,
     pub batch: usize,
     pub linger: std::time::Duration,
     pub prefetch: u16,
@@ -84,7 +84,7 @@ impl Router {
     pub async fn with_persons(&self, events: Vec<Event>) -> Result<Vec<(Event, Vec<String>)>, db::Error> {
         let nothing = bytes::Bytes::new();
         let mut items: Vec<Item> = events.into_iter().map(|event| Item::new(event, &nothing, RouteOutcome::Open)).collect();
-        resolve_persons::reconcile(
+        resolve_persons::resolve(
             (&mut items, resolve_persons::ResolveMode::Known),
             &self.registry,
             self.index.as_ref(),
@@ -123,29 +123,29 @@ pub(crate) struct Item {
     pub body: bytes::Bytes,
     /// The body with any quality remarks from the version check and case monitoring. If set, it is stored as the latest
     /// version.
-    pub remarked: Option<Vec<u8>>,
+    pub annotated_body: Option<Vec<u8>>,
     /// Whether the bus redelivered the message, so that copies may already be published.
-    pub came_again: bool,
-    pub fate: RouteOutcome,
+    pub redelivered: bool,
+    pub outcome: RouteOutcome,
     pub persons: Vec<String>,
     /// The person index's source record for each entry of `persons`.
     pub marks: Vec<RecordMark>,
     /// The indexes in `persons` of those who only act on behalf of someone else.
     proxies: Vec<usize>,
     /// The record's dead letter, if this is a replay.
-    pub letter: Option<KeyedDeadLetter>,
+    pub dead_letter: Option<KeyedDeadLetter>,
     /// The record's ordinal among the dead letters with its key, if there are any.
-    pub turn: Option<i64>,
+    pub ordinal: Option<i64>,
     /// The current state of the record's case.
     pub state: Option<String>,
     /// Whether the object already had a version before this one.
-    pub renews: bool,
+    pub is_update: bool,
     /// Whether the hub stores only a hash of that previous version.
-    pub was_bare: bool,
+    pub had_hash_only: bool,
     /// Findings for supervision: case anomalies, an ID number that does not identify its person, or a reused key.
     pub flags: Vec<cases::Flag>,
     /// The keys of the persons who cannot be found by the ID number that the record gives.
-    unfound: Vec<String>,
+    unmatched_persons: Vec<String>,
     /// The facts that supervision rules can query, set at dispatch.
     pub fact: Option<Fact>,
     /// The partners that are notified that this object is gone, each with the id of that delivery.
@@ -164,19 +164,19 @@ impl Item {
             event,
             object,
             body: body.clone(),
-            remarked: None,
-            came_again: false,
-            fate: outcome,
+            annotated_body: None,
+            redelivered: false,
+            outcome,
             persons,
             marks,
             proxies,
-            letter: None,
-            turn: None,
+            dead_letter: None,
+            ordinal: None,
             state: None,
-            renews: false,
-            was_bare: false,
+            is_update: false,
+            had_hash_only: false,
             flags,
-            unfound: unmatched_persons,
+            unmatched_persons,
             fact: None,
             withdrawn: BTreeMap::new(),
             withdraws: None,
@@ -191,14 +191,14 @@ impl Item {
 
     /// Treats the record as an update, because another version may have been stored since the lookup.
     fn treat_as_update(&mut self) {
-        self.renews = true;
+        self.is_update = true;
         if let Some(fact) = &mut self.fact {
             fact.is_first = false;
         }
     }
 
     fn copies(&self) -> &[dispatch::ReceiverCopy] {
-        if let RouteOutcome::Dispatched(copies) = &self.fate { copies } else { &[] }
+        if let RouteOutcome::Dispatched(copies) = &self.outcome { copies } else { &[] }
     }
 }
 

@@ -8,18 +8,18 @@ use telemetry::{
 
 /// Counts the outcomes of a batch. It is called after the commit, so that a retried batch counts once.
 pub(super) fn record_outcomes(items: &[Item]) {
-    record::routed(items.iter().map(|item| (item.event.system(), outcome_label(&item.fate))));
+    record::routed(items.iter().map(|item| (item.event.system(), outcome_label(&item.outcome))));
 }
 
 /// Exports a trace span for each routed record.
 pub(super) fn export_spans(items: &[Item], timing: SpanTiming) {
     for item in items {
-        let fault = match &item.fate {
+        let fault = match &item.outcome {
             RouteOutcome::Rejected(faults) => faults.first().map(|fault| fault.code),
             RouteOutcome::Parked(fault) => Some(fault.code),
             _ => None,
         };
-        export::routed(&item.event, outcome_label(&item.fate), fault, timing);
+        export::routed(&item.event, outcome_label(&item.outcome), fault, timing);
     }
 }
 

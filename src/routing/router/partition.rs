@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Item, RouteOutcome, Router, check::check, commit::commit, dispatch, fence, metrics, removed_id_numbers, resolve_persons,
+    Item, RouteOutcome, Router, check::check, commit::commit, dedup, dispatch, metrics, removed_id_numbers, resolve_persons,
     reused_keys, withdraw,
 };
 use bus::{Queue, Received, Settle, Tag, batcher::Batcher};
@@ -54,7 +54,7 @@ async fn session(router: &Router, partition: u16, cancel: &CancellationToken) ->
     let chain = Chain::open(&router.store, &format!("router.{partition}"), Arc::clone(&router.keys.ledger))
         .await
         .map_err(|error| text(&error))?;
-    let mut tracker = PoisonTracker::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
+    let mut tracker = PoisonTracker::open(&router.store, "route", router.probe.as_ref()).await.map_err(|error| text(&error))?;
     let mut session = Session { router, chain: chain.packing(router.keys.packs()), packer: Packer::new(partition), cancel };
     let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
     while !cancel.is_cancelled() {
@@ -104,20 +104,20 @@ async fn route(
     let timing = SpanTiming::begin();
     let mut items: Vec<Item> = Vec::with_capacity(part.len());
     for index in part.clone() {
-        let item = match triage.culprit(index) {
+        let item = match triage.poison_fault(index) {
             Some(fault) => parked_poison_item(&batch[index], fault),
             None => check(&batch[index].body, &router.registry),
         };
-        items.push(Item { came_again: batch[index].redelivered, ..item });
+        items.push(Item { redelivered: batch[index].redelivered, ..item });
     }
     stage::record_trace_id(items.first().map(|item| &item.event));
-    let mut state = fence::look_up(&router.store, &items).await?;
-    fence::fence(&mut items, &mut state);
-    state.warn_of_clocks(&items);
+    let mut state = dedup::look_up(&router.store, &items).await?;
+    dedup::deduplicate(&mut items, &mut state);
+    state.warn_if_future_dated(&items);
     drop(state);
-    let lookup = late::Asked::now(&router.store).await?;
-    resolve_persons::reconcile(
-        (&mut items, resolve_persons::ResolveMode::News),
+    let lookup = late::LookupPoint::now(&router.store).await?;
+    resolve_persons::resolve(
+        (&mut items, resolve_persons::ResolveMode::New),
         &router.registry,
         router.index.as_ref(),
         &router.hash,
@@ -150,7 +150,7 @@ fn parked_poison_item(received: &Received, fault: &Fault) -> Item {
 /// Converts outcomes into acks or requeues. This is the only place that does so. Parked and rejected records are already
 /// stored by now.
 fn settle(batch: &[Received], items: &[Item]) -> Vec<(Tag, Settle)> {
-    let verdict = |item: &Item| match item.fate.disposition() {
+    let verdict = |item: &Item| match item.outcome.disposition() {
         Disposition::Accept | Disposition::Park(_) | Disposition::Reject(_) => Settle::Ack,
         Disposition::Retry => Settle::Requeue,
     };

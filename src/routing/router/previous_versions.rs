@@ -22,8 +22,8 @@ pub(super) async fn versions<T: Clone>(
     summarise: impl Fn(&Event) -> T,
 ) -> Result<Vec<(usize, T)>, Error> {
     let is_version =
-        |item: &Item| matches!(item.fate, RouteOutcome::Open | RouteOutcome::Superseded) && item.event.backfill.is_none();
-    let wanted = items.iter().enumerate().filter(|(_, item)| item.renews && is_version(item) && is_wanted(item));
+        |item: &Item| matches!(item.outcome, RouteOutcome::Open | RouteOutcome::Superseded) && item.event.backfill.is_none();
+    let wanted = items.iter().enumerate().filter(|(_, item)| item.is_update && is_version(item) && is_wanted(item));
     let (wanted, objects): (BTreeSet<usize>, BTreeSet<&String>) = wanted.map(|(index, item)| (index, &item.object)).unzip();
     let (object_ids, mut last) = (objects.iter().copied().cloned().collect::<Vec<String>>(), BTreeMap::new());
     for part in object_ids.chunks(STEP) {
@@ -33,7 +33,7 @@ pub(super) async fn versions<T: Clone>(
     let mut versions = Vec::new();
     for (index, item) in items.iter().enumerate().filter(|(_, item)| is_version(item) && objects.contains(&item.object)) {
         versions.extend(last.get(&item.object).filter(|_| wanted.contains(&index)).map(|before| (index, before.clone())));
-        match item.fate {
+        match item.outcome {
             RouteOutcome::Open if item.event.is_deletion() => drop(last.remove(&item.object)),
             RouteOutcome::Open => drop(last.insert(item.object.clone(), summarise(&item.event))),
             _ => {}

@@ -12,7 +12,7 @@ use model::{event::Event, schema::SchemaRegistry};
 /// Reports removed ID numbers to the person index. Call it after the records' persons are resolved.
 pub(super) async fn report_removed(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
-    let is_new = |item: &Item| matches!(item.fate, RouteOutcome::Open) && !item.event.is_deletion();
+    let is_new = |item: &Item| matches!(item.outcome, RouteOutcome::Open) && !item.event.is_deletion();
     let lacks_one =
         |item: &Item| is_new(item) && affects_entitlement(&item.event) && !persons_without_number(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();

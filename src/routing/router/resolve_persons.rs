@@ -21,23 +21,23 @@ const DOCUMENT: &str = "document_id_number";
 /// Whether records are new to the person index, or only need their keys looked up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ResolveMode {
-    News,
+    New,
     /// The records were routed before, so the index is only queried.
     Known,
 }
 
 /// Fills the person keys into all open records. The keys are committed when this returns.
-pub(crate) async fn reconcile(
+pub(crate) async fn resolve(
     (items, mode): (&mut [Item], ResolveMode),
     registry: &SchemaRegistry,
     index: &dyn PersonIndex,
     hash: &KeyedHash,
 ) -> Result<(), Error> {
     // A backfilled record must not update the index, because its source may have corrected the person since.
-    let is_new = |item: &Item| mode == ResolveMode::News && item.event.backfill.is_none();
+    let is_new = |item: &Item| mode == ResolveMode::New && item.event.backfill.is_none();
     let (mut new, mut known): (Vec<&mut Item>, Vec<&mut Item>) =
-        items.iter_mut().filter(|item| matches!(item.fate, RouteOutcome::Open)).partition(|item| is_new(item));
-    persons((&mut new, ResolveMode::News), registry, index, hash).await?;
+        items.iter_mut().filter(|item| matches!(item.outcome, RouteOutcome::Open)).partition(|item| is_new(item));
+    persons((&mut new, ResolveMode::New), registry, index, hash).await?;
     persons((&mut known, ResolveMode::Known), registry, index, hash).await?;
     new.into_iter().chain(known).for_each(unmatched_id_alert::check_cremation);
     households::fill(items, mode, index).await
@@ -60,7 +60,7 @@ async fn persons(
     }
     let answers = match mode {
         _ if queries.is_empty() => Vec::new(),
-        ResolveMode::News => index.resolve(&queries).await?,
+        ResolveMode::New => index.resolve(&queries).await?,
         ResolveMode::Known => index.recall(&queries).await?,
     };
     for (((number, slot, pointer), answer), query) in locations.into_iter().zip(answers).zip(&queries) {

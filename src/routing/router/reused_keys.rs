@@ -14,7 +14,7 @@ use db::{Arg, Error, Store};
 use errors::Code;
 use model::{
     cases::Flag,
-    china::{name, unnamed::nameless},
+    china::{name, placeholder_name::nameless},
     event::{Event, EventId},
     schema::SchemaRegistry,
 };
@@ -40,10 +40,10 @@ struct EventIdentity {
     event: EventId,
     /// The date of the event, or of this version if the record has none.
     day: String,
-    who: BTreeSet<String>,
+    persons: BTreeSet<String>,
     /// Whether this is a service request update that omits its applicant, which is allowed. In other datasets, a record that
     /// names nobody is about an unknown person.
-    is_silent: bool,
+    omits_applicant: bool,
     admitted: Option<String>,
     settled: Option<String>,
     total: Value,
@@ -60,15 +60,17 @@ pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Erro
         let is_back = || {
             let mut later = items[index + 1..].iter().filter(|item| item.object == items[index].object);
             later.any(|item| {
-                matches!(item.fate, RouteOutcome::Open)
+                matches!(item.outcome, RouteOutcome::Open)
                     && !item.event.is_deletion()
                     && !identity(&item.event).names_other_persons(&previous)
             })
         };
-        match (&items[index].fate, items[index].event.is_deletion()) {
+        match (&items[index].outcome, items[index].event.is_deletion()) {
             (RouteOutcome::Open, false) if incoming.is_different_event(&previous) => replaced.push((index, previous.event)),
             // A row was entered under a number already in use, and then deleted for that reason.
-            (RouteOutcome::Open, true) if !incoming.who.is_empty() && incoming.names_other_persons(&previous) && !is_back() => {
+            (RouteOutcome::Open, true)
+                if !incoming.persons.is_empty() && incoming.names_other_persons(&previous) && !is_back() =>
+            {
                 replaced.push((index, previous.event));
             }
             (RouteOutcome::Superseded, false) if previous.is_different_event(&incoming) => late.push((index, incoming.event)),
@@ -103,8 +105,8 @@ impl EventIdentity {
         Self {
             event: event.id.clone(),
             day: field.and_then(stated).unwrap_or_else(|| event.day()),
-            is_silent: field.is_none() && persons.is_empty(),
-            who: persons,
+            omits_applicant: field.is_none() && persons.is_empty(),
+            persons,
             admitted: stated("admit_date"),
             settled: stated("settled_at"),
             total: event.data.record["total"].clone(),
@@ -116,7 +118,7 @@ impl EventIdentity {
     }
 
     fn names_other_persons(&self, before: &Self) -> bool {
-        !before.who.is_empty() && !self.is_silent && self.who.is_disjoint(&before.who)
+        !before.persons.is_empty() && !self.omits_applicant && self.persons.is_disjoint(&before.persons)
     }
 
     /// Returns whether this is a later hospital visit than `before`. Many hospitals keep a patient's number for life. A stay

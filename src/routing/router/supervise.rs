@@ -12,15 +12,15 @@ pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
     if item.event.backfill.is_some() {
         return None;
     }
-    Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, item.subjects(), hash)? })
+    Some(Fact { is_first: !item.is_update, ..Fact::of(&item.event, &item.object, item.subjects(), hash)? })
 }
 
 /// Stores the facts and alerts of dispatched records, and the alerts of stale versions, in the batch's transaction.
 pub(super) async fn store_findings(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<(), Error> {
-    let dispatched = || decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let dispatched = || decided.iter().filter(|item| matches!(item.outcome, RouteOutcome::Dispatched(_)));
     let new_facts: Vec<&Fact> = dispatched().filter_map(|item| item.fact.as_ref()).collect();
     facts::store(tx, keys, &new_facts).await?;
-    let late = decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Superseded));
+    let late = decided.iter().filter(|item| matches!(item.outcome, RouteOutcome::Superseded));
     let alerts: Vec<alert::Alert> = dispatched().chain(late).flat_map(|item| alerts_for(item)).collect();
     let reopened: Rows = dispatched().flat_map(|item| new_illegal_transitions(item)).collect();
     alert::prepare_reopening(tx, reopened).await?;
@@ -61,12 +61,12 @@ fn alerts_for(item: &Item) -> Vec<alert::Alert> {
     let mut alerts = Vec::new();
     for flag in &item.flags {
         let one = alert_for(flag);
-        if flag.rule != alert::NUMBER_NOT_USED || item.unfound.is_empty() {
+        if flag.rule != alert::NUMBER_NOT_USED || item.unmatched_persons.is_empty() {
             alerts.push(one);
             continue;
         }
         // Create one alert per affected member. The default would be the first person, who in a household is the head.
-        for person in &item.unfound {
+        for person in &item.unmatched_persons {
             let id = alert::id_of(&format!("{}/{person}", flag.rule), object);
             alerts.push(alert::Alert { id, person_key: person.clone(), ..one.clone() });
         }

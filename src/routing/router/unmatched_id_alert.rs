@@ -8,7 +8,7 @@ use serde_json::json;
 use super::Item;
 use errors::Code;
 use identity::index::{PersonQuery, Resolution, number::is_borrowed_number};
-use model::{cases::Flag, china::unnamed::nameless, event::Quality};
+use model::{cases::Flag, china::placeholder_name::nameless, event::Quality};
 use versions::facts::alert;
 
 /// The ID number next to a descriptive placeholder name is not treated as that person's own.
@@ -26,7 +26,7 @@ pub(super) fn check_person(item: &mut Item, query: &PersonQuery, answer: &Resolu
     let is_suspect = ENTITLING.contains(&item.event.dataset_name()) && (!answer.remarks.is_empty() || nameless(name).is_some());
     let is_ended = item.event.data.record["status"].as_str().is_some_and(|status| ENDED.contains(&status));
     if is_suspect && !is_ended && is_borrowed_number(number, query.birth_date.as_deref(), name) {
-        item.unfound.push(answer.key.as_str().to_owned());
+        item.unmatched_persons.push(answer.key.as_str().to_owned());
         flag(item);
     }
 }

@@ -14,7 +14,7 @@ const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state
      CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT) \
      FROM {rows} WHERE true";
 /// The upsert clause for existing objects. It is omitted for first versions, because PostgreSQL would look up each one again.
-const OR_RAISE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
+const ON_CONFLICT_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
      event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, county = excluded.county, turn = excluded.turn, \
      state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
      WHERE excluded.sequence >= fence.sequence";
@@ -31,7 +31,7 @@ pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, 
     let last: BTreeMap<&str, &Item> = repeats.into_iter().map(|item| (item.object.as_str(), item)).collect();
     let rows: Rows = last
         .into_iter()
-        .map(|(object, Item { event, turn: ordinal, .. })| {
+        .map(|(object, Item { event, ordinal, .. })| {
             (object, event.sequence, event.content_key(), &event.id, ordinal.unwrap_or(0))
         })
         .collect();
@@ -41,12 +41,12 @@ pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, 
 /// Removes the records that another partition has superseded. Call it after [storing the versions](store_latest). If an object's
 /// partition key changed, its versions are in two partitions, and the other may have stored a newer one since the lookup.
 pub(super) async fn retain_current<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) -> Result<Vec<&'a Item>, Error> {
-    if !decided.iter().any(|item| item.renews && matches!(item.fate, RouteOutcome::Dispatched(_))) {
+    if !decided.iter().any(|item| item.is_update && matches!(item.outcome, RouteOutcome::Dispatched(_))) {
         return Ok(decided);
     }
     let last: BTreeMap<&str, i64> = decided
         .iter()
-        .filter(|item| item.renews && advances_version(item))
+        .filter(|item| item.is_update && advances_version(item))
         .map(|item| (item.object.as_str(), item.event.sequence))
         .collect();
     let sql =
@@ -58,24 +58,24 @@ pub(super) async fn retain_current<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) 
 }
 
 fn advances_version(item: &Item) -> bool {
-    matches!(item.fate, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { later: true })
+    matches!(item.outcome, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { later: true })
 }
 
 /// Returns whether the record must be stored in a new pack. A duplicate stays in its old pack, because a new one would lie
 /// beyond the end of a running backfill.
 fn needs_new_pack(item: &Item) -> bool {
-    matches!(item.fate, RouteOutcome::Dispatched(_)) || item.was_bare
+    matches!(item.outcome, RouteOutcome::Dispatched(_)) || item.had_hash_only
 }
 
 /// Saves the event ids that `fence` is about to overwrite. They are needed to find who received earlier versions. First
 /// versions, and thus initial loads, cost nothing here.
 async fn save_version_history(tx: &mut Tx, raising: &[&Item]) -> Result<(), Error> {
-    let objects: BTreeSet<&str> = raising.iter().filter(|item| item.renews).map(|item| item.object.as_str()).collect();
+    let objects: BTreeSet<&str> = raising.iter().filter(|item| item.is_update).map(|item| item.object.as_str()).collect();
     if objects.is_empty() {
         return Ok(());
     }
     let passing: BTreeSet<&str> =
-        raising.iter().filter(|item| item.renews && needs_new_pack(item)).map(|item| item.object.as_str()).collect();
+        raising.iter().filter(|item| item.is_update && needs_new_pack(item)).map(|item| item.object.as_str()).collect();
     if !passing.is_empty() {
         latest::mark_superseded(tx, Arg::rows(&passing)).await?;
     }
@@ -105,11 +105,11 @@ async fn upsert_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &
     let kept: Vec<&[u8]> = last
         .values()
         .filter(|item| latest::keeps(&item.event))
-        .map(|item| item.remarked.as_deref().unwrap_or(&item.body))
+        .map(|item| item.annotated_body.as_deref().unwrap_or(&item.body))
         .collect();
-    let mut locations = packer.keep(tx, keys, &kept).await?.into_iter();
+    let mut locations = packer.write_packs(tx, keys, &kept).await?.into_iter();
     let (mut first, mut later) = (Rows::default(), Rows::default());
-    for (object, Item { event, state, renews: is_update, turn: ordinal, .. }) in last {
+    for (object, Item { event, state, is_update, ordinal, .. }) in last {
         let location = if latest::keeps(event) { locations.next().unwrap_or_default() } else { latest::NOWHERE };
         let rows = if *is_update { &mut later } else { &mut first };
         rows.push((
@@ -121,7 +121,7 @@ async fn upsert_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &
             (location.pack, location.slot, event.area(), ordinal.unwrap_or(0)),
         ));
     }
-    for (rows, or_else) in [(first, ""), (later, OR_RAISE)].into_iter().filter(|(rows, _)| !rows.is_empty()) {
+    for (rows, or_else) in [(first, ""), (later, ON_CONFLICT_UPDATE)].into_iter().filter(|(rows, _)| !rows.is_empty()) {
         tx.put(format!("{ADD} {or_else}"), [rows.into()]).await?;
     }
     Ok(())

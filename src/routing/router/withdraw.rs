@@ -56,11 +56,11 @@ pub(crate) async fn load_holdings(router: &Router, items: &[Item], today: Date) 
             holdings.objects.entry(item.object.clone()).or_default();
             known.insert(item.object.clone());
         } else if is_live_version(item)
-            && (item.renews || item.event.is_deletion())
+            && (item.is_update || item.event.is_deletion())
             && !router.agreements.withdrawal_candidates(&item.event, today).is_empty()
         {
             holdings.objects.entry(item.object.clone()).or_default();
-            known.extend(item.renews.then(|| item.object.clone()));
+            known.extend(item.is_update.then(|| item.object.clone()));
         }
     }
     let mut leaving = Vec::new();
@@ -113,7 +113,7 @@ impl Holdings {
             let Some(holding) = self.objects.get(&item.object) else { continue };
             let is_leaving = |slug: &str| holding.may_leave(item, slug, agreements, today);
             if !met.insert(&item.object)
-                || item.renews && agreements.withdrawal_candidates(&item.event, today).into_iter().any(is_leaving)
+                || item.is_update && agreements.withdrawal_candidates(&item.event, today).into_iter().any(is_leaving)
             {
                 leaving.insert(item.object.clone());
             }
@@ -225,14 +225,14 @@ impl Holding {
 
 /// Whether a receiver of this record may still hold an earlier version under the source's key.
 fn may_move(item: &Item, agreements: &Agreements) -> bool {
-    matches!(item.fate, RouteOutcome::Open)
-        && (item.renews || item.event.backfill.is_some())
+    matches!(item.outcome, RouteOutcome::Open)
+        && (item.is_update || item.event.backfill.is_some())
         && !agreements.moving_partners(&item.event).is_empty()
 }
 
 /// Returns whether this is a new live version. A backfilled record changes nothing for other partners.
 fn is_live_version(item: &Item) -> bool {
-    matches!(item.fate, RouteOutcome::Open) && item.event.backfill.is_none()
+    matches!(item.outcome, RouteOutcome::Open) && item.event.backfill.is_none()
 }
 
 /// Builds the delete event for the version that a partner has. The hub stores only the latest version, so for an older one

@@ -18,7 +18,7 @@ use settings::keys::Keys;
 const MAX_PER_PACK: usize = 64;
 const MIN_PER_PACK: usize = 16;
 /// The number of packs read per query.
-const STEP: usize = 32;
+const PACKS_PER_QUERY: usize = 32;
 /// The prefix of a reference to the row that holds the pack. Neither base64 nor JSON starts with it.
 const PACK_REFERENCE_PREFIX: char = '@';
 
@@ -57,19 +57,19 @@ impl DeliveryTable {
     /// The database failed, or a delivery may have been encrypted with other keys.
     pub async fn read(self, store: &Store, keys: &Keys, ids: &[&str]) -> Result<BTreeMap<String, Vec<u8>>, Error> {
         let mut decryptor =
-            DeliveryDecryptor { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new(), shut_at: None };
+            DeliveryDecryptor { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new(), undecryptable_at: None };
         let rows = self.rows(store, ids).await?;
         for row in &rows {
             decryptor.take(row);
         }
         let remaining = rows.iter().filter(|row| !decryptor.found.contains_key(row.str(0)));
         let holders: BTreeSet<&str> = remaining.filter_map(|row| row.str(1).strip_prefix(PACK_REFERENCE_PREFIX)).collect();
-        for holders in Vec::from_iter(holders).chunks(STEP) {
+        for holders in Vec::from_iter(holders).chunks(PACKS_PER_QUERY) {
             for row in self.rows(store, holders).await? {
                 decryptor.take(&row);
             }
         }
-        if let Some(at) = decryptor.shut_at {
+        if let Some(at) = decryptor.undecryptable_at {
             if !process::is_damaged(&process::list(store).await?, &process::digest_of(keys), at) {
                 return Err(db::sealed::decryption_error());
             }
@@ -95,7 +95,7 @@ struct DeliveryDecryptor<'a> {
     wanted: BTreeSet<&'a str>,
     found: BTreeMap<String, Vec<u8>>,
     /// The write time of the newest row that could not be decrypted.
-    shut_at: Option<i64>,
+    undecryptable_at: Option<i64>,
 }
 
 impl DeliveryDecryptor<'_> {
@@ -108,7 +108,7 @@ impl DeliveryDecryptor<'_> {
             body => self.keys.open(body),
         };
         let Some(opened) = opened else {
-            self.shut_at = self.shut_at.max(Some(row.int(2)));
+            self.undecryptable_at = self.undecryptable_at.max(Some(row.int(2)));
             return;
         };
         let Some(pack) = Pack::open(&opened) else {

@@ -14,7 +14,7 @@ pub async fn all(store: &Store) -> Result<Schemes, Error> {
         Ok(((row.text(0), row.text(1)), scheme))
     };
     store
-        .read_if_there("subject_scheme", "SELECT partner, dataset, scheme FROM subject_scheme", &[])
+        .read_if_exists("subject_scheme", "SELECT partner, dataset, scheme FROM subject_scheme", &[])
         .await?
         .iter()
         .map(entry)

@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 use serde_json::json;
 
 use super::{
-    CommunityServices, ILLEGAL_STEP, INVALID_TEXT, MATTER_ENDED, NO_DEPARTMENT, NO_MATTER, NO_SCORE, STALE_STEP, TRIES, items,
+    CommunityServices, ILLEGAL_STEP, INVALID_TEXT, MATTER_ENDED, MAX_ATTEMPTS, NO_DEPARTMENT, NO_MATTER, NO_SCORE, STALE_STEP,
+    items,
     link::busy,
     matter::{Matter, Step},
     unit_of_work::UnitOfWork,
@@ -16,9 +17,9 @@ use model::{cases, clock};
 use settings::keys::Keys;
 
 /// Maximum length of a reason or decision, in characters.
-const LONGEST: usize = 200;
+const MAX_TEXT_CHARS: usize = 200;
 /// Maximum length of a document number that the record schema allows.
-const LONGEST_NUMBER: usize = 60;
+const MAX_DOCUMENT_NO_CHARS: usize = 60;
 
 /// The party that takes a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +77,7 @@ pub struct StepOutcome {
 /// # Errors
 /// The service request is unknown to this actor, the step is not allowed now or lacks required text, or the database failed.
 pub async fn act(services: &CommunityServices, id: &str, actor: &MatterActor, input: &StepInput) -> Result<StepOutcome, Fault> {
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let mut work = UnitOfWork::of(services, &[id]).await.map_err(|error| error.fault())?;
         work.is_undated = input.at == 0;
         let matter = work.matters.get_mut(id).ok_or_else(no_matter)?;
@@ -92,7 +93,7 @@ pub async fn act(services: &CommunityServices, id: &str, actor: &MatterActor, in
                 let reloaded = UnitOfWork::of(services, &[id]).await.map_err(|error| error.fault())?;
                 return Ok(StepOutcome { matter: reloaded.matters.get(id).cloned().unwrap_or(matter), repeated });
             }
-            Err(db::Error::Taken(_)) => {}
+            Err(db::Error::Conflict(_)) => {}
             Err(error) => return Err(error.fault()),
         }
     }
@@ -105,9 +106,9 @@ fn no_matter() -> Fault {
 
 /// Checks that user-entered text is not blank and not too long. `pointer` names the input in the error.
 pub(super) fn validate_text(text: &str, pointer: &str) -> Result<(), Fault> {
-    if text.trim().is_empty() || text.chars().count() > LONGEST {
+    if text.trim().is_empty() || text.chars().count() > MAX_TEXT_CHARS {
         let fault = Fault::new(INVALID_TEXT, "the text is missing or too long").at_pointer(pointer);
-        return Err(fault.expected(format!("1 to {LONGEST} characters")));
+        return Err(fault.expected(format!("1 to {MAX_TEXT_CHARS} characters")));
     }
     Ok(())
 }
@@ -242,9 +243,10 @@ fn check(matter: &Matter, input: &StepInput) -> Result<(), Fault> {
 
 /// Checks that the decision and document number fit the `service-request` record in which platforms receive the result.
 fn check_result(input: &StepInput) -> Result<(), Fault> {
-    for (text, limit, pointer) in
-        [(&input.decision, LONGEST, "/result/decision"), (&input.document_no, LONGEST_NUMBER, "/result/document_no")]
-    {
+    for (text, limit, pointer) in [
+        (&input.decision, MAX_TEXT_CHARS, "/result/decision"),
+        (&input.document_no, MAX_DOCUMENT_NO_CHARS, "/result/document_no"),
+    ] {
         if text.chars().count() > limit {
             let fault = Fault::new(INVALID_TEXT, "the text is missing or too long").at_pointer(pointer);
             return Err(fault.expected(format!("1 to {limit} characters")));

@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
 
-    fn kept(previous: &Value, current: &Value) -> Value {
+    fn merged(previous: &Value, current: &Value) -> Value {
         Value::Object(merge_applicant_fields(previous.as_object().cloned().unwrap(), current.as_object().cloned().unwrap()))
     }
 
@@ -68,13 +68,13 @@ mod tests {
     #[test]
     fn fields_carry_over_between_versions_for_the_same_citizen() {
         let first = json!({ "applicant_key": "p1", "applicant_name": "王建国", "applicant_id_number": "1", "materials": ["a"] });
-        let more = kept(&first, &json!({ "applicant_key": "p1", "materials": ["a", "b"] }));
+        let more = merged(&first, &json!({ "applicant_key": "p1", "materials": ["a", "b"] }));
         assert_eq!((&more["applicant_name"], &more["materials"]), (&json!("王建国"), &json!(["a", "b"])));
-        assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建国" })), first);
-        assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建囯" }))["materials"], json!(["a"]));
+        assert_eq!(merged(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建国" })), first);
+        assert_eq!(merged(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建囯" }))["materials"], json!(["a"]));
         for other in [json!({ "applicant_name": "李桂芝" }), json!({ "applicant_key": "p2", "applicant_name": "王建国" })] {
-            assert_eq!(kept(&first, &other), other);
+            assert_eq!(merged(&first, &other), other);
         }
-        assert_eq!(kept(&first, &json!({ "applicant_key": "p2", "materials": ["c"] })), first);
+        assert_eq!(merged(&first, &json!({ "applicant_key": "p2", "materials": ["c"] })), first);
     }
 }

@@ -67,7 +67,7 @@ pub const SYSTEM: &str = "community-services";
 pub const MATTER_ENDED: Code = Code::new(7709);
 
 /// Maximum attempts to change a matter that is being changed concurrently.
-const TRIES: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
 /// The database, keys and agreements that community services need.
 #[derive(Clone)]

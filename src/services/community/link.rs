@@ -41,7 +41,7 @@ pub(super) fn link_versions(work: &mut UnitOfWork<'_>, ids: &[String]) {
         // whatever its times say.
         let mut at = i64::MIN;
         for version in last.earlier().into_iter().skip(usize::from(!last.matter.is_empty())).chain([last.clone()]) {
-            at = at.max(version.said_at);
+            at = at.max(version.reported_at);
             versions.push((at, version));
         }
     }
@@ -172,7 +172,7 @@ pub(super) fn one_names_other(one: &PlatformRequest, other: &PlatformRequest) ->
 /// Finds the oldest matter of the same citizen and item that was open when the request was made and has no request from this
 /// platform.
 fn find_derived_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Option<String> {
-    if request.person.is_empty() || request.link == MANUAL || work.crowds.has(&request.person, &request.item) {
+    if request.person.is_empty() || request.link == MANUAL || work.placeholders.has(&request.person, &request.item) {
         return None;
     }
     let current = work.matters.get(&request.matter);
@@ -188,7 +188,7 @@ fn find_derived_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Opti
         let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED" | "EVALUATED");
         let was_open = (matter.is_open() || done && matter.ended_at >= request.first_at) && is_near(matter, request);
         // A decision cannot answer a request that was made after it.
-        let is_later = || current.is_some_and(|current| !current.is_open() && current.ended_at < work.asked_at(matter));
+        let is_later = || current.is_some_and(|current| !current.is_open() && current.ended_at < work.requested_at(matter));
         let is_reapplication =
             || work.requests_of(&matter.id).into_iter().any(|one| one.link == FIRST && request.is_answered_before(one));
         let apart = matter.apart == 1 || matter.state == JOINED;
@@ -243,7 +243,7 @@ fn gives_way(work: &UnitOfWork<'_>, older: &Matter, younger: &Matter) -> bool {
     let person = citizen(older);
     let is_same = older.item == younger.item && (person.is_empty() || person == citizen(younger));
     // Test acceptance, not state or partner, because dispatch only happens at the end of the batch.
-    is_same && younger.accepted_at > 0 && (older.accepted_at == 0 || work.asked_at(younger) < work.asked_at(older))
+    is_same && younger.accepted_at > 0 && (older.accepted_at == 0 || work.requested_at(younger) < work.requested_at(older))
 }
 
 /// Opens a matter for a request.
@@ -260,16 +260,16 @@ pub(super) fn assign_request(work: &mut UnitOfWork<'_>, request: &str, matter: &
     let Some(found) = work.requests.get_mut(request) else { return };
     // Its platform was already notified if it was in this matter before.
     if found.matter != matter {
-        work.brought.insert(request.to_owned());
+        work.moved_in.insert(request.to_owned());
     }
     (found.matter, found.link) = (matter.to_owned(), link.to_owned());
-    work.touched.insert(request.to_owned());
+    work.relinked.insert(request.to_owned());
 }
 
 /// Returns the first free claim `<person>/<item>/<n>`. Two processes that concurrently open a matter pick the same claim, and
 /// so conflict.
 fn next_free_claim(work: &UnitOfWork<'_>, matter: &Matter) -> String {
-    if matter.person.is_empty() || work.crowds.has(&matter.person, &matter.item) {
+    if matter.person.is_empty() || work.placeholders.has(&matter.person, &matter.item) {
         return String::new();
     }
     let prefix = format!("{}/{}/", matter.person, matter.item);
@@ -284,5 +284,5 @@ pub(super) fn id_of(object: &str, salt: &str) -> String {
 }
 
 pub(super) fn busy() -> Fault {
-    Error::Taken("the service request keeps being changed concurrently".to_owned()).fault()
+    Error::Conflict("the service request keeps being changed concurrently".to_owned()).fault()
 }

@@ -38,7 +38,7 @@ pub struct DepartmentSummary {
 
 /// Selects up to two rows per department. The conditions match the partial indexes `service_matter_open` and
 /// `service_matter_ended`.
-const VIEW: &str = "SELECT dept, COUNT(*), COUNT(CASE WHEN state <> 'SUSPENDED' AND due_on >= $2 AND yellow_on <= $2 THEN 1 END), \
+const SUMMARY_SQL: &str = "SELECT dept, COUNT(*), COUNT(CASE WHEN state <> 'SUSPENDED' AND due_on >= $2 AND yellow_on <= $2 THEN 1 END), \
      COUNT(CASE WHEN (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $2 THEN 1 END), 0, \
      COUNT(CASE WHEN score > 0 AND auto = 0 THEN 1 END), CAST(SUM(CASE WHEN auto = 0 THEN score ELSE 0 END) AS BIGINT) \
      FROM service_matter WHERE COALESCE(ended_at = 0, FALSE) AND state <> 'JOINED' AND substr(division, 1, length($1)) = $1 \
@@ -52,7 +52,7 @@ const VIEW: &str = "SELECT dept, COUNT(*), COUNT(CASE WHEN state <> 'SUSPENDED' 
 /// # Errors
 /// The database failed.
 pub async fn department_summaries(store: &Store, prefix: &str) -> Result<Vec<DepartmentSummary>, Error> {
-    let rows = store.read(VIEW, &[prefix.into(), clock::iso_date(clock::today()).into()]).await?;
+    let rows = store.read(SUMMARY_SQL, &[prefix.into(), clock::iso_date(clock::today()).into()]).await?;
     let summarize = |department: &'static items::Department| {
         let sum =
             |column: usize| rows.iter().filter(|row| row.str(0) == department.no).map(|row| row.int(column + 1)).sum::<i64>();
@@ -81,7 +81,7 @@ pub struct Filter {
     /// A state, `open` for all open matters, or empty for any state.
     pub state: String,
     /// Division code prefix.
-    pub stem: String,
+    pub division_prefix: String,
     pub overdue: bool,
     /// Only matters that have no department yet, or whose department has no partner file.
     pub stranded: bool,
@@ -101,7 +101,7 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> 
         Arg::rows(filter.partners.iter().flatten()),
         filter.dept.as_str().into(),
         filter.state.as_str().into(),
-        filter.stem.as_str().into(),
+        filter.division_prefix.as_str().into(),
         flag(filter.overdue).into(),
         flag(filter.stranded).into(),
         super::matter::BY_PLATFORM.into(),
@@ -184,7 +184,7 @@ pub fn summary_json(matter: &Matter) -> Value {
     let mut summary = matter.status();
     summary["id"] = json!(matter.id);
     summary["request_no"] = json!(matter.number);
-    summary["due_on"] = json!(some(&matter.due_on));
+    summary["due_on"] = json!(non_empty(&matter.due_on));
     summary["due_provisional"] = json!(workday::is_provisional(clock::today(), &matter.due_on));
     summary["light"] = json!(matter.light());
     summary["overdue"] = json!(matter.light() == DeadlineStatus::Red);
@@ -192,7 +192,7 @@ pub fn summary_json(matter: &Matter) -> Value {
     summary
 }
 
-fn some(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
@@ -210,9 +210,9 @@ pub async fn detail_json(services: &CommunityServices, matter: &Matter) -> Resul
     let notifications =
         services.store.read("SELECT partner, state, at FROM service_telling WHERE matter = $1 ORDER BY at, id", &id).await?;
     let mut detail = summary_json(matter);
-    detail["partner"] = json!(some(&matter.partner));
+    detail["partner"] = json!(non_empty(&matter.partner));
     detail["returned"] = json!(matter.returned);
-    detail["joined"] = json!(some(&matter.joined));
+    detail["joined"] = json!(non_empty(&matter.joined));
     detail["escalated_to"] = json!((matter.escalated_at > 0).then(|| matter.subdistrict()));
     detail["requests"] = requests.iter().map(request).collect();
     detail["course"] = matter.course.iter().map(step).collect();
@@ -241,7 +241,7 @@ mod tests {
     async fn the_summary_query_uses_the_partial_indexes() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let plan = store.read(&format!("EXPLAIN QUERY PLAN {VIEW}"), &[]).await.unwrap();
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {SUMMARY_SQL}"), &[]).await.unwrap();
         for index in ["service_matter_open", "service_matter_ended"] {
             assert!(plan.iter().any(|step| step.str(3).ends_with(index)), "{index}");
         }

@@ -25,7 +25,7 @@ pub(super) struct OutboxEntry {
     id: String,
     matter: String,
     partner: String,
-    said: NotificationPayload,
+    payload: NotificationPayload,
 }
 
 /// The content of a notification, which is stored encrypted.
@@ -57,7 +57,7 @@ pub(super) fn entries_for_change(
         id: format!("{}/{}/{name}", matter.id, matter.version),
         matter: matter.id.clone(),
         partner: partner.to_owned(),
-        said: NotificationPayload { version: restored + payload.version, ..payload },
+        payload: NotificationPayload { version: restored + payload.version, ..payload },
     };
     let by = matter.course.last().map_or("", |step| step.by.as_str());
     // This also covers an ending that was undone.
@@ -89,11 +89,11 @@ pub(super) fn entries_for_change(
     let always = matches!(step.act.as_str(), "progress" | "escalate");
     let moved = has_new_clock || before.is_none_or(|before| before.state != matter.state);
     let needs_update =
-        |one: &&PlatformRequest| always || one.status != matter.state && (moved || work.brought.contains(&one.object_id));
+        |one: &&PlatformRequest| always || one.status != matter.state && (moved || work.moved_in.contains(&one.object_id));
     for request in work.requests_of(&matter.id).into_iter().filter(needs_update) {
-        let partner = partners::platform(&work.desk.agreements, &request.system, &request.request_no);
+        let partner = partners::platform(&work.services.agreements, &request.system, &request.request_no);
         let Some(partner) = partner else { continue };
-        let record = platform_record(&work.desk.keys, matter, request)?;
+        let record = platform_record(&work.services.keys, matter, request)?;
         entries.push(entry(&partner.slug, &request.object_id, build_payload(matter, "upsert", record)));
     }
     Ok(entries)
@@ -116,7 +116,7 @@ fn build_payload(matter: &Matter, op: &str, record: Value) -> NotificationPayloa
 fn department_record(work: &UnitOfWork<'_>, matter: &Matter) -> Result<Value, Error> {
     let mut record = Map::new();
     for request in work.requests_of(&matter.id) {
-        let fields = serde_json::from_slice::<Map<String, Value>>(&db::sealed::open(&work.desk.keys, &request.record)?);
+        let fields = serde_json::from_slice::<Map<String, Value>>(&db::sealed::open(&work.services.keys, &request.record)?);
         let mut fields = fields.unwrap_or_default();
         // Use the current person key. The record's key may have been retired by a merge, or belong to a namesake after a
         // split.
@@ -135,7 +135,7 @@ fn department_record(work: &UnitOfWork<'_>, matter: &Matter) -> Result<Value, Er
 pub(super) fn applicant_hash(work: &UnitOfWork<'_>, matter: &Matter) -> Result<String, Error> {
     let record = department_record(work, matter)?;
     let named = json!([matter.id, record["applicant_name"], record["applicant_id_number"]]);
-    Ok(KeyedHash::new(&work.desk.keys.hmac).hex(&named.to_string())[..16].to_owned())
+    Ok(KeyedHash::new(&work.services.keys.hmac).hex(&named.to_string())[..16].to_owned())
 }
 
 /// Builds the record for a platform: its own request number, the status and any result.
@@ -182,8 +182,9 @@ pub(super) async fn enqueue(tx: &mut Tx, keys: &Keys, entries: &[OutboxEntry]) -
     if entries.is_empty() {
         return Ok(());
     }
-    let row =
-        |entry: &OutboxEntry| json!([entry.id, entry.matter, entry.partner, keys.seal(json!(entry.said).to_string().as_bytes())]);
+    let row = |entry: &OutboxEntry| {
+        json!([entry.id, entry.matter, entry.partner, keys.seal(json!(entry.payload).to_string().as_bytes())])
+    };
     let rows: Value = entries.iter().map(row).collect();
     let sql = "INSERT INTO service_telling (id, matter, partner, body, state, at) \
                SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 'due', $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";

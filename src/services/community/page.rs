@@ -15,7 +15,7 @@ where
         return Ok(0);
     }
     let error = match work(page).await {
-        Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) if page.len() > 1 => error,
+        Err(error @ (Error::Conflict(_) | Error::Failed(_) | Error::Incompatible(_))) if page.len() > 1 => error,
         result => return result.map(|()| page.len()),
     };
     let mut done = 0;

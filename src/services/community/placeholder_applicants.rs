@@ -14,7 +14,7 @@ pub(super) const MAX_CONCURRENT_MATTERS: i64 = 100;
 
 /// Selects the citizen and item pairs that exceed the limit. Each input row has a citizen, an item and the time from which
 /// matters count.
-const CROWDED: &str = "SELECT value ->> 0, value ->> 1 FROM {rows} WHERE (SELECT 1 FROM service_matter m \
+const OVER_LIMIT_SQL: &str = "SELECT value ->> 0, value ->> 1 FROM {rows} WHERE (SELECT 1 FROM service_matter m \
      WHERE m.person = value ->> 0 AND m.item = value ->> 1 AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 2 AS BIGINT)) \
      LIMIT 1 OFFSET $2) IS NOT NULL";
 
@@ -30,7 +30,7 @@ impl PlaceholderApplicants {
             since.entry((&one.person, &one.item)).and_modify(|at| *at = one.first_at.min(*at)).or_insert(one.first_at);
         }
         let mut placeholders = Self::default();
-        for row in store.read(CROWDED, &[Arg::rows(since), MAX_CONCURRENT_MATTERS.into()]).await? {
+        for row in store.read(OVER_LIMIT_SQL, &[Arg::rows(since), MAX_CONCURRENT_MATTERS.into()]).await? {
             placeholders.0.entry(row.text(0)).or_default().insert(row.text(1));
         }
         Ok(placeholders)

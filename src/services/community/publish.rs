@@ -157,7 +157,7 @@ async fn record_results(services: &CommunityServices, due: &[PendingNotification
     };
     let states = Arg::rows(due.iter().map(|one| (&one.id, state(one))));
     if tx.execute(SENT, &[states]).await? != due.len() as u64 {
-        return Err(Error::Taken("another process has already published the notification".to_owned()));
+        return Err(Error::Conflict("another process has already published the notification".to_owned()));
     }
     // Deduplicate by occurrence, as reconciliation does.
     let sent: BTreeMap<&str, (&Outgoing, &str)> = due

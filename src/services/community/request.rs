@@ -21,21 +21,21 @@ pub(super) struct PlatformRequest {
     pub status: String,
     pub score: i64,
     pub first_at: i64,
-    pub said_at: i64,
+    pub reported_at: i64,
     pub accepted_at: i64,
     pub completed_at: i64,
     pub event_id: String,
     pub record: String,
     pub matter: String,
     pub link: String,
-    pub news: i64,
+    pub changed: i64,
     /// The status log: entries for the [`Self::earlier`] versions, followed by the [`status_log_entry`] of this version. A deletion adds
     /// no entry of its own.
-    pub words: String,
+    pub status_log: String,
     /// True if this is an earlier version that the platform has since replaced.
-    pub is_overtaken: bool,
+    pub is_superseded: bool,
     /// When the platform first reported the current decision, across the stored versions. 0 if the request is undecided.
-    pub answered_at: i64,
+    pub decided_at: i64,
 }
 
 /// Selects a request with its person key resolved through redirects. The stored key stays that of the event, because a merge
@@ -57,28 +57,28 @@ impl PlatformRequest {
             status: row.text(7),
             score: row.int(8),
             first_at: row.int(9),
-            said_at: row.int(10),
+            reported_at: row.int(10),
             accepted_at: row.int(11),
             completed_at: row.int(12),
             event_id: row.text(13),
             record: row.text(14),
             matter: row.text(15),
             link: row.text(16),
-            news: row.int(17),
-            words: row.text(18),
-            is_overtaken: false,
-            answered_at: 0,
+            changed: row.int(17),
+            status_log: row.text(18),
+            is_superseded: false,
+            decided_at: 0,
         };
         let earlier = request.earlier();
         let decided_at = earlier.iter().chain([&request]).rev().map_while(Self::answer).min().unwrap_or(0);
-        Self { answered_at: decided_at, ..request }
+        Self { decided_at, ..request }
     }
 
     /// Returns the time of the decision, if this version reports one.
     fn answer(&self) -> Option<i64> {
         match self.status.as_str() {
             "EVALUATED" if self.completed_at > 0 => Some(self.completed_at),
-            "COMPLETED" | "REJECTED" | "EVALUATED" => Some(self.said_at),
+            "COMPLETED" | "REJECTED" | "EVALUATED" => Some(self.reported_at),
             _ => None,
         }
     }
@@ -88,13 +88,13 @@ impl PlatformRequest {
     /// A request known only by its ending may have been made at any time, and two platforms may close one matter on different
     /// days.
     pub fn is_answered_before(&self, other: &Self) -> bool {
-        let requested_at = if other.answered_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
-        self.answered_at > 0 && self.answered_at < requested_at
+        let requested_at = if other.decided_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
+        self.decided_at > 0 && self.decided_at < requested_at
     }
 
     /// Returns the part of the status log that describes earlier versions.
     pub fn earlier_status_log(&self) -> &str {
-        self.words.rfind(", ").map_or("", |end| &self.words[..end + 2])
+        self.status_log.rfind(", ").map_or("", |end| &self.status_log[..end + 2])
     }
 
     /// Reconstructs the versions that this version replaced, starting with the last processed version. The log has their
@@ -108,11 +108,11 @@ impl PlatformRequest {
             Some(Self {
                 status,
                 score,
-                said_at: reported_at,
+                reported_at,
                 accepted_at,
                 completed_at,
-                words: entry,
-                is_overtaken: true,
+                status_log: entry,
+                is_superseded: true,
                 ..self.clone()
             })
         };
@@ -131,7 +131,7 @@ pub(super) async fn load_changed(store: &Store, ids: &[String]) -> Result<Vec<Pl
     let sql = format!(
         "{COLUMNS} FROM {{rows}} CROSS JOIN service_request r WHERE r.object_id = value ->> 0 ORDER BY r.noted_at, r.object_id"
     );
-    Ok(store.read(&sql, &[Arg::rows(ids)]).await?.iter().map(PlatformRequest::of).filter(|one| one.news == 1).collect())
+    Ok(store.read(&sql, &[Arg::rows(ids)]).await?.iter().map(PlatformRequest::of).filter(|one| one.changed == 1).collect())
 }
 
 /// Moves a request to the back of the processing queue.

@@ -34,7 +34,7 @@ pub(super) fn was_given_up(matter: &Matter) -> bool {
 /// Returns whether the platform itself reported the request's current status. A deletion changes the status without such a
 /// report.
 fn is_reported_status(request: &PlatformRequest) -> bool {
-    request::parse_status_log(&request.words).last().is_some_and(|(status, _)| status == request.status)
+    request::parse_status_log(&request.status_log).last().is_some_and(|(status, _)| status == request.status)
 }
 
 /// Returns whether the state is `PROCESSING` or `SUSPENDED`, between which the deadline clock stops and resumes.
@@ -51,11 +51,11 @@ fn has_later_work_step(matter: &Matter, at: i64) -> bool {
 /// Applies one version of a platform's request to its matter. `others` are all the requests of the matter.
 pub(super) fn apply_request_version(matter: &mut Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) {
     // Another platform may have reported the same suspension, or a later one.
-    if request.is_overtaken && has_later_work_step(matter, request.said_at) {
+    if request.is_superseded && has_later_work_step(matter, request.reported_at) {
         return;
     }
     if takes_back_completion(matter, request, others, by) {
-        matter.reopen(by, request.said_at);
+        matter.reopen(by, request.reported_at);
     }
     apply_platform_status(matter, request, others, by);
 }
@@ -71,7 +71,8 @@ fn takes_back_completion(matter: &Matter, request: &PlatformRequest, others: &[&
     if !is_pending || !is_unscored || matter.is_begun() || !matter.is_ended_by("COMPLETED", by) {
         return false;
     }
-    let in_time = request.said_at > matter.ended_at && deadlines::day(request.said_at) <= deadlines::day_of(&matter.due_on);
+    let in_time =
+        request.reported_at > matter.ended_at && deadlines::day(request.reported_at) <= deadlines::day_of(&matter.due_on);
     in_time && !others.iter().any(|one| matches!(one.status.as_str(), "COMPLETED" | "EVALUATED"))
 }
 
@@ -93,7 +94,7 @@ fn overturn(matter: &mut Matter, by: &str, to: &str, at: i64) -> bool {
 /// Applies a platform status for which the state machine has no transition. Ignoring it would make an office overdue on work
 /// that it need not do, or stop the deadline clock forever.
 fn apply_irregular_status(matter: &mut Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) {
-    let (to, at) = (request.status.as_str(), request.said_at);
+    let (to, at) = (request.status.as_str(), request.reported_at);
     let mut rest = others.iter().filter(|one| one.object_id != request.object_id).map(|one| one.status.as_str());
     if matter.is_begun() {
         // The citizen may withdraw at any time. A deletion does not cancel work, and a case reports its own end.
@@ -128,16 +129,16 @@ fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others:
         return;
     }
     // A score given in time but reported late replaces the default score of 5.
-    let in_time = request.said_at <= matter.ended_at + deadlines::EVALUATION_DAYS * model::clock::DAY_MS;
+    let in_time = request.reported_at <= matter.ended_at + deadlines::EVALUATION_DAYS * model::clock::DAY_MS;
     if to == "EVALUATED" && matter.auto == 1 && request.score > 0 && in_time {
         (matter.score, matter.auto) = (request.score, 0);
-        matter.record_step("follow", by, request.said_at, String::new());
+        matter.record_step("follow", by, request.reported_at, String::new());
     }
     let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED");
     if to == "EVALUATED" && matter.is_begun() && !done {
         return;
     }
-    if !is_forward_transition(&matter.state, to) && !overturn(matter, by, to, request.said_at) {
+    if !is_forward_transition(&matter.state, to) && !overturn(matter, by, to, request.reported_at) {
         if matter.is_open() {
             apply_irregular_status(matter, request, others, by);
         } else if is_given_up(to)
@@ -147,14 +148,14 @@ fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others:
         {
             // All platforms now know that an officer ended the matter. A request that returns after this is a new
             // application.
-            matter.record_step("follow", by, request.said_at, String::new());
+            matter.record_step("follow", by, request.reported_at, String::new());
         }
         return;
     }
     // The record carries the times of steps that the hub did not see.
-    let or_reported = |at: i64| if at > 0 { at } else { request.said_at };
+    let or_reported = |at: i64| if at > 0 { at } else { request.reported_at };
     let is_accepted = !is_given_up(to) && !matches!(to, "SUBMITTED" | "SUPPLEMENT");
-    let was_unseen = request.accepted_at > matter.sent_back_at() && request.accepted_at < request.said_at;
+    let was_unseen = request.accepted_at > matter.sent_back_at() && request.accepted_at < request.reported_at;
     if matter.accepted_at == 0 && is_accepted && was_unseen {
         matter.enter("follow", "ACCEPTED", by, request.accepted_at, String::new());
     }
@@ -168,7 +169,7 @@ fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others:
         "platform".clone_into(&mut matter.worker);
     }
     if matter.state != to {
-        matter.enter("follow", to, by, request.said_at, String::new());
+        matter.enter("follow", to, by, request.reported_at, String::new());
     }
 }
 
@@ -178,13 +179,13 @@ pub(super) struct Case {
     pub dataset: String,
     pub case_no: String,
     pub status: String,
-    pub said_at: i64,
+    pub reported_at: i64,
     /// The statuses reported since the case was last processed.
-    pub words: String,
+    pub status_log: String,
 }
 
 #[derive(Deserialize)]
-struct Meaning {
+struct StatusMapping {
     dataset: String,
     status: String,
     state: String,
@@ -195,7 +196,7 @@ struct Meaning {
 pub(super) fn map_case_status(dataset: &str, status: &str) -> Option<(&'static str, &'static str)> {
     static ALL: LazyLock<BTreeMap<(String, String), (String, String)>> = LazyLock::new(|| {
         let mut rows = csv::Reader::from_reader(include_str!("../../../config/service_cases.csv").as_bytes());
-        let rows = rows.deserialize::<Meaning>().filter_map(Result::ok);
+        let rows = rows.deserialize::<StatusMapping>().filter_map(Result::ok);
         rows.map(|row| ((row.dataset, row.status), (row.state, row.reason))).collect()
     });
     let found = ALL.get(&(dataset.to_owned(), status.to_owned()));
@@ -210,7 +211,7 @@ pub(super) fn becomes_case(item: &str) -> bool {
 
 /// Applies a case's statuses to its matter. They are more reliable than the platform's, so they apply from the start.
 pub(super) fn apply_case(keys: &Keys, matter: &mut Matter, case: &Case) {
-    for (status, at) in request::parse_status_log(&case.words) {
+    for (status, at) in request::parse_status_log(&case.status_log) {
         // A grant applies even if the case has changed again since. Other intermediate endings may have been mistakes.
         let is_grant = cases::is_granted(status) || status == "active";
         if is_grant
@@ -221,8 +222,8 @@ pub(super) fn apply_case(keys: &Keys, matter: &mut Matter, case: &Case) {
     }
     // A case may end and be deleted before it is processed.
     let is_end = |status: &str| map_case_status(&case.dataset, status).is_some_and(|(to, _)| !is_work(to));
-    let unseen = request::parse_status_log(&case.words).last().filter(|entry| case.status == "GONE" && is_end(entry.0));
-    let (status, at) = unseen.unwrap_or((case.status.as_str(), case.said_at));
+    let unseen = request::parse_status_log(&case.status_log).last().filter(|entry| case.status == "GONE" && is_end(entry.0));
+    let (status, at) = unseen.unwrap_or((case.status.as_str(), case.reported_at));
     apply_case_status(keys, matter, case, status, at);
 }
 
@@ -236,7 +237,7 @@ pub(super) fn detach_last_case(matter: &mut Matter, case: &Case) {
     }
     let pause = matter.course.iter().rfind(|step| step.state == "SUSPENDED" && matches!(step.act.as_str(), "follow" | "suspend"));
     if matter.state == "SUSPENDED" && pause.is_some_and(|step| step.by == case.system) {
-        let at = case.said_at.max(matter.suspended_at);
+        let at = case.reported_at.max(matter.suspended_at);
         matter.enter("follow", "PROCESSING", &case.system, at, String::new());
     }
 }

@@ -1,9 +1,9 @@
-mod courses;
-mod crowds;
-mod histories;
-mod lapsed;
+mod late_reports;
+mod merges;
+mod missing_partners;
 mod officers;
-mod unions;
+mod placeholders;
+mod state_changes;
 
 use std::path::Path;
 
@@ -47,7 +47,7 @@ fn hrss() -> MatterActor {
     MatterActor::Department("dept-hrss".to_owned())
 }
 
-fn said(step: &str, at: i64) -> StepInput {
+fn step_input(step: &str, at: i64) -> StepInput {
     StepInput {
         step: step.to_owned(),
         at,
@@ -98,9 +98,9 @@ fn accepts_allowed_steps_and_lists_them_on_rejection() {
         assert_eq!(*matter, before, "a rejected step changes nothing");
         (fault.code, fault.expected.unwrap_or_default())
     };
-    let (code, expected) = rejected(&mut matter, &hrss(), &said("complete", 0));
+    let (code, expected) = rejected(&mut matter, &hrss(), &step_input("complete", 0));
     assert_eq!((code, expected.as_str()), (ILLEGAL_STEP, "take, wrong_dept"));
-    assert_eq!(rejected(&mut matter, &MatterActor::Department("dept-health".to_owned()), &said("take", 0)).0, NO_MATTER);
+    assert_eq!(rejected(&mut matter, &MatterActor::Department("dept-health".to_owned()), &step_input("take", 0)).0, NO_MATTER);
     for (step, hour, state) in [
         ("take", 10, "PROCESSING"),
         ("progress", 11, "PROCESSING"),
@@ -108,40 +108,40 @@ fn accepts_allowed_steps_and_lists_them_on_rejection() {
         ("resume", 13, "PROCESSING"),
         ("complete", 14, "COMPLETED"),
     ] {
-        assert!(apply(&keys, &mut matter, &hrss(), &said(step, at(4, hour))).unwrap(), "{step}");
+        assert!(apply(&keys, &mut matter, &hrss(), &step_input(step, at(4, hour))).unwrap(), "{step}");
         assert_eq!(matter.state, state);
         // Repeating a step changes nothing, even after later steps.
         let before = matter.clone();
-        assert!(!apply(&keys, &mut matter, &hrss(), &said(step, at(4, hour))).unwrap(), "{step} twice");
-        assert!(!apply(&keys, &mut matter, &hrss(), &said("take", at(4, 10))).unwrap(), "an earlier step is repeated");
+        assert!(!apply(&keys, &mut matter, &hrss(), &step_input(step, at(4, hour))).unwrap(), "{step} twice");
+        assert!(!apply(&keys, &mut matter, &hrss(), &step_input("take", at(4, 10))).unwrap(), "an earlier step is repeated");
         assert_eq!(matter, before);
     }
-    assert_eq!(rejected(&mut matter, &hrss(), &said("reject", 0)).0, MATTER_ENDED);
+    assert_eq!(rejected(&mut matter, &hrss(), &step_input("reject", 0)).0, MATTER_ENDED);
     let citizen = MatterActor::Citizen("platform-community".to_owned());
     assert_eq!(allowed_steps(&matter, &citizen), ["evaluate"]);
-    assert!(apply(&keys, &mut matter, &citizen, &said("evaluate", 0)).unwrap());
+    assert!(apply(&keys, &mut matter, &citizen, &step_input("evaluate", 0)).unwrap());
     assert_eq!((matter.state.as_str(), matter.score, matter.auto), ("EVALUATED", 4, 0));
-    assert!(!apply(&keys, &mut matter, &hrss(), &said("complete", 0)).unwrap(), "the final step is repeated late");
+    assert!(!apply(&keys, &mut matter, &hrss(), &step_input("complete", 0)).unwrap(), "the final step is repeated late");
 }
 
 #[test]
 fn rejects_steps_with_invalid_text_or_time() {
     let (keys, mut matter) = (keys(), dispatched("02001"));
-    apply(&keys, &mut matter, &hrss(), &said("take", at(4, 10))).unwrap();
+    apply(&keys, &mut matter, &hrss(), &step_input("take", at(4, 10))).unwrap();
     let mut code = |input: StepInput| -> Code { apply(&keys, &mut matter, &hrss(), &input).unwrap_err().code };
-    assert_eq!(code(StepInput { reason: " ".to_owned(), ..said("suspend", 0) }), INVALID_TEXT);
-    assert_eq!(code(StepInput { decision: "字".repeat(201), ..said("complete", 0) }), INVALID_TEXT);
-    assert_eq!(code(StepInput { decision: "字".repeat(201), ..said("reject", 0) }), INVALID_TEXT);
-    assert_eq!(code(StepInput { document_no: "字".repeat(61), ..said("complete", 0) }), INVALID_TEXT);
-    assert_eq!(code(said("suspend", at(4, 9))), STALE_STEP);
+    assert_eq!(code(StepInput { reason: " ".to_owned(), ..step_input("suspend", 0) }), INVALID_TEXT);
+    assert_eq!(code(StepInput { decision: "字".repeat(201), ..step_input("complete", 0) }), INVALID_TEXT);
+    assert_eq!(code(StepInput { decision: "字".repeat(201), ..step_input("reject", 0) }), INVALID_TEXT);
+    assert_eq!(code(StepInput { document_no: "字".repeat(61), ..step_input("complete", 0) }), INVALID_TEXT);
+    assert_eq!(code(step_input("suspend", at(4, 9))), STALE_STEP);
     let mut matter = dispatched("02001");
     assert_eq!(
-        apply(&keys, &mut matter, &hrss(), &said("take", at(1, 9))).unwrap_err().code,
+        apply(&keys, &mut matter, &hrss(), &step_input("take", at(1, 9))).unwrap_err().code,
         STALE_STEP,
         "the step predates the request"
     );
     let mut give_back =
-        |dept: &str| apply(&keys, &mut matter, &hrss(), &StepInput { dept: dept.to_owned(), ..said("wrong_dept", 0) });
+        |dept: &str| apply(&keys, &mut matter, &hrss(), &StepInput { dept: dept.to_owned(), ..step_input("wrong_dept", 0) });
     assert_eq!(give_back("12").unwrap_err().code, NO_DEPARTMENT);
     assert!(give_back("health").unwrap());
     assert!(!give_back("health").unwrap(), "given back twice");
@@ -149,7 +149,7 @@ fn rejects_steps_with_invalid_text_or_time() {
         (matter.state.as_str(), matter.dept.as_str(), matter.returned.as_slice()),
         ("ACCEPTED", "03", &["02".to_owned()][..])
     );
-    let redispatch = StepInput { dept: "02".to_owned(), ..said("dispatch", 0) };
+    let redispatch = StepInput { dept: "02".to_owned(), ..step_input("dispatch", 0) };
     assert!(apply(&keys, &mut matter, &MatterActor::Office("office".to_owned()), &redispatch).unwrap());
     assert_eq!(matter.dept, "02");
 }
@@ -160,10 +160,10 @@ fn a_suspension_pauses_the_deadline() {
     let promised = items::item("02001").unwrap().promised_workdays;
     let (yellow, last) = deadlines::warning_and_due_dates(time::macros::date!(2017 - 07 - 03), promised);
     assert_eq!((matter.yellow_on.clone(), matter.due_on.clone()), (clock::iso_date(yellow), clock::iso_date(last)));
-    apply(&keys, &mut matter, &hrss(), &said("take", at(3, 10))).unwrap();
-    apply(&keys, &mut matter, &hrss(), &said("suspend", at(3, 11))).unwrap();
+    apply(&keys, &mut matter, &hrss(), &step_input("take", at(3, 10))).unwrap();
+    apply(&keys, &mut matter, &hrss(), &step_input("suspend", at(3, 11))).unwrap();
     assert_eq!(matter.light(), deadlines::DeadlineStatus::Green, "a suspended matter is not overdue");
-    apply(&keys, &mut matter, &hrss(), &said("resume", at(10, 9))).unwrap();
+    apply(&keys, &mut matter, &hrss(), &step_input("resume", at(10, 9))).unwrap();
     assert_eq!(matter.due_on, clock::iso_date(model::china::workday::add_workdays(last, 5)));
     assert_eq!(matter.light(), deadlines::DeadlineStatus::Red);
 }
@@ -172,7 +172,7 @@ fn request(status: &str, hour: u8) -> PlatformRequest {
     PlatformRequest {
         object_id: "a".to_owned(),
         status: status.to_owned(),
-        said_at: at(5, hour),
+        reported_at: at(5, hour),
         score: 3,
         ..PlatformRequest::default()
     }
@@ -194,7 +194,7 @@ fn platform_statuses_apply_until_the_department_reports() {
     }
     assert_eq!(matter.score, 3);
     let mut matter = dispatched("02001");
-    apply(&keys(), &mut matter, &hrss(), &said("take", at(4, 10))).unwrap();
+    apply(&keys(), &mut matter, &hrss(), &step_input("take", at(4, 10))).unwrap();
     for status in ["SUSPENDED", "COMPLETED", "EVALUATED", "WITHDRAWN"] {
         assert_eq!(follow(&mut matter, status), "PROCESSING", "{status}");
     }
@@ -208,10 +208,10 @@ fn platform_statuses_apply_until_the_department_reports() {
 }
 
 /// Applies each platform status twice, dated on the given day of July.
-fn hear(matter: &mut Matter, words: &[(&str, u8)]) {
+fn apply_statuses(matter: &mut Matter, words: &[(&str, u8)]) {
     for &(status, day) in words {
         let words = request::status_log_entry(status, at(day, 9));
-        let one = PlatformRequest { said_at: at(day, 9), accepted_at: at(3, 9), words, ..request(status, 9) };
+        let one = PlatformRequest { reported_at: at(day, 9), accepted_at: at(3, 9), status_log: words, ..request(status, 9) };
         for _ in 0..2 {
             state_sync::apply_request_version(matter, &one, &[&one], "platform-hall");
         }
@@ -232,22 +232,22 @@ fn applies_statuses_that_a_platform_reverses() {
         (vec![("REJECTED", 4), ("COMPLETED", 6), ("EVALUATED", 7)], ("EVALUATED", "2017-07-10", at(6, 9))),
     ] {
         let mut matter = dispatched("02001");
-        hear(&mut matter, &statuses);
+        apply_statuses(&mut matter, &statuses);
         assert_eq!((matter.state.as_str(), matter.due_on.as_str(), matter.ended_at), expected, "{statuses:?}");
     }
     let mut matter = dispatched("02001");
-    hear(&mut matter, &[("SUSPENDED", 4), ("DISPATCHED", 11)]);
+    apply_statuses(&mut matter, &[("SUSPENDED", 4), ("DISPATCHED", 11)]);
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
     // A platform that has no rejected status reports its request as completed when it is notified of a rejection.
     let (mut matter, closed) = (dispatched("02001"), request("COMPLETED", 9));
-    hear(&mut matter, &[("REJECTED", 4)]);
+    apply_statuses(&mut matter, &[("REJECTED", 4)]);
     state_sync::apply_request_version(&mut matter, &closed, &[&closed], "platform-dongzhan");
     assert_eq!(matter.state, "REJECTED");
     // Once a department has taken the matter, only the citizen's withdrawal applies.
     for (status, state) in [("NOT_ACCEPTED", "PROCESSING"), ("SUPPLEMENT", "PROCESSING"), ("WITHDRAWN", "WITHDRAWN")] {
         let mut matter = dispatched("02001");
-        apply(&keys(), &mut matter, &hrss(), &said("take", at(4, 10))).unwrap();
-        hear(&mut matter, &[(status, 5)]);
+        apply(&keys(), &mut matter, &hrss(), &step_input("take", at(4, 10))).unwrap();
+        apply_statuses(&mut matter, &[(status, 5)]);
         assert_eq!(matter.state, state, "{status}");
     }
 }
@@ -260,7 +260,7 @@ fn a_case_approved_after_rejection_completes_its_matter() {
         state_sync::apply_case(
             &keys,
             &mut matter,
-            &state_sync::Case { system, dataset, case_no, status, said_at: at(day, 9), words: String::new() },
+            &state_sync::Case { system, dataset, case_no, status, reported_at: at(day, 9), status_log: String::new() },
         );
         assert_eq!(matter.state, state);
     }
@@ -275,7 +275,7 @@ fn a_timely_score_applies_even_if_reported_late() {
         matter.enter("follow", "COMPLETED", "platform-community", at(5, 9), String::new());
         (matter.score, matter.auto) = (5, 1);
         matter.enter("evaluate", "EVALUATED", "hub", at(20, 10), String::new());
-        let evaluated = PlatformRequest { said_at: at(day, 9), ..request("EVALUATED", 9) };
+        let evaluated = PlatformRequest { reported_at: at(day, 9), ..request("EVALUATED", 9) };
         state_sync::apply_request_version(&mut matter, &evaluated, &[&evaluated], "platform-community");
         assert_eq!((matter.score, matter.auto), expected, "{day}");
     }
@@ -315,7 +315,7 @@ fn an_undated_identical_progress_note_is_a_duplicate() {
         ("reject", "不符合条件", 0, true),
         ("progress", "已走访", at(5, 10), false),
     ] {
-        let (steps, input) = (matter.course.len(), StepInput { reason: reason.to_owned(), ..said(step, when) });
+        let (steps, input) = (matter.course.len(), StepInput { reason: reason.to_owned(), ..step_input(step, when) });
         assert_eq!(apply(&keys, &mut matter, &hrss(), &input).unwrap(), is_new, "{reason} {when}");
         assert_eq!(matter.course.len(), steps + usize::from(is_new));
     }
@@ -330,7 +330,7 @@ fn the_history_length_is_capped() {
     assert_eq!((matter.course.len(), matter.course[0].state.as_str()), (MAX_HISTORY_STEPS, "ACCEPTED"));
 }
 
-async fn desk(dir: &Path) -> CommunityServices {
+async fn test_services(dir: &Path) -> CommunityServices {
     let store = db::Store::scratch(dir).await.unwrap();
     let folder = dir.join("partners");
     model::agreements::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../config/partners"), &folder)
@@ -347,7 +347,7 @@ async fn desk(dir: &Path) -> CommunityServices {
 #[tokio::test]
 async fn a_change_handled_by_another_process_is_not_applied_twice() {
     let dir = tempfile::tempdir().unwrap();
-    let services = desk(dir.path()).await;
+    let services = test_services(dir.path()).await;
     let submit = async |system: &str, number: &str| {
         let record = serde_json::json!({ "request_no": number, "item_code": "01008", "division_code": "220171001001",
             "applicant_key": "p1", "status": "ACCEPTED" });
@@ -369,7 +369,7 @@ async fn a_change_handled_by_another_process_is_not_applied_twice() {
     let notifications =
         services.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
     assert_eq!(notifications.len(), 1);
-    std::assert_matches!(second, Err(db::Error::Taken(_)));
+    std::assert_matches!(second, Err(db::Error::Conflict(_)));
     // Two officers concurrently move one request each. The emptied matter must not stay open.
     let mut ids = Vec::new();
     for number in ["SL1", "SL2", "SL3"] {
@@ -392,7 +392,7 @@ fn a_case_suspension_that_ended_before_processing_counts_once() {
     let (mut matter, keys) = (dispatched("02001"), keys());
     let [system, dataset, case_no, status] = ["urban-dibao", "assistance-case", "C1", "TOWN_REVIEW"].map(str::to_owned);
     let status_log = format!("SURVEYING@{} TOWN_REVIEW@{} ", at(4, 9), at(11, 9));
-    let case = state_sync::Case { system, dataset, case_no, status, said_at: at(11, 9), words: status_log };
+    let case = state_sync::Case { system, dataset, case_no, status, reported_at: at(11, 9), status_log };
     for _ in 0..2 {
         state_sync::apply_case(&keys, &mut matter, &case);
         assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
@@ -403,7 +403,7 @@ fn a_case_suspension_that_ended_before_processing_counts_once() {
 #[tokio::test]
 async fn a_case_that_grants_nothing_new_matches_no_matter() {
     let dir = tempfile::tempdir().unwrap();
-    let services = desk(dir.path()).await;
+    let services = test_services(dir.path()).await;
     let cases = [
         ("01005", "rural-dibao", "2017-07-05", "apply-date-not-recorded", "IN_BENEFIT", true),
         ("01005", "rural-dibao", "2017-07-05", "apply-date-not-recorded", "TERMINATED", false),
@@ -439,7 +439,7 @@ async fn a_case_that_grants_nothing_new_matches_no_matter() {
 #[tokio::test]
 async fn a_result_includes_the_delivery_id_for_decryption() {
     let dir = tempfile::tempdir().unwrap();
-    let (services, agreement_keys) = (desk(dir.path()).await, AgreementKeys::new([7; 32]));
+    let (services, agreement_keys) = (test_services(dir.path()).await, AgreementKeys::new([7; 32]));
     let (folder, partner) = (dir.path().join("partners"), "platform-community");
     let file = folder.join("platform-community.toml");
     let text = std::fs::read_to_string(&file).unwrap().replace("document_no\" = \"plain", "document_no\" = \"encrypted");
@@ -455,7 +455,7 @@ async fn a_result_includes_the_delivery_id_for_decryption() {
 #[tokio::test]
 async fn results_and_notes_survive_key_rotation() {
     let dir = tempfile::tempdir().unwrap();
-    let old = desk(dir.path()).await;
+    let old = test_services(dir.path()).await;
     let mut work = UnitOfWork::of(&old, &[]).await.unwrap();
     for id in ["resting", "busy"] {
         let mut matter = Matter::new(id.to_owned(), id, "02001", ("220171001001", id), at(3, 9));
@@ -471,7 +471,7 @@ async fn results_and_notes_survive_key_rotation() {
     assert_eq!(reseal().await, 2);
     work.matters.get_mut("busy").unwrap().score = 4;
     work.save().await.unwrap();
-    let new = CommunityServices { keys: Keys { before: None, ..both.keys.clone() }, ..both.clone() };
+    let new = CommunityServices { keys: Keys { previous: None, ..both.keys.clone() }, ..both.clone() };
     for id in ["resting", "busy"] {
         let matter = super::list::find_matter(&new.store, id).await.unwrap();
         assert_eq!(super::outbox::result(&new.keys, &matter).unwrap().unwrap()["decision"], "yes", "{id}");

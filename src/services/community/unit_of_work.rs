@@ -29,20 +29,20 @@ const CANDIDATE_MATTERS: &str = "SELECT m.body FROM {rows} JOIN service_matter m
      JOIN service_matter m ON m.id = r.matter";
 
 pub(super) struct UnitOfWork<'a> {
-    pub desk: &'a CommunityServices,
+    pub services: &'a CommunityServices,
     pub matters: BTreeMap<String, Matter>,
     before: BTreeMap<String, Matter>,
     pub requests: BTreeMap<String, PlatformRequest>,
     /// Placeholder applicants, whose other matters were not loaded.
-    pub crowds: PlaceholderApplicants,
+    pub placeholders: PlaceholderApplicants,
     /// The changed requests being processed, each with the matter that it was in when loaded.
-    heard: BTreeMap<String, String>,
+    processing: BTreeMap<String, String>,
     /// Requests whose matter or link type has changed.
-    pub touched: BTreeSet<String>,
+    pub relinked: BTreeSet<String>,
     /// Requests that moved into another matter. Their platforms are sent its status.
-    pub brought: BTreeSet<String>,
+    pub moved_in: BTreeSet<String>,
     /// Requests whose erased applicant data has been restored.
-    pub recalled: BTreeSet<String>,
+    pub restored_applicants: BTreeSet<String>,
     /// True if a step came without a time. The work may then have ended long before it was reported.
     pub is_undated: bool,
     /// The manual action and its matter ID, for the ledger entry that is written if an officer is acting.
@@ -74,7 +74,7 @@ impl<'a> UnitOfWork<'a> {
             (&one.matter, person, &one.item, one.first_at, &one.origin_no, &one.request_no)
         }));
         let matters = services.store.read(CANDIDATE_MATTERS, &[rows]).await?.iter().filter_map(matter).collect();
-        Ok(Self { crowds: placeholders, ..Self::with(services, matters, requests).await? })
+        Ok(Self { placeholders, ..Self::with(services, matters, requests).await? })
     }
 
     async fn with(services: &'a CommunityServices, matters: Vec<Matter>, changed: Vec<PlatformRequest>) -> Result<Self, Error> {
@@ -86,15 +86,15 @@ impl<'a> UnitOfWork<'a> {
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
         let (placeholders, relinked, moved_in, restored_applicants) = Default::default();
         Ok(Self {
-            desk: services,
+            services,
             before: matters.clone(),
             matters,
             requests,
-            crowds: placeholders,
-            heard: processing,
-            touched: relinked,
-            brought: moved_in,
-            recalled: restored_applicants,
+            placeholders,
+            processing,
+            relinked,
+            moved_in,
+            restored_applicants,
             is_undated: false,
             decided: None,
         })
@@ -108,7 +108,7 @@ impl<'a> UnitOfWork<'a> {
     }
 
     /// Returns when a matter's oldest request was made. This is later than `opened_at` if it was resubmitted.
-    pub fn asked_at(&self, matter: &Matter) -> i64 {
+    pub fn requested_at(&self, matter: &Matter) -> i64 {
         self.requests_of(&matter.id).first().map_or(matter.opened_at, |one| one.first_at)
     }
 
@@ -121,7 +121,7 @@ impl<'a> UnitOfWork<'a> {
 
     /// Returns the partner slug of a request's platform, or the source system if it has no partner file.
     pub fn platform(&self, request: &PlatformRequest) -> String {
-        let partner = partners::platform(&self.desk.agreements, &request.system, &request.request_no);
+        let partner = partners::platform(&self.services.agreements, &request.system, &request.request_no);
         partner.map_or_else(|| request.system.clone(), |partner| partner.slug.clone())
     }
 
@@ -150,8 +150,8 @@ impl<'a> UnitOfWork<'a> {
         let Some(request) = self.requests.get_mut(request) else { return };
         (request.matter, request.link) = (into.to_owned(), link.to_owned());
         let at = request.first_at;
-        self.touched.insert(request.object_id.clone());
-        self.brought.insert(request.object_id.clone());
+        self.relinked.insert(request.object_id.clone());
+        self.moved_in.insert(request.object_id.clone());
         if let Some(matter) = self.matters.get_mut(into) {
             matter.opened_at = matter.opened_at.min(at);
             matter.record_step("link", by, clock::millis(), String::new());

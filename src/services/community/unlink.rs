@@ -30,7 +30,7 @@ pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
     // another request.
     let was_shared = matter.course.iter().any(|step| step.act == "link");
     let first_day = if was_shared { request.first_at } else { request.first_at.min(matter.opened_at) };
-    let request = if is_corrected { request } else { PlatformRequest { first_at: asked_at(&request, matter), ..request } };
+    let request = if is_corrected { request } else { PlatformRequest { first_at: requested_at(&request, matter), ..request } };
     work.requests.insert(id.to_owned(), request.clone());
     let new = move_to_new_matter(work, &request, FIRST, SYSTEM, String::new());
     // Keep the original date, which its case may have. The request may just have been missing from a list, or a clerk may
@@ -48,8 +48,9 @@ pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
 
 /// Returns the application time of a returning request: the new time, unless it only repeats what it reported before its
 /// matter ended. With the original date, a decision made elsewhere in between would count as its own.
-fn asked_at(request: &PlatformRequest, given_up: &Matter) -> i64 {
-    let at = if matches!(request.status.as_str(), "SUBMITTED" | "SUPPLEMENT") { request.said_at } else { request.accepted_at };
+fn requested_at(request: &PlatformRequest, given_up: &Matter) -> i64 {
+    let at =
+        if matches!(request.status.as_str(), "SUBMITTED" | "SUPPLEMENT") { request.reported_at } else { request.accepted_at };
     if at > given_up.ended_at { at.max(request.first_at) } else { request.first_at }
 }
 

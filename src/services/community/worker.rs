@@ -126,7 +126,7 @@ const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status,
      (SELECT COUNT(*) FROM (SELECT 1 FROM service_case o WHERE o.matter = c.matter AND o.status <> 'GONE' LIMIT 1) one) \
      FROM service_case c \
      WHERE news = 1 AND (said_at, object_id, matter) > ($1, $2, $3) ORDER BY said_at, object_id, matter LIMIT $4";
-const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
+const MARK_CASES_PROCESSED: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
      AND sequence = CAST(value ->> 2 AS BIGINT) AND status = value ->> 3";
 
 pub(super) async fn process_cases(services: &CommunityServices) -> Result<usize, Error> {
@@ -154,7 +154,7 @@ async fn follow_cases(services: &CommunityServices, rows: &[Row]) -> Result<(), 
     work.save().await?;
     let seen: Value = rows.iter().map(|row| json!([row.text(0), row.text(1), row.int(7), row.text(5)])).collect();
     // After a crash before this write, the same states are replayed without effect.
-    services.store.write(SEEN, &[(&seen).into()]).await.map(drop)
+    services.store.write(MARK_CASES_PROCESSED, &[(&seen).into()]).await.map(drop)
 }
 
 fn case(row: &Row) -> state_sync::Case {
@@ -163,8 +163,8 @@ fn case(row: &Row) -> state_sync::Case {
         dataset: row.text(3),
         case_no: row.text(4),
         status: row.text(5),
-        said_at: row.int(6),
-        words: row.text(8),
+        reported_at: row.int(6),
+        status_log: row.text(8),
     }
 }
 

@@ -28,7 +28,7 @@ pub struct MinistryOverview<'a> {
     /// Keys of reports that would not count even if approved, because they are excluded or future-dated.
     pub uncounted: BTreeSet<&'a str>,
     /// Whether this office reports to the ministry at all.
-    pub may: bool,
+    pub may_report: bool,
 }
 
 /// Builds the overview of what `office` can submit to the ministry at time `at`.
@@ -60,7 +60,7 @@ pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str
         verified: roll_up(event_no, &exclude_others(reports, is_verified), office, at),
         uncounted: reports.iter().filter(|report| !counts(report)).map(|report| report.key.as_str()).collect(),
         left_out,
-        may: may_report,
+        may_report,
     }
 }
 

@@ -141,7 +141,7 @@ fn check_report(report: &Report, current: &Figures, previous: &Figures) -> Vec<F
     findings
 }
 
-fn ask(code: Code, indicator: &str, message: String) -> Fault {
+fn question(code: Code, indicator: &str, message: String) -> Fault {
     Fault::new(code, message)
         .at_pointer(format!("/indicators/{indicator}"))
         .hint("return the report for correction, or approve it (`check`) with a reason if the figure is right")
@@ -151,14 +151,14 @@ fn within((code, parts, whole, reason): &PartOfWholeRule, figures: &Figures) -> 
     let limit = figures.get(*whole)?;
     let sum: Decimal = parts.iter().filter_map(|part| figures.get(*part)).sum();
     let stated = parts.join(" + ");
-    let fault = || ask(*code, parts[0], format!("{stated} is {sum}, {whole} is {limit}"));
+    let fault = || question(*code, parts[0], format!("{stated} is {sum}, {whole} is {limit}"));
     (sum > *limit).then(|| fault().expected(format!("{stated} no greater than {whole}: {reason}")))
 }
 
 fn relocated(figures: &Figures) -> Option<Fault> {
     let [all, sheltered, elsewhere] = ["A06", "A07", "A08"].map(|code| figures.get(code).copied());
     let (all, sum) = (all?, sheltered? + elsewhere?);
-    let fault = || ask(RELOCATED, "A06", format!("A06 is {all}, A07 + A08 is {sum}"));
+    let fault = || question(RELOCATED, "A06", format!("A06 is {all}, A07 + A08 is {sum}"));
     // A single part that exceeds the total is already reported by `PARTS`.
     (sum != all && sheltered <= Some(all) && elsewhere <= Some(all)).then(|| fault().expected("A06 = A07 + A08"))
 }
@@ -169,7 +169,7 @@ fn loss(figures: &Figures) -> Option<Fault> {
     let sum: Decimal = parts.iter().sum();
     let cent = Decimal::new(1, 2);
     let has_all_parts = parts.len() == LOSSES.len();
-    let fault = || ask(LOSS, "D01", format!("D01 is {all}, but its parts add up to {sum}"));
+    let fault = || question(LOSS, "D01", format!("D01 is {all}, but its parts add up to {sum}"));
     let expected =
         if has_all_parts { "D01 = D02 + D03 + D04 + D05 + D06" } else { "D01 no less than the sum of its reported parts" };
     (sum - all > cent || has_all_parts && all - sum > cent).then(|| fault().expected(expected))
@@ -178,7 +178,7 @@ fn loss(figures: &Figures) -> Option<Fault> {
 fn population(report: &Report) -> Option<Fault> {
     let affected = *report.indicators.get("A02")?;
     let people = Decimal::from(report.population);
-    let fault = || ask(POPULATION, "A02", format!("A02 is {affected}, but the population is about {people}"));
+    let fault = || question(POPULATION, "A02", format!("A02 is {affected}, but the population is about {people}"));
     (report.population > 0 && affected > people * Decimal::new(12, 1))
         .then(|| fault().expected("at most 1.2 times the population"))
 }
@@ -192,7 +192,7 @@ fn unit_error(code: &str, previous: Decimal, current: Decimal) -> Option<Fault> 
     let near = |times: i64| ratio >= Decimal::from(times * 9) / Decimal::TEN && ratio <= Decimal::from(times * 13) / Decimal::TEN;
     let (times, units, of_areas) = UNIT_ERRORS.iter().rev().find(|(times, ..)| near(*times))?;
     let units = if *of_areas && !AREAS.contains(&code) { "a typing error" } else { *units };
-    let fault = ask(UNIT, code, format!("{code} was {previous} and is {current}: about {times} times {direction}"));
+    let fault = question(UNIT, code, format!("{code} was {previous} and is {current}: about {times} times {direction}"));
     Some(fault.expected(format!("the same unit as in the previous report (possibly {units})")))
 }
 
@@ -206,12 +206,12 @@ fn fallen(report: &Report, code: &str, previous: Decimal, current: Decimal) -> O
     } else {
         "no decrease before the verified report, or a correction that explains it"
     };
-    Some(ask(FALLEN, code, format!("{code} was {previous} and is {current}")).expected(expected))
+    Some(question(FALLEN, code, format!("{code} was {previous} and is {current}")).expected(expected))
 }
 
 /// Flags an omitted cumulative figure, which would lower the totals as if it were zero.
 fn left_out(report: &Report, code: &str, previous: Decimal) -> Option<Fault> {
-    let fault = || ask(LEFT_OUT, code, format!("{code} was {previous} and is now missing"));
+    let fault = || question(LEFT_OUT, code, format!("{code} was {previous} and is now missing"));
     (previous > Decimal::ZERO && !FLUCTUATING.contains(&code) && !is_explained(report))
         .then(|| fault().expected("the figure, even if it has not changed"))
 }

@@ -111,14 +111,14 @@ async fn save_step(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i
         [report.key.as_str().into(), to.into(), reason.into(), at.into(), report.revision.into(), report.status.as_str().into()];
     // On PostgreSQL, the router and other offices may write concurrently.
     if tx.execute(sql, &args).await? == 0 {
-        return Err(db::Error::Unfit(Box::new(changed())));
+        return Err(db::Error::Incompatible(Box::new(changed())));
     }
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late, officer) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8)";
     let args = [
         report.key.as_str().into(),
         report.revision.into(),
-        step.act.word().into(),
+        step.act.as_str().into(),
         office.into(),
         reason.into(),
         at.into(),
@@ -136,7 +136,7 @@ async fn save_step(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i
         system: "disaster-report".to_owned(),
         bookdate: clock::iso_date(clock::today()),
         dataset: "disaster-report".to_owned(),
-        body: json!({ "decision": format!("disaster-{}", step.act.word()), "by": officer.name, "office": office,
+        body: json!({ "decision": format!("disaster-{}", step.act.as_str()), "by": officer.name, "office": office,
             "reason": reason }),
     };
     chain::append_shared(&officer.keys.ledger, tx, CHAIN, &[entry]).await

@@ -27,7 +27,7 @@ pub enum ReportAction {
 }
 
 impl ReportAction {
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Check => "check",
             Self::Return => "return",

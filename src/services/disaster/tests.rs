@@ -14,8 +14,8 @@ use ledger::actor::Actor;
 use model::event::{Event, EventId};
 use settings::keys::Keys;
 
+mod interactions;
 mod stored;
-mod together;
 
 use stored::Stored;
 
@@ -207,7 +207,7 @@ fn compares_the_agency_figures_of_the_2017_flood() {
 }
 
 /// Returns the plausibility findings for the last report, as `code indicator`.
-fn asked(reports: &[Report]) -> Vec<String> {
+fn findings(reports: &[Report]) -> Vec<String> {
     let questions = plausibility::questions(reports);
     let last = questions.get(reports.last().unwrap().key.as_str()).into_iter().flatten();
     let line = |fault: &errors::Fault| {
@@ -219,7 +219,7 @@ fn asked(reports: &[Report]) -> Vec<String> {
 
 #[test]
 fn flags_figures_that_contradict_each_other() {
-    let check = |stated: serde_json::Value| asked(&[report(TOWN, 1, "INITIAL", "13T19:00:00", stated)]);
+    let check = |stated: serde_json::Value| findings(&[report(TOWN, 1, "INITIAL", "13T19:00:00", stated)]);
     let good = json!({ "A02": 100, "A03": 1, "A04": 1, "A05": 98, "A06": 100, "A07": 40, "A08": 60, "B01": 3, "B02": 3,
         "C01": "3.0", "C02": "3.0", "C03": "0.0", "D01": "5.00", "D02": "2.00", "D06": "3.00" });
     assert!(check(good).is_empty());
@@ -237,9 +237,9 @@ fn flags_figures_that_contradict_each_other() {
     assert_eq!(check(json!({ "D01": "0.50", "D02": "1.00" })), ["CH-7556 D01"]);
     let mut many = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 1_201 }));
     many.population = 1_000;
-    assert_eq!(asked(std::slice::from_ref(&many)), ["CH-7557 A02"]);
+    assert_eq!(findings(std::slice::from_ref(&many)), ["CH-7557 A02"]);
     many.population = 1_001;
-    assert!(asked(&[many]).is_empty());
+    assert!(findings(&[many]).is_empty());
 }
 
 #[test]
@@ -249,22 +249,22 @@ fn flags_figures_that_contradict_the_previous_report() {
     };
     for (before, after) in [("12.0", "120.0"), ("12.0", "180.0"), ("12.0", "12000.0"), ("12000.0", "12.5"), ("1.0", "11000.0")] {
         assert_eq!(
-            asked(&next("CONTINUING", json!({ "C01": before }), json!({ "C01": after }))),
+            findings(&next("CONTINUING", json!({ "C01": before }), json!({ "C01": after }))),
             ["CH-7560 C01"],
             "{before} {after}"
         );
     }
-    assert!(asked(&next("CONTINUING", json!({ "C01": "12.0", "A02": 5 }), json!({ "C01": "60.0", "A02": 500 }))).is_empty());
-    assert_eq!(asked(&next("CONTINUING", json!({ "A02": 100, "A04": 3 }), json!({ "A02": 90, "A04": 0 }))), ["CH-7558 A02"]);
+    assert!(findings(&next("CONTINUING", json!({ "C01": "12.0", "A02": 5 }), json!({ "C01": "60.0", "A02": 500 }))).is_empty());
+    assert_eq!(findings(&next("CONTINUING", json!({ "A02": 100, "A04": 3 }), json!({ "A02": 90, "A04": 0 }))), ["CH-7558 A02"]);
     let mut verified = next("FINAL", json!({ "A02": 100 }), json!({ "A02": 90 }));
-    assert_eq!(asked(&verified), ["CH-7558 A02"]);
+    assert_eq!(findings(&verified), ["CH-7558 A02"]);
     verified[1].explained = true;
-    assert!(asked(&verified).is_empty());
+    assert!(findings(&verified).is_empty());
     // A returned report is not used for comparison.
     let mut mistyped = next("CONTINUING", json!({ "A02": 100 }), json!({ "A02": 1_000 })).to_vec();
     mistyped[1].status = "RETURNED".to_owned();
     mistyped.push(report(TOWN, 3, "CONTINUING", "15T00:00:00", json!({ "A02": 110 })));
-    assert!(asked(&mistyped).is_empty());
+    assert!(findings(&mistyped).is_empty());
 }
 
 /// A fifteenfold increase in people must not suggest "亩 instead of 公顷".
@@ -287,12 +287,12 @@ fn flags_an_omitted_figure_until_the_county_approves() {
         report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 150 })),
         report(TOWN, 3, "CONTINUING", "15T00:00:00", json!({ "A02": 160 })),
     ];
-    assert_eq!(asked(&reports[..2]), ["CH-7563 A03"]);
-    assert_eq!(asked(&reports), ["CH-7563 A03"]);
+    assert_eq!(findings(&reports[..2]), ["CH-7563 A03"]);
+    assert_eq!(findings(&reports), ["CH-7563 A03"]);
     reports[2].indicators = indicators("{\"A02\": 160, \"A03\": 3}");
-    assert_eq!(asked(&reports), ["CH-7558 A03"]);
+    assert_eq!(findings(&reports), ["CH-7558 A03"]);
     reports[1].status = "COUNTY_CHECKED".to_owned();
-    assert!(asked(&reports).is_empty());
+    assert!(findings(&reports).is_empty());
 }
 
 #[test]
@@ -381,7 +381,7 @@ fn the_ministry_overview_uses_verified_reports() {
     assert!(ministry_report::ministry_overview(EVENT, &reports, COUNTY, now).ready.is_empty());
     reports[2].indicators = indicators("{\"A03\": 10}");
     let overview = ministry_report::ministry_overview(EVENT, &reports, COUNTY, now);
-    assert!(overview.may && overview.ready.len() == 1 && overview.ready[0].division == OTHER);
+    assert!(overview.may_report && overview.ready.len() == 1 && overview.ready[0].division == OTHER);
     assert!(
         !report_actions::may_act(&reports[2], ReportAction::Report, "220200000000")
             && report_actions::may_act(&reports[2], ReportAction::Check, "220200000000")

@@ -136,7 +136,7 @@ struct CaseFacts {
     in_dibao: bool,
 }
 
-async fn known(store: &Store, heads: &BTreeSet<String>) -> Result<BTreeMap<String, CaseFacts>, Error> {
+async fn load_case_facts(store: &Store, heads: &BTreeSet<String>) -> Result<BTreeMap<String, CaseFacts>, Error> {
     let rows = store.read(CASES_BY_HOUSEHOLD, &[Arg::rows(heads)]).await?;
     let current_keys: BTreeSet<&str> = rows.iter().map(|row| row.str(3)).collect();
     let in_dibao = store.read(IN_DIBAO, &[Arg::rows(current_keys)]).await?;
@@ -169,7 +169,7 @@ pub(super) async fn apply_suppression(
     if heads.is_empty() {
         return Ok(notices);
     }
-    let facts = known(store, &heads).await?;
+    let facts = load_case_facts(store, &heads).await?;
     let year = day.get(..4).unwrap_or_default();
     notices.retain_mut(|notice| {
         let had_lines = !notice.items.is_empty();

@@ -33,20 +33,20 @@ fn case(change: &Value) -> model::event::Event {
     event
 }
 
-struct World {
+struct Fixture {
     _dir: tempfile::TempDir,
     store: Store,
     keys: Keys,
 }
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         Self { _dir: dir, store, keys: Keys::dry_run() }
     }
 
-    async fn note(&self, object: &str, event: &model::event::Event) {
+    async fn store_event(&self, object: &str, event: &model::event::Event) {
         let event =
             model::event::Event { source: String::new(), dataschema: String::new(), subject: object.to_owned(), ..event.clone() };
         let mut tx = self.store.begin().await.unwrap();
@@ -55,7 +55,7 @@ impl World {
     }
 
     async fn case(&self, object: &str, change: Value) {
-        self.note(object, &case(&change)).await;
+        self.store_event(object, &case(&change)).await;
     }
 
     async fn on(&self, day: time::Date, prefix: &str) -> Vec<Notice> {
@@ -65,11 +65,11 @@ impl World {
 
 #[tokio::test]
 async fn publishes_notices_between_their_dates_and_lists_until_deleted() {
-    let world = World::new().await;
-    world.note("a", &event(json!({}), "upsert", 1)).await;
+    let world = Fixture::new().await;
+    world.store_event("a", &event(json!({}), "upsert", 1)).await;
     let mut list = event(json!({ "kind": "LIST" }), "upsert", 1);
     list.data.record.as_object_mut().unwrap().remove("to_date");
-    world.note("b", &list).await;
+    world.store_event("b", &list).await;
     let name_of = |id: &str| ["a", "b"].into_iter().find(|name| object_of("", "", "", name) == id).unwrap().to_owned();
     let ids = async |day| {
         let mut names: Vec<String> = world.on(day, "22").await.iter().map(|one| name_of(&one.id)).collect();
@@ -82,17 +82,17 @@ async fn publishes_notices_between_their_dates_and_lists_until_deleted() {
     assert_eq!(ids(date!(2017 - 07 - 11)).await, ["b"]);
     assert_eq!(world.on(date!(2017 - 07 - 05), "220172").await, []);
     // A stale version does not revive a notice, and a deletion removes it.
-    world.note("a", &event(json!({ "to_date": "2017-07-04" }), "upsert", 2)).await;
-    world.note("a", &event(json!({}), "upsert", 1)).await;
+    world.store_event("a", &event(json!({ "to_date": "2017-07-04" }), "upsert", 2)).await;
+    world.store_event("a", &event(json!({}), "upsert", 1)).await;
     assert_eq!(ids(date!(2017 - 07 - 05)).await, ["b"]);
-    world.note("b", &event(json!({}), "delete", 3)).await;
+    world.store_event("b", &event(json!({}), "delete", 3)).await;
     assert_eq!(ids(date!(2017 - 07 - 05)).await, Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn shows_and_stores_only_publishable_fields() {
-    let world = World::new().await;
-    world.note("a", &event(json!({}), "upsert", 1)).await;
+    let world = Fixture::new().await;
+    world.store_event("a", &event(json!({}), "upsert", 1)).await;
     let shown = serde_json::to_value(&world.on(date!(2017 - 07 - 05), "22").await[0]).unwrap();
     assert_eq!(
         shown["items"],
@@ -121,20 +121,20 @@ async fn shows_and_stores_only_publishable_fields() {
 /// A list has no end date, so it would otherwise name the household forever.
 #[tokio::test]
 async fn removes_a_household_that_left_dibao_from_earlier_lists() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let ended = |category: &str| {
         let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
         json!({ "category": category, "status": "TERMINATED", "history": history })
     };
     world.case("rural", ended("RD")).await;
-    world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+    world.store_event("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
     let (last, end, next) = (date!(2017 - 07 - 04), date!(2017 - 07 - 05), date!(2017 - 07 - 06));
     assert_eq!((world.on(last, "22").await.len(), world.on(end, "22").await.len()), (1, 0));
-    world.note("elsewhere", &event(json!({ "kind": "LIST", "division_code": "220171002200" }), "upsert", 1)).await;
+    world.store_event("elsewhere", &event(json!({ "kind": "LIST", "division_code": "220171002200" }), "upsert", 1)).await;
     let page = current_notices(&world.store, &world.keys, next, "22", ("", ""), 1).await.unwrap();
     assert_eq!(page[0].division, "220171002200", "the page is still full");
-    world.note("anew", &event(json!({ "kind": "LIST", "from_date": "2017-07-06" }), "upsert", 1)).await;
-    world.note("change", &event(json!({ "kind": "CHANGE" }), "upsert", 1)).await;
+    world.store_event("anew", &event(json!({ "kind": "LIST", "from_date": "2017-07-06" }), "upsert", 1)).await;
+    world.store_event("change", &event(json!({ "kind": "CHANGE" }), "upsert", 1)).await;
     assert_eq!(world.on(next, "22").await.len(), 3);
     // A household that moved to the other kind of dibao, or a namesake who has it, stays on the list.
     for (status, shown) in [("SUBMITTED", 3), ("IN_BENEFIT", 4)] {
@@ -144,7 +144,7 @@ async fn removes_a_household_that_left_dibao_from_earlier_lists() {
     let mut deletion = placeholder_event(b"");
     "assistance-case.delete".clone_into(&mut deletion.kind);
     for object in ["urban", "rural"] {
-        world.note(object, &deletion).await;
+        world.store_event(object, &deletion).await;
         assert_eq!(world.on(next, "22").await.len(), 3, "{object}");
     }
     for corrected in [json!({}), ended("TA")] {
@@ -171,8 +171,8 @@ async fn only_granted_dibao_puts_a_household_back_on_a_list() {
     ] {
         let records: Vec<_> = [("TERMINATED", 5)].iter().chain(&later).map(version).collect();
         for first in 1..=records.len() {
-            let world = World::new().await;
-            world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+            let world = Fixture::new().await;
+            world.store_event("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
             for batch in [&records[..first], &records[first..]] {
                 let mut tx = world.store.begin().await.unwrap();
                 store_notices(&mut tx, &world.keys, batch.iter()).await.unwrap();
@@ -185,9 +185,9 @@ async fn only_granted_dibao_puts_a_household_back_on_a_list() {
 
 #[tokio::test]
 async fn withholds_the_name_of_a_child() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let today = model::clock::today();
-    world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+    world.store_event("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
     for (age, shown) in [(12, WITHHELD), (19, "王建国")] {
         world.case("rural", json!({ "applicant_id_number": format!("220171{}01010053", today.year() - age) })).await;
         assert_eq!(world.on(today, "22").await[0].items[0].head_name, shown);
@@ -200,8 +200,8 @@ async fn a_version_without_an_id_number_keeps_a_child_withheld() {
     let today = model::clock::today();
     let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) }));
     for batch in [1, 2] {
-        let world = World::new().await;
-        world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+        let world = Fixture::new().await;
+        world.store_event("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
         for records in [child.clone(), case(&json!({ "applicant_id_number": null }))].chunks(batch) {
             let mut tx = world.store.begin().await.unwrap();
             store_notices(&mut tx, &world.keys, records.iter()).await.unwrap();
@@ -214,14 +214,14 @@ async fn a_version_without_an_id_number_keeps_a_child_withheld() {
 /// The list may have the county's new code while the case has the old one, or the reverse.
 #[tokio::test]
 async fn withholds_a_child_under_either_county_code() {
-    let (world, today) = (World::new().await, model::clock::today());
+    let (world, today) = (Fixture::new().await, model::clock::today());
     let number = format!("220171{}01010053", today.year() - 12);
     for (list, home, shown) in [
         ("220184100200", "220381100200", WITHHELD),
         ("220381101200", "220184101200", WITHHELD),
         ("220184102200", "220381102201", "王建国"),
     ] {
-        world.note(list, &event(json!({ "kind": "LIST", "to_date": "", "division_code": list }), "upsert", 1)).await;
+        world.store_event(list, &event(json!({ "kind": "LIST", "to_date": "", "division_code": list }), "upsert", 1)).await;
         world.case(home, json!({ "division_code": home, "applicant_id_number": number })).await;
         assert_eq!(world.on(today, list).await[0].items[0].head_name, shown, "{list}");
     }
@@ -234,8 +234,8 @@ async fn a_case_applies_to_its_former_villages_and_names() {
     let child = json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) });
     let history = json!([{ "step": "TERMINATED", "at": "2017-07-05T10:00:00+08:00" }]);
     for (field, other, batch) in [("division_code", "220171002200", 1), ("applicant_name", "李桂芝", 2)] {
-        let world = World::new().await;
-        world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+        let world = Fixture::new().await;
+        world.store_event("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
         let after = async |records: &[model::event::Event]| {
             for records in records.chunks(batch) {
                 let mut tx = world.store.begin().await.unwrap();
@@ -264,8 +264,8 @@ async fn a_child_stays_withheld_across_the_versions_of_a_batch() {
 
 /// Stores a child's case in a village, applies a batch of two more versions, and returns the name that the list shows.
 async fn shown_after(village: &str, changes: [Value; 2]) -> String {
-    let (world, today) = (World::new().await, model::clock::today());
-    world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+    let (world, today) = (Fixture::new().await, model::clock::today());
+    world.store_event("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
     let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12), "division_code": village }));
     for batch in [vec![child], changes.iter().map(case).collect()] {
         let mut tx = world.store.begin().await.unwrap();
@@ -278,12 +278,12 @@ async fn shown_after(village: &str, changes: [Value; 2]) -> String {
 /// By its UTC date, an end early on the list's first day would precede the list.
 #[tokio::test]
 async fn converts_an_end_time_in_utc_to_the_date_in_china() {
-    let world = World::new().await;
-    world.note("list", &event(json!({ "kind": "LIST" }), "upsert", 1)).await;
+    let world = Fixture::new().await;
+    world.store_event("list", &event(json!({ "kind": "LIST" }), "upsert", 1)).await;
     assert_eq!(world.on(date!(2017 - 07 - 05), "22").await.len(), 1);
     let mut ended = case(&json!({ "status": "TERMINATED" }));
     ended.time = "2017-07-02T16:00:00Z".to_owned();
-    world.note("case", &ended).await;
+    world.store_event("case", &ended).await;
     assert!(world.on(date!(2017 - 07 - 05), "22").await.is_empty());
 }
 
@@ -312,9 +312,9 @@ fn rejects_a_phone_number_as_an_amount() {
 
 #[tokio::test]
 async fn a_damaged_notice_does_not_hide_the_others() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     for object in ["a", "b", "c", "d"] {
-        world.note(object, &event(json!({}), "upsert", 1)).await;
+        world.store_event(object, &event(json!({}), "upsert", 1)).await;
     }
     let day = date!(2017 - 07 - 05);
     let all = current_notices(&world.store, &world.keys, day, "22", ("", ""), -1).await.unwrap();

@@ -8,7 +8,7 @@ use super::{
     list::{self, Dispute},
     newer_version,
     open::validate_text,
-    storage::{TRIES, entry, failed},
+    storage::{MAX_ATTEMPTS, entry, failed},
 };
 use db::Error;
 use errors::Fault;
@@ -79,7 +79,7 @@ pub async fn answer_loaded(
         match outcome {
             Ok(Some(outcome)) => return Ok(outcome),
             Ok(None) => return Err(answered()),
-            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
         }
     }

@@ -147,7 +147,7 @@ pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointe
 }
 
 /// Hashes the disputed field in each copy of `version` that was sent to a receiver.
-pub(super) async fn said(
+pub(super) async fn hash_disputed_value(
     disputes: &DisputeStore,
     agreements: &Agreements,
     field: &Field<'_>,

@@ -18,7 +18,7 @@ use model::{agreements::Agreements, clock};
 /// The newest version of a disputed record, with all earlier versions.
 pub(super) struct NewerVersion {
     fix: Version,
-    before: Vec<Version>,
+    earlier: Vec<Version>,
     value: String,
     /// The record's latest event ID in the `fence` (deduplication) table. That event may be a repeat of the same content.
     pub last: String,
@@ -54,7 +54,7 @@ pub(super) async fn check_for_correction(
         Verdict::Unknown if was_unchanged(disputes, dispute, &fix).await? => Verdict::Unchanged,
         verdict => verdict,
     };
-    let newer_version = |value: String| NewerVersion { fix, before: versions, value, last };
+    let newer_version = |value: String| NewerVersion { fix, earlier: versions, value, last };
     Ok(match verdict {
         Verdict::Changed(value) => NewerVersionCheck::Changed(newer_version(value)),
         Verdict::Unchanged => NewerVersionCheck::Unchanged(newer_version(String::new())),
@@ -83,7 +83,7 @@ pub(super) async fn mark_corrected(
     by: &str,
     reason: &str,
 ) -> Result<bool, Error> {
-    let wrong = wrong(disputes, agreements, dispute, &newer.before).await?;
+    let wrong = receivers_of_wrong_value(disputes, agreements, dispute, &newer.earlier).await?;
     let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, newer)).collect();
     let mut tx = disputes.store.begin().await?;
     let sql = "UPDATE dispute SET state = 'answered', outcome = 'corrected', fix_event = $2, fix_said = $3, fix_sequence = $4, answered_at = $5, \
@@ -119,7 +119,7 @@ pub(super) async fn mark_corrected(
 
 /// Returns the partners that were sent the wrong value, each with the last version that contained it. A version counts as
 /// wrong unless a copy shows a different value. Partners whose agreement does not list the field are excluded.
-async fn wrong<'a>(
+async fn receivers_of_wrong_value<'a>(
     disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
@@ -141,7 +141,7 @@ async fn wrong<'a>(
     Ok(wrong)
 }
 
-fn receiver(version: &Version, to: &Recipient, NewerVersion { fix, before, .. }: &NewerVersion) -> Value {
+fn receiver(version: &Version, to: &Recipient, NewerVersion { fix, earlier: before, .. }: &NewerVersion) -> Value {
     // The record may have been withdrawn from this receiver before it was corrected.
     let mut since_last_delivery = before.iter().chain([fix]).rev().take_while(|later| later.to(&to.subscription).is_none());
     let withdrawn = since_last_delivery.find_map(|later| later.withdrawn.get(&to.subscription));

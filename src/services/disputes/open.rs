@@ -6,7 +6,7 @@ use super::{
     Claim, Disputant, DisputeStore, DisputeTarget, INVALID_TEXT, MAX_TEXT_CHARS, NO_COPY, NO_FIELD, NOT_RECEIVED,
     compare::{self, DisputedValue, Field},
     dotted, receipt_wait,
-    storage::{TRIES, entry, failed},
+    storage::{MAX_ATTEMPTS, entry, failed},
     versions::{self, Recipient, Version},
 };
 use ::versions::latest;
@@ -25,7 +25,7 @@ use model::{
 pub struct Opened {
     pub id: String,
     /// True if this call created the dispute.
-    pub fresh: bool,
+    pub created: bool,
 }
 
 /// The source record, and optionally the event, that a dispute refers to.
@@ -92,14 +92,14 @@ pub async fn open(
     };
     let id = id(disputant, &object.id, &version.event_id, &claim.pointer);
     let field = Field { dispute: &id, pointer: &claim.pointer };
-    let mut disputed = compare::said(disputes, agreements, &field, &version).await.map_err(failed)?;
+    let mut disputed = compare::hash_disputed_value(disputes, agreements, &field, &version).await.map_err(failed)?;
     disputed.partition = Box::pin(partition(disputes, &object.id, &version.event_id)).await.map_err(failed)?;
     disputed.delivered_id = delivered_id.or_else(|| object.delivered_id.clone());
     let mut attempt = 1;
     loop {
         match write(disputes, disputant, &object, &version, claim, (&id, &disputed), workdays).await {
-            Ok(created) => return Ok(Opened { id, fresh: created }),
-            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Ok(created) => return Ok(Opened { id, created }),
+            Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
         }
     }
@@ -301,7 +301,7 @@ mod tests {
         let disputes = DisputeStore { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
         let event = Event { partitionkey: "household".into(), ..placeholder_event(b"") };
         let (mut tx, body) = (disputes.store.begin().await.unwrap(), event.to_bytes());
-        let locations = latest::Packer::new(0).keep(&mut tx, &disputes.keys, &[body.as_slice()]).await.unwrap();
+        let locations = latest::Packer::new(0).write_packs(&mut tx, &disputes.keys, &[body.as_slice()]).await.unwrap();
         tx.commit().await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ('o', 1, '', '', $1, $2)";
         disputes.store.write(sql, &[locations[0].pack.into(), locations[0].slot.into()]).await.unwrap();

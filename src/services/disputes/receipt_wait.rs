@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const MAILBOX_RECEIPT_WINDOW_MS: i64 = 3_600_000;
 /// Page size for reading arrivals. One ID prefix can have many more, because all versions of a record share it, as do all
 /// keys without digits.
-pub(super) const ARRIVALS: i64 = 1_000;
+pub(super) const ARRIVALS_PAGE: i64 = 1_000;
 
 /// Runs the lookup `lookup` once the disputed delivery has been recorded. Retries once if the lookup reports `NOT_RECEIVED`.
 pub(super) async fn after_receipt_recorded<T, F: Future<Output = Result<T, Fault>>>(
@@ -65,20 +65,20 @@ async fn wait(disputes: &DisputeStore, partner: &str, target: &DisputeTarget) ->
 /// A delivery ID with the prefix of its occurrence ID. The prefix is unknown if the delivery ID is only a hash.
 struct DeliveryRef {
     delivery: String,
-    begins: Option<String>,
+    prefix: Option<String>,
 }
 
 async fn resolve_delivery(disputes: &DisputeStore, partner: &str, target: &DisputeTarget) -> Result<Option<DeliveryRef>, Error> {
     match target {
         DisputeTarget::Delivery(id) => {
-            Ok(Some(DeliveryRef { delivery: id.clone(), begins: DeliveryId::from(id.as_str()).place().map(str::to_owned) }))
+            Ok(Some(DeliveryRef { delivery: id.clone(), prefix: DeliveryId::from(id.as_str()).prefix().map(str::to_owned) }))
         }
         DisputeTarget::Record { event: None, .. } => Ok(None),
         DisputeTarget::Record { source, dataschema, subject, event: Some(event) } => {
             let schema = versions::resolve_schema(&disputes.store, (source, dataschema, subject), Some(event.as_str())).await?;
             let versions = versions::load_delivered(&disputes.store, &object_of(event, source, &schema, subject), None).await?;
             let to = versions.iter().find(|version| version.event_id == *event).and_then(|version| version.to(partner));
-            Ok(to.map(|to| DeliveryRef { delivery: to.delivery(), begins: Some(to.occurrence.clone()) }))
+            Ok(to.map(|to| DeliveryRef { delivery: to.delivery(), prefix: Some(to.occurrence.clone()) }))
         }
     }
 }
@@ -109,12 +109,12 @@ async fn is_query(disputes: &DisputeStore, reference: &DeliveryRef) -> Result<bo
 
 /// Returns whether the delivery is still queued for the partner's lane or in flight.
 async fn is_open(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
-    let Some(prefix) = reference.begins.as_deref() else { return Ok(false) };
+    let Some(prefix) = reference.prefix.as_deref() else { return Ok(false) };
     let sql = "SELECT occurrence FROM arrival WHERE occurrence > $3 AND occurrence < $1 AND open > 0 \
                AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $2) \
                ORDER BY occurrence LIMIT $4";
     let args = [Arg::from(format!("{prefix}z")), Arg::from(partner)];
-    let mut pages = Pages::new(&disputes.store, sql, &args, vec![(0, Arg::from(prefix))], ARRIVALS);
+    let mut pages = Pages::new(&disputes.store, sql, &args, vec![(0, Arg::from(prefix))], ARRIVALS_PAGE);
     let partner = SubscriptionId::from(partner);
     while let Some(rows) = pages.read().await? {
         if rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == reference.delivery) {

@@ -14,7 +14,7 @@ pub const CHAIN: &str = "correction";
 /// Name of the ledger chain that audits officers' decisions.
 const AUDIT: &str = "console";
 /// Maximum attempts for a transaction that conflicts with another.
-pub(super) const TRIES: u32 = 5;
+pub(super) const MAX_ATTEMPTS: u32 = 5;
 
 /// The database, keys and acting user that dispute operations need.
 #[derive(Clone)]

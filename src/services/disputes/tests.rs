@@ -21,18 +21,18 @@ use model::{
 };
 use settings::keys::Keys;
 
-mod doubts;
+mod false_corrections;
 mod withdrawals;
 
-struct World {
+struct Fixture {
     _dir: tempfile::TempDir,
-    books: DisputeStore,
+    disputes: DisputeStore,
     agreements: Agreements,
 }
 
 const FORMS: [(&str, &str); 5] = [("p", "plain"), ("m", "masked"), ("h", "hashed"), ("c", "coarse"), ("e", "encrypted")];
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
@@ -46,13 +46,13 @@ impl World {
             std::fs::write(dir.path().join(format!("{slug}.toml")), text).unwrap();
         }
         let agreements = Agreements::load(dir.path(), &AgreementKeys::new(keys.derive("govern"))).unwrap();
-        Self { books: DisputeStore { store, keys, officer: None }, agreements, _dir: dir }
+        Self { disputes: DisputeStore { store, keys, officer: None }, agreements, _dir: dir }
     }
 
     /// Records a version that was routed to the partners in `to`. `copies` has the partners that got a copy, each with the name
     /// in it.
-    async fn word(&self, event: &str, sequence: i64, to: &[&str], copies: &[(&str, &str)]) {
-        let store = &self.books.store;
+    async fn route_version(&self, event: &str, sequence: i64, to: &[&str], copies: &[(&str, &str)]) {
+        let store = &self.disputes.store;
         let object = object_of("", "/systems/tekun", "person/v1", "k1");
         let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT object_id, event_id, sequence FROM fence WHERE object_id = $1";
         store.write(sql, &[object.as_str().into()]).await.unwrap();
@@ -77,22 +77,22 @@ impl World {
     async fn deliver(&self, event: &str, slug: &str, copy: &Event) {
         let id = delivery(event, slug);
         let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) VALUES ($1, $2, 'person', 1, $3)";
-        let body = self.books.keys.seal(&copy.to_bytes());
-        self.books.store.write(sql, &[id.as_str().into(), slug.into(), body.into()]).await.unwrap();
+        let body = self.disputes.keys.seal(&copy.to_bytes());
+        self.disputes.store.write(sql, &[id.as_str().into(), slug.into(), body.into()]).await.unwrap();
         let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, $2, 1, 'r')";
-        self.books.store.write(sql, &[id.into(), slug.into()]).await.unwrap();
+        self.disputes.store.write(sql, &[id.into(), slug.into()]).await.unwrap();
     }
 
     async fn open(&self, slug: &str) -> String {
         let target = DisputeTarget::Delivery(delivery("e1", slug));
         let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
         let disputant = Disputant::Partner(slug.to_owned());
-        open::open(&self.books, &self.agreements, &disputant, &target, &claim, 10).await.unwrap().id
+        open::open(&self.disputes, &self.agreements, &disputant, &target, &claim, 10).await.unwrap().id
     }
 
     async fn verdict(&self, id: &str) -> &'static str {
-        let dispute = list::find(&self.books.store, id).await.unwrap();
-        match check_for_correction(&self.books, &self.agreements, &dispute).await.unwrap() {
+        let dispute = list::find(&self.disputes.store, id).await.unwrap();
+        match check_for_correction(&self.disputes, &self.agreements, &dispute).await.unwrap() {
             NewerVersionCheck::Nothing(_) => "nothing",
             NewerVersionCheck::Changed(_) => "changed",
             NewerVersionCheck::Unchanged(_) => "unchanged",
@@ -131,21 +131,21 @@ async fn compares_a_newer_version_in_each_disclosure_form() {
         ("c", "60-69", "70-79", "unknown"),
         ("e", "AAAA", "BBBB", "unknown"),
     ] {
-        let world = World::new().await;
-        world.word("e1", 1, &[slug], &[(slug, before)]).await;
+        let world = Fixture::new().await;
+        world.route_version("e1", 1, &[slug], &[(slug, before)]).await;
         let id = world.open(slug).await;
         assert_eq!(world.verdict(&id).await, "nothing");
-        world.word("e2", 2, &[slug], &[(slug, after)]).await;
+        world.route_version("e2", 2, &[slug], &[(slug, after)]).await;
         assert_eq!(world.verdict(&id).await, expected, "{slug} {before} {after}");
     }
 }
 
 #[tokio::test]
 async fn waits_for_and_uses_the_plain_copy_of_any_receiver() {
-    let world = World::new().await;
-    world.word("e1", 1, &["m", "p"], &[("m", "张*"), ("p", "张伟")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["m", "p"], &[("m", "张*"), ("p", "张伟")]).await;
     let id = world.open("m").await;
-    world.word("e2", 2, &["m", "p"], &[("m", "张*")]).await;
+    world.route_version("e2", 2, &["m", "p"], &[("m", "张*")]).await;
     assert_eq!(world.verdict(&id).await, "pending");
     let mut copy = placeholder_event(b"");
     copy.data.record = json!({ "name": "张玮" });
@@ -155,52 +155,53 @@ async fn waits_for_and_uses_the_plain_copy_of_any_receiver() {
 
 #[tokio::test]
 async fn does_not_wait_for_a_discarded_copy() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
-    world.word("e2", 2, &["p"], &[]).await;
+    world.route_version("e2", 2, &["p"], &[]).await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place) \
                VALUES ('l', 'discarded', 'deliver', 'p', 'k', 'e2', 'o-e2', 's', 'd', 'd', '', '[]', '', 0, '', 1)";
-    world.books.store.write(sql, &[]).await.unwrap();
+    world.disputes.store.write(sql, &[]).await.unwrap();
     assert_eq!(world.verdict(&id).await, "unknown");
 }
 
 /// When a member is removed, the next member moves to the disputed index. That must not count as a correction.
 #[tokio::test]
 async fn another_member_at_the_disputed_index_is_not_a_correction() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let field = Field { dispute: "d", pointer: "/name/1" };
     let mut disputed = None;
     let lists = [json!(["甲", "乙", "丙"]), json!(["乙", "丙"]), json!(["甲", "丁", "丙"])];
     for ((sequence, names), is_changed) in (1..).zip(lists).zip([false, false, true]) {
         let (event, mut copy) = (format!("e{sequence}"), placeholder_event(b""));
-        world.word(&event, sequence, &["p"], &[]).await;
+        world.route_version(&event, sequence, &["p"], &[]).await;
         copy.data.record = json!({ "name": names });
         world.deliver(&event, "p", &copy).await;
         let object = object_of("", "/systems/tekun", "person/v1", "k1");
-        let version = versions::load_delivered(&world.books.store, &object, None).await.unwrap().pop().unwrap();
+        let version = versions::load_delivered(&world.disputes.store, &object, None).await.unwrap().pop().unwrap();
         if disputed.is_none() {
-            disputed = Some(super::compare::said(&world.books, &world.agreements, &field, &version).await.unwrap());
+            disputed =
+                Some(super::compare::hash_disputed_value(&world.disputes, &world.agreements, &field, &version).await.unwrap());
         }
         let verdict =
-            compare_version(&world.books, &world.agreements, &field, disputed.as_ref().unwrap(), &version).await.unwrap();
+            compare_version(&world.disputes, &world.agreements, &field, disputed.as_ref().unwrap(), &version).await.unwrap();
         assert_eq!(matches!(verdict, Verdict::Changed(_)), is_changed, "{sequence}: {verdict:?}");
     }
 }
 
 #[tokio::test]
 async fn loads_versions_in_order_and_skips_undelivered_repeats() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
-    world.word("e2", 2, &["p", "m"], &[]).await;
-    world.word("e3", 3, &[], &[]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
+    world.route_version("e2", 2, &["p", "m"], &[]).await;
+    world.route_version("e3", 3, &[], &[]).await;
     // The source repeats the first version. The repeat has no persons, and must not clear those of the original.
     let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
                VALUES ('r', 4, 4, 'received', 'e1', 'tekun', '', 'person', $1, '')";
     let repeat = json!({ "occurrence": "again", "to": [], "persons": [] });
-    world.books.store.write(sql, &[repeat.to_string().into()]).await.unwrap();
+    world.disputes.store.write(sql, &[repeat.to_string().into()]).await.unwrap();
     let object = object_of("", "/systems/tekun", "person/v1", "k1");
-    let versions = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
+    let versions = versions::load_delivered(&world.disputes.store, &object, None).await.unwrap();
     assert_eq!(versions.iter().map(|word| word.event_id.as_str()).collect::<Vec<_>>(), ["e1", "e2"]);
     assert_eq!(versions[1].to("m").map(Recipient::delivery), Some(delivery("e2", "m")));
     assert_eq!(versions[0].persons, ["key-1"]);
@@ -208,12 +209,12 @@ async fn loads_versions_in_order_and_skips_undelivered_repeats() {
 
 #[tokio::test]
 async fn reports_an_expired_copy_and_accepts_the_event_instead() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
-    world.books.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
+    world.disputes.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
     let dispute = async |disputant: &str, target: DisputeTarget, claim: &Claim| {
-        open::open(&world.books, &world.agreements, &Disputant::Partner(disputant.to_owned()), &target, claim, 10).await
+        open::open(&world.disputes, &world.agreements, &Disputant::Partner(disputant.to_owned()), &target, claim, 10).await
     };
     let gone = DisputeTarget::Delivery(delivery("e1", "p"));
     assert_eq!(dispute("p", gone.clone(), &claim).await.unwrap_err().code, NO_COPY);
@@ -228,53 +229,53 @@ async fn reports_an_expired_copy_and_accepts_the_event_instead() {
     };
     let other = Claim { pointer: "/phone".to_owned(), ..claim.clone() };
     assert_eq!(dispute("p", named.clone(), &other).await.unwrap_err().code, NO_FIELD);
-    assert!(dispute("p", named, &claim).await.unwrap().fresh);
+    assert!(dispute("p", named, &claim).await.unwrap().created);
 }
 
 #[tokio::test]
 async fn the_ledger_proves_a_delivery_whose_receipt_has_expired() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p", "m"], &[]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p", "m"], &[]).await;
     let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
                VALUES ('deliver.p', 1, 2, 'delivered', 'e1', 'tekun', '', 'person', $1, '')";
-    world.books.store.write(sql, &[(&json!({ "delivery": delivery("e1", "p") })).into()]).await.unwrap();
+    world.disputes.store.write(sql, &[(&json!({ "delivery": delivery("e1", "p") })).into()]).await.unwrap();
     let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
     let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
     let dispute = async |disputant: &str| {
-        open::open(&world.books, &world.agreements, &Disputant::Partner(disputant.to_owned()), &named, &claim, 10).await
+        open::open(&world.disputes, &world.agreements, &Disputant::Partner(disputant.to_owned()), &named, &claim, 10).await
     };
-    assert!(dispute("p").await.unwrap().fresh);
+    assert!(dispute("p").await.unwrap().created);
     assert_eq!(dispute("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent but not received");
 }
 
 /// The audit entry commits with the step, so a crash cannot lose it and a resubmitted form cannot duplicate it.
 #[tokio::test]
 async fn audits_each_officer_action_once() {
-    let mut world = World::new().await;
-    world.books.officer = Some("li.wei".to_owned());
-    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let mut world = Fixture::new().await;
+    world.disputes.officer = Some("li.wei".to_owned());
+    world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
     world.open("p").await;
     for decision in [answer::Answer::Upheld, answer::Answer::Upheld, answer::Answer::Rejected] {
-        answer::answer(&world.books, &world.agreements, &id, decision, "li.wei", "x").await.unwrap();
+        answer::answer(&world.disputes, &world.agreements, &id, decision, "li.wei", "x").await.unwrap();
     }
-    let rows = world.books.store.read("SELECT event_id FROM ledger WHERE chain = 'console'", &[]).await.unwrap();
+    let rows = world.disputes.store.read("SELECT event_id FROM ledger WHERE chain = 'console'", &[]).await.unwrap();
     assert_eq!(rows.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [id.as_str(); 3]);
 }
 
 #[tokio::test]
 async fn resolves_a_later_schema_version_to_the_stored_object() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
     let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v2".to_owned());
     let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
     for schema in ["person/v1", "person/v2"] {
         let object = object_of("", "/systems/tekun", schema, "k1");
-        world.books.store.write("UPDATE fence SET object_id = $1", &[object.as_str().into()]).await.unwrap();
-        let opened = open::open(&world.books, &world.agreements, &Disputant::Office, &named, &claim, 10).await.unwrap();
-        let dispute = list::find(&world.books.store, &opened.id).await.unwrap();
+        world.disputes.store.write("UPDATE fence SET object_id = $1", &[object.as_str().into()]).await.unwrap();
+        let opened = open::open(&world.disputes, &world.agreements, &Disputant::Office, &named, &claim, 10).await.unwrap();
+        let dispute = list::find(&world.disputes.store, &opened.id).await.unwrap();
         assert_eq!((dispute.object_id, dispute.dataschema.as_str()), (object, schema));
     }
 }
@@ -287,22 +288,22 @@ async fn a_dispute_waits_for_a_delivery_that_is_not_recorded_yet() {
     let arrival =
         "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'tekun', 'd', 'routed', 1, 0)";
     let mailbox = "INSERT INTO mailbox (partner, cursor, delivery_id, at, size, body) VALUES ('p', 1, $1, $2, 1, '')";
-    let (world, id) = (World::new().await, delivery("e1", "p"));
-    let store = &world.books.store;
+    let (world, id) = (Fixture::new().await, delivery("e1", "p"));
+    let store = &world.disputes.store;
     // The delivery must be found after a full page of other arrivals with the same prefix.
     let others = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                   SELECT value ->> 0, 'tekun', 'd', 'routed', 1, 0 FROM {rows}";
     let prefix = IdPrefix::of_row("file#1").unwrap();
-    let before = (0..super::receipt_wait::ARRIVALS).map(|one| format!("{}-0{one}", prefix.as_str()));
+    let before = (0..super::receipt_wait::ARRIVALS_PAGE).map(|one| format!("{}-0{one}", prefix.as_str()));
     store.write(others, &[db::Arg::rows(before)]).await.unwrap();
     store.write(arrival, &[occurrence.as_str().into()]).await.unwrap();
     store.write(mailbox, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
     let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
     let dispute = async |disputant: &str, id: &str| {
         let (disputant, target) = (Disputant::Partner(disputant.to_owned()), DisputeTarget::Delivery(id.to_owned()));
-        open::open(&world.books, &world.agreements, &disputant, &target, &claim, 10)
+        open::open(&world.disputes, &world.agreements, &disputant, &target, &claim, 10)
             .await
-            .map(|opened| opened.fresh)
+            .map(|opened| opened.created)
             .map_err(|fault| fault.code)
     };
     assert_eq!(
@@ -319,14 +320,14 @@ async fn a_dispute_waits_for_a_delivery_that_is_not_recorded_yet() {
     store.write("DELETE FROM verification_query", &[]).await.unwrap();
     let late = async {
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+        world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
     };
     assert_eq!(tokio::join!(dispute("p", &id), late).0, Ok(true));
 }
 
 #[tokio::test]
 async fn retries_the_lookup_of_an_event_that_is_not_recorded_yet() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
     let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
     let (disputant, claim) =
@@ -334,40 +335,40 @@ async fn retries_the_lookup_of_an_event_that_is_not_recorded_yet() {
     // Record the version at the end of the first lookup, so that the test does not depend on timing.
     let lookups = AtomicUsize::new(0);
     let lookup = || async {
-        let found = versions::load_delivered(&world.books.store, &object_of("", "/systems/tekun", "person/v1", "k1"), None)
+        let found = versions::load_delivered(&world.disputes.store, &object_of("", "/systems/tekun", "person/v1", "k1"), None)
             .await
             .unwrap();
         if lookups.fetch_add(1, Ordering::Relaxed) == 0 {
-            world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+            world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
         }
         found.into_iter().find(|version| version.event_id == "e1").ok_or_else(|| errors::Fault::new(NOT_RECEIVED, ""))
     };
-    assert!(receipt_wait::after_receipt_recorded(&world.books, "p", &named, lookup).await.is_ok());
-    assert!(open::open(&world.books, &world.agreements, &disputant, &named, &claim, 10).await.unwrap().fresh);
+    assert!(receipt_wait::after_receipt_recorded(&world.disputes, "p", &named, lookup).await.is_ok());
+    assert!(open::open(&world.disputes, &world.agreements, &disputant, &named, &claim, 10).await.unwrap().created);
 }
 
 #[tokio::test]
 async fn the_value_hash_differs_for_each_dispute() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p", "h"], &[("p", "张伟"), ("h", "张伟")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p", "h"], &[("p", "张伟"), ("h", "张伟")]).await;
     let (one, other) = (world.open("p").await, world.open("h").await);
     let (one, other) =
-        (list::find(&world.books.store, &one).await.unwrap(), list::find(&world.books.store, &other).await.unwrap());
+        (list::find(&world.disputes.store, &one).await.unwrap(), list::find(&world.disputes.store, &other).await.unwrap());
     assert!(one.said.plain.is_some() && one.said.plain != other.said.plain);
     let empty = DisputedValue::default();
     let object = object_of("", "/systems/tekun", "person/v1", "k1");
-    let versions = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
+    let versions = versions::load_delivered(&world.disputes.store, &object, None).await.unwrap();
     let field = Field { dispute: &one.id, pointer: "/name" };
-    let verdict = compare_version(&world.books, &world.agreements, &field, &empty, &versions[0]).await.unwrap();
+    let verdict = compare_version(&world.disputes, &world.agreements, &field, &empty, &versions[0]).await.unwrap();
     assert_eq!(verdict, Verdict::Unknown, "nothing to compare with");
 }
 
 #[tokio::test]
 async fn counts_workdays_until_the_deadline() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
-    let dispute = list::find(&world.books.store, &id).await.unwrap();
+    let dispute = list::find(&world.disputes.store, &id).await.unwrap();
     assert_eq!(dispute.due_on, clock::iso_date(workday::add_workdays(clock::today(), 10)));
     assert_eq!((dispute.workdays_left(), dispute.is_overdue()), (10, false));
     let late = list::Dispute { due_on: "2017-07-03".to_owned(), ..dispute.clone() };
@@ -403,78 +404,78 @@ impl Bus for Broker {
 /// Otherwise the receiver would keep the wrong value, and the dispute would stay open.
 #[tokio::test]
 async fn a_lost_withdrawal_is_rebuilt_until_the_receiver_is_corrected() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     let id = world.open("p").await;
-    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
-    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
+    answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
-    worker::step(&broker, &world.books, &world.agreements).await.unwrap();
-    let first = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
-    let rebuilt = withdraw::rebuild_withdrawal(&world.books, &world.agreements, &id, "m").await.unwrap().unwrap();
+    worker::step(&broker, &world.disputes, &world.agreements).await.unwrap();
+    let first = list::receivers(&world.disputes.store, &id).await.unwrap().remove(0);
+    let rebuilt = withdraw::rebuild_withdrawal(&world.disputes, &world.agreements, &id, "m").await.unwrap().unwrap();
     let copy: Event = serde_json::from_slice(&rebuilt.body).unwrap();
     assert_eq!((rebuilt.id, copy.kind.as_str(), copy.subject.as_str()), (first.delivery_id, "person.delete", "k1"));
     // A backfill delivers the corrected record, which has the same sequence as the withdrawal.
     let sql = "UPDATE ledger SET body = $1 WHERE event_id = 'e2' AND kind = 'received'";
     let body = json!({ "occurrence": "o-e2", "to": [["p", "a", "test"], ["m", "a", "test"]] });
-    world.books.store.write(sql, &[body.to_string().into()]).await.unwrap();
+    world.disputes.store.write(sql, &[body.to_string().into()]).await.unwrap();
     world.deliver("e2", "m", &copy).await;
-    assert!(withdraw::rebuild_withdrawal(&world.books, &world.agreements, &id, "m").await.unwrap().is_none());
-    assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
+    assert!(withdraw::rebuild_withdrawal(&world.disputes, &world.agreements, &id, "m").await.unwrap().is_none());
+    assert_eq!(worker::step(&broker, &world.disputes, &world.agreements).await.unwrap(), 1);
 }
 
 /// It must not appear under the namesake with whom its person had been merged.
 #[tokio::test]
 async fn a_withdrawal_follows_the_wrong_record_after_a_split() {
-    let world = World::new().await;
-    let store = &world.books.store;
-    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let world = Fixture::new().await;
+    let store = &world.disputes.store;
+    world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     let id = world.open("p").await;
     let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
                VALUES ('s', 'person.split', 'key-1', 'key-2', '', 1, 1)";
     store.write(sql, &[]).await.unwrap();
     store.write("INSERT INTO person_event VALUES ('key-1', 'e1', ''), ('key-2', 'e1', 'mark')", &[]).await.unwrap();
-    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
-    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
-    worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.books, &world.agreements).await.unwrap();
+    world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
+    answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.disputes, &world.agreements).await.unwrap();
     let filed = store.read("SELECT person_key, records FROM person_event WHERE event_id <> 'e1'", &[]).await.unwrap();
     assert_eq!(filed.iter().map(|row| (row.str(0), row.str(1))).collect::<Vec<_>>(), [("key-2", "mark")]);
 }
 
 #[tokio::test]
 async fn does_not_repeat_a_withdrawal_that_the_router_sent() {
-    let world = World::new().await;
-    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     let id = world.open("p").await;
-    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
     let sql = "UPDATE ledger SET body = json_set(body, '$.withdrawn.m', 'd1') WHERE event_id = 'e2'";
-    world.books.store.write("DELETE FROM receipt", &[]).await.unwrap();
-    world.books.store.write(sql, &[]).await.unwrap();
-    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    world.disputes.store.write("DELETE FROM receipt", &[]).await.unwrap();
+    world.disputes.store.write(sql, &[]).await.unwrap();
+    answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
-    worker::step(&broker, &world.books, &world.agreements).await.unwrap();
-    let receiver = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
+    worker::step(&broker, &world.disputes, &world.agreements).await.unwrap();
+    let receiver = list::receivers(&world.disputes.store, &id).await.unwrap().remove(0);
     assert_eq!((receiver.kind.as_str(), receiver.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
     // Both receipts expired before the answer. The dispute must still close, using the ledger.
     let sql =
         "INSERT INTO ledger VALUES ('d', $1, 3, 'delivered', $2, '', '', '', json_object('delivery', $3, 'receipt', 'r'), '')";
     let gone = EventId::new("e2").withdrawal("o-e2", "m").to_string();
     for (seq, event, id) in [(1_i64, "e2".to_owned(), delivery("e2", "p")), (2, gone, "d1".to_owned())] {
-        world.books.store.write(sql, &[seq.into(), event.into(), id.into()]).await.unwrap();
+        world.disputes.store.write(sql, &[seq.into(), event.into(), id.into()]).await.unwrap();
     }
-    assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
+    assert_eq!(worker::step(&broker, &world.disputes, &world.agreements).await.unwrap(), 1);
 }
 
 /// One officer upholds while another rejects. Only the first may succeed.
 #[tokio::test]
 async fn rejects_the_second_of_two_concurrent_answers() {
     use answer::Answer::{Rejected, Upheld};
-    let world = World::new().await;
-    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let world = Fixture::new().await;
+    world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     for (slug, first, second) in [("p", Upheld, Rejected), ("m", Rejected, Upheld)] {
-        let seen = list::find(&world.books.store, &world.open(slug).await).await.unwrap();
-        answer::answer_loaded(&world.books, &world.agreements, &seen, first, "li", "x").await.unwrap();
-        let late = answer::answer_loaded(&world.books, &world.agreements, &seen, second, "wang", "x").await;
+        let seen = list::find(&world.disputes.store, &world.open(slug).await).await.unwrap();
+        answer::answer_loaded(&world.disputes, &world.agreements, &seen, first, "li", "x").await.unwrap();
+        let late = answer::answer_loaded(&world.disputes, &world.agreements, &seen, second, "wang", "x").await;
         assert_eq!(late.unwrap_err().code, ANSWERED, "{second:?}");
     }
 }

@@ -179,5 +179,5 @@ pub(super) async fn receipts_from_ledger(
         );
     }
     receipts.extend(receipt::proven(store, events).await?);
-    Ok(receipts.into_iter().map(|one| (one.delivery, (one.at, one.word))).collect())
+    Ok(receipts.into_iter().map(|one| (one.delivery, (one.at, one.ack))).collect())
 }

@@ -83,7 +83,7 @@ pub async fn rebuild_withdrawal(
     let found = disputes.store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await?.first().map(Dispute::of);
     let receivers = list::receivers(&disputes.store, id).await?;
     let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
-        return Err(Error::Unfit(Box::new(Fault::new(NO_DISPUTE, "dispute not found"))));
+        return Err(Error::Incompatible(Box::new(Fault::new(NO_DISPUTE, "dispute not found"))));
     };
     let versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
     if let Some(to) = newer(&versions, &dispute, &one) {
@@ -282,7 +282,7 @@ mod tests {
         let disputed = compare::DisputedValue { partition: Some(old.seal(b"household")), ..compare::DisputedValue::default() };
         let changing = old.next().unwrap();
         let stored = control::reseal::reencrypt_text(&changing, &serde_json::to_string(&disputed).unwrap(), &[]).unwrap();
-        let (disputed, new) = (serde_json::from_str(&stored).unwrap(), Keys { before: None, ..changing });
+        let (disputed, new) = (serde_json::from_str(&stored).unwrap(), Keys { previous: None, ..changing });
         let [system, dataset, object_id, event_id] = ["tekun", "person", "object", "e2"].map(str::to_owned);
         let dispute = Dispute { system, dataset, object_id, event_id, said: disputed, ..Dispute::default() };
         for (keys, received, expected) in [(&new, "e2", "household"), (&new, "e1", "object"), (&old, "e2", "object")] {

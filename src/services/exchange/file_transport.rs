@@ -20,7 +20,7 @@ use errors::Fault;
 use files::durable;
 use inbox_listing::{InboxListing, Stamp};
 use model::{agreements::partner::QueryEndpoint, clock, event::Event};
-use sources::file::remote::{Options, RemoteStat, SftpConnection, SftpTarget};
+use sources::file::sftp::{Options, RemoteStat, SftpConnection, SftpTarget};
 use verification::{
     Provider, Reply, UNAVAILABLE,
     files::{DropBox, FILE_LEFT, FOLDER_UNAVAILABLE, MAX_FILE_BYTES, line::LineFormat},
@@ -29,17 +29,17 @@ use verification::{
 /// The exchange folder of a bank that is queried by files, with the keys for signing and verifying them.
 pub struct FileTransport {
     partner: String,
-    lying: Mutex<InboxListing>,
+    inbox: Mutex<InboxListing>,
     form: LineFormat,
-    place: FolderLocation,
+    location: FolderLocation,
     key: Box<dyn Sign>,
     /// The bank's public keys: two during a key rotation, and none if its files are not signed.
-    bank: Vec<Box<dyn Verify>>,
+    bank_keys: Vec<Box<dyn Verify>>,
 }
 
 enum FolderLocation {
     Disk(PathBuf),
-    Server { place: SftpTarget, every: Duration, looked: Mutex<Option<Instant>> },
+    Server { target: SftpTarget, interval: Duration, last_listed: Mutex<Option<Instant>> },
 }
 
 /// Creates the file transport from a partner file's query endpoint. `seed` is the seed of the hub's signing key for this
@@ -55,7 +55,7 @@ pub fn open(partner: &str, endpoint: &QueryEndpoint, form: LineFormat, seed: [u8
     let configured = endpoint.public_key.iter().chain(&endpoint.next_public_key);
     let bank =
         configured.map(String::as_str).map(algorithm::public).collect::<Result<Vec<_>, _>>().map_err(|fault| vec![fault])?;
-    Ok(FileTransport { partner: partner.to_owned(), lying: Mutex::default(), form, place: location, key, bank })
+    Ok(FileTransport { partner: partner.to_owned(), inbox: Mutex::default(), form, location, key, bank_keys: bank })
 }
 
 /// Returns the SFTP server location and credentials from a partner file's query endpoint.
@@ -79,14 +79,14 @@ fn put_into(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<bool> {
 impl FileTransport {
     /// Whether this is a local folder without an `out` directory.
     pub async fn lacks_out_directory(&self) -> Result<bool, Fault> {
-        let FolderLocation::Disk(folder) = &self.place else { return Ok(false) };
+        let FolderLocation::Disk(folder) = &self.location else { return Ok(false) };
         let out = folder.join("out");
         on_disk(folder, move || out.try_exists().map(|exists| !exists)).await
     }
 
     /// Writes a file into the bank's `out` directory.
     async fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
-        match &self.place {
+        match &self.location {
             FolderLocation::Disk(folder) => {
                 let (path, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
                 // A new partner's folder is created. Warn anyway, because it may be an unmounted share, and then nobody will
@@ -96,7 +96,7 @@ impl FileTransport {
                 }
                 Ok(())
             }
-            FolderLocation::Server { place: target, .. } => {
+            FolderLocation::Server { target, .. } => {
                 let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
                 let result = connection.write(&format!("{}/out", base(target)), name, bytes).await;
                 connection.close().await;
@@ -107,7 +107,7 @@ impl FileTransport {
 
     /// Records a directory listing and returns the names of the finished files.
     fn record_listing(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
-        let mut inbox = self.lying.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inbox = self.inbox.lock().unwrap_or_else(PoisonError::into_inner);
         if inbox.update_listing(listing, clock::system_now().unix_timestamp()) {
             // The file name is not logged, because a bank may have named it after a customer.
             tracing::warn!(partner = %self.partner, code = %FILE_LEFT, "a file in a partner's folder is not being processed");
@@ -118,7 +118,7 @@ impl FileTransport {
     /// Removes a file that has stayed empty for a long time, and returns whether it was such a file. Being briefly unchanged
     /// is not enough, because a bank's program may create the file first and write it only after all its checks.
     pub async fn remove_if_left_empty(&self, name: &str) -> Result<bool, Fault> {
-        let is_left = self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_left_empty(name);
+        let is_left = self.inbox.lock().unwrap_or_else(PoisonError::into_inner).is_left_empty(name);
         if is_left {
             self.remove(name, &[]).await?;
         }
@@ -152,13 +152,13 @@ impl DropBox for FileTransport {
     }
 
     async fn list(&self) -> Result<Vec<String>, Fault> {
-        match &self.place {
+        match &self.location {
             FolderLocation::Disk(folder) => {
                 let inside = folder.join("in");
                 let files = on_disk(folder, move || listing(&inside)).await?;
                 Ok(self.record_listing(files.into_iter()))
             }
-            FolderLocation::Server { place: target, every: interval, looked: last_listed } => {
+            FolderLocation::Server { target, interval, last_listed } => {
                 {
                     let mut last_listed = last_listed.lock().unwrap_or_else(PoisonError::into_inner);
                     if last_listed.is_some_and(|last_listed| last_listed.elapsed() < *interval) {
@@ -179,21 +179,21 @@ impl DropBox for FileTransport {
     }
 
     fn look_again(&self) {
-        if let FolderLocation::Server { looked: last_listed, .. } = &self.place {
+        if let FolderLocation::Server { last_listed, .. } = &self.location {
             *last_listed.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
     fn pass_over(&self, name: &str) {
-        self.lying.lock().unwrap_or_else(PoisonError::into_inner).skip_for_now(name, clock::system_now().unix_timestamp());
+        self.inbox.lock().unwrap_or_else(PoisonError::into_inner).skip_for_now(name, clock::system_now().unix_timestamp());
     }
 
     fn is_at_rest(&self, name: &str) -> bool {
-        self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
+        self.inbox.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
     }
 
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
-        match &self.place {
+        match &self.location {
             FolderLocation::Disk(folder) => {
                 let path = folder.join("in").join(name);
                 let read = move || match std::fs::metadata(&path) {
@@ -202,7 +202,7 @@ impl DropBox for FileTransport {
                 };
                 on_disk(folder, read).await
             }
-            FolderLocation::Server { place: target, .. } => {
+            FolderLocation::Server { target, .. } => {
                 let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
                 let bytes = fetch(&connection, &format!("{}/in/{name}", base(target))).await;
                 connection.close().await;
@@ -212,7 +212,7 @@ impl DropBox for FileTransport {
     }
 
     async fn remove(&self, name: &str, expected: &[u8]) -> Result<(), Fault> {
-        match &self.place {
+        match &self.location {
             FolderLocation::Disk(folder) => {
                 let (path, expected) = (folder.join("in").join(name), expected.to_vec());
                 let remove = move || match File::open(&path).and_then(|file| remove_if_unchanged(&path, file, &expected)) {
@@ -221,7 +221,7 @@ impl DropBox for FileTransport {
                 };
                 on_disk(folder, remove).await
             }
-            FolderLocation::Server { place: target, .. } => {
+            FolderLocation::Server { target, .. } => {
                 let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
                 let path = format!("{}/in/{name}", base(target));
                 let result = match fetch(&connection, &path).await {
@@ -239,8 +239,8 @@ impl DropBox for FileTransport {
     }
 
     fn is_signed(&self, content: &[u8], signature: &str) -> bool {
-        let fits = |signature: Vec<u8>| self.bank.iter().any(|key| key.verify(content, &signature));
-        self.bank.is_empty() || STANDARD.decode(signature).is_ok_and(fits)
+        let fits = |signature: Vec<u8>| self.bank_keys.iter().any(|key| key.verify(content, &signature));
+        self.bank_keys.is_empty() || STANDARD.decode(signature).is_ok_and(fits)
     }
 }
 
@@ -266,17 +266,17 @@ pub(super) fn form(format: &str) -> LineFormat {
 mod tests {
     use super::*;
 
-    fn on(dir: &Path) -> FileTransport {
+    fn transport_in(dir: &Path) -> FileTransport {
         let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
         std::fs::create_dir(dir.join("in")).unwrap();
         let location = FolderLocation::Disk(dir.to_owned());
         FileTransport {
             partner: "bank".to_owned(),
-            lying: Mutex::default(),
+            inbox: Mutex::default(),
             form: LineFormat::Csv,
-            place: location,
+            location,
             key,
-            bank: Vec::new(),
+            bank_keys: Vec::new(),
         }
     }
 
@@ -301,9 +301,9 @@ mod tests {
     #[tokio::test]
     async fn an_empty_file_is_removed_after_ten_minutes_unless_written() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, path) = (on(dir.path()), dir.path().join("in/a.ACK"));
+        let (files, path) = (transport_in(dir.path()), dir.path().join("in/a.ACK"));
         for (now, text, stays) in [(0, "", true), (599, "", true), (600, "late", true), (601, "", false)] {
-            files.lying.lock().unwrap().update_listing(std::iter::once(("a.ACK".to_owned(), (0, 0))), now);
+            files.inbox.lock().unwrap().update_listing(std::iter::once(("a.ACK".to_owned(), (0, 0))), now);
             std::fs::write(&path, text).unwrap();
             files.remove_if_left_empty("a.ACK").await.unwrap();
             assert_eq!(path.exists(), stays, "{now}");
@@ -317,7 +317,7 @@ mod tests {
         let (log, config) = (dir.path().join("log"), settings::Log { level: "warn".to_owned(), format: "text".to_owned() });
         telemetry::log::init_into(&config, File::create(&log).unwrap()).unwrap();
         std::fs::write(dir.path().join("out"), "in the way").unwrap();
-        let fault = on(dir.path()).put("a.REQ", b"query").await.unwrap_err();
+        let fault = transport_in(dir.path()).put("a.REQ", b"query").await.unwrap_err();
         assert!(std::fs::read_to_string(log).unwrap().contains(&fault.message));
     }
 
@@ -333,7 +333,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_replaced_after_reading_is_not_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let files = on(dir.path());
+        let files = transport_in(dir.path());
         std::fs::write(dir.path().join("in/a.RSP"), "second").unwrap();
         for (processed, remaining) in [("first", 1), ("second", 0), ("second", 0)] {
             files.remove("a.RSP", processed.as_bytes()).await.unwrap();

@@ -35,7 +35,7 @@ pub(super) enum WireFormat {
 pub(super) struct HttpProvider {
     client: Client,
     signer: Signer,
-    speech: WireFormat,
+    format: WireFormat,
     content_type: HeaderValue,
     partner: String,
     /// The time, in Unix milliseconds, before which no further failure is logged.
@@ -47,9 +47,9 @@ impl Provider for HttpProvider {
     async fn ask(&self, query: &Event) -> Reply {
         let record = &query.data.record;
         let number = record["query_no"].as_str().unwrap_or_default();
-        let body = if self.speech == WireFormat::Json { record.to_string() } else { query_xml::query(record) };
+        let body = if self.format == WireFormat::Json { record.to_string() } else { query_xml::query(record) };
         let reply = match self.call(number, body).await {
-            Ok(response) => self.speech.reply(&response, number),
+            Ok(response) => self.format.reply(&response, number),
             Err(error) => unavailable(&error.to_string()),
         };
         self.warn(&reply);
@@ -58,7 +58,7 @@ impl Provider for HttpProvider {
 
     async fn refuse(&self, refusal: &Refusal) -> Reply {
         let reason = json!({ "code": refusal.code, "pointer": refusal.pointer, "expected": refusal.expected });
-        let body = match self.speech {
+        let body = match self.format {
             WireFormat::Json => json!({ "query_no": refusal.query_no, "refused": reason }).to_string(),
             _ => query_xml::refusal(refusal),
         };
@@ -66,7 +66,7 @@ impl Provider for HttpProvider {
             return unavailable("the provider cannot be reached");
         };
         match response.status.as_u16() {
-            200 => self.speech.read(&response, &refusal.query_no).map_or(Reply::Acknowledged, Reply::Answer),
+            200 => self.format.read(&response, &refusal.query_no).map_or(Reply::Acknowledged, Reply::Answer),
             408 | 429 | 500..=599 => unavailable("the provider is temporarily unavailable"),
             // A bank that does not understand rejection notices still counts as notified.
             _ => Reply::Acknowledged,
@@ -81,19 +81,19 @@ fn unavailable(text: &str) -> Reply {
 impl HttpProvider {
     pub(super) fn new(client: Client, signer: Signer, format: WireFormat, partner: &str) -> Self {
         let content_type = format.content_type();
-        Self { client, signer, speech: format, content_type, partner: partner.to_owned(), quiet_until: AtomicI64::new(0) }
+        Self { client, signer, format, content_type, partner: partner.to_owned(), quiet_until: AtomicI64::new(0) }
     }
 
     /// Signs and posts a message, wrapping it as an XML or SOAP document if needed.
     async fn call(&self, id: &str, body: String) -> Result<PartnerResponse, egress::Error> {
-        let body = match self.speech {
+        let body = match self.format {
             WireFormat::Json => body,
             WireFormat::Xml => query_xml::wrap_document(&body, false),
             WireFormat::Soap => query_xml::wrap_document(&body, true),
         };
         let mut headers: HeaderMap = self.signer.headers(id, clock::now().unix_timestamp(), body.as_bytes());
         headers.insert(header::CONTENT_TYPE, self.content_type.clone());
-        if self.speech == WireFormat::Soap {
+        if self.format == WireFormat::Soap {
             headers.insert("soapaction", HeaderValue::from_static("\"\""));
         }
         self.client.post(headers, body.into()).await
@@ -159,7 +159,7 @@ impl WireFormat {
 fn unreadable(response: &PartnerResponse) -> &'static str {
     if response.headers.contains_key(header::CONTENT_ENCODING) {
         "the answer is compressed"
-    } else if response.body.len() >= Limits::within(Duration::ZERO).answer {
+    } else if response.body.len() >= Limits::within(Duration::ZERO).max_body {
         "the answer is longer than 64 KiB"
     } else {
         "status 200 without an answer in the agreed format (an acknowledgement must use 202)"

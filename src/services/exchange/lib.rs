@@ -51,7 +51,7 @@ pub fn public_key(keys: &Keys, partner: &str) -> String {
     algorithm::secret(&secret.into()).map(|key| key.public().write()).unwrap_or_default()
 }
 
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum pause between two housekeeping passes over all open requests.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum time that deadline enforcement waits at startup for the first scan of all folders. A hanging server takes a minute
@@ -71,11 +71,11 @@ pub fn providers(hub: &Hub) -> Result<Providers, Vec<Fault>> {
 /// query URL if it has one, and otherwise through its mailbox.
 pub fn usable_providers(hub: &Hub) -> (Providers, Vec<Fault>) {
     let (mut providers, mut faults) = (Providers::new(), Vec::new());
-    for source in hub.books().roll.iter() {
+    for source in hub.books().providers.iter() {
         let Some(partner) = hub.agreements.partner(&source.partner) else { continue };
         let provider: Arc<dyn Provider> = match provider_at_url(&hub.keys, partner) {
             Ok(Some(provider)) => provider,
-            Ok(None) => Arc::new(MailboxProvider { boxes: hub.mailboxes(), partner: partner.slug.clone() }),
+            Ok(None) => Arc::new(MailboxProvider { mailboxes: hub.mailboxes(), partner: partner.slug.clone() }),
             Err(more) => {
                 faults.extend(more);
                 continue;
@@ -110,7 +110,7 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
 
 async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration, cancel: CancellationToken) {
     let (mut lanes, mut folders, verification) = (JoinSet::new(), Vec::new(), hub.books());
-    for source in verification.roll.iter() {
+    for source in verification.providers.iter() {
         let provider = providers.get(source.code()).cloned();
         let (hub, code) = (Arc::clone(&hub), source.code().to_owned());
         let scanned = CancellationToken::new();
@@ -134,7 +134,7 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration,
         }
         // Housekeeping scans everything that is open. Back off so that it does not starve the lanes of the database during a
         // night with half a million queries.
-        clock::pause((began.elapsed() * 3).clamp(EVERY, MAX_PAUSE), &cancel).await;
+        clock::pause((began.elapsed() * 3).clamp(POLL_INTERVAL, MAX_PAUSE), &cancel).await;
     }
     while lanes.join_next().await.is_some() {}
     // Otherwise `serve --once` could always end before housekeeping has run.
@@ -163,7 +163,7 @@ async fn lane(
     cancel: CancellationToken,
 ) {
     let (verification, mailboxes) = (hub.books(), hub.mailboxes());
-    if let Some(source) = verification.roll.find(&code)
+    if let Some(source) = verification.providers.find(&code)
         && let Some(Err(error)) =
             cancel.run_until_cancelled(Box::pin(mailboxes.fill_query_delivery_ids(&code, &source.partner))).await
     {
@@ -183,10 +183,10 @@ async fn lane(
         match result {
             // There may be more work, so continue without a pause.
             Ok(counts) if counts.sent + counts.answered > 0 => {}
-            Ok(_) => clock::pause(EVERY, &cancel).await,
+            Ok(_) => clock::pause(POLL_INTERVAL, &cancel).await,
             Err(error) => {
                 tracing::warn!(code = %error.fault().code, "an exchange lane failed, will retry");
-                clock::pause(EVERY, &cancel).await;
+                clock::pause(POLL_INTERVAL, &cancel).await;
             }
         }
     }
@@ -223,7 +223,7 @@ pub fn client(endpoint: &QueryEndpoint) -> Result<Client, Fault> {
 
 /// The transport to a bank that polls. The query waits in its mailbox, and the bank posts the answer to `/v1/answers`.
 struct MailboxProvider {
-    boxes: Mailboxes,
+    mailboxes: Mailboxes,
     partner: String,
 }
 
@@ -235,7 +235,7 @@ impl Provider for MailboxProvider {
             .clone()
             .unwrap_or_else(|| DeliveryId::derive(&query.occurrence, &SubscriptionId::from(self.partner.as_str())));
         let delivery = Delivery::new(id, query.clone());
-        match self.boxes.append(&self.partner, &[delivery], CAPACITY).await {
+        match self.mailboxes.append(&self.partner, &[delivery], CAPACITY).await {
             Ok(Some(_)) => Reply::Acknowledged,
             Ok(None) => Reply::Unavailable(Fault::new(UNAVAILABLE, "the provider's mailbox is full")),
             Err(error) => Reply::Unavailable(error.fault()),
@@ -257,14 +257,14 @@ mod tests {
     };
 
     use super::*;
-    use runtime::catalog::govern_keys;
+    use runtime::catalog::agreement_keys;
 
     /// A folder whose listing cancels the first token and then blocks until the second is cancelled. The listing either fails or
     /// returns one file whenever a scan is due.
-    struct Slow(CancellationToken, CancellationToken, Option<AtomicBool>);
+    struct SlowFolder(CancellationToken, CancellationToken, Option<AtomicBool>);
 
     #[async_trait]
-    impl Provider for Slow {
+    impl Provider for SlowFolder {
         async fn ask(&self, _: &Event) -> Reply {
             Reply::Acknowledged
         }
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[async_trait]
-    impl DropBox for Slow {
+    impl DropBox for SlowFolder {
         fn form(&self) -> LineFormat {
             LineFormat::Csv
         }
@@ -352,14 +352,14 @@ mod tests {
             );
             let (asked, listed, cancel) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
             let has_file = (scenario == "has no store").then(|| AtomicBool::new(true));
-            let folder: Arc<dyn Provider> = Arc::new(Slow(asked.clone(), listed.clone(), has_file));
+            let folder: Arc<dyn Provider> = Arc::new(SlowFolder(asked.clone(), listed.clone(), has_file));
             let providers = Providers::from([("CITIC".to_owned(), folder)]);
             let role = tokio::spawn(run_within(Arc::clone(&hub), providers, scan_timeout, cancel.clone()));
             asked.cancelled().await;
             if scenario == "has no store" {
                 rename("verification_file_seen", "away").await.unwrap();
                 listed.cancel();
-                tokio::time::sleep(3 * EVERY).await;
+                tokio::time::sleep(3 * POLL_INTERVAL).await;
                 assert_eq!(state().await, "CREATED", "{scenario}");
                 rename("away", "verification_file_seen").await.unwrap();
             } else if scenario != "hangs" {
@@ -389,7 +389,7 @@ mod tests {
         for (kinds, expected) in [(r#""DEPOSIT""#, None), (r#""DEPOSIT", "SECURITY""#, Some(FOLDER_UNAVAILABLE))] {
             let text = format!("{}\n[query]\nurl = 'file:///queries'\n", shipped.replace(r#""BUSINESS""#, kinds));
             std::fs::write(dir.path().join("industry-commerce.toml"), text).unwrap();
-            let agreements = Agreements::load(dir.path(), &govern_keys(&keys)).unwrap();
+            let agreements = Agreements::load(dir.path(), &agreement_keys(&keys)).unwrap();
             assert_eq!(provider_at_url(&keys, &agreements.partners()[0]).err().map(|faults| faults[0].code), expected);
         }
     }

@@ -21,7 +21,7 @@ use model::china::amount_units::is_other_than_yuan;
 use verification::{BAD_ANSWER, answer::refusal::Refusal};
 
 /// Maximum size of an answer in bytes, equal to the HTTP client's limit.
-const MOST_BYTES: u64 = 64 * 1024;
+const MAX_BYTES: u64 = 64 * 1024;
 
 /// Pairs of XML element and JSON field for an answer. The next constants do the same for its subject and an account.
 const ANSWER: &[(&str, &str)] =
@@ -121,7 +121,7 @@ pub(super) fn answer(bytes: &[u8]) -> Result<Value, Fault> {
 fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
     let wrong = || Fault::new(BAD_ANSWER, "the answer is not in the agreed format").expected("one AssetAnswer");
     let options = toml::Table::from_iter([("rows".to_owned(), toml::Value::from(path))]);
-    let rules = XmlRules::new(&options).map_err(|_| wrong())?.with_size_limit(MOST_BYTES);
+    let rules = XmlRules::new(&options).map_err(|_| wrong())?.with_size_limit(MAX_BYTES);
     let rows = document(bytes, &rules)?.rows;
     let [Ok(row)] = rows.as_slice() else { return Err(wrong()) };
     row.data.as_object().cloned().ok_or_else(wrong)

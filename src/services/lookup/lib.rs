@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-pub use messages::{LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, PersonIdentity, TOO_MANY, UNUSABLE};
+pub use messages::{
+    INVALID_REQUEST, LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, PersonIdentity, TOO_MANY,
+};
 
 use control::query_quota::{self, QuotaStatus};
 use db::Error;
@@ -20,7 +22,7 @@ use ledger::{
     chain::append_shared,
     line::{self, LedgerRow},
 };
-use messages::unusable;
+use messages::invalid_request;
 use model::{
     agreements::{
         Outgoing,
@@ -65,9 +67,9 @@ impl<'h> LookupService<'h> {
         id: &str,
         request: &LookupRequest,
     ) -> Result<LookupResponse, LookupError> {
-        let agreement = self.may_ask(partner, dataset, request).await?;
+        let agreement = self.authorise_lookup(partner, dataset, request).await?;
         self.count(partner, agreement, id).await?;
-        let (records, next) = self.shown(persons, partner, agreement, id, request).await?;
+        let (records, next) = self.disclosed_page(persons, partner, agreement, id, request).await?;
         self.audit_lookup(partner, (agreement, dataset), id, request, &records).await?;
         Ok(LookupResponse::of(agreement, records, next))
     }
@@ -85,13 +87,13 @@ impl<'h> LookupService<'h> {
         id: &str,
         request: &LookupRequest,
     ) -> Result<LookupResponse, LookupError> {
-        let agreement = self.may_ask(partner, dataset, request).await?;
-        let (records, next) = self.shown(persons, partner, agreement, id, request).await?;
+        let agreement = self.authorise_lookup(partner, dataset, request).await?;
+        let (records, next) = self.disclosed_page(persons, partner, agreement, id, request).await?;
         Ok(LookupResponse::of(agreement, records, next))
     }
 
     /// Validates a lookup and returns the agreement that permits it.
-    async fn may_ask(&self, partner: &str, dataset: &str, request: &LookupRequest) -> Result<&Agreement, LookupError> {
+    async fn authorise_lookup(&self, partner: &str, dataset: &str, request: &LookupRequest) -> Result<&Agreement, LookupError> {
         request.check()?;
         let agreement = self.select_agreement(partner, dataset, request.agreement.as_deref())?;
         self.check_authorisation(agreement, request).await?;
@@ -99,7 +101,7 @@ impl<'h> LookupService<'h> {
     }
 
     /// Returns one page of the records that may be disclosed, and the cursor of the next page.
-    async fn shown(
+    async fn disclosed_page(
         &self,
         persons: &StoreIndex,
         partner: &str,
@@ -167,11 +169,13 @@ impl<'h> LookupService<'h> {
             .filter(|one| one.dataset == dataset && one.when == DisclosureMode::Requested && one.is_valid(clock::today()));
         let mut matching = valid.filter(|one| named.is_none_or(|id| id == one.id));
         let (found, None) = (matching.next(), matching.next()) else {
-            return Err(unusable("/agreement", "the id of one of your agreements on this dataset"));
+            return Err(invalid_request("/agreement", "the id of one of your agreements on this dataset"));
         };
         found.ok_or_else(|| {
             let fault = Fault::new(NO_AGREEMENT, "no agreement in force permits lookups in this dataset");
-            LookupError::Asked(fault.hint("GET /v1/meta/allowed lists your agreements: one with `when` = `requested` is needed"))
+            LookupError::Rejected(
+                fault.hint("GET /v1/meta/allowed lists your agreements: one with `when` = `requested` is needed"),
+            )
         })
     }
 
@@ -180,7 +184,9 @@ impl<'h> LookupService<'h> {
         if !agreement.authorisation {
             return Ok(());
         }
-        let Some(named) = &request.person else { return Err(unusable("/person", "the person who has signed the authorisation")) };
+        let Some(named) = &request.person else {
+            return Err(invalid_request("/person", "the person who has signed the authorisation"));
+        };
         let no = request.authorisation.as_deref().unwrap_or_default();
         let stored = authorisation::get(&self.hub.books(), no).await?;
         let subject = Subject::resident(&named.name, &named.id_number);
@@ -190,16 +196,16 @@ impl<'h> LookupService<'h> {
         let kinds = if agreement.scope.is_empty() { kinds } else { agreement.scope.as_slice() };
         let wanted = RequestedScope { division, kinds, subjects: std::slice::from_ref(&subject), today: clock::today() };
         authorisation::check_new_request(stored.as_ref(), &wanted)
-            .map_err(|refusal| LookupError::Asked(Fault::new(refusal.0, refusal.1).at_pointer("/authorisation")))
+            .map_err(|refusal| LookupError::Rejected(Fault::new(refusal.0, refusal.1).at_pointer("/authorisation")))
     }
 
     /// Counts the lookup against the daily quota, at most once per ID and day. Rejects it if the quota is used up.
     async fn count(&self, partner: &str, agreement: &Agreement, id: &str) -> Result<(), LookupError> {
         if query_quota::count(&self.hub.store, partner, &agreement.id, id, agreement.questions_per_day).await?
-            == QuotaStatus::Beyond
+            == QuotaStatus::Exceeded
         {
             let fault = Fault::new(TOO_MANY, "you have used up the daily lookup quota of your agreement");
-            return Err(LookupError::Asked(fault.hint("continue tomorrow, or ask the department for a higher quota")));
+            return Err(LookupError::Rejected(fault.hint("continue tomorrow, or ask the department for a higher quota")));
         }
         Ok(())
     }

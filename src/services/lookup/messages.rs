@@ -10,7 +10,7 @@ use model::{
 };
 
 /// Error code: the lookup request is incomplete or invalid.
-pub const UNUSABLE: Code = Code::new(6650);
+pub const INVALID_REQUEST: Code = Code::new(6650);
 /// Error code: no valid agreement permits the partner to look up this dataset.
 pub const NO_AGREEMENT: Code = Code::new(6651);
 /// Error code: the partner has used up its daily lookup quota.
@@ -19,7 +19,7 @@ pub const TOO_MANY: Code = Code::new(6652);
 /// Maximum number of records per response.
 pub const MAX_RECORDS: usize = 500;
 /// Maximum length of `operator` and `reason`, in characters.
-const LONGEST: usize = 200;
+const MAX_TEXT_CHARS: usize = 200;
 
 /// A partner's lookup request.
 #[derive(Debug, Deserialize)]
@@ -72,7 +72,7 @@ impl LookupResponse {
 
 /// The reason why a lookup failed: it was rejected, or the database failed.
 pub enum LookupError {
-    Asked(Fault),
+    Rejected(Fault),
     Store(Error),
 }
 
@@ -82,22 +82,25 @@ impl From<Error> for LookupError {
     }
 }
 
-pub(super) fn unusable(pointer: &str, expected: &str) -> LookupError {
-    LookupError::Asked(Fault::new(UNUSABLE, "the lookup request is invalid").at_pointer(pointer).expected(expected))
+pub(super) fn invalid_request(pointer: &str, expected: &str) -> LookupError {
+    LookupError::Rejected(Fault::new(INVALID_REQUEST, "the lookup request is invalid").at_pointer(pointer).expected(expected))
 }
 
 impl LookupRequest {
     pub(super) fn check(&self) -> Result<(), LookupError> {
         for (pointer, text) in [("/operator", &self.operator), ("/reason", &self.reason)] {
-            if text.trim().is_empty() || text.chars().count() > LONGEST || text.chars().any(char::is_control) {
-                return Err(unusable(pointer, "1 to 200 characters on one line"));
+            if text.trim().is_empty() || text.chars().count() > MAX_TEXT_CHARS || text.chars().any(char::is_control) {
+                return Err(invalid_request(pointer, "1 to 200 characters on one line"));
             }
         }
         if self.person.is_some() == self.number.is_some() {
-            return Err(unusable("/person", "either `person` with `name` and `id_number`, or the `number` of a case or record"));
+            return Err(invalid_request(
+                "/person",
+                "either `person` with `name` and `id_number`, or the `number` of a case or record",
+            ));
         }
         if self.limit.is_some_and(|limit| !(1..=MAX_RECORDS).contains(&limit)) {
-            return Err(unusable("/limit", "1 to 500"));
+            return Err(invalid_request("/limit", "1 to 500"));
         }
         Ok(())
     }

@@ -20,7 +20,7 @@ use super::{
 };
 use db::{Arg, Row, Store};
 use errors::Fault;
-use identity::index::{IdentityKeys, number::is_dummy, zeros};
+use identity::index::{IdentityKeys, number::is_dummy, zero_numbers};
 use model::{
     china::{
         residence::{self, HouseholdRecord},
@@ -39,7 +39,7 @@ pub const CACHE_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of cached results, at about 200 bytes each.
 const CACHE_CAPACITY: u64 = 200_000;
 /// Cases per query when listing residents. All cases of a large county at once would approach the statement timeout.
-const CASES_AT_ONCE: usize = 1_000;
+const CASES_PER_QUERY: usize = 1_000;
 /// The error message for an 18-digit number that starts with 9, which is a foreigner's permanent residence card.
 const FOREIGNER: &str =
     "holders of a foreigner's permanent residence card cannot settle at the institution and must apply to the county";
@@ -148,9 +148,10 @@ impl EligibilityRegister {
             let rows = self.store.read(CASES, &[county.as_str().into()]).await?;
             cases.extend(rows.iter().map(|row| row.text(0)));
         }
-        let number = |row: &Row| self.identity.number(row.str(0)).or_else(|| zeros::of_profile(&self.identity, row.str(1)));
+        let number =
+            |row: &Row| self.identity.number(row.str(0)).or_else(|| zero_numbers::of_profile(&self.identity, row.str(1)));
         let mut numbers = BTreeSet::new();
-        for chunk in cases.chunks(CASES_AT_ONCE) {
+        for chunk in cases.chunks(CASES_PER_QUERY) {
             let rows = self.store.read(RESIDENTS, &[Arg::rows(chunk)]).await?;
             numbers.extend(rows.iter().filter_map(number));
         }
@@ -164,7 +165,7 @@ impl EligibilityRegister {
             persons_by_hash
                 .insert(row.text(0), PersonRecords { person: row.text(1), name: mask(&name), ..PersonRecords::default() });
         }
-        for bearer in zeros::bearers(&self.store, &self.identity, numbers).await? {
+        for bearer in zero_numbers::resolve_claimants(&self.store, &self.identity, numbers).await? {
             persons_by_hash.entry(bearer.hash).or_insert_with(|| PersonRecords {
                 person: bearer.key,
                 name: mask(&bearer.name),
@@ -282,7 +283,7 @@ mod tests {
     }
 
     /// Returns the category and snapshot version, bypassing the cache.
-    async fn told(store: &Store, day: Date) -> (Option<&'static str>, String) {
+    async fn category_on(store: &Store, day: Date) -> (Option<&'static str>, String) {
         let register = EligibilityRegister::new(store.clone(), Keys::dry_run());
         let found = Box::pin(register.look_up_all(&[(NUMBER.to_owned(), day)])).await.unwrap();
         (found[0].category, found[0].version.clone())
@@ -307,7 +308,7 @@ mod tests {
         for (day, category) in
             [(date!(2017 - 02 - 28), Some("DB")), (date!(2017 - 03 - 01), None), (date!(2017 - 08 - 01), Some("DB"))]
         {
-            assert_eq!(told(&store, day).await.0, category, "{day}");
+            assert_eq!(category_on(&store, day).await.0, category, "{day}");
         }
     }
 
@@ -318,28 +319,28 @@ mod tests {
         let store = with_person(dir.path()).await;
         let (before, first, today) = (date!(2017 - 08 - 31), date!(2017 - 09 - 01), clock::today());
         add_case(&store, "low", "LI", &[("person", "p")]).await;
-        let without = told(&store, before).await;
+        let without = category_on(&store, before).await;
         add_case(&store, "tekun", "TK", &[("person", "p")]).await;
-        let with = told(&store, before).await;
+        let with = category_on(&store, before).await;
         assert_eq!((without.0, with.0), (Some("LI"), Some("TK")));
         assert_ne!(without.1, with.1);
 
         delete(&store, "tekun", "2017-09-01").await;
-        assert_eq!(told(&store, before).await, with);
-        assert_eq!(told(&store, first).await, without);
-        assert_eq!(told(&store, today).await, without);
-        assert_eq!(told(&store, date!(2016 - 01 - 04)).await.0, None, "the case had not started");
+        assert_eq!(category_on(&store, before).await, with);
+        assert_eq!(category_on(&store, first).await, without);
+        assert_eq!(category_on(&store, today).await, without);
+        assert_eq!(category_on(&store, date!(2016 - 01 - 04)).await.0, None, "the case had not started");
         for unknown in ["", "9999-01-01"] {
             delete(&store, "tekun", unknown).await;
-            assert_eq!(told(&store, before).await, without, "{unknown}");
-            assert_eq!(told(&store, today).await, without, "{unknown}");
+            assert_eq!(category_on(&store, before).await, without, "{unknown}");
+            assert_eq!(category_on(&store, today).await, without, "{unknown}");
         }
         // A restored case keeps the deletion date in its row.
         store.write("UPDATE fact SET deleted = 0, deleted_on = '2017-09-01'", &[]).await.unwrap();
-        assert_eq!(told(&store, today).await, with);
+        assert_eq!(category_on(&store, today).await, with);
         delete(&store, "tekun", "2017-09-01").await;
         store.write("UPDATE fact SET body = 'damaged' WHERE object_id = 'tekun'", &[]).await.unwrap();
-        assert_eq!(told(&store, today).await, without);
+        assert_eq!(category_on(&store, today).await, without);
     }
 
     #[tokio::test]
@@ -349,9 +350,9 @@ mod tests {
         let day = date!(2017 - 08 - 31);
         add_case(&store, "own", "RD", &[("person", "p"), ("household", "h")]).await;
         add_case(&store, "beside", "LI", &[("person", "q"), ("household", "h")]).await;
-        assert_eq!(told(&store, day).await.0, Some("DB"));
+        assert_eq!(category_on(&store, day).await.0, Some("DB"));
         delete(&store, "own", "2017-09-01").await;
-        assert_eq!(told(&store, day).await.0, None);
+        assert_eq!(category_on(&store, day).await.0, None);
     }
 
     /// The error must not claim that the number's division does not exist.

@@ -47,7 +47,7 @@ pub(super) struct Snapshot {
     /// The person key used in the ledger, or empty if the person is unknown.
     pub person: String,
     pub version: String,
-    read: Instant,
+    read_at: Instant,
 }
 
 /// A person with all the records that affect their eligibility.
@@ -60,7 +60,7 @@ pub(super) struct PersonRecords {
 
 impl Snapshot {
     /// Builds the response, with the caps that remain after the usage in `used`.
-    pub(super) fn answer(&self, day: Date, policy: &Policy, used: &BTreeMap<String, Decimal>) -> EligibilityResponse {
+    pub(super) fn to_response(&self, day: Date, policy: &Policy, used: &BTreeMap<String, Decimal>) -> EligibilityResponse {
         let home = Some(self.home.as_str()).filter(|home| !home.is_empty());
         EligibilityResponse {
             eligible: self.category.is_some(),
@@ -69,7 +69,7 @@ impl Snapshot {
             reason: self.reason,
             date: clock::iso_date(day),
             snapshot: self.version.clone(),
-            age_seconds: self.read.elapsed().as_secs(),
+            age_seconds: self.read_at.elapsed().as_secs(),
             cap_left: self.category.map(|category| caps(policy, category, home, day, used)).unwrap_or_default(),
         }
     }
@@ -79,13 +79,13 @@ impl Snapshot {
         let Some(records) = records else {
             let reason = Some("no person has this ID number");
             let (home, name, person, version) = (String::new(), String::new(), String::new(), "none".to_owned());
-            return Self { category: None, reason, home, name, person, version, read: read_at };
+            return Self { category: None, reason, home, name, person, version, read_at };
         };
         let (found, reason) = determine_category(&records.facts, day);
         let tags: String = applicable_facts(&records.facts, day).map(|fact| fact.mark.as_str()).collect();
         let version = format!("s{}", unlike_numbers(&Sha256::digest(tags.as_bytes())[..8]));
         let (category, home) = found.map_or((None, String::new()), |(category, home)| (Some(category), home.to_owned()));
-        Self { category, reason, home, name: records.name.clone(), person: records.person.clone(), version, read: read_at }
+        Self { category, reason, home, name: records.name.clone(), person: records.person.clone(), version, read_at }
     }
 }
 

@@ -165,7 +165,7 @@ mod tests {
         }
     }
 
-    fn foremost(facts: &[EligibilityFact], day: Date) -> Option<&'static str> {
+    fn top_category(facts: &[EligibilityFact], day: Date) -> Option<&'static str> {
         determine_category(facts, day).0.map(|(category, _)| category)
     }
 
@@ -178,7 +178,7 @@ mod tests {
             let case =
                 json!({ "category": "RD", "status": "TERMINATED", "apply_date": applied, "history": history, seen: value });
             let facts = [fact("assistance-case", true, case)];
-            [date!(2017 - 07 - 31), date!(2017 - 08 - 01)].map(|day| foremost(&facts, day).is_some())
+            [date!(2017 - 07 - 31), date!(2017 - 08 - 01)].map(|day| top_category(&facts, day).is_some())
         };
         assert_eq!(ended("2017-07-01", "granted", json!(null)), [true; 2]);
         assert_eq!(ended("2017-07-01", "granted", json!(false)), [false; 2]);
@@ -194,7 +194,7 @@ mod tests {
             for (name, value) in more.as_object().into_iter().flatten() {
                 body[name] = value.clone();
             }
-            foremost(&[fact("assistance-case", false, body)], day)
+            top_category(&[fact("assistance-case", false, body)], day)
         };
         assert_eq!(dibao("IN_BENEFIT", json!({})), Some("DB"));
         assert_eq!(dibao("IN_BENEFIT", json!({ "begin_month": "201708" })), None);
@@ -261,9 +261,9 @@ mod tests {
         ] {
             let mut facts = [fact("assistance-case", true, body)];
             let days = [date!(2017 - 06 - 30), date!(2017 - 07 - 01), date!(2017 - 07 - 31), date!(2017 - 08 - 01)];
-            assert_eq!(days.map(|day| foremost(&facts, day)), [Some("TK"); 4]);
+            assert_eq!(days.map(|day| top_category(&facts, day)), [Some("TK"); 4]);
             facts[0].deleted_on = Some("2017-08-01".to_owned());
-            assert_eq!(days.map(|day| foremost(&facts, day)), [None, Some("TK"), Some("TK"), None]);
+            assert_eq!(days.map(|day| top_category(&facts, day)), [None, Some("TK"), Some("TK"), None]);
         }
     }
 
@@ -274,7 +274,7 @@ mod tests {
         let steps = json!([{ "step": "SUBMITTED", "at": "2016-01-05T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-20T09:00:00+08:00" }]);
         let dibao = json!({ "category": "RD", "status": "TERMINATED", "apply_date": "2016-01-05", "history": steps });
         let facts = [tekun, dibao].map(|body| fact("assistance-case", true, body));
-        assert_eq!([date!(2017 - 06 - 30), date!(2017 - 07 - 01)].map(|day| foremost(&facts, day)), [Some("DB"), Some("TK")]);
+        assert_eq!([date!(2017 - 06 - 30), date!(2017 - 07 - 01)].map(|day| top_category(&facts, day)), [Some("DB"), Some("TK")]);
     }
 
     /// A veteran who died in hospital may be registered after the allowance has ended.
@@ -282,10 +282,10 @@ mod tests {
     fn an_allowance_applies_until_its_recorded_end() {
         let facts =
             [fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "ended", "ended_on": "2017-07-03" }))];
-        assert_eq!([date!(2017 - 07 - 02), date!(2017 - 07 - 03)].map(|day| foremost(&facts, day)), [Some("YF"), None]);
+        assert_eq!([date!(2017 - 07 - 02), date!(2017 - 07 - 03)].map(|day| top_category(&facts, day)), [Some("YF"), None]);
         let adopted = json!({ "kind": "ORPHAN", "status": "ended", "to_month": "203301", "ended_on": "2017-07-03" });
         let facts = [fact("welfare-entitlement", true, adopted)];
-        assert_eq!([date!(2017 - 07 - 31), date!(2017 - 08 - 01)].map(|day| foremost(&facts, day)), [Some("TK"), None]);
+        assert_eq!([date!(2017 - 07 - 31), date!(2017 - 08 - 01)].map(|day| top_category(&facts, day)), [Some("TK"), None]);
     }
 
     #[test]
@@ -296,21 +296,21 @@ mod tests {
             fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "active" })),
             fact("assistance-case", false, benefit("LI")),
         ];
-        assert_eq!((foremost(&facts[..1], day), foremost(&facts, day)), (Some("YF"), Some("LI")));
+        assert_eq!((top_category(&facts[..1], day), top_category(&facts, day)), (Some("YF"), Some("LI")));
         facts.push(fact("assistance-case", false, benefit("UD")));
-        assert_eq!(foremost(&facts, day), Some("DB"));
+        assert_eq!(top_category(&facts, day), Some("DB"));
         // Tekun support applies to a person, not to the household.
         facts.push(fact("assistance-case", false, benefit("TK")));
-        assert_eq!(foremost(&facts, day), Some("DB"));
+        assert_eq!(top_category(&facts, day), Some("DB"));
         facts.push(fact("assistance-case", true, benefit("TK")));
-        assert_eq!(foremost(&facts, day), Some("TK"));
+        assert_eq!(top_category(&facts, day), Some("TK"));
         facts.push(fact("funeral-record", true, json!({ "died_on": "2017-07-03" })));
-        assert_eq!(foremost(&facts, day), Some("TK"));
+        assert_eq!(top_category(&facts, day), Some("TK"));
         facts.push(fact("funeral-record", true, json!({ "died_on": "2017-07-02" })));
         assert_eq!(determine_category(&facts, day), (None, Some("the person died before this day")));
-        assert_eq!(foremost(&[], day), None);
+        assert_eq!(top_category(&[], day), None);
         let orphan = |to: &str| fact("welfare-entitlement", true, json!({ "kind": "ORPHAN", "status": "ended", "to_month": to }));
-        assert_eq!((foremost(&[orphan("201707")], day), foremost(&[orphan("201706")], day)), (Some("TK"), None));
-        assert_eq!(foremost(&[orphan("")], day), None, "it ended on an unknown date");
+        assert_eq!((top_category(&[orphan("201707")], day), top_category(&[orphan("201706")], day)), (Some("TK"), None));
+        assert_eq!(top_category(&[orphan("")], day), None, "it ended on an unknown date");
     }
 }

@@ -21,35 +21,37 @@ pub(super) const CHAIN: &str = "console";
 /// An action that an officer takes on an alert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlertAction {
-    Take,
-    Hand,
+    Claim,
+    Delegate,
     Close,
-    SetAside,
-    OpenAgain,
+    Suppress,
+    Reopen,
 }
 
 impl AlertAction {
     pub fn parse(text: &str) -> Option<Self> {
-        [Self::Take, Self::Hand, Self::Close, Self::SetAside, Self::OpenAgain].into_iter().find(|action| action.as_str() == text)
+        [Self::Claim, Self::Delegate, Self::Close, Self::Suppress, Self::Reopen]
+            .into_iter()
+            .find(|action| action.as_str() == text)
     }
 
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Take => "taken",
-            Self::Hand => "handed",
+            Self::Claim => "taken",
+            Self::Delegate => "handed",
             Self::Close => "closed",
-            Self::SetAside => "suppressed",
-            Self::OpenAgain => "opened",
+            Self::Suppress => "suppressed",
+            Self::Reopen => "opened",
         }
     }
 
     /// Returns the states from which the action is allowed, as an SQL list, and the resulting state.
-    fn steps(self) -> (&'static str, &'static str) {
+    fn transition(self) -> (&'static str, &'static str) {
         match self {
-            Self::Take | Self::Hand => ("('open')", "open"),
+            Self::Claim | Self::Delegate => ("('open')", "open"),
             Self::Close => ("('open')", "closed"),
-            Self::SetAside => ("('open')", "suppressed"),
-            Self::OpenAgain => ("('closed', 'suppressed')", "open"),
+            Self::Suppress => ("('open')", "suppressed"),
+            Self::Reopen => ("('closed', 'suppressed')", "open"),
         }
     }
 }
@@ -78,7 +80,7 @@ pub async fn history(store: &Store, keys: &Keys, id: &str) -> Result<Vec<AlertHi
 
 /// An action to apply, with the officer and a note. For a delegation, `to` is the township's code prefix.
 pub struct ActionRequest<'a> {
-    pub deed: AlertAction,
+    pub action: AlertAction,
     pub officer: &'a str,
     pub to: &'a str,
     pub note: &'a str,
@@ -108,7 +110,7 @@ pub async fn suppress(store: &Store, keys: Option<&Keys>, id: &str, officer: &st
     match task(store, id).await {
         Ok(found) if found.state == "open" => {
             let Some(keys) = keys else { return suppress_without_audit(store, id, note).await.map_err(|error| error.fault()) };
-            apply_action(store, keys, &found, &ActionRequest { deed: AlertAction::SetAside, officer, to: "", note })
+            apply_action(store, keys, &found, &ActionRequest { action: AlertAction::Suppress, officer, to: "", note })
                 .await
                 .map(|()| true)
         }
@@ -134,11 +136,11 @@ async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
 }
 
 async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionRequest<'_>) -> Result<bool, Error> {
-    let ((from, to), now) = (request.deed.steps(), clock::millis());
-    let (officer, delegated_to) = match request.deed {
-        AlertAction::Take => (request.officer, task.handed.as_str()),
-        AlertAction::Hand => ("", request.to),
-        _ => (task.officer.as_str(), task.handed.as_str()),
+    let ((from, to), now) = (request.action.transition(), clock::millis());
+    let (officer, delegated_to) = match request.action {
+        AlertAction::Claim => (request.officer, task.delegated_to.as_str()),
+        AlertAction::Delegate => ("", request.to),
+        _ => (task.officer.as_str(), task.delegated_to.as_str()),
     };
     let note = redact_numbers(request.note);
     let sql = format!(
@@ -146,7 +148,7 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
          WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
     );
     let mut tx = store.begin().await?;
-    if matches!(request.deed, AlertAction::Close | AlertAction::SetAside) && !has_same_causes(&mut tx, task).await? {
+    if matches!(request.action, AlertAction::Close | AlertAction::Suppress) && !has_same_causes(&mut tx, task).await? {
         return Ok(false);
     }
     let id = Arg::from(task.id.as_str());
@@ -158,7 +160,7 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
         now.into(),
         note.as_str().into(),
         task.officer.as_str().into(),
-        task.handed.as_str().into(),
+        task.delegated_to.as_str().into(),
     ];
     if tx.execute(&sql, &args).await? == 0 {
         return Ok(false);
@@ -166,8 +168,8 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
     let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
                SELECT $1, COALESCE(MAX(seq), 0) + 1, CAST($2 AS BIGINT), $3, $4, $5 FROM alert_act WHERE alert_id = $1";
     let sealed = keys.seal(request.note.as_bytes());
-    tx.execute(sql, &[id, now.into(), request.officer.into(), request.deed.as_str().into(), sealed.into()]).await?;
-    let body: Value = json!({"decision": request.deed.as_str(), "alert": task.id, "rule": task.rule, "by": request.officer,
+    tx.execute(sql, &[id, now.into(), request.officer.into(), request.action.as_str().into(), sealed.into()]).await?;
+    let body: Value = json!({"decision": request.action.as_str(), "alert": task.id, "rule": task.rule, "by": request.officer,
         "to": request.to, "reason": note});
     let entry = Entry {
         kind: Kind::Decided,
@@ -206,7 +208,7 @@ mod tests {
         alert(&store, "a", "220105000000").await;
         alert(&store, "b", "220202000000").await;
         let of = async |division: &str| {
-            let tasks = AlertFilter::open(division).page(&store, AlertOrder::LastDay, false, 0..9).await.unwrap();
+            let tasks = AlertFilter::open(division).page(&store, AlertOrder::DueDate, false, 0..9).await.unwrap();
             tasks.into_iter().map(|task| task.id).collect::<Vec<_>>()
         };
         assert_eq!((of("").await.len(), of("2201").await, of("220105001").await.len()), (2, vec!["a".to_owned()], 0));
@@ -216,10 +218,10 @@ mod tests {
         );
         let day = store.read("SELECT due_on, at FROM alert WHERE id = 'a'", &[]).await.unwrap();
         assert_eq!(day[0].text(0), due_date("high", day[0].int(1)));
-        let request = |action, to| ActionRequest { deed: action, officer: "li.wei", to, note: "核对 220171197001010053" };
+        let request = |action, to| ActionRequest { action, officer: "li.wei", to, note: "核对 220171197001010053" };
         let first = task(&store, "a").await.unwrap();
-        apply_action(&store, &keys, &first, &request(AlertAction::Take, "")).await.unwrap();
-        let second = ActionRequest { officer: "wang.fang", ..request(AlertAction::Take, "") };
+        apply_action(&store, &keys, &first, &request(AlertAction::Claim, "")).await.unwrap();
+        let second = ActionRequest { officer: "wang.fang", ..request(AlertAction::Claim, "") };
         assert_eq!(
             apply_action(&store, &keys, &first, &second).await.unwrap_err().code,
             ALERT_CONFLICT,
@@ -227,7 +229,7 @@ mod tests {
         );
         let claimed = task(&store, "a").await.unwrap();
         assert_eq!(claimed.officer, "li.wei");
-        apply_action(&store, &keys, &claimed, &request(AlertAction::Hand, "220105001")).await.unwrap();
+        apply_action(&store, &keys, &claimed, &request(AlertAction::Delegate, "220105001")).await.unwrap();
         assert_eq!(of("220105001").await, ["a"], "the township sees the alert that was delegated to it");
         let delegated_to = async |division: &str| {
             let found = versions::facts::alert::Alert { id: "a".to_owned(), division: division.to_owned(), ..Default::default() };

@@ -28,18 +28,18 @@ pub(super) async fn invalidate_running_batches(tx: &mut Tx) -> Result<(), Error>
 }
 
 pub(super) struct BatchResult {
-    pub turn: i64,
+    pub revision: i64,
     pub reopened: Vec<String>,
     pub alerts: Vec<Alert>,
     pub gone: Vec<String>,
     /// Objects with an open `NUMBER_NOT_USED` alert.
-    pub unfound: Rows,
+    pub unmatched: Rows,
     /// Rows of each fact's object ID, old due time and new due time.
-    pub done: Arg,
+    pub evaluated: Arg,
     /// True if every fact could be decrypted.
-    pub is_whole: bool,
+    pub all_decrypted: bool,
     /// True if the batch was expensive: it read a crowd, and fewer than a tenth of its facts had changed.
-    pub is_dear: bool,
+    pub is_expensive: bool,
 }
 
 impl BatchResult {
@@ -47,17 +47,17 @@ impl BatchResult {
     ///
     /// Saves nothing if another result was saved since this batch began. That result may be based on newer facts, and this
     /// result would undo it without leaving anything due.
-    pub async fn file(self, store: &Store) -> Result<bool, Error> {
+    pub async fn save(self, store: &Store) -> Result<bool, Error> {
         let mut tx = store.begin().await?;
-        if tx.execute(&format!("{NEXT_REVISION} WHERE identity_turn.turn = $1"), &[self.turn.into()]).await? == 0 {
+        if tx.execute(&format!("{NEXT_REVISION} WHERE identity_turn.turn = $1"), &[self.revision.into()]).await? == 0 {
             return Ok(false);
         }
         alert::prepare_reopening(&mut tx, self.reopened.iter().collect()).await?;
         alert::file(&mut tx, &self.alerts).await?;
         alert::mark_gone(&mut tx, &self.gone).await?;
-        alert::resolve_unmatched_id_alerts(&mut tx, self.unfound).await?;
+        alert::resolve_unmatched_id_alerts(&mut tx, self.unmatched).await?;
         let skip_locked = if tx.backend() == Backend::Postgres { SKIP_LOCKED_FACTS } else { "" };
-        let marked = tx.execute(&format!("{MARK_EVALUATED}{skip_locked}"), &[self.done]).await?;
+        let marked = tx.execute(&format!("{MARK_EVALUATED}{skip_locked}"), &[self.evaluated]).await?;
         tx.commit().await?;
         Ok(marked > 0)
     }

@@ -45,7 +45,7 @@ pub(super) async fn merge_with_stored(
     for row in store.read(sql, &[ids.into()]).await? {
         let Some(alert) = found.alerts.get_mut(row.str(0)) else { continue };
         let stored = serde_json::from_str::<Value>(row.str(2)).unwrap_or_default();
-        let is_new = |cause: &Value| !contains_cause(&stored, cause) && came_since(batch, cause, row.int(3));
+        let is_new = |cause: &Value| !contains_cause(&stored, cause) && is_new_since(batch, cause, row.int(3));
         match row.str(1) {
             "gone" => {}
             "closed" if each(&alert.evidence).any(is_new) => {
@@ -66,7 +66,7 @@ fn reopening(rules: &[Rule], found: &Findings) -> Rows {
 
 /// Returns whether the alert's rule sets `reopens`.
 pub(super) fn accumulates_causes(rules: &[Rule], alert: &Alert) -> bool {
-    rules.iter().any(|rule| rule.form.reopens && rule.form.id == alert.rule)
+    rules.iter().any(|rule| rule.definition.reopens && rule.definition.id == alert.rule)
 }
 
 /// Returns a digest of the set of causes in JSON evidence.
@@ -78,7 +78,7 @@ pub(super) fn digest(evidence: &str) -> String {
 
 /// Returns whether a cause's record is too new for the rules to have shown it before the alert was closed. This is needed
 /// because alerts from earlier releases do not list all their causes.
-fn came_since(batch: &FactBatch, cause: &Value, closed_at: i64) -> bool {
+fn is_new_since(batch: &FactBatch, cause: &Value, closed_at: i64) -> bool {
     let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
     since.any(|fact| is_of(cause, fact))
 }

@@ -14,7 +14,7 @@ use super::{
     TOO_MANY_FACTS,
     batch_result::{self, BatchResult},
     causes,
-    evaluate::{MOST_STEPS, evaluate_unit},
+    evaluate::{MAX_STEPS, evaluate_unit},
     gather::{FactBatch, due_of_crowds, due_of_same_persons, gather, gather_around},
     pages::FactPages,
     rule::Rule,
@@ -61,7 +61,7 @@ pub struct RuleEngine {
 
 impl RuleEngine {
     pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
-        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MOST_STEPS }
+        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MAX_STEPS }
     }
 
     /// Evaluates changed facts until cancelled.
@@ -112,8 +112,8 @@ impl RuleEngine {
         self.follow_merges().await?;
         self.follow_splits().await?;
         let Some(result) = self.evaluate_due().await? else { return Ok(None) };
-        let BatchResult { is_whole: all_decrypted, is_dear: is_expensive, .. } = result;
-        if !result.file(&self.store).await? {
+        let BatchResult { all_decrypted, is_expensive, .. } = result;
+        if !result.save(&self.store).await? {
             tokio::time::sleep(CONFLICT_PAUSE).await;
         }
         if all_decrypted { Ok(Some(is_expensive)) } else { Err(sealed::decryption_error()) }
@@ -146,8 +146,9 @@ impl RuleEngine {
         let (gone, unmatched) = self.resolved_alerts(&batch, &objects, &reopened, &mut found).await?;
         // Facts that cannot be decrypted go to the back of the queue, so that they block nothing else.
         let now = clock::millis();
-        let evaluated = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
-        let all_decrypted = batch.shut.is_empty();
+        let evaluated =
+            Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.undecryptable.contains(object) { now } else { 0 })));
+        let all_decrypted = batch.undecryptable.is_empty();
         let is_expensive =
             batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
         for (rule, fault) in &found.failed {
@@ -155,14 +156,14 @@ impl RuleEngine {
             record::upkeep_failed("supervision");
         }
         Ok(Some(BatchResult {
-            turn: revision,
+            revision,
             reopened,
             alerts: found.alerts.into_values().collect(),
             gone,
-            unfound: unmatched,
-            done: evaluated,
-            is_whole: all_decrypted,
-            is_dear: is_expensive,
+            unmatched,
+            evaluated,
+            all_decrypted,
+            is_expensive,
         }))
     }
 
@@ -210,7 +211,8 @@ impl RuleEngine {
         let evaluated = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
         let mut open = self.store.read(sql, &[Arg::rows(evaluated)]).await?;
         open.retain(|row| row.str(3) == "open" || reopened.iter().any(|id| id == row.str(0)));
-        let is_evaluated = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
+        let is_evaluated =
+            |rule: &str| self.rules.iter().any(|known| known.definition.id == rule) && !found.failed.contains_key(rule);
         // Recheck alerts that accumulate causes too. A cause may no longer apply, such as a namesake's death, and part of a
         // household is not enough to tell.
         let needs_recheck = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::accumulates_causes(&self.rules, alert));
@@ -220,7 +222,7 @@ impl RuleEngine {
             let objects: Vec<String> = candidates.iter().map(|row| row.text(2)).collect();
             let all = gather_around(&self.store, &self.keys, &objects).await?;
             let rechecked = self.evaluate_batch(&all);
-            candidates.retain(|row| !all.shut.contains(row.str(2)));
+            candidates.retain(|row| !all.undecryptable.contains(row.str(2)));
             // An alert that still holds is updated to its current causes.
             let holding = candidates
                 .iter()
@@ -229,7 +231,7 @@ impl RuleEngine {
             found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
             candidates.retain(|row| {
                 let holds = found.alerts.contains_key(row.str(0)) || rechecked.alerts.contains_key(row.str(0));
-                !holds && !rechecked.failed.contains_key(row.str(1)) && !rechecked.unjudged.contains(row.str(0))
+                !holds && !rechecked.failed.contains_key(row.str(1)) && !rechecked.skipped.contains(row.str(0))
             });
         }
         let unmatched: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();
@@ -245,22 +247,21 @@ impl RuleEngine {
         let mut pages = FactPages::default();
         while let Some(page) = pages.next(&self.store).await? {
             let batch = gather(&self.store, &self.keys, &page.persons, &page.objects).await?;
-            if !batch.shut.is_empty() {
+            if !batch.undecryptable.is_empty() {
                 return Err(sealed::decryption_error());
             }
             let found = self.evaluate_batch(&batch);
-            all.looked += found.looked;
-            all.asked += found.asked;
+            all.evaluated += found.evaluated;
+            all.condition_runs += found.condition_runs;
             all.failed.extend(found.failed);
-            all.unjudged.extend(found.unjudged);
+            all.skipped.extend(found.skipped);
             for (id, alert) in found.alerts {
                 all.alerts.entry(id).or_insert(alert);
             }
         }
         // Report this as an error, because a CLI command has no log.
-        if !all.unjudged.is_empty() {
-            let message =
-                format!("{} records were skipped because the step budget for their persons ran out", all.unjudged.len());
+        if !all.skipped.is_empty() {
+            let message = format!("{} records were skipped because the step budget for their persons ran out", all.skipped.len());
             let hint = "make the condition scan fewer facts, for example with `sharing` or `pairwise`";
             all.failed.insert(String::new(), Fault::new(TOO_MANY_FACTS, message).hint(hint));
         }
@@ -277,7 +278,7 @@ impl RuleEngine {
         while let Some(page) = pages.next(&self.store).await? {
             page.make_due(&self.store).await?;
             match self.drain().await {
-                Ok(()) | Err(Error::Unfit(_) | Error::Taken(_)) => {}
+                Ok(()) | Err(Error::Incompatible(_) | Error::Conflict(_)) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -299,7 +300,7 @@ impl RuleEngine {
                 .filter(|fact| !fact.deleted)
                 .map(|fact| fact.dataset.as_str())
                 .collect();
-            let rules: Vec<&Rule> = self.rules.iter().filter(|rule| present.contains(rule.form.of.as_str())).collect();
+            let rules: Vec<&Rule> = self.rules.iter().filter(|rule| present.contains(rule.definition.of.as_str())).collect();
             if !rules.is_empty() {
                 evaluate_unit(&rules, batch, unit, self.steps, &mut runtime, &mut found);
             }

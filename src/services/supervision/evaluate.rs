@@ -23,9 +23,9 @@ use versions::facts::alert::{Alert, id_of};
 const MAX_EVIDENCE: usize = 10;
 /// The VRL step budget for one rule on one person, which takes tens of seconds. Thousands of cases against thousands of
 /// settlements would otherwise block everyone else for an hour.
-pub(super) const MOST_STEPS: u64 = 200_000_000;
+pub(super) const MAX_STEPS: u64 = 200_000_000;
 /// The largest amount that a record can have, in fen: ten digits before the decimal point.
-const MOST_FEN: u64 = 999_999_999_999;
+const MAX_FEN: u64 = 999_999_999_999;
 
 /// The alerts, errors and counts from evaluating rules.
 #[derive(Debug, Default)]
@@ -34,11 +34,11 @@ pub struct Findings {
     /// The first error of each rule whose condition failed.
     pub failed: BTreeMap<String, Fault>,
     /// The alert IDs of records that were skipped because the rule's step budget ran out. Their result is unknown.
-    pub unjudged: BTreeSet<String>,
+    pub skipped: BTreeSet<String>,
     /// Number of records evaluated.
-    pub looked: usize,
+    pub evaluated: usize,
     /// Number of times that a condition was run.
-    pub asked: usize,
+    pub condition_runs: usize,
 }
 
 /// Evaluates the rules against one person's facts, with a budget of `steps` for each rule.
@@ -56,21 +56,21 @@ pub(super) fn evaluate_unit(
         all.by_dataset.entry(&fact.dataset).or_default().push(view);
     }
     let indexes = facts.iter().enumerate().map(|(index, (fact, _))| (fact.object_id.as_str(), index)).collect();
-    let mut evaluator = UnitEvaluator { unit, facts: &facts, places: indexes, runtime, found, last_step: 0 };
+    let mut evaluator = UnitEvaluator { unit, facts: &facts, indexes, runtime, found, last_step: 0 };
     for rule in rules {
         let mut open: Vec<&FactView<'_>> =
-            facts.iter().filter(|(fact, _)| fact.dataset == rule.form.of && !fact.deleted).collect();
+            facts.iter().filter(|(fact, _)| fact.dataset == rule.definition.of && !fact.deleted).collect();
         // Evaluate new records first. If the budget runs out, the others have been evaluated before.
         open.sort_by_key(|(fact, _)| !fact.is_new);
-        evaluator.found.looked += open.len();
+        evaluator.found.evaluated += open.len();
         evaluator.last_step = evaluator.runtime.steps().saturating_add(steps);
-        if rule.form.pairwise {
-            for mut sample in all.samples(&rule.form.of) {
+        if rule.definition.pairwise {
+            for mut sample in all.samples(&rule.definition.of) {
                 evaluator.evaluate_records(rule, &mut sample, &mut open);
             }
         }
         let skipped = evaluator.evaluate_records(rule, &mut all, &mut open);
-        evaluator.leave_out(rule, &skipped);
+        evaluator.record_skipped(rule, &skipped);
     }
 }
 
@@ -79,7 +79,7 @@ struct UnitEvaluator<'a> {
     unit: &'a PersonFacts,
     facts: &'a [FactView<'a>],
     /// The index in `facts` of each object ID.
-    places: FxHashMap<&'a str, usize>,
+    indexes: FxHashMap<&'a str, usize>,
     runtime: &'a mut MapRuntime,
     found: &'a mut Findings,
     /// The runtime's step count at which the current rule's budget is exhausted.
@@ -99,7 +99,7 @@ impl UnitEvaluator<'_> {
         // which may be thousands.
         let mut results: FxHashMap<String, Option<Value>> = FxHashMap::default();
         let mut sharers = if open.is_empty() { None } else { SharingIndex::among(view, rule) };
-        let shared = |record: &Value| rule.form.sharing.iter().flat_map(|by| by.of(record)).collect::<String>();
+        let shared = |record: &Value| rule.definition.sharing.iter().flat_map(|by| by.of(record)).collect::<String>();
         if sharers.is_some() {
             open.sort_by_cached_key(|(_, record)| shared(record));
         }
@@ -117,7 +117,7 @@ impl UnitEvaluator<'_> {
             let Some(evidence) = results.entry(cache_key).or_insert_with(run) else { return true };
             let alert = alert_of(rule, fact, self.unit, evidence.clone());
             let first = self.found.alerts.entry(alert.id.clone()).or_insert(alert);
-            if rule.form.reopens {
+            if rule.definition.reopens {
                 causes::join(&mut first.evidence, evidence);
             }
             false
@@ -125,21 +125,21 @@ impl UnitEvaluator<'_> {
         skipped
     }
 
-    fn leave_out(&mut self, rule: &Rule, skipped: &[&LoadedFact]) {
+    fn record_skipped(&mut self, rule: &Rule, skipped: &[&LoadedFact]) {
         let Some(first) = skipped.first() else { return };
-        let (object, event_id, records) = (rule.form.id.as_str(), first.event_id.as_str(), skipped.len());
+        let (object, event_id, records) = (rule.definition.id.as_str(), first.event_id.as_str(), skipped.len());
         tracing::warn!(code = %TOO_MANY_FACTS, object, event_id, records, "a rule skipped some records of a person who has too many");
-        self.found.looked -= records;
-        self.found.unjudged.extend(skipped.iter().map(|fact| id_of(object, &fact.object_id)));
+        self.found.evaluated -= records;
+        self.found.skipped.extend(skipped.iter().map(|fact| id_of(object, &fact.object_id)));
     }
 
     /// Runs the condition on one record, and returns the evidence if it matches.
     fn run_condition(&mut self, rule: &Rule, view: &mut ConditionFacts<'_>, fact: &Value) -> Option<Value> {
-        self.found.asked += 1;
+        self.found.condition_runs += 1;
         match view.input_for(rule, &self.unit.person, fact).and_then(|input| rule.evaluate(self.runtime, input)) {
             Ok(hit) => hit.map(|hit| self.evidence_of(rule, &hit)),
             Err(fault) => {
-                self.found.failed.entry(rule.form.id.clone()).or_insert(fault);
+                self.found.failed.entry(rule.definition.id.clone()).or_insert(fault);
                 None
             }
         }
@@ -150,15 +150,15 @@ impl UnitEvaluator<'_> {
     fn evidence_of(&self, rule: &Rule, hit: &[Value]) -> Value {
         let named: BTreeSet<usize> = if hit.is_empty() {
             (0..self.facts.len())
-                .filter(|index| rule.form.evidence.contains(&self.facts[*index].0.dataset))
+                .filter(|index| rule.definition.evidence.contains(&self.facts[*index].0.dataset))
                 .take(causes::MAX_CAUSES)
                 .collect()
         } else {
-            hit.iter().filter_map(|shown| self.places.get(shown["id"].as_str()?).copied()).collect()
+            hit.iter().filter_map(|shown| self.indexes.get(shown["id"].as_str()?).copied()).collect()
         };
         named
             .into_iter()
-            .take(if rule.form.reopens { causes::MAX_CAUSES } else { MAX_EVIDENCE })
+            .take(if rule.definition.reopens { causes::MAX_CAUSES } else { MAX_EVIDENCE })
             .map(|index| self.facts[index].0)
             .map(|fact| json!({ "dataset": fact.dataset, "system": fact.system, "subject": fact.subject, "event_id": fact.event_id }))
             .collect()
@@ -167,9 +167,9 @@ impl UnitEvaluator<'_> {
 
 fn alert_of(rule: &Rule, fact: &LoadedFact, unit: &PersonFacts, evidence: Value) -> Alert {
     Alert {
-        id: id_of(&rule.form.id, &fact.object_id),
-        rule: rule.form.id.clone(),
-        severity: json!(rule.form.severity).as_str().unwrap_or_default().to_owned(),
+        id: id_of(&rule.definition.id, &fact.object_id),
+        rule: rule.definition.id.clone(),
+        severity: json!(rule.definition.severity).as_str().unwrap_or_default().to_owned(),
         owner: rule.owner_of(&fact.division),
         state: "open".to_owned(),
         person_key: unit.person.clone(),
@@ -180,7 +180,7 @@ fn alert_of(rule: &Rule, fact: &LoadedFact, unit: &PersonFacts, evidence: Value)
         object_id: fact.object_id.clone(),
         event_id: fact.event_id.clone(),
         evidence,
-        amount: rule.form.amount.as_deref().map_or(0, |field| fen(&fact.body[field])),
+        amount: rule.definition.amount.as_deref().map_or(0, |field| fen(&fact.body[field])),
         at: 0,
         reason: String::new(),
     }
@@ -189,7 +189,7 @@ fn alert_of(rule: &Rule, fact: &LoadedFact, unit: &PersonFacts, evidence: Value)
 /// Converts an amount to fen. Invalid and oversized values count as 0, because they could overflow sums in the database.
 fn fen(amount: &Value) -> i64 {
     let amount = amount.as_str().and_then(|text| text.parse::<Decimal>().ok()).unwrap_or_default();
-    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().filter(|fen| fen.unsigned_abs() <= MOST_FEN).unwrap_or(0)
+    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().filter(|fen| fen.unsigned_abs() <= MAX_FEN).unwrap_or(0)
 }
 
 #[cfg(test)]

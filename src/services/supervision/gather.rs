@@ -25,7 +25,7 @@ pub(super) struct FactBatch {
     pub units: Vec<PersonFacts>,
     pub facts: Vec<LoadedFact>,
     /// Object IDs of the units that were skipped because one of their facts cannot be decrypted.
-    pub shut: FxHashSet<String>,
+    pub undecryptable: FxHashSet<String>,
 }
 
 /// Loads all facts of the persons affected by these objects, and of those objects that name no person.
@@ -91,7 +91,7 @@ async fn gather_with(
     (persons, objects): (&[String], &[String]),
     mut linked: LinkedObjects,
 ) -> Result<FactBatch, Error> {
-    let own = own(store, persons).await?;
+    let own = objects_of_persons(store, persons).await?;
     let ids: BTreeSet<&String> = own.values().flat_map(|own| &own.objects).chain(objects).collect();
     let mut links = Links::default();
     links.read(store, ids.iter().copied(), false).await?;
@@ -108,15 +108,15 @@ async fn gather_with(
         objects.iter().map(|object| (String::new(), PersonObjects { objects: vec![object.clone()], ..PersonObjects::default() }));
     let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &indexes, &links.all, &linked));
     let (undecryptable, units): (Vec<PersonFacts>, _) =
-        units.partition(|unit| unit.facts.iter().any(|(index, _)| facts[*index].is_shut));
+        units.partition(|unit| unit.facts.iter().any(|(index, _)| facts[*index].is_undecryptable));
     let undecryptable =
         undecryptable.iter().flat_map(|unit| &unit.facts).map(|(index, _)| facts[*index].object_id.clone()).collect();
-    Ok(FactBatch { units, facts, shut: undecryptable })
+    Ok(FactBatch { units, facts, undecryptable })
 }
 
 /// Returns the objects that name each person under any current or former key, including possible duplicates with the same ID
 /// number.
-async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, PersonObjects>, Error> {
+async fn objects_of_persons(store: &Store, persons: &[String]) -> Result<BTreeMap<String, PersonObjects>, Error> {
     let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
                same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
                SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
@@ -149,7 +149,7 @@ async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Link
             body["deleted_on"] = Value::String(row.text(10));
         }
         LoadedFact {
-            is_shut: is_undecryptable,
+            is_undecryptable,
             object_id: row.text(0),
             dataset: row.text(1),
             system: row.text(2),

@@ -37,7 +37,7 @@ const ACT: &str = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note)
 /// The database failed.
 pub async fn orphaned_alert_counts(store: &Store, rules: &[Rule]) -> Result<Vec<(String, i64)>, Error> {
     let rows = store.read("SELECT rule, COUNT(*) FROM alert WHERE state = 'open' GROUP BY rule ORDER BY rule", &[]).await?;
-    let is_known = |id: &str| BUILT_IN_FINDINGS.contains(&id) || rules.iter().any(|rule| rule.form.id == id);
+    let is_known = |id: &str| BUILT_IN_FINDINGS.contains(&id) || rules.iter().any(|rule| rule.definition.id == id);
     Ok(rows.iter().filter(|row| !is_known(row.str(0))).map(|row| (row.text(0), row.int(1))).collect())
 }
 

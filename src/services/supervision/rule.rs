@@ -99,7 +99,7 @@ pub struct RuleDefinition {
 /// A loaded supervision rule with its lazily compiled condition.
 #[derive(Debug)]
 pub struct Rule {
-    pub form: RuleDefinition,
+    pub definition: RuleDefinition,
     file: String,
     condition: OnceLock<Result<Condition, Vec<Fault>>>,
 }
@@ -131,7 +131,7 @@ impl Rule {
             let fault = Fault::new(BAD_RULE, format!("the hub stores no facts for `{dataset}`")).in_file(file);
             return Err(vec![fault.suggest_closest(dataset, FIELDS.map(|(name, _)| name), FIELDS_DOC_HINT)]);
         }
-        let rule = Self { form: definition, file: file.to_owned(), condition: OnceLock::new() };
+        let rule = Self { definition, file: file.to_owned(), condition: OnceLock::new() };
         if BUILT_IN.iter().all(|(_, built_in)| *built_in != text) {
             rule.condition().map_err(Vec::clone)?;
         }
@@ -147,7 +147,7 @@ impl Rule {
             let message = format!("the hub stores no facts for `{dataset}`, so the condition never sees any");
             Fault::new(BAD_RULE, message).suggest_closest(dataset, FIELDS.map(|(name, _)| name), FIELDS_DOC_HINT)
         });
-        let misspelt = rule_lint::warnings(&self.form.when, &self.form.of, registry);
+        let misspelt = rule_lint::warnings(&self.definition.when, &self.definition.of, registry);
         let all = self.unknown_amount().into_iter().chain(unknown).chain(misspelt).chain(self.taken_id());
         all.map(|fault| fault.in_file(self.file.as_str())).collect()
     }
@@ -155,18 +155,18 @@ impl Rule {
     /// Warns if the rule's ID is that of a built-in finding. A rule ends all open alerts with its ID that it does not find,
     /// including the hub's own.
     fn taken_id(&self) -> Option<Fault> {
-        let id = BUILT_IN_FINDINGS.iter().find(|own| **own == self.form.id)?;
+        let id = BUILT_IN_FINDINGS.iter().find(|own| **own == self.definition.id)?;
         let message = format!("`{id}` is a built-in finding, and this rule would end its alerts");
         Some(Fault::new(BAD_RULE, message).hint("give the rule another `id`"))
     }
 
     /// Warns if `amount` names an unknown field, so that alerts would have no amount.
     fn unknown_amount(&self) -> Option<Fault> {
-        let fields = fields_of(&self.form.of)?;
-        let name = self.form.amount.as_deref().filter(|name| !name.is_empty() && !fields.contains(name))?;
+        let fields = fields_of(&self.definition.of)?;
+        let name = self.definition.amount.as_deref().filter(|name| !name.is_empty() && !fields.contains(name))?;
         let message = format!(
             "`amount` names `{name}`, which is not a stored field of `{}`, so the alerts will have no amount",
-            self.form.of
+            self.definition.of
         );
         Some(Fault::new(BAD_RULE, message).expected(format!("one of {}", fields.join(", "))).suggest_closest(
             name,
@@ -182,7 +182,7 @@ impl Rule {
 
     fn condition(&self) -> Result<&Condition, &Vec<Fault>> {
         let compile = || -> Result<Condition, Vec<Fault>> {
-            let program = Mapper::compile(&self.form.when, &self.file, &MapContext::default())
+            let program = Mapper::compile(&self.definition.when, &self.file, &MapContext::default())
                 .map_err(|faults| faults.into_iter().map(|fault| Fault { code: BAD_CONDITION, ..fault }).collect::<Vec<_>>())?;
             let (reads, reads_of) = (program.members_read("fact"), program.members_read("facts"));
             Ok(Condition { program, reads, reads_of })
@@ -223,7 +223,7 @@ impl Rule {
 
     /// Returns the code of the division responsible for an alert in `division`.
     pub fn owner_of(&self, division: &str) -> String {
-        let length = match self.form.owner {
+        let length = match self.definition.owner {
             Owner::Township => 9,
             Owner::County => 6,
             Owner::Prefecture => 4,
@@ -256,9 +256,9 @@ pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
             Err(found) => faults.extend(found),
         }
     }
-    rules.sort_by_key(|rule| (rule.form.id.len(), rule.form.id.clone()));
-    let duplicate = rules.windows(2).find(|pair| pair[0].form.id == pair[1].form.id);
-    faults.extend(duplicate.map(|pair| Fault::new(BAD_RULE, format!("two files define the rule `{}`", pair[0].form.id))));
+    rules.sort_by_key(|rule| (rule.definition.id.len(), rule.definition.id.clone()));
+    let duplicate = rules.windows(2).find(|pair| pair[0].definition.id == pair[1].definition.id);
+    faults.extend(duplicate.map(|pair| Fault::new(BAD_RULE, format!("two files define the rule `{}`", pair[0].definition.id))));
     if faults.is_empty() { Ok(rules) } else { Err(faults) }
 }
 

@@ -37,7 +37,7 @@ enum PathTarget<'a> {
     /// A field of a dataset, or a path inside that field.
     Field(&'a str, Vec<&'a str>),
     /// A field that does not exist: its parent, its name and the valid names.
-    Nothing(&'a str, &'a str, Vec<&'static str>),
+    Unknown(&'a str, &'a str, Vec<&'static str>),
 }
 
 /// Returns the deduplicated warnings for the condition of a rule on the dataset `of`.
@@ -58,7 +58,7 @@ fn warning(mention: &InputUse, of: &str, registry: &SchemaRegistry) -> Option<Fa
                 codes.extend(codes_of(registry, dataset, &path)?);
                 field = path.into_iter().rfind(|name| *name != ANY).map(|name| (dataset, name));
             }
-            PathTarget::Nothing(parent, name, known) => {
+            PathTarget::Unknown(parent, name, known) => {
                 unknown = Some((parent, name));
                 names.extend(known);
             }
@@ -79,7 +79,7 @@ fn resolve_path<'a>(path: &[&'a str], of: &'a str) -> PathTarget<'a> {
         ["fact", ref rest @ ..] => within(of, rest),
         ["facts", dataset, ANY, ref rest @ ..] => within(dataset, rest),
         [] | ["facts" | "person" | ANY, ..] => PathTarget::Any,
-        [name, ..] => PathTarget::Nothing(".", name, vec!["fact", "facts", "person"]),
+        [name, ..] => PathTarget::Unknown(".", name, vec!["fact", "facts", "person"]),
     }
 }
 
@@ -89,14 +89,14 @@ fn within<'a>(dataset: &'a str, path: &[&'a str]) -> PathTarget<'a> {
     let known: Vec<&'static str> = stored.iter().copied().chain(ADDED).chain(added).collect();
     match *path {
         [] | [ANY, ..] => PathTarget::Any,
-        [name, ..] if !known.contains(&name) => PathTarget::Nothing(dataset, name, known),
+        [name, ..] if !known.contains(&name) => PathTarget::Unknown(dataset, name, known),
         ["reversals", ANY, ref rest @ ..] => within(dataset, rest),
         ["former_holders", ANY, ref rest @ ..] => within("welfare-entitlement", rest),
         ["history", ANY, name, ..] if !matches!(name, "step" | "at" | ANY) => {
-            PathTarget::Nothing("history", name, vec!["step", "at"])
+            PathTarget::Unknown("history", name, vec!["step", "at"])
         }
         ["target", name, ..] if !matches!(name, "division_code" | "official" | ANY) => {
-            PathTarget::Nothing("target", name, vec!["division_code", "official"])
+            PathTarget::Unknown("target", name, vec!["division_code", "official"])
         }
         _ => PathTarget::Field(dataset, path.to_vec()),
     }

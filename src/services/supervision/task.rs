@@ -23,7 +23,7 @@ pub struct AlertTask {
     pub at: i64,
     pub officer: String,
     /// The code prefix of the township to which the alert was delegated, or empty.
-    pub handed: String,
+    pub delegated_to: String,
     /// The due date.
     pub due_on: String,
     /// The responsible division.
@@ -49,7 +49,7 @@ impl AlertTask {
             person_key: row.text(6),
             amount: row.int(7),
             officer: row.text(9),
-            handed: row.text(10),
+            delegated_to: row.text(10),
             owner: row.text(12),
             causes: None,
             acts: 0,

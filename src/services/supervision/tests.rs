@@ -11,12 +11,12 @@ use versions::facts::{
 };
 
 mod accounts;
-mod crowds;
-mod delivered;
-mod innocent;
-mod later;
-mod strangers;
-mod turns;
+mod built_in;
+mod false_positives;
+mod large_units;
+mod links;
+mod scheduling;
+mod updates;
 
 /// Loads the repository's schemas.
 pub(super) fn schemas() -> SchemaRegistry {
@@ -24,12 +24,12 @@ pub(super) fn schemas() -> SchemaRegistry {
 }
 
 /// A database with facts about fictional persons.
-struct World {
+struct Fixture {
     store: Store,
     _dir: TempDir,
 }
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
@@ -37,7 +37,7 @@ impl World {
     }
 
     /// Stores one record of a system as a fact about these persons.
-    async fn tell(&self, system: &str, dataset: &str, subject: &str, persons: &[&str], record: Value) {
+    async fn ingest(&self, system: &str, dataset: &str, subject: &str, persons: &[&str], record: Value) {
         let mut event = placeholder_event(b"");
         event.data.quality = serde_json::from_value(record["quality"].clone()).unwrap_or_default();
         event.source = format!("/systems/{system}");
@@ -60,7 +60,7 @@ impl World {
     }
 
     fn engine(&self, only: Option<&str>) -> RuleEngine {
-        RuleEngine::new(self.store.clone(), Keys::dry_run(), delivered::rules(only))
+        RuleEngine::new(self.store.clone(), Keys::dry_run(), built_in::rules(only))
     }
 
     /// Runs the rules and returns the open alerts as `rule subject`.
@@ -86,7 +86,7 @@ fn case(category: &str, status: &str) -> Value {
 #[test]
 fn the_shipped_rules_are_built_in() {
     let [rules, built_in] = ["../../../config/rules", "no such folder"].map(|folder| rule::load(folder.as_ref()).unwrap());
-    let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.form.id.clone()).collect::<Vec<_>>();
+    let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.definition.id.clone()).collect::<Vec<_>>();
     let shipped = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R3-living", "R7-unfiled"];
     assert_eq!(ids(&rules)[..12], shipped);
     assert_eq!(ids(&rules)[12..], ["review-wage", "review-death", "review-vehicle"]);
@@ -96,83 +96,85 @@ fn the_shipped_rules_are_built_in() {
 
 #[tokio::test]
 async fn r1_finds_payments_after_death_including_by_account() {
-    let world = World::new().await;
-    world.tell("urban-dibao", "assistance-payment", "before", &["p1"], payment("201705", "PAID", "622", "王丽")).await;
-    world.tell("urban-dibao", "assistance-payment", "after", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
-    world.tell("urban-dibao", "assistance-payment", "returned", &["p1"], payment("201706", "RETURNED", "622", "王丽")).await;
-    world.tell("fund-payment", "assistance-payment", "bank", &["account-of-p1"], payment("201707", "SENT", "622", "王丽")).await;
-    world.tell("urban-dibao", "assistance-payment", "other", &["p2"], payment("201706", "PAID", "623", "李刚")).await;
+    let world = Fixture::new().await;
+    world.ingest("urban-dibao", "assistance-payment", "before", &["p1"], payment("201705", "PAID", "622", "王丽")).await;
+    world.ingest("urban-dibao", "assistance-payment", "after", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
+    world.ingest("urban-dibao", "assistance-payment", "returned", &["p1"], payment("201706", "RETURNED", "622", "王丽")).await;
+    world
+        .ingest("fund-payment", "assistance-payment", "bank", &["account-of-p1"], payment("201707", "SENT", "622", "王丽"))
+        .await;
+    world.ingest("urban-dibao", "assistance-payment", "other", &["p2"], payment("201706", "PAID", "623", "李刚")).await;
     assert!(world.open().await.is_empty());
-    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-05-20" })).await;
+    world.ingest("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-05-20" })).await;
     assert_eq!(world.open().await, ["R1 after", "R1 bank"]);
     let found = world.engine(Some("R1")).backtest().await.unwrap();
     assert_eq!((found.alerts.len(), found.alerts.values().map(|alert| alert.amount).sum::<i64>()), (2, 96_000));
     assert!(found.failed.is_empty() && found.alerts.values().all(|alert| alert.evidence[0]["dataset"] == "funeral-record"));
     // The date of death is corrected.
-    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-08-20" })).await;
+    world.ingest("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-08-20" })).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
 async fn r2_finds_double_coverage_including_by_household() {
-    let world = World::new().await;
-    world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
+    let world = Fixture::new().await;
+    world.ingest("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
     let with_house = |mut case: Value| {
         case["household_ref"] = json!("family:7");
         case
     };
-    world.tell("rural-dibao", "assistance-case", "rd", &["p2"], with_house(case("RD", "IN_BENEFIT"))).await;
+    world.ingest("rural-dibao", "assistance-case", "rd", &["p2"], with_house(case("RD", "IN_BENEFIT"))).await;
     assert!(world.open().await.is_empty());
-    world.tell("rural-dibao", "household", "h", &["p2", "p1"], json!({ "household_ref": "family:7" })).await;
+    world.ingest("rural-dibao", "household", "h", &["p2", "p1"], json!({ "household_ref": "family:7" })).await;
     assert_eq!(world.open().await, ["R2 rd"]);
-    world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
+    world.ingest("tekun", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
 async fn r3_r4_r5_and_r7_compare_the_records_of_one_person() {
-    let world = World::new().await;
-    world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
+    let world = Fixture::new().await;
+    world.ingest("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
     let subsidy = |kind: &str| json!({ "kind": kind, "status": "active", "amount_month": "100.00" });
-    world.tell("disability-subsidy", "welfare-entitlement", "care", &["p1"], subsidy("DIS_CARE")).await;
-    world.tell("disability-subsidy", "welfare-entitlement", "fine", &["p9"], subsidy("DIS_CARE")).await;
-    world.tell("senior-allowance", "welfare-entitlement", "free", &["p1"], subsidy("SENIOR")).await;
+    world.ingest("disability-subsidy", "welfare-entitlement", "care", &["p1"], subsidy("DIS_CARE")).await;
+    world.ingest("disability-subsidy", "welfare-entitlement", "fine", &["p9"], subsidy("DIS_CARE")).await;
+    world.ingest("senior-allowance", "welfare-entitlement", "free", &["p1"], subsidy("SENIOR")).await;
     let settled =
         |category: &str| json!({ "category": category, "status": "SETTLED", "admit_date": "2017-03-01", "aid_pay": "12.34" });
-    world.tell("med-aid", "medical-settlement", "wrong", &["p1"], settled("DB")).await;
-    world.tell("med-aid", "medical-settlement", "right", &["p1"], settled("TK")).await;
+    world.ingest("med-aid", "medical-settlement", "wrong", &["p1"], settled("DB")).await;
+    world.ingest("med-aid", "medical-settlement", "right", &["p1"], settled("TK")).await;
     let mut urban = case("UD", "IN_BENEFIT");
     urban["household_ref"] = json!("family:8");
-    world.tell("urban-dibao", "assistance-case", "ud", &["p3"], urban).await;
-    world.tell("urban-dibao", "household", "h8", &["p3", "p4"], json!({ "household_ref": "family:8" })).await;
+    world.ingest("urban-dibao", "assistance-case", "ud", &["p3"], urban).await;
+    world.ingest("urban-dibao", "household", "h8", &["p3", "p4"], json!({ "household_ref": "family:8" })).await;
     let act = |day: &str| json!({ "business": "IB", "registered_at": day, "cancelled": false });
-    world.tell("marriage", "marriage-registration", "old", &["p4", "p5"], act("2016-12-31")).await;
+    world.ingest("marriage", "marriage-registration", "old", &["p4", "p5"], act("2016-12-31")).await;
     assert_eq!(world.open().await, ["R3 care", "R5 wrong"]);
-    world.tell("marriage", "marriage-registration", "new", &["p4", "p5"], act("2017-02-01")).await;
+    world.ingest("marriage", "marriage-registration", "new", &["p4", "p5"], act("2017-02-01")).await;
     let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:8" });
-    world.tell("assist-oversight", "oversight-filing", "f", &["p6"], filing).await;
+    world.ingest("assist-oversight", "oversight-filing", "f", &["p6"], filing).await;
     assert_eq!(world.open().await, ["R3 care", "R4 ud", "R5 wrong", "R7 f"]);
 }
 
 #[tokio::test]
 async fn r6_r8_r9_and_r10_check_one_record_or_one_account() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let notice = |kind: &str, to: &str| json!({ "kind": kind, "from_date": "2017-07-01", "to_date": to });
-    world.tell("disclosure", "disclosure-notice", "short", &[], notice("REVIEW", "2017-07-06")).await;
-    world.tell("disclosure", "disclosure-notice", "week", &[], notice("APPROVAL", "2017-07-07")).await;
-    world.tell("disclosure", "disclosure-notice", "list", &[], notice("LIST", "2017-07-02")).await;
+    world.ingest("disclosure", "disclosure-notice", "short", &[], notice("REVIEW", "2017-07-06")).await;
+    world.ingest("disclosure", "disclosure-notice", "week", &[], notice("APPROVAL", "2017-07-07")).await;
+    world.ingest("disclosure", "disclosure-notice", "list", &[], notice("LIST", "2017-07-02")).await;
     let org = |kind: &str| json!({ "uscc": "52220105MJ0000000X", "type": kind, "division_code": "220105000000" });
-    world.tell("social-org", "social-organization", "good", &[], org("2")).await;
-    world.tell("social-org", "social-organization", "bad", &[], org("1")).await;
+    world.ingest("social-org", "social-organization", "good", &[], org("2")).await;
+    world.ingest("social-org", "social-organization", "bad", &[], org("1")).await;
     let complaint =
         |unit: &str| json!({ "status": "ASSIGNED", "assigned_to": unit, "target": { "division_code": "220105004000" } });
-    world.tell("hotline", "complaint", "own", &[], complaint("220105004000")).await;
-    world.tell("hotline", "complaint", "above", &[], complaint("220105000000")).await;
+    world.ingest("hotline", "complaint", "own", &[], complaint("220105004000")).await;
+    world.ingest("hotline", "complaint", "above", &[], complaint("220105000000")).await;
     let mut due = payment("201706", "PAID", "622", "王丽");
     due["case_no"] = json!("220105UD20160105000007");
-    world.tell("urban-dibao", "assistance-payment", "due", &["p1"], due).await;
+    world.ingest("urban-dibao", "assistance-payment", "due", &["p1"], due).await;
     for (subject, name) in [("heard", "王莉"), ("guardian", "陈强(由监护人代领)"), ("stranger", "赵强")] {
-        world.tell("fund-payment", "assistance-payment", subject, &["a1"], payment("201706", "PAID", "622", name)).await;
+        world.ingest("fund-payment", "assistance-payment", subject, &["a1"], payment("201706", "PAID", "622", name)).await;
     }
     assert_eq!(world.open().await, ["R10 own", "R6 short", "R8 stranger", "R9 bad"]);
 }
@@ -186,8 +188,8 @@ fn grant(purpose: &str, period: &str, account: &str, name: &str) -> Value {
 
 #[tokio::test]
 async fn r1_counts_months_and_not_days() {
-    let world = World::new().await;
-    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-05-31" })).await;
+    let world = Fixture::new().await;
+    world.ingest("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-05-31" })).await;
     for (subject, system, period, status) in [
         ("may", "urban-dibao", "201705", "PAID"),
         ("june", "urban-dibao", "201706", "PAID"),
@@ -204,7 +206,7 @@ async fn r1_counts_months_and_not_days() {
         if subject.ends_with("quarter") {
             paid["quality"] = json!([{ "rule": "period-is-a-quarter", "level": "fix", "field": "period" }]);
         }
-        world.tell(system, "assistance-payment", subject, &["p1"], paid).await;
+        world.ingest(system, "assistance-payment", subject, &["p1"], paid).await;
     }
     assert_eq!(world.open().await, ["R1 again", "R1 june", "R1 rural-june", "R1 third-quarter"]);
     // Earlier releases did not store whether a period is a quarter.
@@ -215,9 +217,9 @@ async fn r1_counts_months_and_not_days() {
 
 #[tokio::test]
 async fn a_child_and_its_guardian_may_share_an_account() {
-    let world = World::new().await;
-    world.tell("urban-dibao", "assistance-payment", "child-grant", &["child"], grant("UD", "201706", "622", "陈小强")).await;
-    world.tell("tekun", "assistance-payment", "own-grant", &["guardian"], grant("TKB", "201706", "622", "赵兰")).await;
+    let world = Fixture::new().await;
+    world.ingest("urban-dibao", "assistance-payment", "child-grant", &["child"], grant("UD", "201706", "622", "陈小强")).await;
+    world.ingest("tekun", "assistance-payment", "own-grant", &["guardian"], grant("TKB", "201706", "622", "赵兰")).await;
     for (subject, purpose, name) in [
         ("child", "UD", "陈小强(由监护人赵兰代领)"),
         ("own", "TKB", "赵兰"),
@@ -226,80 +228,80 @@ async fn a_child_and_its_guardian_may_share_an_account() {
     ] {
         let mut line = payment("201706", "SENT", "622", name);
         line["purpose"] = json!(purpose);
-        world.tell("fund-payment", "assistance-payment", subject, &["account-622"], line).await;
+        world.ingest("fund-payment", "assistance-payment", subject, &["account-622"], line).await;
     }
     assert_eq!(world.open().await, ["R8 unmarked"]);
     // The child's death stops the child's money, not the guardian's.
-    world.tell("funeral", "funeral-record", "d", &["child"], json!({ "died_on": "2017-04-30" })).await;
+    world.ingest("funeral", "funeral-record", "d", &["child"], json!({ "died_on": "2017-04-30" })).await;
     assert_eq!(world.open().await, ["R1 child", "R1 child-grant", "R8 unmarked"]);
 }
 
 #[tokio::test]
 async fn r2_ignores_members_who_left_or_are_not_covered() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let household = |covered: bool| {
         let members = json!([{ "person_key": "p1", "covered": true }, { "person_key": "p2", "covered": covered }]);
         json!({ "household_ref": "family:7", "members": members })
     };
     let mut urban = case("UD", "IN_BENEFIT");
     urban["household_ref"] = json!("family:7");
-    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
-    world.tell("urban-dibao", "household", "h", &["p1", "p2"], household(true)).await;
-    world.tell("rural-dibao", "assistance-case", "rd", &["p2"], case("RD", "IN_BENEFIT")).await;
+    world.ingest("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
+    world.ingest("urban-dibao", "household", "h", &["p1", "p2"], household(true)).await;
+    world.ingest("rural-dibao", "assistance-case", "rd", &["p2"], case("RD", "IN_BENEFIT")).await;
     assert_eq!(world.open().await, ["R2 rd"]);
-    world.tell("urban-dibao", "household", "h", &["p1", "p2"], household(false)).await;
+    world.ingest("urban-dibao", "household", "h", &["p1", "p2"], household(false)).await;
     assert!(world.open().await.is_empty());
-    world.tell("urban-dibao", "household", "h", &["p1", "p2"], household(true)).await;
+    world.ingest("urban-dibao", "household", "h", &["p1", "p2"], household(true)).await;
     assert_eq!(world.open().await, ["R2 rd"]);
-    world.tell("urban-dibao", "household", "h", &["p1"], json!({ "household_ref": "family:7" })).await;
+    world.ingest("urban-dibao", "household", "h", &["p1"], json!({ "household_ref": "family:7" })).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
 async fn an_official_is_not_a_member_of_the_household_in_a_filing() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let mut rural = case("RD", "IN_BENEFIT");
     rural["certificate_no"] = json!("ND7");
     rural["history"] = json!([{ "step": "SPOT_CHECK", "at": "2016-12-01T09:00:00+08:00" }, { "step": "IN_BENEFIT", "at": "2017-01-10T09:00:00+08:00" }]);
-    world.tell("rural-dibao", "assistance-case", "relative", &["p1"], rural).await;
+    world.ingest("rural-dibao", "assistance-case", "relative", &["p1"], rural).await;
     // The official also gets benefits and married recently. Neither fact concerns the relative.
-    world.tell("urban-dibao", "assistance-case", "official", &["p2"], case("UD", "IN_BENEFIT")).await;
+    world.ingest("urban-dibao", "assistance-case", "official", &["p2"], case("UD", "IN_BENEFIT")).await;
     let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:ND7" });
-    world.tell("assist-oversight", "oversight-filing", "f", &["p2"], filing).await;
+    world.ingest("assist-oversight", "oversight-filing", "f", &["p2"], filing).await;
     let act = |business: &str, day: &str| json!({ "business": business, "registered_at": day, "cancelled": false });
-    world.tell("marriage", "marriage-registration", "m", &["p2", "p3"], act("IA", "2017-03-01")).await;
+    world.ingest("marriage", "marriage-registration", "m", &["p2", "p3"], act("IA", "2017-03-01")).await;
     assert_eq!(world.open().await, ["R4 official"]);
-    world.tell("marriage", "marriage-registration", "a", &["p2", "p3"], act("ID", "2017-04-01")).await;
+    world.ingest("marriage", "marriage-registration", "a", &["p2", "p3"], act("ID", "2017-04-01")).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
 async fn a_death_wages_or_a_vehicle_trigger_a_review() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let mut urban = case("UD", "IN_BENEFIT");
     urban["household_ref"] = json!("family:7");
-    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban.clone()).await;
-    world.tell("urban-dibao", "household", "h", &["p1", "p2"], json!({ "household_ref": "family:7" })).await;
+    world.ingest("urban-dibao", "assistance-case", "ud", &["p1"], urban.clone()).await;
+    world.ingest("urban-dibao", "household", "h", &["p1", "p2"], json!({ "household_ref": "family:7" })).await;
     let answer = |kind: &str, outcome: &str, day: &str| json!({ "kinds": [kind], "outcome": outcome, "answered_at": format!("{day}T09:00:00+08:00") });
-    world.tell("econ-verify", "asset-query", "old", &["p2"], answer("WAGE", "FOUND", "2017-01-09")).await;
-    world.tell("econ-verify", "asset-query", "none", &["p2"], answer("VEHICLE", "NONE", "2017-06-01")).await;
+    world.ingest("econ-verify", "asset-query", "old", &["p2"], answer("WAGE", "FOUND", "2017-01-09")).await;
+    world.ingest("econ-verify", "asset-query", "none", &["p2"], answer("VEHICLE", "NONE", "2017-06-01")).await;
     assert!(world.open().await.is_empty());
-    world.tell("econ-verify", "asset-query", "wage", &["p2"], answer("WAGE", "FOUND", "2017-06-01")).await;
-    world.tell("econ-verify", "asset-query", "car", &["p2"], answer("VEHICLE", "FOUND", "2017-06-01")).await;
-    world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-06-02" })).await;
+    world.ingest("econ-verify", "asset-query", "wage", &["p2"], answer("WAGE", "FOUND", "2017-06-01")).await;
+    world.ingest("econ-verify", "asset-query", "car", &["p2"], answer("VEHICLE", "FOUND", "2017-06-01")).await;
+    world.ingest("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-06-02" })).await;
     assert_eq!(world.open().await, ["review-death ud", "review-vehicle ud", "review-wage ud"]);
     // The answer is corrected to a deposit. Such answers are not stored, but the vehicle alert must still end.
-    world.tell("econ-verify", "asset-query", "car", &["p2"], answer("DEPOSIT", "FOUND", "2017-06-01")).await;
+    world.ingest("econ-verify", "asset-query", "car", &["p2"], answer("DEPOSIT", "FOUND", "2017-06-01")).await;
     assert_eq!(world.open().await, ["review-death ud", "review-wage ud"]);
     // The township has reviewed the case.
     urban["history"] = json!([{ "step": "IN_BENEFIT", "at": "2017-07-01T09:00:00+08:00" }]);
-    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
+    world.ingest("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
     assert!(world.open().await.is_empty());
 }
 
 #[tokio::test]
 async fn r5_uses_the_status_on_the_admission_date() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let begun = |day: &str| {
         let mut case = case("RD", "IN_BENEFIT");
         case["apply_date"] = json!(day);
@@ -308,12 +310,12 @@ async fn r5_uses_the_status_on_the_admission_date() {
     };
     let stay =
         |category: &str| json!({ "category": category, "status": "SETTLED", "admit_date": "2017-07-03", "aid_pay": "12.34" });
-    world.tell("rural-dibao", "assistance-case", "before", &["p1"], begun("2017-01-05")).await;
-    world.tell("rural-dibao", "assistance-case", "after", &["p2"], begun("2017-07-05")).await;
+    world.ingest("rural-dibao", "assistance-case", "before", &["p1"], begun("2017-01-05")).await;
+    world.ingest("rural-dibao", "assistance-case", "after", &["p2"], begun("2017-07-05")).await;
     // This source has no application date, only the time of the latest change.
     let mut undated = begun("2017-07-10");
     undated["history"][0]["at"] = undated["history"][1]["at"].clone();
-    world.tell("rural-dibao", "assistance-case", "undated", &["p4"], undated).await;
+    world.ingest("rural-dibao", "assistance-case", "undated", &["p4"], undated).await;
     for (subject, person, category) in [
         ("right", "p1", "DB"),
         ("below", "p1", "EP"),
@@ -322,7 +324,7 @@ async fn r5_uses_the_status_on_the_admission_date() {
         ("unknown", "p3", "DB"),
         ("since-when", "p4", "DB"),
     ] {
-        world.tell("med-aid", "medical-settlement", subject, &[person], stay(category)).await;
+        world.ingest("med-aid", "medical-settlement", subject, &[person], stay(category)).await;
     }
     assert_eq!(world.open().await, ["R5 at-discharge", "R5 below"]);
 }
@@ -330,26 +332,26 @@ async fn r5_uses_the_status_on_the_admission_date() {
 /// The tekun system dates every case from 2006, which must not make earlier benefits look wrong.
 #[tokio::test]
 async fn an_undated_case_counts_from_its_record_time() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let mut case = case("TK", "IN_BENEFIT");
     case["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
-    world.tell("tekun", "assistance-case", "tk", &["p1"], case).await;
+    world.ingest("tekun", "assistance-case", "tk", &["p1"], case).await;
     for (subject, day, month) in [("before", "2017-03-01", "201703"), ("since", "2017-07-03", "201707")] {
         let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": day, "aid_pay": "12.34" });
-        world.tell("med-aid", "medical-settlement", subject, &["p1"], stay).await;
+        world.ingest("med-aid", "medical-settlement", subject, &["p1"], stay).await;
         let care = json!({ "kind": "DIS_CARE", "status": "active", "to_month": month, "amount_month": "100.00" });
-        world.tell("disability-subsidy", "welfare-entitlement", subject, &["p1"], care).await;
+        world.ingest("disability-subsidy", "welfare-entitlement", subject, &["p1"], care).await;
     }
     assert_eq!(world.open().await, ["R3 since", "R5 since"]);
 }
 
 #[tokio::test]
 async fn flags_a_living_subsidy_that_outlasts_the_benefit() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     for (person, status, to) in [("p1", "TERMINATED", "201702"), ("p2", "TERMINATED", "201612"), ("p3", "REJECTED", "201702")] {
-        world.tell("urban-dibao", "assistance-case", person, &[person], case("UD", status)).await;
+        world.ingest("urban-dibao", "assistance-case", person, &[person], case("UD", status)).await;
         let living = json!({ "kind": "DIS_LIVING", "status": "active", "to_month": to, "amount_month": "100.00" });
-        world.tell("disability-subsidy", "welfare-entitlement", person, &[person], living).await;
+        world.ingest("disability-subsidy", "welfare-entitlement", person, &[person], living).await;
     }
     assert_eq!(world.open().await, ["R3-living p1"]);
     // A reopened alert gets a new due date.
@@ -361,10 +363,10 @@ async fn flags_a_living_subsidy_that_outlasts_the_benefit() {
 
 #[tokio::test]
 async fn a_backtest_combines_all_keys_of_a_merged_person() {
-    let world = World::new().await;
-    world.tell("s", "welfare-entitlement", "living", &["p2"], json!({ "kind": "DIS_LIVING", "status": "active" })).await;
-    world.tell("s", "assistance-case", "old", &["p2"], case("RD", "TERMINATED")).await;
-    world.tell("s", "assistance-case", "new", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let world = Fixture::new().await;
+    world.ingest("s", "welfare-entitlement", "living", &["p2"], json!({ "kind": "DIS_LIVING", "status": "active" })).await;
+    world.ingest("s", "assistance-case", "old", &["p2"], case("RD", "TERMINATED")).await;
+    world.ingest("s", "assistance-case", "new", &["p1"], case("UD", "IN_BENEFIT")).await;
     let hits = async || world.engine(Some("R3-living")).backtest().await.unwrap().alerts.len();
     assert_eq!(hits().await, 1);
     let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
@@ -375,10 +377,10 @@ async fn a_backtest_combines_all_keys_of_a_merged_person() {
 /// Otherwise it would stay at the front of the queue and block all rules.
 #[tokio::test]
 async fn a_damaged_fact_blocks_only_its_own_person() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let paid_after_death = async |person| {
-        world.tell("s", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
-        world.tell("s", "funeral-record", person, &[person], json!({ "died_on": "2017-04-30" })).await;
+        world.ingest("s", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
+        world.ingest("s", "funeral-record", person, &[person], json!({ "died_on": "2017-04-30" })).await;
     };
     paid_after_death("p1").await;
     assert_eq!(world.open().await, ["R1 p1"]);
@@ -391,9 +393,9 @@ async fn a_damaged_fact_blocks_only_its_own_person() {
 
 #[tokio::test]
 async fn reevaluates_persons_after_a_merge_or_split() {
-    let world = World::new().await;
-    world.tell("urban-dibao", "assistance-payment", "paid", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
-    world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-04-30" })).await;
+    let world = Fixture::new().await;
+    world.ingest("urban-dibao", "assistance-payment", "paid", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
+    world.ingest("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-04-30" })).await;
     assert!(world.open().await.is_empty());
     let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
     world.store.write(sql, &[]).await.unwrap();
@@ -409,21 +411,21 @@ async fn reevaluates_persons_after_a_merge_or_split() {
 /// If a whole village is paid to one account, one person's grant says nothing about the others.
 #[tokio::test]
 async fn an_account_shared_by_many_links_nobody() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     for person in 0..60 {
         let (subject, key) = (format!("grant-{person}"), format!("p{person}"));
-        world.tell("urban-dibao", "assistance-payment", &subject, &[&key], grant("UD", "201706", "622", "王丽")).await;
+        world.ingest("urban-dibao", "assistance-payment", &subject, &[&key], grant("UD", "201706", "622", "王丽")).await;
     }
-    world.tell("fund-payment", "assistance-payment", "line", &["account-622"], payment("201706", "SENT", "622", "赵强")).await;
-    world.tell("funeral", "funeral-record", "d", &["p7"], json!({ "died_on": "2017-04-30" })).await;
+    world.ingest("fund-payment", "assistance-payment", "line", &["account-622"], payment("201706", "SENT", "622", "赵强")).await;
+    world.ingest("funeral", "funeral-record", "d", &["p7"], json!({ "died_on": "2017-04-30" })).await;
     assert_eq!(world.open().await, ["R1 grant-7"]);
 }
 
 #[tokio::test]
 async fn a_suppressed_alert_keeps_its_reason_and_stays_suppressed() {
-    let world = World::new().await;
+    let world = Fixture::new().await;
     let complaint = json!({ "status": "ASSIGNED", "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
-    world.tell("hotline", "complaint", "c", &[], complaint.clone()).await;
+    world.ingest("hotline", "complaint", "c", &[], complaint.clone()).await;
     assert_eq!(world.open().await, ["R10 c"]);
     let id = alert::list(&world.store, &Filter { limit: 1, ..Filter::default() }).await.unwrap()[0].id.clone();
     let suppress = async |id: &str, reason: &str| actions::suppress(&world.store, Some(&Keys::dry_run()), id, "li", reason).await;
@@ -432,7 +434,7 @@ async fn a_suppressed_alert_keeps_its_reason_and_stays_suppressed() {
     assert_eq!(world.texts("SELECT event_id FROM ledger").await, [id.as_str()]);
     world.store.write("UPDATE alert SET state = 'open'", &[]).await.unwrap();
     assert!(actions::suppress(&world.store, None, &id, "li", "on a machine without keys").await.unwrap());
-    world.tell("hotline", "complaint", "c", &[], complaint).await;
+    world.ingest("hotline", "complaint", "c", &[], complaint).await;
     assert!(world.open().await.is_empty());
     assert_eq!(suppress("none", "no such alert").await.unwrap_err().code, super::NO_ALERT);
     assert_eq!(alert::counts(&world.store).await.unwrap(), [("R10".to_owned(), "suppressed".to_owned(), 1, 0)]);

@@ -23,7 +23,7 @@ pub(super) struct LoadedFact {
     /// True if the rules have not evaluated this version yet.
     pub is_new: bool,
     /// True if its body cannot be decrypted.
-    pub is_shut: bool,
+    pub is_undecryptable: bool,
     pub body: Value,
     /// For a case, the earlier cases that ended under the same key.
     pub earlier: Vec<Value>,
@@ -130,7 +130,7 @@ mod tests {
             deleted: false,
             at: 0,
             is_new: false,
-            is_shut: false,
+            is_undecryptable: false,
             body: Value::Null,
             earlier: Vec::new(),
             former_accounts: Vec::new(),

@@ -111,9 +111,9 @@ type FactIndex<'a> = (&'a str, usize);
 impl<'a> SharingIndex<'a> {
     /// Indexes the datasets that a rule reads. Returns `None` unless the rule sets `sharing`.
     pub fn among(all: &ConditionFacts<'a>, rule: &Rule) -> Option<Self> {
-        let mut sharers = Self { by: rule.form.sharing?, facts: FxHashMap::default(), always: Vec::new(), last: None };
+        let mut sharers = Self { by: rule.definition.sharing?, facts: FxHashMap::default(), always: Vec::new(), last: None };
         for (dataset, of_dataset) in all.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset)) {
-            let is_whole = rule.form.whole.iter().any(|whole| whole == dataset);
+            let is_whole = rule.definition.whole.iter().any(|whole| whole == dataset);
             for (index, fact) in of_dataset.iter().enumerate() {
                 if is_whole {
                     sharers.always.push((*dataset, index));

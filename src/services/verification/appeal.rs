@@ -9,7 +9,7 @@ use super::{
     NO_REQUEST, Subject,
     authorisation::{self, Refusal, RequestedScope},
     request,
-    storage::{TRIES, VerificationStore, entry},
+    storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
 use db::{Arg, Error, Row, Tx};
 use errors::{Code, Fault};
@@ -23,7 +23,7 @@ pub const NO_APPEAL: Code = Code::new(6902);
 pub const FOUR_EYES: Code = Code::new(6903);
 
 /// Maximum lengths in characters of an officer's name and of a reason.
-const LONGEST: (usize, usize) = (60, 1000);
+const MAX_CHARS: (usize, usize) = (60, 1000);
 
 /// The author and reason of an appeal.
 #[derive(Debug, Clone, Copy)]
@@ -48,15 +48,15 @@ pub async fn file_appeal(
     input: AppealInput<'_>,
 ) -> Result<String, Fault> {
     let is_valid = |text: &str, limit: usize| !text.trim().is_empty() && text.chars().count() <= limit;
-    if !is_valid(input.by, LONGEST.0) || !is_valid(input.reason, LONGEST.1) {
+    if !is_valid(input.by, MAX_CHARS.0) || !is_valid(input.reason, MAX_CHARS.1) {
         return Err(appeal_error("an appeal needs the requester's name and a reason")
-            .expected(format!("at most {} and {} characters", LONGEST.0, LONGEST.1)));
+            .expected(format!("at most {} and {} characters", MAX_CHARS.0, MAX_CHARS.1)));
     }
     let mut attempt = 1;
     loop {
         match try_file_appeal(verifications, request_no, provider, input).await {
             Ok(result) => return result,
-            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
         }
     }
@@ -67,14 +67,14 @@ pub async fn file_appeal(
 /// # Errors
 /// [`FOUR_EYES`], [`NO_APPEAL`], the authorisation is no longer valid, or the database failed.
 pub async fn decide(verifications: &VerificationStore, id: &str, by: &str, approve: bool) -> Result<usize, Fault> {
-    if by.trim().is_empty() || by.chars().count() > LONGEST.0 {
+    if by.trim().is_empty() || by.chars().count() > MAX_CHARS.0 {
         return Err(appeal_error("a decision needs the deciding officer's name"));
     }
     let mut attempt = 1;
     loop {
         match try_decide(verifications, id, by, approve).await {
             Ok(result) => return result,
-            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
         }
     }
@@ -173,7 +173,7 @@ async fn reopen(verifications: &VerificationStore, tx: &mut Tx, row: &Row) -> Re
     if let Err(Refusal(code, text)) = authorisation::check_new_request(stored.as_ref(), &wanted) {
         return Ok(Err(Fault::new(code, text)));
     }
-    let Some(source) = verifications.roll.find(&provider) else {
+    let Some(source) = verifications.providers.find(&provider) else {
         return Ok(Err(appeal_error("this provider is no longer connected")));
     };
     let due = request::due(source.answers.within, clock::today(), clock::millis());

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{
     EXPECTED_ID_NUMBER, EXPECTED_ID_TYPE, REVOKED, UNREADABLE, due, is_valid_id_number, is_valid_id_type,
-    storage::{TRIES, VerificationStore, entry},
+    storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
 use db::{Arg, Error, Row, Tx};
 use errors::Fault;
@@ -196,7 +196,7 @@ fn first(verifications: &VerificationStore, rows: &[Row]) -> Result<Option<Store
 /// next pass.
 pub async fn revoke(verifications: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
     // Retry, because a provider's lane may be updating the same queries.
-    for _ in 1..TRIES {
+    for _ in 1..MAX_ATTEMPTS {
         if let Ok(was_active) = Box::pin(try_revoke(verifications, no, by, reason)).await {
             return Ok(was_active);
         }

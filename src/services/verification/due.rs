@@ -22,9 +22,9 @@ use settings::keys::Keys;
 
 /// The `next_at` of an unscheduled query: it is new, waiting for the next file, or already in a file. A sent query that
 /// awaits another call never has this value, which is how it is found when its bank switches to files.
-pub(super) const UNTIMED: i64 = 0;
+pub(super) const UNSCHEDULED: i64 = 0;
 /// The `next_at` of a query to resend immediately. It sorts before all real times and differs from [`UNSCHEDULED`].
-pub(super) const AT_ONCE: i64 = 1;
+pub(super) const IMMEDIATELY: i64 = 1;
 
 /// A due query, with its event filtered by the provider's agreement. `event` is `None` if no agreement allows it.
 pub struct Query {
@@ -41,20 +41,20 @@ const DECRYPT_RETRY_MS: i64 = 60_000;
 pub struct DueQueries {
     queries: Vec<Query>,
     /// Numbers of the queries whose request or authorisation cannot be decrypted.
-    shut: Vec<String>,
+    undecryptable: Vec<String>,
 }
 
 impl DueQueries {
     /// Returns all queries, or an error if any could not be decrypted.
     pub fn require_all(self) -> Result<Vec<Query>, Error> {
-        if self.shut.is_empty() { Ok(self.queries) } else { Err(sealed::decryption_error()) }
+        if self.undecryptable.is_empty() { Ok(self.queries) } else { Err(sealed::decryption_error()) }
     }
 
     /// Returns the queries that could be decrypted, and postpones the others.
     pub async fn defer_undecryptable(self, verifications: &VerificationStore, now: i64) -> Result<Vec<Query>, Error> {
-        if !self.shut.is_empty() {
+        if !self.undecryptable.is_empty() {
             let sql = "UPDATE verification_query SET next_at = $2 WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
-            verifications.store.write(sql, &[Arg::rows(&self.shut), (now + DECRYPT_RETRY_MS).into()]).await?;
+            verifications.store.write(sql, &[Arg::rows(&self.undecryptable), (now + DECRYPT_RETRY_MS).into()]).await?;
             tracing::warn!(code = %sealed::UNDECRYPTABLE, "postponed queries that cannot be decrypted");
         }
         Ok(self.queries)
@@ -63,7 +63,7 @@ impl DueQueries {
 
 /// Returns whether an operator has paused this provider's partner. No query may be sent to a paused partner.
 pub async fn is_paused(verifications: &VerificationStore, provider: &str) -> Result<bool, Error> {
-    let partner = verifications.roll.find(provider).map_or(provider, |source| source.partner.as_str());
+    let partner = verifications.providers.find(provider).map_or(provider, |source| source.partner.as_str());
     control::is_paused(&verifications.store, control::PauseTarget::Partner, partner).await
 }
 
@@ -89,14 +89,14 @@ pub async fn ready(
     let mut ready = DueQueries::default();
     for row in verifications.store.read(&sql, &args).await? {
         let subjects = cache.subjects(verifications, &row).await;
-        if matches!(subjects, Err(Error::Unfit(_))) {
-            ready.shut.push(row.text(0));
+        if matches!(subjects, Err(Error::Incompatible(_))) {
+            ready.undecryptable.push(row.text(0));
             continue;
         }
         let Some(subjects) = subjects? else { continue };
         let Some(subject) = usize::try_from(row.int(1)).ok().and_then(|member| subjects.get(member)) else { continue };
         let number = row.text(0);
-        let partner = verifications.roll.find(provider).map_or(provider, |source| source.partner.as_str());
+        let partner = verifications.providers.find(provider).map_or(provider, |source| source.partner.as_str());
         let due_at = Some(clock::rfc3339_of(row.int(9))).filter(|at| !at.is_empty());
         let (as_of, round) = (row.text(4), row.int(10));
         let provider_key = if round == 0 { provider.to_owned() } else { request::appeal_provider_key(provider, round, &as_of) };
@@ -112,7 +112,7 @@ pub async fn ready(
 /// Caches authorisations and check results, so that each request is checked only once.
 #[derive(Default)]
 struct AuthorisationCache {
-    papers: BTreeMap<String, Option<StoredAuthorisation>>,
+    authorisations: BTreeMap<String, Option<StoredAuthorisation>>,
     requests: BTreeMap<String, Option<Vec<Subject>>>,
 }
 
@@ -125,12 +125,12 @@ impl AuthorisationCache {
         if !is_checked {
             let subjects: Vec<Subject> = verifications.open(&row.text(3))?;
             let authorisation_no = row.text(6);
-            let is_cached = self.papers.contains_key(&authorisation_no);
+            let is_cached = self.authorisations.contains_key(&authorisation_no);
             if !is_cached {
                 let stored = authorisation::get(verifications, &authorisation_no).await?;
-                self.papers.insert(authorisation_no.clone(), stored);
+                self.authorisations.insert(authorisation_no.clone(), stored);
             }
-            let stored = self.papers.get(&authorisation_no).and_then(Option::as_ref);
+            let stored = self.authorisations.get(&authorisation_no).and_then(Option::as_ref);
             let rejection = verdict(stored, row, (5, 7), &subjects).err();
             if let Some(Refusal(code, _)) = &rejection {
                 cancel_request(verifications, &request_no, &authorisation_no, *code).await?;
@@ -168,7 +168,7 @@ pub async fn cancel(verifications: &VerificationStore) -> Result<usize, Error> {
         let (stored, subjects): (_, Vec<Subject>) =
             match (authorisation::get(verifications, &row.text(1)).await, verifications.open(&row.text(4))) {
                 // A request that cannot be decrypted is never sent anyway.
-                (Err(Error::Unfit(_)), _) | (_, Err(Error::Unfit(_))) => continue,
+                (Err(Error::Incompatible(_)), _) | (_, Err(Error::Incompatible(_))) => continue,
                 (stored, subjects) => (stored?, subjects?),
             };
         let Err(Refusal(code, _)) = verdict(stored.as_ref(), &row, (2, 3), &subjects) else { continue };

@@ -27,7 +27,10 @@ async fn mark_withheld(verifications: &VerificationStore, agreements: &Agreement
                AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0)";
     let (in_mailbox, today) = (verifications.store.read(sql, &[now.into()]).await?, clock::today());
     let is_withheld = |row: &&Row| {
-        verifications.roll.find(row.str(1)).is_some_and(|source| agreements.excludes_queries(&source.partner, row.str(2), today))
+        verifications
+            .providers
+            .find(row.str(1))
+            .is_some_and(|source| agreements.excludes_queries(&source.partner, row.str(2), today))
     };
     let withheld: Vec<&str> = in_mailbox.iter().filter(is_withheld).map(|row| row.str(0)).collect();
     if withheld.is_empty() {

@@ -167,7 +167,7 @@ fn is_valid_id_type(id_type: &str) -> bool {
 const EXPECTED_ID_NUMBER: &str = "the number on that document. A resident ID number needs a valid check character. For other documents, use `id_type` \
      99 and at most 30 characters";
 /// Maximum length of an ID number in `asset-query`, in characters.
-const LONGEST_NUMBER: usize = 30;
+const MAX_ID_NUMBER_CHARS: usize = 30;
 
 /// Validates an ID number for its document type. With a mistyped number, providers would find nothing and the household would
 /// appear to be within its limit.
@@ -175,7 +175,7 @@ const LONGEST_NUMBER: usize = 30;
 /// It uses the schema's rule, so an 18-character number passes even if the hub does not know its county.
 fn is_valid_id_number(id_type: &str, id_number: &str) -> bool {
     let number = canonical_id_number(id_number);
-    let fits = text::visible_text(id_number).chars().count() <= LONGEST_NUMBER;
+    let fits = text::visible_text(id_number).chars().count() <= MAX_ID_NUMBER_CHARS;
     match id_type {
         "01" => formats::resident_id(&number),
         // Household registers and driving licences use the resident ID number.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    due::{self, AT_ONCE, UNTIMED},
+    due::{self, IMMEDIATELY, UNSCHEDULED},
     storage::{VerificationStore, entry},
 };
 use db::{Error, Row, Tx};
@@ -22,7 +22,7 @@ pub struct OutstandingQuery {
     pub number: String,
     pub due_at: i64,
     /// The JSON shown to the partner.
-    pub shown: Value,
+    pub json: Value,
 }
 
 /// Returns one page of a provider's unanswered queries, earliest deadline first, starting after the cursor `after`.
@@ -37,14 +37,14 @@ pub async fn list(
     let args = [provider.into(), clock::millis().into(), after.0.into(), after.1.into(), limit.into()];
     let rows = verifications.store.read(sql, &args).await?;
     let refused = refused(verifications, &rows).await?;
-    Ok(rows.iter().map(|row| owed(row, refused.get(&row.text(0)))).collect())
+    Ok(rows.iter().map(|row| outstanding_query(row, refused.get(&row.text(0)))).collect())
 }
 
-fn owed(row: &Row, refused: Option<&Value>) -> OutstandingQuery {
+fn outstanding_query(row: &Row, refused: Option<&Value>) -> OutstandingQuery {
     let delivery = row.optional_text(1).filter(|id| !id.is_empty());
     let body = json!({ "query_no": row.text(0), "delivery_id": delivery, "asked_at": clock::rfc3339_of(row.int(2)), "due_at": clock::rfc3339_of(row.int(3)),
         "refused": refused });
-    OutstandingQuery { number: row.text(0), due_at: row.int(3), shown: body }
+    OutstandingQuery { number: row.text(0), due_at: row.int(3), json: body }
 }
 
 /// Returns the latest rejection reason of each query that had an answer rejected.
@@ -102,8 +102,8 @@ pub async fn resend(
     let update = match transport {
         QueryTransport::Mailbox if due::is_paused(verifications, provider).await? => return Ok(ResendOutcome::Paused),
         QueryTransport::Mailbox => None,
-        QueryTransport::Called => Some(format!("state = 'SENT', next_at = {AT_ONCE}")),
-        QueryTransport::Files => Some(format!("state = 'CREATED', file = '', next_at = {UNTIMED}")),
+        QueryTransport::Called => Some(format!("state = 'SENT', next_at = {IMMEDIATELY}")),
+        QueryTransport::Files => Some(format!("state = 'CREATED', file = '', next_at = {UNSCHEDULED}")),
     };
     let mut tx = verifications.store.begin().await?;
     verifications.lock_ledger(&mut tx).await?;
@@ -140,5 +140,5 @@ pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> 
     tx.execute(sql, &[request.into(), (now - MIN_RESEND_INTERVAL_MS).into(), now.into()]).await?;
     let sql =
         "UPDATE verification_query SET next_at = $2 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
-    tx.execute(sql, &[request.into(), AT_ONCE.into()]).await
+    tx.execute(sql, &[request.into(), IMMEDIATELY.into()]).await
 }

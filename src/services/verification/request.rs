@@ -9,9 +9,9 @@ use time::{Date, OffsetDateTime};
 use super::{
     BAD_PURPOSE, INCOMPLETE, NOT_ANSWERED, OTHER_REQUEST, Subject,
     authorisation::{self, Refusal, RequestedScope},
-    due::UNTIMED,
+    due::UNSCHEDULED,
     providers::{ProviderConfig, is_same_kind},
-    storage::{TRIES, VerificationStore, entry},
+    storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
 use db::{Arg, Error, Row};
 use errors::Fault;
@@ -32,27 +32,27 @@ pub enum RequestOutcome {
     /// The request was accepted and created this many queries.
     Open { request_no: String, queries: usize },
     /// The same request already exists.
-    Known { request_no: String },
+    Duplicate { request_no: String },
     /// The request was rejected and no query was created.
     Refused { request_no: String, fault: Fault },
 }
 
 /// Validates a request and creates its queries. `by` is the submitter: a partner or `operator`.
 pub async fn begin(verifications: &VerificationStore, request: &Request, by: &str) -> Result<RequestOutcome, Fault> {
-    if let Err(fault) = request.check(&verifications.roll) {
+    if let Err(fault) = request.check(&verifications.providers) {
         // The request may have been accepted under earlier rules. An error would make its sender believe that no queries are
         // running.
         let request_no = numbers::request_number(verifications, request).await.map_err(|error| error.fault())?;
         let rows =
             verifications.store.read(EXISTING_REQUEST, &[request_no.as_str().into()]).await.map_err(|error| error.fault())?;
         let is_known = rows.first().is_some_and(|row| is_repeat(verifications, row, request, by));
-        return if is_known { Ok(RequestOutcome::Known { request_no }) } else { Err(fault) };
+        return if is_known { Ok(RequestOutcome::Duplicate { request_no }) } else { Err(fault) };
     }
     let mut attempt = 1;
     loop {
         match try_begin(verifications, request, by).await {
             Ok(outcome) => return Ok(outcome),
-            Err(error) if attempt == TRIES => return Err(error.fault()),
+            Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
         }
     }
@@ -62,7 +62,7 @@ async fn try_begin(verifications: &VerificationStore, request: &Request, by: &st
     let request_no = numbers::request_number(verifications, request).await?;
     let subjects = request.subjects();
     let stored = authorisation::get(verifications, &request.authorisation).await?;
-    let sources = verifications.roll.providers_for(&request.kinds, &request.providers);
+    let sources = verifications.providers.providers_for(&request.kinds, &request.providers);
     let verdict = if request.purpose_is_good() {
         let (division, kinds, today) = (request.division.as_str(), request.kinds.as_slice(), clock::today());
         authorisation::check_new_request(stored.as_ref(), &RequestedScope { division, kinds, subjects: &subjects, today })
@@ -89,7 +89,7 @@ async fn try_begin(verifications: &VerificationStore, request: &Request, by: &st
             let fault = Fault::new(OTHER_REQUEST, "a request with this number already exists with different content");
             return Ok(RequestOutcome::Refused { request_no, fault });
         }
-        return Ok(RequestOutcome::Known { request_no });
+        return Ok(RequestOutcome::Duplicate { request_no });
     }
     let context = json!({ "authorisation": request.authorisation, "purpose": request.purpose, "division": request.division,
         "operator": redact_numbers(&request.operator), "by": by });
@@ -163,7 +163,7 @@ async fn insert(
     if tx.execute(sql, &args).await? == 1 {
         Ok(())
     } else {
-        Err(Error::Taken("the same request was submitted concurrently".to_owned()))
+        Err(Error::Conflict("the same request was submitted concurrently".to_owned()))
     }
 }
 
@@ -199,7 +199,7 @@ pub(super) async fn insert_queries(
                FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     tx.execute(
         sql,
-        &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), round.into(), as_of.into(), UNTIMED.into()],
+        &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), round.into(), as_of.into(), UNSCHEDULED.into()],
     )
     .await?;
     Ok(())

@@ -13,7 +13,7 @@ use settings::keys::Keys;
 const CHAIN: &str = "exchange";
 
 /// Maximum attempts for a transaction that conflicts with another.
-pub const TRIES: u32 = 5;
+pub const MAX_ATTEMPTS: u32 = 5;
 
 /// The database, keys and provider list that asset verification needs.
 #[derive(Clone)]
@@ -21,7 +21,7 @@ pub struct VerificationStore {
     pub store: Store,
     pub keys: Keys,
     /// The providers that can be queried.
-    pub roll: ProviderRegistry,
+    pub providers: ProviderRegistry,
 }
 
 impl VerificationStore {

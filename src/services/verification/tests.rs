@@ -1,11 +1,11 @@
 //! Test fixtures: a verification store, and fake banks and departments with configurable replies.
 
 mod answers;
-mod asked;
 mod consent;
+mod fake_folder;
 mod folder;
-mod lone;
 mod numbers;
+mod queries;
 mod reports;
 mod verdicts;
 
@@ -30,9 +30,9 @@ use settings::keys::Keys;
 
 const WIFE: &str = "220171197001010053";
 
-struct Desk {
+struct Fixture {
     _dir: tempfile::TempDir,
-    books: VerificationStore,
+    verifications: VerificationStore,
     agreements: Agreements,
 }
 
@@ -55,7 +55,7 @@ fn shipped_agreements() -> Agreements {
     Agreements::load(dir.path(), &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap()
 }
 
-async fn desk() -> Desk {
+async fn fixture() -> Fixture {
     // Migrating and loading the agreements is slow, and one test may need fifty fixtures.
     static TABLES: OnceCell<Vec<u8>> = OnceCell::const_new();
     static AGREEMENTS: LazyLock<Agreements> = LazyLock::new(shipped_agreements);
@@ -63,14 +63,14 @@ async fn desk() -> Desk {
     std::fs::write(dir.path().join("hub.db"), TABLES.get_or_init(tables).await).unwrap();
     let store = store_in(dir.path()).await;
     let agreements = Agreements::clone(&AGREEMENTS);
-    Desk {
-        books: VerificationStore { store, keys: Keys::dry_run(), roll: ProviderRegistry::new(&agreements) },
+    Fixture {
+        verifications: VerificationStore { store, keys: Keys::dry_run(), providers: ProviderRegistry::new(&agreements) },
         agreements,
         _dir: dir,
     }
 }
 
-fn paper(change: serde_json::Value) -> Authorisation {
+fn sample_authorisation(change: serde_json::Value) -> Authorisation {
     let mut document = json!({
         "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT", "WEALTH"],
         "image_sha256": "ab".repeat(32),
@@ -80,7 +80,7 @@ fn paper(change: serde_json::Value) -> Authorisation {
     serde_json::from_value(document).unwrap()
 }
 
-fn ask(change: serde_json::Value) -> Request {
+fn sample_request(change: serde_json::Value) -> Request {
     let mut document = json!({
         "request_no": "HD1", "authorisation": "SQ1", "purpose": "UD-NEW", "division": "220102000000", "operator": "clerk 1",
         "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": WIFE }],
@@ -95,20 +95,20 @@ type Behaviour = fn(&Value) -> Reply;
 
 /// A fake bank that records its queries and rejection notices.
 struct Bank {
-    asked: Mutex<Vec<Event>>,
-    told: Mutex<Vec<answer::refusal::Refusal>>,
+    queries: Mutex<Vec<Event>>,
+    rejections: Mutex<Vec<answer::refusal::Refusal>>,
     behaviour: Behaviour,
 }
 
 #[async_trait]
 impl Provider for Bank {
     async fn ask(&self, query: &Event) -> Reply {
-        self.asked.lock().unwrap().push(query.clone());
+        self.queries.lock().unwrap().push(query.clone());
         (self.behaviour)(&query.data.record)
     }
 
     async fn refuse(&self, refusal: &answer::refusal::Refusal) -> Reply {
-        self.told.lock().unwrap().push(refusal.clone());
+        self.rejections.lock().unwrap().push(refusal.clone());
         Reply::Acknowledged
     }
 }
@@ -128,15 +128,15 @@ fn away(_: &Value) -> Reply {
     Reply::Unavailable(Fault::new(UNAVAILABLE, "away"))
 }
 
-struct Street {
+struct FakeProviders {
     banks: BTreeMap<String, Arc<Bank>>,
 }
 
-impl Street {
+impl FakeProviders {
     fn new(special: &[(&str, Behaviour)]) -> Self {
         let behaviour = |code: &str| special.iter().find(|(name, _)| *name == code).map_or(none as Behaviour, |found| found.1);
         let bank = |code: String| {
-            let bank = Arc::new(Bank { asked: Mutex::default(), told: Mutex::default(), behaviour: behaviour(&code) });
+            let bank = Arc::new(Bank { queries: Mutex::default(), rejections: Mutex::default(), behaviour: behaviour(&code) });
             (code, bank)
         };
         let banks = CodeLists::embedded().get("bank_codes").unwrap().entries.iter().map(|bank| bank.code.clone());
@@ -147,8 +147,8 @@ impl Street {
         self.banks.iter().map(|(code, bank)| (code.clone(), Arc::clone(bank) as Arc<dyn Provider>)).collect()
     }
 
-    fn packets(&self) -> usize {
-        self.banks.values().map(|bank| bank.asked.lock().unwrap().len()).sum()
+    fn queries_sent(&self) -> usize {
+        self.banks.values().map(|bank| bank.queries.lock().unwrap().len()).sum()
     }
 }
 

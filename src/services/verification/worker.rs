@@ -28,8 +28,8 @@ pub type Providers = BTreeMap<String, Arc<dyn Provider>>;
 const QUERIES_PER_PASS: i64 = 256;
 const IN_FLIGHT: usize = 32;
 /// Initial retry delay in milliseconds. It doubles with each attempt, up to five minutes.
-const PAUSE: i64 = 1000;
-const LONGEST_PAUSE: i64 = 300_000;
+const INITIAL_BACKOFF_MS: i64 = 1000;
+const MAX_BACKOFF_MS: i64 = 300_000;
 /// A query that has waited this long behind slow calls is checked again before it is sent.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
 
@@ -61,7 +61,7 @@ pub async fn pass(
     now: i64,
 ) -> Result<PassSummary, Error> {
     let (mut collecting, mut sending) = (Vec::new(), Vec::new());
-    for source in verifications.roll.iter() {
+    for source in verifications.providers.iter() {
         let Some(provider) = providers.get(source.code()) else { continue };
         collecting.push(collect_files(verifications, source.code(), provider.as_ref(), now));
         sending.push(send_due_queries(verifications, agreements, source.code(), Arc::clone(provider), now));
@@ -121,7 +121,7 @@ async fn collect_files(
     now: i64,
 ) -> Result<LaneCounts, Error> {
     match provider.folder() {
-        Some(folder) => files::receive::take(verifications, code, folder, now).await,
+        Some(folder) => files::receive::process_inbox(verifications, code, folder, now).await,
         None => Ok(LaneCounts::default()),
     }
 }
@@ -233,7 +233,7 @@ async fn apply_replies(
     for ((number, value), outcome) in numbers.iter().zip(&values).zip(answer::accept_answers(verifications, code, &values).await?)
     {
         match outcome {
-            AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. } | AnswerOutcome::Known
+            AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. } | AnswerOutcome::Duplicate
                 if value["query_no"] == number.as_str() =>
             {
                 counts.answered += 1;
@@ -267,5 +267,5 @@ async fn apply_replies(
 
 /// Returns the exponential backoff in milliseconds after this many attempts.
 pub fn retry_delay_ms(attempts: i64) -> i64 {
-    PAUSE.saturating_mul(1 << attempts.clamp(0, 16)).min(LONGEST_PAUSE)
+    INITIAL_BACKOFF_MS.saturating_mul(1 << attempts.clamp(0, 16)).min(MAX_BACKOFF_MS)
 }

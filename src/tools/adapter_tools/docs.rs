@@ -73,7 +73,7 @@ fn object(
         let lists: Vec<&str> = analyzed.flow.lists_of(path).into_iter().collect();
         let lists = lists.join(", ");
         let of_path: BTreeSet<&(String, String)> =
-            targets.iter().filter(|(source, _)| source.meets(path)).flat_map(|(_, targets)| targets).collect();
+            targets.iter().filter(|(source, _)| source.overlaps(path)).flat_map(|(_, targets)| targets).collect();
         for (dataset, pointer) in &of_path {
             let field = field_at(registry, dataset, pointer);
             let name = field.map_or("", |field| field.name_zh.as_str());

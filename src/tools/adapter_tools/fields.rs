@@ -85,7 +85,7 @@ pub fn of_object(analyzed: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<
         found.iter().filter(|(_, origin)| **origin != FieldOrigin::Program).map(|(path, _)| path.clone()).collect();
     let header = |path: &FieldPath| others.iter().any(|other| other.meta && other.last() == path.last());
     found.retain(|path, origin| {
-        *origin != FieldOrigin::Program || !(others.iter().any(|other| other.meets(path)) || header(path))
+        *origin != FieldOrigin::Program || !(others.iter().any(|other| other.overlaps(path)) || header(path))
     });
     found
 }

@@ -58,7 +58,7 @@ impl Drift {
         Self { what: what.into(), declared: declared.map(str::to_owned), found: found.map(str::to_owned) }
     }
 
-    fn gone(column: &FieldPath) -> Self {
+    fn missing_column(column: &FieldPath) -> Self {
         Self::new(format!("column {column}"), Some("is there"), None)
     }
 
@@ -126,7 +126,7 @@ fn declared_rows(
     if missing.is_empty() || columns.len() <= missing.len() {
         return Err(faults);
     }
-    drifts.extend(missing.into_iter().map(|name| Drift::gone(&FieldPath::row(vec![name]))));
+    drifts.extend(missing.into_iter().map(|name| Drift::missing_column(&FieldPath::row(vec![name]))));
     sample::rows_of(spec, &lenient, input).map_err(|_| faults)
 }
 
@@ -176,7 +176,7 @@ fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Va
     let known = fields::of_object(analyzed, &samples);
     let of_row = |path: &&FieldPath| !path.meta && path.parts.first().is_some_and(|part| !part.starts_with('_'));
     let found = columns::of(rows);
-    let overlaps = |path: &FieldPath, other: &FieldPath| path.meets(other);
+    let overlaps = |path: &FieldPath, other: &FieldPath| path.overlaps(other);
     let lacks = |columns: &[columns::Column], path: &FieldPath| !columns.iter().any(|column| overlaps(path, &column.path));
     // A column that is missing from any golden sample is optional, as is common in JSON.
     let per_sample =
@@ -185,7 +185,7 @@ fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Va
     for path in
         known.keys().filter(of_row).filter(|path| lacks(&found, path) && !per_sample.iter().any(|columns| lacks(columns, path)))
     {
-        let drift = Drift::gone(path);
+        let drift = Drift::missing_column(path);
         if !drifts.contains(&drift) {
             drifts.push(drift);
         }
@@ -196,16 +196,16 @@ fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Va
     let format = analyzed.object.options.get("format").and_then(toml::Value::as_str);
     let safe_columns = if matches!(format, Some("csv" | "dbf" | "fixed" | "xlsx")) { found.clone() } else { without_data(rows) };
     for column in found.iter().filter(|column| of_row(&&column.path) && !is_known(&column.path)) {
-        let drift = Drift::new(format!("column {}", shown(&column.path, &safe_columns)), None, Some(&column.sort.text()));
+        let drift = Drift::new(format!("column {}", masked_path(&column.path, &safe_columns)), None, Some(&column.kind.text()));
         if !drifts.contains(&drift) {
             drifts.push(drift);
         }
     }
     let golden_rows: Vec<Value> = samples.iter().flat_map(|sample| &sample.rows).map(|row| Value::clone(&row.data)).collect();
-    for old in columns::of(&golden_rows).iter().filter(|column| is_strict(&column.sort)) {
-        let current = found.iter().find(|column| column.path == old.path && !matches!(column.sort, ColumnType::Blank));
-        if let Some(current) = current.filter(|current| current.sort != old.sort) {
-            drifts.push(Drift::new(format!("column {}", old.path), Some(&old.sort.text()), Some(&current.sort.text())));
+    for old in columns::of(&golden_rows).iter().filter(|column| is_strict(&column.kind)) {
+        let current = found.iter().find(|column| column.path == old.path && !matches!(column.kind, ColumnType::Blank));
+        if let Some(current) = current.filter(|current| current.kind != old.kind) {
+            drifts.push(Drift::new(format!("column {}", old.path), Some(&old.kind.text()), Some(&current.kind.text())));
         }
     }
 }
@@ -219,7 +219,7 @@ fn without_data(rows: &[Value]) -> Vec<columns::Column> {
 }
 
 /// Returns the part of a path that matches a column that is safe to show, and masks the rest.
-fn shown(path: &FieldPath, safe_columns: &[columns::Column]) -> FieldPath {
+fn masked_path(path: &FieldPath, safe_columns: &[columns::Column]) -> FieldPath {
     let shared = |other: &columns::Column| {
         path.parts.iter().zip(&other.path.parts).take_while(|(own, other)| own == other && !data_keys::has_number(own)).count()
     };

@@ -23,7 +23,7 @@ pub struct KeyCollisions {
 pub struct SharedKeys {
     hasher: RandomState,
     /// The latest content hash and row number for each key.
-    said: HashMap<u64, (u64, u64)>,
+    latest: HashMap<u64, (u64, u64)>,
     by_dataset: BTreeMap<String, KeyCollisions>,
 }
 
@@ -33,7 +33,7 @@ impl SharedKeys {
             return;
         }
         let content = self.hasher.hash_one(event.contenthash.as_str());
-        let previous = self.said.insert(self.hasher.hash_one((event.dataset_name(), &event.subject)), (content, row));
+        let previous = self.latest.insert(self.hasher.hash_one((event.dataset_name(), &event.subject)), (content, row));
         if let Some((_, earlier)) = previous.filter(|(hash, _)| *hash != content) {
             let first = KeyCollisions { records: 0, rows: [earlier, row] };
             self.by_dataset.entry(event.dataset_name().to_owned()).or_insert(first).records += 1;

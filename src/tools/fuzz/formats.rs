@@ -85,7 +85,7 @@ fn read(target: &str, bytes: &[u8], exact: bool) -> Vec<DecodedRow> {
     let Some(config) = choose(reader_configs(target), bytes, label, |config| &config.label) else { return Vec::new() };
     let (file, sidecar) = split_memo(rest);
     let open = || -> Box<dyn Input> {
-        Box::new(FileWithSidecar { file: Cursor::new(file.to_vec()), second: sidecar.map(<[u8]>::to_vec) })
+        Box::new(FileWithSidecar { file: Cursor::new(file.to_vec()), sidecar: sidecar.map(<[u8]>::to_vec) })
     };
     check::good(check::format(&*config.format, exact, &open))
 }
@@ -114,7 +114,7 @@ fn assert_round_trip(format: &str, options: &str, rows: &[DecodedRow], write: im
 /// An in-memory file with an optional sidecar (memo) file.
 struct FileWithSidecar {
     file: Cursor<Vec<u8>>,
-    second: Option<Vec<u8>>,
+    sidecar: Option<Vec<u8>>,
 }
 
 impl Read for FileWithSidecar {
@@ -131,7 +131,7 @@ impl Seek for FileWithSidecar {
 
 impl Input for FileWithSidecar {
     fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
-        let sidecar = self.second.as_ref().filter(|_| extension == memo::EXTENSION);
+        let sidecar = self.sidecar.as_ref().filter(|_| extension == memo::EXTENSION);
         Ok(sidecar.map(|bytes| Box::new(Cursor::new(bytes.clone())) as Box<dyn Input>))
     }
 }

@@ -38,11 +38,11 @@ pub struct Target {
     /// Approximate cost of one run, relative to a typical target.
     pub cost: usize,
     /// The mutation dictionary: tokens that are meaningful to this target.
-    pub words: &'static [&'static str],
+    pub dictionary: &'static [&'static str],
 }
 
 const fn target(name: &'static str, body: fn(&[u8]), cost: usize, dictionary: &'static [&'static str]) -> Target {
-    Target { name, body, cost, words: dictionary }
+    Target { name, body, cost, dictionary }
 }
 
 /// All fuzz targets.

@@ -139,7 +139,7 @@ pub fn schema(bytes: &[u8]) {
 pub fn signature(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     if let Some(members) = dictionary(&text) {
-        let written: Vec<String> = members.iter().map(|(key, member)| format!("{key}={}", written(member))).collect();
+        let written: Vec<String> = members.iter().map(|(key, member)| format!("{key}={}", write_member(member))).collect();
         assert_eq!(dictionary(&written.join(", ")).as_ref(), Some(&members), "the dictionary changed in a round trip");
     }
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));
@@ -161,7 +161,7 @@ pub fn signature(bytes: &[u8]) {
     }
 }
 
-fn written(member: &Member) -> String {
+fn write_member(member: &Member) -> String {
     match member {
         Member::Item(item) => write_item(item),
         Member::List(items, parameters) => write_list(items, parameters),

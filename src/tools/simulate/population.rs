@@ -37,7 +37,7 @@ pub struct Person {
     /// The person's true identity.
     pub who: TrueIdentity,
     /// The ethnic group, which determines the name and the `NATION` code.
-    pub people: Ethnicity,
+    pub ethnicity: Ethnicity,
     /// Relation to the head of household, GB/T 4761.
     pub relation: &'static str,
     /// An 11-digit mobile number that reaches no phone.
@@ -84,7 +84,7 @@ struct Namesake {
     name: String,
     birth: Date,
     man: bool,
-    people: Ethnicity,
+    ethnicity: Ethnicity,
 }
 
 /// How many adults are remembered as possible namesakes.
@@ -120,8 +120,7 @@ impl<'a> Population<'a> {
         let no = self.persons;
         let adult = calendar::age(role.birth, self.today) >= 18;
         let namesake = if family.is_empty() && random.chance(NAMESAKE_RATE) { self.namesake(random) } else { None };
-        let Namesake { name, birth, man, people: ethnicity } =
-            namesake.unwrap_or_else(|| generate_identity(role, place, family, random));
+        let Namesake { name, birth, man, ethnicity } = namesake.unwrap_or_else(|| generate_identity(role, place, family, random));
         if adult {
             self.remember(&name, birth, man, ethnicity);
         }
@@ -131,7 +130,7 @@ impl<'a> Population<'a> {
         let died = benefits::death(birth, self.today, random);
         let senior = benefits::senior(birth, died, self.today, random);
         let who = TrueIdentity { no, name, number, birth, man };
-        Person { who, people: ethnicity, relation: role.relation, mobile: numbers::mobile(no), bank, account, died, senior }
+        Person { who, ethnicity, relation: role.relation, mobile: numbers::mobile(no), bank, account, died, senior }
     }
 
     fn namesake(&self, random: &mut Random) -> Option<Namesake> {
@@ -139,7 +138,7 @@ impl<'a> Population<'a> {
     }
 
     fn remember(&mut self, name: &str, birth: Date, man: bool, ethnicity: Ethnicity) {
-        let namesake = Namesake { name: name.to_owned(), birth, man, people: ethnicity };
+        let namesake = Namesake { name: name.to_owned(), birth, man, ethnicity };
         let slot = usize::try_from(self.persons % NAMESAKES as u64).unwrap_or(0);
         if self.elders.len() < NAMESAKES {
             self.elders.push(namesake);
@@ -191,18 +190,18 @@ const FIRST_DAY: i32 = 2_415_021;
 
 fn generate_identity(role: &Role, place: Locality, family: &[Person], random: &mut Random) -> Namesake {
     let ethnicity = match family.first() {
-        Some(head) if !random.chance(500) => head.people,
+        Some(head) if !random.chance(500) => head.ethnicity,
         _ => Ethnicity::draw(place.county(), random),
     };
     let child = matches!(role.relation, "20" | "30");
     let parent_name = family.iter().find(|person| person.who.man || family.len() == 1).filter(|_| child);
     let surname = match parent_name {
-        Some(parent) if parent.people == ethnicity => surname_of(&parent.who.name),
+        Some(parent) if parent.ethnicity == ethnicity => surname_of(&parent.who.name),
         _ => names::surname(ethnicity, random).to_owned(),
     };
     let shared = family.last().filter(|_| role.twin).and_then(|twin| given_first(&twin.who.name, &surname));
     let name = names::full(ethnicity, &surname, role.man, role.birth.year(), shared, random);
-    Namesake { name, birth: role.birth, man: role.man, people: ethnicity }
+    Namesake { name, birth: role.birth, man: role.man, ethnicity }
 }
 
 /// Returns the surname of a name: up to a middle dot, two characters for a compound surname, and otherwise one.
@@ -267,7 +266,7 @@ mod tests {
             for child in family.members.iter().filter(|person| matches!(person.relation, "20" | "30")) {
                 let surname = surname_of(&child.who.name);
                 let same = family.members.iter().any(|parent| surname_of(&parent.who.name) == surname);
-                assert!(same || child.people != family.members[0].people || child.people == Ethnicity::Mongol);
+                assert!(same || child.ethnicity != family.members[0].ethnicity || child.ethnicity == Ethnicity::Mongol);
             }
         }
     }

@@ -105,7 +105,7 @@ pub struct GroundTruth {
     handovers: csv::Writer<BufWriter<File>>,
     systems: BTreeMap<&'static str, SystemSummary>,
     /// Facts about the current family that earlier systems have exported. They determine what the rules can detect.
-    known: BTreeMap<(&'static str, u64), String>,
+    shared_facts: BTreeMap<(&'static str, u64), String>,
 }
 
 impl GroundTruth {
@@ -123,22 +123,22 @@ impl GroundTruth {
         let faults = table(&folder.join("faults.csv"), &["system", "object", "file", "row", "key", "parent", "kind", "outcome"])?;
         let alerts = table(&folder.join("alerts.csv"), &["rule", "person", "system", "object", "key"])?;
         let handovers = table(&folder.join("handovers.csv"), &["system", "key", "origin_system", "origin_key", "link"])?;
-        Ok(Self { folder, persons, faults, alerts, handovers, systems: BTreeMap::new(), known: BTreeMap::new() })
+        Ok(Self { folder, persons, faults, alerts, handovers, systems: BTreeMap::new(), shared_facts: BTreeMap::new() })
     }
 
     /// Starts the next family by clearing the shared facts.
     pub fn next_family(&mut self) {
-        self.known.clear();
+        self.shared_facts.clear();
     }
 
     /// Records that a valid row has exported `fact` about a person, for later systems to consult.
     pub fn share_fact(&mut self, fact: &'static str, person: u64, value: &str) {
-        self.known.insert((fact, person), value.to_owned());
+        self.shared_facts.insert((fact, person), value.to_owned());
     }
 
     /// Returns a fact about a person of the current family, if a valid row has exported it.
     pub fn shared_fact(&self, fact: &'static str, person: u64) -> Option<&str> {
-        self.known.get(&(fact, person)).map(String::as_str)
+        self.shared_facts.get(&(fact, person)).map(String::as_str)
     }
 
     /// Counts a written row.
@@ -177,7 +177,7 @@ impl GroundTruth {
     pub fn record_person(&mut self, who: &TrueIdentity, row_ref: &RowRef<'_>, as_recorded: &str) -> Result<(), Error> {
         let (no, birth) = (who.no.to_string(), iso_date(who.birth));
         let line = [&no, &who.name, &who.number, &birth, row_ref.system, row_ref.object, row_ref.key, as_recorded];
-        self.persons.write_record(line).map_err(|error| self.broken(error))
+        self.persons.write_record(line).map_err(|error| self.write_error(error))
     }
 
     /// Records a planted defect in a row, or in a whole file if `row_ref` has no key.
@@ -194,9 +194,17 @@ impl GroundTruth {
             ExpectedOutcome::Superseded => system.superseded += 1,
         }
         let row = if row_ref.row == 0 { String::new() } else { row_ref.row.to_string() };
-        let line =
-            [row_ref.system, row_ref.object, row_ref.file, &row, row_ref.key, row_ref.parent, kind.word(), kind.outcome().word()];
-        self.faults.write_record(line).map_err(|error| self.broken(error))
+        let line = [
+            row_ref.system,
+            row_ref.object,
+            row_ref.file,
+            &row,
+            row_ref.key,
+            row_ref.parent,
+            kind.as_str(),
+            kind.outcome().as_str(),
+        ];
+        self.faults.write_record(line).map_err(|error| self.write_error(error))
     }
 
     /// Counts a row of a file that must be rejected entirely.
@@ -211,7 +219,7 @@ impl GroundTruth {
     pub fn alert(&mut self, rule: &str, who: &TrueIdentity, row_ref: &RowRef<'_>) -> Result<(), Error> {
         let no = who.no.to_string();
         let line = [rule, &no, row_ref.system, row_ref.object, row_ref.key];
-        self.alerts.write_record(line).map_err(|error| self.broken(error))
+        self.alerts.write_record(line).map_err(|error| self.write_error(error))
     }
 
     /// Records that two platforms' requests, each given by system and key, belong to one matter. `link` is `stated` or
@@ -220,7 +228,7 @@ impl GroundTruth {
     /// # Errors
     /// The ground truth cannot be written.
     pub fn handover(&mut self, (system, key): (&str, &str), (origin, number): (&str, &str), link: &str) -> Result<(), Error> {
-        self.handovers.write_record([system, key, origin, number, link]).map_err(|error| self.broken(error))
+        self.handovers.write_record([system, key, origin, number, link]).map_err(|error| self.write_error(error))
     }
 
     /// Flushes all files and writes the summary.
@@ -238,7 +246,7 @@ impl GroundTruth {
         Ok(summary)
     }
 
-    fn broken(&self, error: csv::Error) -> Error {
+    fn write_error(&self, error: csv::Error) -> Error {
         Error::file(&self.folder)(std::io::Error::other(error))
     }
 }

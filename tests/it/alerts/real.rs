@@ -5,8 +5,9 @@ use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, t
 use model::clock;
 use tempfile::TempDir;
 
-use super::story::{Story, scrape};
+use super::timeline::{MetricTimeline, scrape};
 use crate::{
+    operability::{hub, submit_sample},
     support::{
         broker::Broker,
         certificates, eventually,
@@ -15,7 +16,6 @@ use crate::{
         proxy::{Fault, Proxy},
         script, signal, unique,
     },
-    upkeep::{hand_in, hub},
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -55,7 +55,7 @@ fn cards(hub: &HubFolder, dir: &TempDir, name: &str, count: usize) {
         text += &format!("LN{number:012},LI,,19270315,220171001001,100.0,6217990220171234560,A\n");
     }
     fs::write(dir.path().join(name), text).unwrap();
-    hub.hand_in("senior-allowance", &dir.path().join(name));
+    hub.submit("senior-allowance", &dir.path().join(name));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,10 +67,10 @@ async fn alerts_fire_on_data_and_receiver_faults_but_not_on_a_healthy_hub() {
     let address = hub.listen().await;
     until(&address, "civilhub_role_silent", 0.0).await;
     until(&address, "civilhub_source_last_success", 1.0).await;
-    let mut story = Story::default();
-    story.look(&address).await;
+    let mut story = MetricTimeline::default();
+    story.sample(&address).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
-    story.look(&address).await;
+    story.sample(&address).await;
     // The workday calendar expires in a healthy hub too.
     assert_eq!(&story.fired_in_a_day(None) - &names(["WorkdaysEnd"]), BTreeSet::new());
     drop(_healthy);
@@ -87,11 +87,11 @@ async fn alerts_fire_on_data_and_receiver_faults_but_not_on_a_healthy_hub() {
             parts.collect::<Vec<_>>().join("[[agreement]]")
         });
     }
-    let (faulty, address) = start_anew(&hub).await;
-    let mut story = Story::default();
-    story.look(&address).await;
-    hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
-    hand_in(&hub, &dir, "fund-payment", "pay.batch.txt", "PAY20170710.txt");
+    let (faulty, address) = restart(&hub).await;
+    let mut story = MetricTimeline::default();
+    story.sample(&address).await;
+    submit_sample(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
+    submit_sample(&hub, &dir, "fund-payment", "pay.batch.txt", "PAY20170710.txt");
     cards(&hub, &dir, "GL_full20170701.csv", 40);
     until(&address, "civilhub_records_routed_total{outcome=\"rejected\"", 1.0).await;
     cards(&hub, &dir, "GL_full20170801.csv", 10);
@@ -104,7 +104,7 @@ async fn alerts_fire_on_data_and_receiver_faults_but_not_on_a_healthy_hub() {
     ] {
         until(&address, series, least).await;
     }
-    story.look(&address).await;
+    story.sample(&address).await;
     let expected = names([
         "DeliveriesWait",
         "LoadHeld",
@@ -117,7 +117,7 @@ async fn alerts_fire_on_data_and_receiver_faults_but_not_on_a_healthy_hub() {
     ]);
     assert_eq!(story.fired_in_a_day(Some(&expected)), expected);
     drop(faulty);
-    a_process_that_dies(&hub).await;
+    check_process_alerts(&hub).await;
 }
 
 /// The metric must be set even though a paused system is never polled.
@@ -160,14 +160,14 @@ async fn alerts_fire_on_background_failures() {
     let insert = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('stub', 1, 'd', 2, '{}', $1)";
     store.write(insert, &[(clock::millis() - 2 * clock::DAY_MS).into()]).await.unwrap();
     store.close().await;
-    hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
+    submit_sample(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
     fs::set_permissions(hub.data().join("inbox/funeral/HH170703.DBF"), PermissionsExt::from_mode(0o0)).unwrap();
-    hand_in(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
-    let (mut running, address) = start_anew(&hub).await;
-    let (mut story, failures) = (Story::default(), "civilhub_upkeep_failures_total{part=\"supervision\"}");
+    submit_sample(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
+    let (mut running, address) = restart(&hub).await;
+    let (mut story, failures) = (MetricTimeline::default(), "civilhub_upkeep_failures_total{part=\"supervision\"}");
     for count in [1.0, 2.0] {
         until(&address, failures, count).await;
-        story.look(&address).await;
+        story.sample(&address).await;
     }
     until(&address, "civilhub_rows_read_total{system=\"funeral\"}", 1.0).await;
     until(&address, "civilhub_source_failures_total{system=\"funeral\"}", 1.0).await;
@@ -202,9 +202,9 @@ async fn alerts_fire_on_a_memory_leak_and_on_mixed_versions() {
     let newer = hub(&other, Backends::Embedded).with_program(path);
     let _both = [leaking.start(&["serve"]), newer.start(&["serve"])];
     let addresses = [leaking.listen().await, newer.listen().await];
-    let mut story = Story::default();
+    let mut story = MetricTimeline::default();
     for _ in 0..2 {
-        story.look_at(&addresses.each_ref().map(String::as_str)).await;
+        story.sample_all(&addresses.each_ref().map(String::as_str)).await;
     }
     story.must_fire(&names(["Memory", "VersionsDiffer"]));
 }
@@ -230,29 +230,29 @@ async fn alerts_fire_on_expiry_and_on_a_reconciliation_gap() {
     let lost = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('funeral', '2017-07-03', 5, 0)";
     store.write(lost, &[]).await.unwrap();
     store.close().await;
-    beside_a_gap(&hub).await.must_fire(&names(["AgreementEnds", "BooksGap", "CertificateEnds"]));
+    scrape_hub_with_gap(&hub).await.must_fire(&names(["AgreementEnds", "BooksGap", "CertificateEnds"]));
 
     // The built-in holiday notices cannot be removed, so move the clock instead. The dynamic loader expands `$LIB`.
     hub.set("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1");
     hub.set("FAKETIME", "+7300d");
     hub.set("DONT_FAKE_MONOTONIC", "1");
-    beside_a_gap(&hub).await.must_fire(&names(["CertificateExpires", "WorkdaysEnd"]));
+    scrape_hub_with_gap(&hub).await.must_fire(&names(["CertificateExpires", "WorkdaysEnd"]));
 }
 
 /// Starts a hub with a reconciliation gap, waits for the gap and certificate metrics, and returns two scrapes.
-async fn beside_a_gap(hub: &HubFolder) -> Story {
-    let (mut process, address) = start_anew(hub).await;
+async fn scrape_hub_with_gap(hub: &HubFolder) -> MetricTimeline {
+    let (mut process, address) = restart(hub).await;
     until(&address, "civilhub_books_gap_records", 1.0).await;
     until(&address, "civilhub_certificate_days_left", f64::MIN).await;
-    let mut story = Story::default();
-    story.look(&address).await;
-    story.look(&address).await;
+    let mut story = MetricTimeline::default();
+    story.sample(&address).await;
+    story.sample(&address).await;
     process.kill().await.unwrap();
     story
 }
 
 /// Starts the hub again. Returns the process and its listen address, which may equal the previous one.
-async fn start_anew(hub: &HubFolder) -> (tokio::process::Child, String) {
+async fn restart(hub: &HubFolder) -> (tokio::process::Child, String) {
     let starts = hub.log_lines("the hub is ready");
     let process = hub.start(&["serve"]);
     eventually(LIMIT, "the restarted hub is ready", async || hub.log_lines("the hub is ready") > starts).await;
@@ -262,13 +262,13 @@ async fn start_anew(hub: &HubFolder) -> (tokio::process::Child, String) {
 }
 
 /// Checks the alerts for restarts, file descriptor exhaustion and source records that are missing from the hub.
-async fn a_process_that_dies(hub: &HubFolder) {
-    let mut story = Story::default();
+async fn check_process_alerts(hub: &HubFolder) {
+    let mut story = MetricTimeline::default();
     let mut process: Option<(tokio::process::Child, String)> = None;
     for _ in 0..5 {
         drop(process.take());
-        let (_, address) = process.insert(start_anew(hub).await);
-        story.look(address).await;
+        let (_, address) = process.insert(restart(hub).await);
+        story.sample(address).await;
     }
     story.must_fire(&names(["Restarts"]));
     // Wait until the process has opened its long-lived descriptors before counting them.
@@ -279,9 +279,9 @@ async fn a_process_that_dies(hub: &HubFolder) {
     let limited =
         tokio::process::Command::new("prlimit").args(["--pid", &id, &format!("--nofile={open}")]).status().await.unwrap();
     assert!(limited.success());
-    let mut story = Story::default();
-    story.look(&address).await;
-    story.look(&address).await;
+    let mut story = MetricTimeline::default();
+    story.sample(&address).await;
+    story.sample(&address).await;
     story.must_fire(&names(["Descriptors"]));
     drop(process);
 
@@ -291,14 +291,14 @@ async fn a_process_that_dies(hub: &HubFolder) {
         store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
     }
     store.close().await;
-    let (_hub, address) = start_anew(hub).await;
+    let (_hub, address) = restart(hub).await;
     // The result of a CLI audit must appear in the metrics of the running hub without a restart.
     until(&address, "civilhub_source_missing_records{system=\"funeral\"}", 0.0).await;
     assert_eq!(hub.run(&["adapter", "audit", "funeral"]).await.status.code(), Some(1));
     until(&address, "civilhub_source_missing_records{system=\"funeral\"}", 1.0).await;
-    let mut story = Story::default();
-    story.look(&address).await;
-    story.look(&address).await;
+    let mut story = MetricTimeline::default();
+    story.sample(&address).await;
+    story.sample(&address).await;
     story.must_fire(&names(["RecordsMissing"]));
 }
 
@@ -322,43 +322,43 @@ async fn alerts_fire_on_broker_and_database_failures() {
     let _hub = hub.start(&["serve"]);
     let address = hub.listen().await;
     until(&address, "civilhub_role_silent", 0.0).await;
-    hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
+    submit_sample(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
     until(&address, "civilhub_circuit_state{subscription=\"stub\"}", 2.0).await;
 
     // Reset the connection while deliveries are in flight. Then let the broker accept messages without confirming them.
-    let mut story = Story::default();
-    story.look(&address).await;
+    let mut story = MetricTimeline::default();
+    story.sample(&address).await;
     broker.reset();
     until(&address, "civilhub_redeliveries_total{stage=\"deliver\"}", 1.0).await;
     broker.set(Fault::Blackhole);
-    hand_in(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
+    submit_sample(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
     until(&address, "civilhub_confirms_failed_total", 1.0).await;
-    story.look(&address).await;
+    story.sample(&address).await;
     broker.set(Fault::None);
     story.must_fire(&names(["ConfirmsFail", "Redeliveries"]));
     // Time to catch up with the broker before the next fault.
     tokio::time::sleep(Duration::from_secs(2)).await;
 
-    let mut story = Story::default();
+    let mut story = MetricTimeline::default();
     eventually(LIMIT, "the broker works again", async || {
         shows(&address, "civilhub_dependency_up{dependency=\"bus\"}", 1.0).await
     })
     .await;
-    story.look(&address).await;
+    story.sample(&address).await;
     database.set(Fault::Latency(Duration::from_millis(400)));
-    hand_in(&hub, &dir, "funeral", "hh.170705-unidentified.dbf", "HH170705.DBF");
+    submit_sample(&hub, &dir, "funeral", "hh.170705-unidentified.dbf", "HH170705.DBF");
     tokio::time::sleep(Duration::from_secs(15)).await;
-    story.look(&address).await;
+    story.sample(&address).await;
     database.set(Fault::None);
     story.must_fire(&names(["StoreSlow"]));
 
     // Enough records that some are still in flight when the database dies.
     cards(&hub, &dir, "GL_full20170701.csv", 20_000);
     until(&address, "civilhub_records_routed_total{outcome=\"dispatched\",system=\"senior-allowance\"}", 1.0).await;
-    let mut story = story.begun_anew();
+    let mut story = story.continued_from_last();
     postgres.kill().await;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    story.look(&address).await;
+    story.sample(&address).await;
     story.must_fire(&names(["BatchesFail", "DependencyAway"]));
 }
 
@@ -379,18 +379,18 @@ async fn surviving_processes_report_dead_roles() {
     until(&address, "civilhub_source_last_success", 1.0).await;
     // Every process reports the router's backlog, so the metric survives the router.
     signal("-KILL", &router.id().unwrap().to_string()).await;
-    hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
-    let inspector = hub.look().await;
+    submit_sample(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
+    let inspector = hub.inspector().await;
     eventually(LIMIT, "the file is read", async || inspector.books().await.iter().any(|line| line.received > 0)).await;
     signal("-KILL", &adapters.id().unwrap().to_string()).await;
-    let mut story = Story::default();
+    let mut story = MetricTimeline::default();
     until(&address, "civilhub_role_silent_seconds{role=\"adapters\"}", 1.0).await;
-    story.look(&address).await;
+    story.sample(&address).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    story.look(&address).await;
+    story.sample(&address).await;
     story.must_fire(&names(["RecordsWait", "RoleSilent", "SourceSilent"]));
     signal("-KILL", &last.id().unwrap().to_string()).await;
-    let mut story = story.begun_anew();
-    story.look(&address).await;
+    let mut story = story.continued_from_last();
+    story.sample(&address).await;
     story.must_fire(&names(["Down"]));
 }

@@ -8,17 +8,17 @@ use verification::{
     worker,
 };
 
-use super::street::{Street, household};
+use super::fixture::{BankFixture, household};
 use crate::store::{Db, on_both};
 
 on_both! {
-    of_two_decisions_at_once_one_holds
+    only_one_of_two_concurrent_decisions_succeeds
     a_reason_is_measured_in_characters
 }
 
 /// Creates requests whose reports are final because no bank answered in time.
 pub(super) async fn reported(db: &Db, count: usize) -> (VerificationStore, Vec<String>) {
-    let books = VerificationStore { store: db.open().await, ..Street::open().await.hub.books() };
+    let books = VerificationStore { store: db.open().await, ..BankFixture::open().await.hub.books() };
     let mut numbers = Vec::new();
     for (consent, ask) in (0..count).map(household) {
         authorisation::submit_synthetic(&books, &consent).await.unwrap().unwrap();
@@ -32,7 +32,7 @@ pub(super) async fn reported(db: &Db, count: usize) -> (VerificationStore, Vec<S
     (books, numbers)
 }
 
-async fn of_two_decisions_at_once_one_holds(db: Db) {
+async fn only_one_of_two_concurrent_decisions_succeeds(db: Db) {
     let (books, numbers) = reported(&db, 8).await;
     for number in numbers {
         let id = appeal::file_appeal(&books, &number, "ICBC", AppealInput { by: "clerk", reason: "no answer" }).await.unwrap();

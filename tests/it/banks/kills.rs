@@ -12,7 +12,7 @@ use settings::keys::Keys;
 use simulate::serve::mock_banks::banks;
 use verification::{authorisation, providers::ProviderRegistry, request, storage::VerificationStore};
 
-use super::street::{Banks, household};
+use super::fixture::{Banks, household};
 use crate::support::program;
 
 fn pass(banks: &Banks) -> Child {
@@ -26,7 +26,7 @@ fn pass(banks: &Banks) -> Child {
 async fn kills_keep_query_numbers_stable_and_reports_unique() {
     let kills: usize = std::env::var("CIVILHUB_EXCHANGE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(8);
     let banks = Banks::open().await;
-    for behaviour in banks.manners.values() {
+    for behaviour in banks.behaviours.values() {
         behaviour.delay.store(15, std::sync::atomic::Ordering::Relaxed);
     }
     let config = banks.config();
@@ -37,7 +37,7 @@ async fn kills_keep_query_numbers_stable_and_reports_unique() {
     let books = VerificationStore {
         store,
         keys: Keys::load_or_create(&config.key_file()).unwrap(),
-        roll: ProviderRegistry::new(&agreements),
+        providers: ProviderRegistry::new(&agreements),
     };
     let ask = async |place: usize| {
         let (consent, mut ask) = household(place * 3);
@@ -75,10 +75,10 @@ async fn kills_keep_query_numbers_stable_and_reports_unique() {
         let mut child = pass(&banks);
         tokio::task::block_in_place(|| child.wait()).unwrap();
     }
-    once(&books, &banks, requests).await;
+    assert_exactly_once(&books, &banks, requests).await;
 }
 
-async fn once(books: &VerificationStore, sims: &Banks, requests: usize) {
+async fn assert_exactly_once(books: &VerificationStore, sims: &Banks, requests: usize) {
     for bank in banks() {
         let mut numbers = BTreeMap::<String, BTreeSet<String>>::new();
         for query in sims.seen(&bank.code) {

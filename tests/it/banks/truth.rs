@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use simulate::serve::mock_banks::{BankProtocol, balance, banks, is_mistaken};
 use verification::report;
 
-use super::street::{Street, household};
+use super::fixture::{BankFixture, household};
 
 /// JSON, down for an hour.
 pub const DOWN: &str = "CMB";
@@ -20,17 +20,17 @@ pub const HALF: &str = "HXB";
 
 /// The expected result of a query. `code` is set only if there is no answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Fate {
+struct ExpectedResult {
     state: &'static str,
     code: &'static str,
     outcome: &'static str,
     money: Option<(&'static str, Decimal)>,
 }
 
-fn fate(bank: &str, protocol: BankProtocol, number: &str) -> Fate {
+fn expected_result(bank: &str, protocol: BankProtocol, number: &str) -> ExpectedResult {
     let files = matches!(protocol, BankProtocol::Csv | BankProtocol::Fixed);
-    let none = |state, code| Fate { state, code, outcome: "", money: None };
-    let answered = |outcome, money| Fate { state: "ANSWERED", code: "", outcome, money };
+    let none = |state, code| ExpectedResult { state, code, outcome: "", money: None };
+    let answered = |outcome, money| ExpectedResult { state: "ANSWERED", code: "", outcome, money };
     let mistaken = bank == MISTAKEN && is_mistaken(number);
     match &number[14..17] {
         // No answer. An online bank was last seen as unreachable, while a file-based bank has no error code.
@@ -50,7 +50,7 @@ fn fate(bank: &str, protocol: BankProtocol, number: &str) -> Fate {
 }
 
 /// Checks every report and the number of queries per outcome.
-pub async fn compare(street: &Street, count: usize) {
+pub async fn compare(street: &BankFixture, count: usize) {
     let books = street.hub.books();
     let (mut table, mut second) = (BTreeMap::<(String, String, String), i64>::new(), 0);
     for index in 0..count {
@@ -61,7 +61,7 @@ pub async fn compare(street: &Street, count: usize) {
         let (mut foreign, mut mismatch, mut total) = (Decimal::ZERO, false, Decimal::ZERO);
         for bank in banks() {
             for (member, person) in ask.members.iter().enumerate() {
-                let expected = fate(&bank.code, BankProtocol::of(&bank.transport), &person.id_number);
+                let expected = expected_result(&bank.code, BankProtocol::of(&bank.transport), &person.id_number);
                 *table.entry((bank.code.clone(), expected.state.to_owned(), expected.outcome.to_owned())).or_default() += 1;
                 if expected.state != "ANSWERED" {
                     missing

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{deliveries, lake_queue, options, publish_all, records, settle_as, topology};
-use crate::support::{broker::Broker, eventually, once::without_second_try};
+use crate::support::{broker::Broker, eventually, once::without_retry};
 
 /// Traffic must resume within this time after the broker recovers.
 const RECOVERY: Duration = Duration::from_secs(30);
@@ -58,7 +58,7 @@ impl Traffic {
     pub(super) async fn finish(self) {
         let all_seen = async || self.confirmed.lock().unwrap().is_subset(&self.seen.lock().unwrap());
         self.tasks[0].abort();
-        without_second_try(eventually(RECOVERY, "all that was confirmed has arrived", all_seen)).await;
+        without_retry(eventually(RECOVERY, "all that was confirmed has arrived", all_seen)).await;
         self.stop.cancel();
         for task in self.tasks {
             // The publisher was aborted. A panic in either task fails the test.
@@ -117,14 +117,14 @@ async fn connect(broker: &Broker) -> Arc<RabbitBus> {
 #[tokio::test(flavor = "multi_thread")]
 async fn traffic_outlasts_an_alarm_a_kill_and_a_freeze() {
     let broker = Broker::private().await;
-    Box::pin(a_memory_alarm_stops_publishers_and_no_one_else(&broker)).await;
-    Box::pin(a_killed_broker_comes_back_with_everything(&broker)).await;
-    Box::pin(a_frozen_broker_holds_nobody_for_ever(&broker)).await;
+    Box::pin(memory_alarm_blocks_only_publishers(&broker)).await;
+    Box::pin(killed_broker_loses_no_confirmed_message(&broker)).await;
+    Box::pin(frozen_broker_does_not_block_clients_forever(&broker)).await;
     // This runs last because it leaves a short consumer timeout on the broker.
-    Box::pin(a_consumer_that_held_a_message_too_long_is_told_so(&broker)).await;
+    Box::pin(consumer_timeout_is_reported_with_its_reason(&broker)).await;
 }
 
-async fn a_killed_broker_comes_back_with_everything(broker: &Broker) {
+async fn killed_broker_loses_no_confirmed_message(broker: &Broker) {
     let traffic = Traffic::start(connect(broker).await).await;
     // Records wait in a queue that nobody consumes.
     publish_all(&*traffic.bus, records("case:1", 0..100)).await;
@@ -138,11 +138,11 @@ async fn a_killed_broker_comes_back_with_everything(broker: &Broker) {
     for partition in 0..super::PARTITIONS {
         waiting += traffic.bus.depth(&Queue::Records(partition)).await.unwrap().ready;
     }
-    without_second_try(async { assert_eq!(waiting, 100) }).await;
+    without_retry(async { assert_eq!(waiting, 100) }).await;
     traffic.finish().await;
 }
 
-async fn a_frozen_broker_holds_nobody_for_ever(broker: &Broker) {
+async fn frozen_broker_does_not_block_clients_forever(broker: &Broker) {
     let traffic = Traffic::start(connect(broker).await).await;
     broker.freeze().await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
@@ -152,7 +152,7 @@ async fn a_frozen_broker_holds_nobody_for_ever(broker: &Broker) {
     traffic.finish().await;
 }
 
-async fn a_memory_alarm_stops_publishers_and_no_one_else(broker: &Broker) {
+async fn memory_alarm_blocks_only_publishers(broker: &Broker) {
     let traffic = Traffic::start(connect(broker).await).await;
     let connections = async || {
         let mut list: Vec<String> = broker.ctl(&["list_connections", "pid"]).await.lines().map(str::to_owned).collect();
@@ -276,7 +276,7 @@ async fn wrong_credentials_are_refused_without_showing_them() {
 }
 
 /// The error must give the broker's reason, not only say that the bus is unreachable.
-async fn a_consumer_that_held_a_message_too_long_is_told_so(broker: &Broker) {
+async fn consumer_timeout_is_reported_with_its_reason(broker: &Broker) {
     let short = "application:set_env(rabbit, consumer_timeout, 2000), application:set_env(rabbit, channel_tick_interval, 500).";
     broker.ctl(&["eval", short]).await;
     let bus = connect(broker).await;

@@ -31,13 +31,13 @@ on_both! {
     a_confirmed_message_arrives_with_its_id
     a_message_without_a_queue_is_returned
     a_requeued_message_comes_first_and_is_flagged
-    prefetch_limits_what_is_out
-    a_dropped_consumer_gives_back_what_it_held
+    prefetch_limits_unacked_messages
+    dropped_consumer_requeues_its_unacked_messages
     a_partition_keeps_its_order_when_its_consumer_dies
-    keys_spread_over_the_partitions_and_stay
+    keys_are_spread_over_stable_partitions
     a_dead_letter_leaves_its_queue
-    acks_with_holes_leave_the_rest
-    five_thousand_flow_through_a_pipeline
+    non_contiguous_acks_keep_the_other_messages
+    five_thousand_messages_arrive_in_order
     a_subscription_can_be_added_later
 }
 
@@ -90,7 +90,7 @@ async fn a_requeued_message_comes_first_and_is_flagged(bus: &dyn Bus) {
     assert_eq!(flags, [true, true, false, false, false, false, false, false]);
 }
 
-async fn prefetch_limits_what_is_out(bus: &dyn Bus) {
+async fn prefetch_limits_unacked_messages(bus: &dyn Bus) {
     publish_all(bus, deliveries(0..10)).await;
     let mut consumer = bus.consume(&lake_queue(), 3).await.unwrap();
     let received = receive(&mut *consumer, 3).await;
@@ -101,7 +101,7 @@ async fn prefetch_limits_what_is_out(bus: &dyn Bus) {
     assert!(consumer.next(10, SHORT).await.unwrap().is_empty());
 }
 
-async fn a_dropped_consumer_gives_back_what_it_held(bus: &dyn Bus) {
+async fn dropped_consumer_requeues_its_unacked_messages(bus: &dyn Bus) {
     publish_all(bus, deliveries(0..6)).await;
     let mut first = bus.consume(&lake_queue(), 4).await.unwrap();
     let received = receive(&mut *first, 4).await;
@@ -150,7 +150,7 @@ async fn a_partition_keeps_its_order_when_its_consumer_dies(bus: &dyn Bus) {
     assert!(again[..3].iter().all(|message| message.redelivered) && !again[17].redelivered);
 }
 
-async fn keys_spread_over_the_partitions_and_stay(bus: &dyn Bus) {
+async fn keys_are_spread_over_stable_partitions(bus: &dyn Bus) {
     for round in 0..2 {
         for key in 0..40 {
             publish_all(bus, records(&format!("case:{key}"), round..round + 1)).await;
@@ -192,7 +192,7 @@ async fn a_dead_letter_leaves_its_queue(bus: &dyn Bus) {
     assert_eq!(dead[0].body, received[1].body);
 }
 
-async fn acks_with_holes_leave_the_rest(bus: &dyn Bus) {
+async fn non_contiguous_acks_keep_the_other_messages(bus: &dyn Bus) {
     publish_all(bus, deliveries(0..100)).await;
     let mut consumer = bus.consume(&lake_queue(), 100).await.unwrap();
     let received = receive(&mut *consumer, 100).await;
@@ -206,7 +206,7 @@ async fn acks_with_holes_leave_the_rest(bus: &dyn Bus) {
     assert_eq!(ids(&again), expected);
 }
 
-async fn five_thousand_flow_through_a_pipeline(bus: &dyn Bus) {
+async fn five_thousand_messages_arrive_in_order(bus: &dyn Bus) {
     let mut consumer = bus.consume(&lake_queue(), 1_000).await.unwrap();
     let publishing = async {
         for start in (0..5_000).step_by(500) {

@@ -14,10 +14,10 @@ async fn disputes_and_reviews_go_to_the_county_of_their_record() {
     for backend in backends().await {
         let world = World::new(backend).await;
         let store = &world.hub.store;
-        let old = world.say(1, "220171000000", json!({})).await;
+        let old = world.publish_version(1, "220171000000", json!({})).await;
         world.mail(0, 1).await;
-        world.grow_old().await;
-        let new = world.say(2, "220171000000", json!({ "amount": "500.00" })).await;
+        world.archive_ledger().await;
+        let new = world.publish_version(2, "220171000000", json!({ "amount": "500.00" })).await;
         let claim = json!({ "delivery_id": world.mail(0, 2).await[1]["deliveryid"], "pointer": "/amount", "problem": "有误" });
         let (status, opened) = world.dispute(0, claim, "d1").await;
         assert_eq!(status, 201);

@@ -11,7 +11,7 @@ use std::{
 
 use tokio::{task::JoinHandle, time::sleep};
 
-use super::faults::Scene;
+use super::faults::LoadedHub;
 use crate::support::{broker::Broker, cluster::Cluster, eventually, http, hub::HubFolder, postgres::Postgres};
 
 /// Timeout for a node to rejoin, the hub to be ready or records to flow. All nodes share one machine.
@@ -65,25 +65,25 @@ impl Readiness {
         let task = tokio::spawn(async move {
             loop {
                 let sent_at = Instant::now();
-                let ready = ask(&address).await.is_ok();
+                let ready = probe(&address).await.is_ok();
                 results.lock().unwrap().push((sent_at, ready));
                 sleep(Duration::from_millis(100)).await;
             }
         });
         let watch = Self { url, answers, task };
-        watch.again().await;
+        watch.wait_until_ready().await;
         watch
     }
 
     /// Waits until the hub is ready.
-    async fn again(&self) {
-        eventually(LIMIT, "the hub is ready again", async || ask(&self.url).await.is_ok()).await;
+    async fn wait_until_ready(&self) {
+        eventually(LIMIT, "the hub is ready again", async || probe(&self.url).await.is_ok()).await;
     }
 
     /// Waits until the hub reports this dependency as not ready, and checks that it stays unready for two more polls.
-    async fn misses(&self, dependency: &str) {
+    async fn wait_until_missing(&self, dependency: &str) {
         let names = |text: String| text.lines().any(|line| line.starts_with(dependency) && !line.ends_with(": ready"));
-        let is_reported = async || ask(&self.url).await.is_err_and(names);
+        let is_reported = async || probe(&self.url).await.is_err_and(names);
         eventually(LIMIT, &format!("the hub says that it misses {dependency}"), is_reported).await;
         let since = Instant::now();
         let after = || self.answers.lock().unwrap().iter().filter(|(sent_at, _)| *sent_at >= since).copied().collect::<Vec<_>>();
@@ -105,7 +105,7 @@ impl Drop for Readiness {
 }
 
 /// Returns the response body as the error if the hub is not ready.
-async fn ask(url: &str) -> Result<(), String> {
+async fn probe(url: &str) -> Result<(), String> {
     let client = http::builder().timeout(Duration::from_secs(5)).build().unwrap();
     let response = client.get(url).send().await.map_err(|error| error.to_string())?;
     if response.status() == 200 { Ok(()) } else { Err(response.text().await.unwrap_or_default()) }
@@ -117,7 +117,7 @@ async fn hub_survives_broker_node_failures() {
     let mut times = Times::default();
     for round in 1..=rounds() {
         let vhost = format!("round{round}");
-        let fixture = Scene::with(persons(), LIMIT, &cluster.vhost(&vhost).await, Postgres::for_store().await).await;
+        let fixture = LoadedHub::with(persons(), LIMIT, &cluster.vhost(&vhost).await, Postgres::for_store().await).await;
         let readiness = Readiness::watch(fixture.hub()).await;
         cluster.sync().await;
         kill(&cluster, &fixture, &readiness, &mut times).await;
@@ -127,54 +127,54 @@ async fn hub_survives_broker_node_failures() {
         drop(readiness);
         fixture.finish().await;
         if round < rounds() {
-            cluster.forget(&vhost).await;
+            cluster.delete_vhost(&vhost).await;
         }
     }
     times.print();
 }
 
 /// The node that the hub is connected to dies, with the leaders of its queues.
-async fn kill(cluster: &Cluster, fixture: &Scene, readiness: &Readiness, times: &mut Times) {
+async fn kill(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, times: &mut Times) {
     let node = in_use(cluster, 1).await;
     let began = Instant::now();
     cluster.kill(node).await;
     fixture.flows("a node that was killed").await;
-    readiness.again().await;
+    readiness.wait_until_ready().await;
     times.note("a node killed", began);
     cluster.restart(node).await;
-    whole(cluster).await;
+    wait_for_full_cluster(cluster).await;
     fixture.flows("the node that is back").await;
 }
 
 /// Partitions the hub's node from the others. That node pauses, and the others continue.
-async fn cut_off(cluster: &Cluster, fixture: &Scene, readiness: &Readiness, times: &mut Times) {
+async fn cut_off(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, times: &mut Times) {
     let node = in_use(cluster, 1).await;
     let began = Instant::now();
-    cluster.part(node).await;
+    cluster.isolate(node).await;
     eventually(LIMIT, "the others notice", async || cluster.seen_by(node % 3 + 1).await == 2).await;
     fixture.flows("a node that is cut off").await;
-    readiness.again().await;
+    readiness.wait_until_ready().await;
     times.note("a node cut off", began);
     cluster.heal(node).await;
-    whole(cluster).await;
+    wait_for_full_cluster(cluster).await;
     fixture.flows("a cluster that is whole again").await;
 }
 
 /// The only remaining node pauses. Nothing flows, and the hub reports that it is not ready.
-async fn lose_majority(cluster: &Cluster, fixture: &Scene, readiness: &Readiness, times: &mut Times) {
+async fn lose_majority(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, times: &mut Times) {
     let node = in_use(cluster, 1).await;
     let (one, other) = (node % 3 + 1, (node + 1) % 3 + 1);
     cluster.kill(one).await;
     cluster.kill(other).await;
     // Until the node notices, it still confirms the probe's unroutable message, so readiness could flap.
     eventually(LIMIT, "the last node stands still", async || cluster.is_closed(node).await).await;
-    readiness.misses("bus").await;
+    readiness.wait_until_missing("bus").await;
     let began = Instant::now();
     tokio::join!(cluster.restart(one), cluster.restart(other));
     fixture.flows("a majority that is back").await;
-    readiness.again().await;
+    readiness.wait_until_ready().await;
     times.note("two nodes killed, from their start", began);
-    whole(cluster).await;
+    wait_for_full_cluster(cluster).await;
 }
 
 async fn in_use(cluster: &Cluster, via_node: usize) -> usize {
@@ -187,7 +187,7 @@ async fn in_use(cluster: &Cluster, via_node: usize) -> usize {
     node.unwrap()
 }
 
-async fn whole(cluster: &Cluster) {
+async fn wait_for_full_cluster(cluster: &Cluster) {
     for node in 1..=3 {
         eventually(LIMIT, "all nodes see one another", async || cluster.seen_by(node).await == 3).await;
     }
@@ -199,24 +199,24 @@ async fn a_hub_survives_a_failover_of_its_database() {
     for _ in 1..=rounds() {
         let primary = Postgres::private().await;
         let standby = primary.standby().await;
-        let fixture = Scene::with(persons(), LIMIT, &Broker::shared().await, both(primary.url(), standby.url())).await;
+        let fixture = LoadedHub::with(persons(), LIMIT, &Broker::shared().await, both(primary.url(), standby.url())).await;
         let readiness = Readiness::watch(fixture.hub()).await;
 
         // The primary answers and waits for its standby at every commit.
         standby.kill().await;
-        readiness.misses("store").await;
+        readiness.wait_until_missing("store").await;
         let began = Instant::now();
         standby.start().await;
         fixture.flows("a standby that is back").await;
-        readiness.again().await;
+        readiness.wait_until_ready().await;
         times.note("a standby gone, from its start", began);
 
         primary.kill().await;
-        readiness.misses("store").await;
+        readiness.wait_until_missing("store").await;
         let began = Instant::now();
         standby.promote().await;
         fixture.flows("a failover of the database").await;
-        readiness.again().await;
+        readiness.wait_until_ready().await;
         times.note("a failover of the database, from its order", began);
 
         // The old primary does not know about the failover. Neither the running hub nor a new one may use it, because it lacks

@@ -11,7 +11,7 @@ use std::{
 use lapin::{Connection, ConnectionProperties, options::ExchangeUnbindOptions, types::FieldTable};
 use tokio::{process::Child, task::JoinHandle, time::sleep};
 
-use super::{Province, Stub, all_is_well, drain, ends_well, hub, province::name};
+use super::{Province, Stub, assert_clean_exit, assert_exactly_once, drain, hub, province::name};
 use crate::support::{
     broker::Broker,
     eventually,
@@ -28,14 +28,14 @@ const PERSONS: u64 = 800;
 /// The number of files kept back for [`LoadedHub::flows`] when the load ends.
 const RESERVE: usize = 20;
 /// The feeder pauses while this many files are in flight. Otherwise the backlog would dominate the recovery time.
-const UNDER_WAY: usize = 20;
+const MAX_IN_FLIGHT: usize = 20;
 /// A payroll file comes in this often.
 const PACE: Duration = Duration::from_millis(300);
 
 type Files = Arc<Mutex<VecDeque<PathBuf>>>;
 
 /// A running hub that is fed files continuously.
-pub(super) struct Scene {
+pub(super) struct LoadedHub {
     _province: Arc<Province>,
     stub: Stub,
     hub: HubFolder,
@@ -46,7 +46,7 @@ pub(super) struct Scene {
     limit: Duration,
 }
 
-impl Scene {
+impl LoadedHub {
     async fn start(province: &Arc<Province>, amqp: &str, postgres: String) -> Self {
         Self::of(Arc::clone(province), RECOVERY, amqp, postgres).await
     }
@@ -79,7 +79,7 @@ impl Scene {
         let file = self.files.lock().unwrap().pop_front().expect("more files");
         let batch = batch(&file);
         let started = Instant::now();
-        self.hub.hand_in("fund-payment", &file);
+        self.hub.submit("fund-payment", &file);
         let log = || self.hub.log_tail();
         let what = format!("the stub gets records after {after}");
         let both = async {
@@ -110,9 +110,9 @@ impl Scene {
         self.feeder.abort();
         assert!(self.child.try_wait().unwrap().is_none(), "the hub has died: {}", self.hub.log_tail());
         signal("-TERM", &self.child.id().unwrap().to_string()).await;
-        ends_well(&self.hub, &mut self.child).await;
+        assert_clean_exit(&self.hub, &mut self.child).await;
         drain(&self.hub).await;
-        let books = all_is_well(&self.hub, &self.stub).await;
+        let books = assert_exactly_once(&self.hub, &self.stub).await;
         println!("{:?}, {books:?}", self.stub.seen());
     }
 }
@@ -126,14 +126,14 @@ async fn feed(hub: HubFolder, stub: Stub, files: Files) {
     let mut in_flight: Vec<String> = Vec::new();
     loop {
         in_flight.retain(|batch| !stub.has_subject(batch));
-        if in_flight.len() < UNDER_WAY {
+        if in_flight.len() < MAX_IN_FLIGHT {
             let next = {
                 let mut files = files.lock().unwrap();
                 if files.len() > RESERVE { files.pop_front() } else { None }
             };
             let Some(file) = next else { return };
             in_flight.push(batch(&file));
-            hub.hand_in("fund-payment", &file);
+            hub.submit("fund-payment", &file);
         }
         sleep(PACE).await;
     }
@@ -147,11 +147,11 @@ async fn hub_survives_broker_failures() {
     Box::pin(a_hub_survives_its_broker_being_killed(&broker, &province)).await;
     Box::pin(a_hub_survives_its_broker_being_frozen(&broker, &province)).await;
     Box::pin(a_hub_survives_a_memory_alarm(&broker, &province)).await;
-    Box::pin(a_hub_puts_lost_bindings_back(&broker, &province)).await;
+    Box::pin(a_hub_restores_lost_bindings(&broker, &province)).await;
 }
 
 async fn a_hub_survives_its_broker_being_killed(broker: &Broker, province: &Arc<Province>) {
-    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let fixture = LoadedHub::start(province, broker.url(), Postgres::for_store().await).await;
     // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
     sleep(Duration::from_secs(3)).await;
     broker.kill().await;
@@ -162,7 +162,7 @@ async fn a_hub_survives_its_broker_being_killed(broker: &Broker, province: &Arc<
 }
 
 async fn a_hub_survives_its_broker_being_frozen(broker: &Broker, province: &Arc<Province>) {
-    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let fixture = LoadedHub::start(province, broker.url(), Postgres::for_store().await).await;
     let long = std::env::var_os("CIVILHUB_LONG").is_some();
     broker.freeze().await;
     sleep(Duration::from_secs(if long { 60 } else { 15 })).await;
@@ -172,7 +172,7 @@ async fn a_hub_survives_its_broker_being_frozen(broker: &Broker, province: &Arc<
 }
 
 async fn a_hub_survives_a_memory_alarm(broker: &Broker, province: &Arc<Province>) {
-    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+    let fixture = LoadedHub::start(province, broker.url(), Postgres::for_store().await).await;
     broker.alarm(true).await;
     sleep(Duration::from_secs(8)).await;
     broker.alarm(false).await;
@@ -180,8 +180,8 @@ async fn a_hub_survives_a_memory_alarm(broker: &Broker, province: &Arc<Province>
     fixture.finish().await;
 }
 
-async fn a_hub_puts_lost_bindings_back(broker: &Broker, province: &Arc<Province>) {
-    let fixture = Scene::start(province, broker.url(), Postgres::for_store().await).await;
+async fn a_hub_restores_lost_bindings(broker: &Broker, province: &Arc<Province>) {
+    let fixture = LoadedHub::start(province, broker.url(), Postgres::for_store().await).await;
     let Backends::Servers { prefix, .. } = fixture.hub.backends().clone() else { unreachable!("this scene has servers") };
     let connection = Connection::connect(broker.url(), ConnectionProperties::default()).await.unwrap();
     let channel = connection.create_channel().await.unwrap();
@@ -220,7 +220,7 @@ async fn a_hub_puts_lost_bindings_back(broker: &Broker, province: &Arc<Province>
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_survives_its_database_being_killed() {
     let (broker, database) = (Broker::shared().await, Postgres::private().await);
-    let fixture = Scene::with(PERSONS, RECOVERY, &broker, database.url().to_owned()).await;
+    let fixture = LoadedHub::with(PERSONS, RECOVERY, &broker, database.url().to_owned()).await;
     database.kill().await;
     sleep(Duration::from_secs(8)).await;
     database.start().await;

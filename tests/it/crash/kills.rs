@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use super::{Province, Stub, all_is_well, drain, hub, province::HandIn};
+use super::{Province, Stub, assert_exactly_once, drain, hub, province::FileFeeder};
 use crate::support::hub::{Backends, Books, HubFolder, total};
 
 /// The default number of kills.
@@ -32,7 +32,7 @@ async fn killed_at_random(backends: Backends) {
     let stub = Stub::start().await;
     let killed = hub(&province, "killed", backends, &stub, RATE);
     let started = Instant::now();
-    let mut files = HandIn::new(&province);
+    let mut files = FileFeeder::new(&province);
     let kills = kill_often(&killed, &mut files, &stub, wanted).await;
     let disturbed = started.elapsed();
     killed.set_partners(&stub.url, 0);
@@ -42,17 +42,17 @@ async fn killed_at_random(backends: Backends) {
     }
     drain(&killed).await;
     println!("{kills} kills in {disturbed:?}, drained after {:?}: {:?}", started.elapsed(), stub.seen());
-    let books = all_is_well(&killed, &stub).await;
+    let books = assert_exactly_once(&killed, &stub).await;
     assert!(total(&books, "received") >= RECORDS * i64::try_from(size).unwrap(), "{books:#?}");
 
     let other = Stub::start().await;
     let undisturbed = hub(&province, "undisturbed", Backends::Embedded, &other, 0);
-    undisturbed.keys_of(&killed);
-    HandIn::new(&province).all(&undisturbed);
+    undisturbed.copy_keys_from(&killed);
+    FileFeeder::new(&province).all(&undisturbed);
     let started = Instant::now();
     drain(&undisturbed).await;
     println!("undisturbed: {:?}, {:?}", started.elapsed(), other.seen());
-    let reference = all_is_well(&undisturbed, &other).await;
+    let reference = assert_exactly_once(&undisturbed, &other).await;
     assert_eq!(stub.events(), other.events(), "the events differ from those of the undisturbed run");
     // The person index's own events depend on arrival order.
     let of_sources = |books: Books| books.into_iter().filter(|(system, _)| system != "person-index").collect::<Books>();
@@ -64,7 +64,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// Starts and kills the hub repeatedly while files arrive. Returns the number of kills.
-async fn kill_often(hub: &HubFolder, files: &mut HandIn, stub: &Stub, wanted: usize) -> usize {
+async fn kill_often(hub: &HubFolder, files: &mut FileFeeder, stub: &Stub, wanted: usize) -> usize {
     let seed = number("CIVILHUB_SEED").unwrap_or_else(rand::random);
     println!("CIVILHUB_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
@@ -72,7 +72,7 @@ async fn kill_often(hub: &HubFolder, files: &mut HandIn, stub: &Stub, wanted: us
     let (mut kills, mut ends) = (0, 0);
     while kills < wanted {
         // Keep the partner down for more starts than the attempt limit. No queued record may be mistaken for a poison message.
-        stub.set_away((wanted / 10..wanted * 6 / 10).contains(&kills));
+        stub.set_unavailable((wanted / 10..wanted * 6 / 10).contains(&kills));
         let mut child = hub.start(&["serve", "all", "--once"]);
         // One in five dies while it starts, the others in mid-flow.
         let life = if random.random_bool(0.2) { random.random_range(0..500) } else { random.random_range(500..3_500) };

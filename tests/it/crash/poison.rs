@@ -1,6 +1,6 @@
 //! A poison record that kills the process is parked, along with later records of its key. Everything else is delivered.
 
-use super::{Province, Stub, all_is_well, drain, hub, province::HandIn};
+use super::{Province, Stub, assert_exactly_once, drain, hub, province::FileFeeder};
 use serde_json::Value;
 
 use crate::support::hub::{Backends, HubFolder, total};
@@ -33,8 +33,8 @@ async fn a_fatal_record_is_parked(backends: Backends) {
     let draft = hub.data().with_file_name("adapters").join("draft");
     std::fs::create_dir(&draft).unwrap();
     std::fs::write(draft.join("adapter.toml"), "[system]").unwrap();
-    HandIn::new(&province).all(&hub);
-    let deaths = start_until_it_stays(&hub).await;
+    FileFeeder::new(&province).all(&hub);
+    let deaths = restart_until_stable(&hub).await;
     assert!(deaths > 0, "the fault hook did nothing");
 
     let letters = hub.json(&["dead", "list", "--state", "parked", "-o", "json"]).await;
@@ -59,12 +59,12 @@ async fn a_fatal_record_is_parked(backends: Backends) {
     let replay = hub.run(&["dead", "replay", "--code", "CH-5302", "--count", "1", "--reason", "mended"]).await;
     assert!(replay.status.success(), "{}", String::from_utf8_lossy(&replay.stderr));
     drain(&hub).await;
-    let books = all_is_well(&hub, &stub).await;
+    let books = assert_exactly_once(&hub, &stub).await;
     assert!(stub.subjects().contains(&victim), "{books:#?}");
 }
 
 /// Restarts the hub as a service manager would. Returns the number of crashes.
-async fn start_until_it_stays(hub: &HubFolder) -> usize {
+async fn restart_until_stable(hub: &HubFolder) -> usize {
     for deaths in 0..STARTS {
         let mut child = hub.start(&["serve", "all", "--once"]);
         let status = tokio::time::timeout(super::DRAIN, child.wait()).await.expect("the hub hangs").unwrap();

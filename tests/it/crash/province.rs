@@ -59,13 +59,13 @@ pub fn name(path: &Path) -> String {
 
 /// Submits a province's files, each kind in name order. Bank replies and delta files wait until the hub has archived the files
 /// they refer to, because real systems write them later.
-pub struct HandIn {
+pub struct FileFeeder {
     first: VecDeque<(&'static str, PathBuf)>,
     later: VecDeque<(&'static str, PathBuf)>,
     waits_for: Vec<(&'static str, String)>,
 }
 
-impl HandIn {
+impl FileFeeder {
     pub fn new(province: &Province) -> Self {
         let list =
             |system: &'static str, prefix: &str| province.files(system, prefix).into_iter().map(move |file| (system, file));
@@ -87,20 +87,20 @@ impl HandIn {
     /// Submits up to `count` files, or fewer if the rest must wait.
     pub fn step(&mut self, hub: &HubFolder, count: usize) {
         for _ in 0..count {
-            self.waits_for.retain(|(system, name)| !hub.has_put_away(system, name));
+            self.waits_for.retain(|(system, name)| !hub.has_processed(system, name));
             let next = match self.first.pop_front() {
                 None if self.waits_for.is_empty() => self.later.pop_front(),
                 next => next,
             };
             let Some((system, file)) = next else { return };
-            hub.hand_in(system, &file);
+            hub.submit(system, &file);
         }
     }
 
     /// Submits everything at once, for an undisturbed hub that reads its objects in order.
     pub fn all(mut self, hub: &HubFolder) {
         for (system, file) in self.first.drain(..).chain(self.later.drain(..)) {
-            hub.hand_in(system, &file);
+            hub.submit(system, &file);
         }
     }
 }

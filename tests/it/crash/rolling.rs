@@ -17,11 +17,11 @@ use std::{
 use serde_json::Value;
 use tokio::{process::Child, task::JoinHandle, time::sleep};
 
-use super::{Province, Stub, all_is_well, drain, ends_well, hub, province::HandIn};
+use super::{Province, Stub, assert_clean_exit, assert_exactly_once, drain, hub, province::FileFeeder};
 use crate::support::{
     eventually, http,
     hub::{Backends, HubFolder, earlier},
-    look::sum,
+    inspector::sum,
     signal,
 };
 
@@ -64,16 +64,16 @@ impl Process {
     async fn stop(mut self, hub: &HubFolder) {
         let before = hub.log_lines("the hub has drained");
         signal("-TERM", &self.child.id().unwrap().to_string()).await;
-        ends_well(hub, &mut self.child).await;
+        assert_clean_exit(hub, &mut self.child).await;
         assert_eq!(hub.log_lines("the hub has drained"), before + 1, "{} has not said that it drained", self.role);
     }
 }
 
 /// A partner that polls its mailbox continuously at a switchable address.
 struct Partner {
-    door: Arc<Mutex<String>>,
+    endpoint: Arc<Mutex<String>>,
     /// The delivery IDs received so far.
-    has: Arc<Mutex<BTreeSet<String>>>,
+    received: Arc<Mutex<BTreeSet<String>>>,
     errors: Arc<Mutex<Vec<String>>>,
     /// The number of completed fetches.
     fetches: Arc<AtomicUsize>,
@@ -107,12 +107,12 @@ impl Partner {
                 sleep(Duration::from_millis(20)).await;
             }
         });
-        Self { door: endpoint, has: received, errors, fetches, task }
+        Self { endpoint, received, errors, fetches, task }
     }
 
     /// Switches to another address, as a Kubernetes Service does. Returns once no request goes to the old one.
-    async fn lead_to(&self, address: &str) {
-        address.clone_into(&mut self.door.lock().unwrap());
+    async fn switch_to(&self, address: &str) {
+        address.clone_into(&mut self.endpoint.lock().unwrap());
         let before = self.fetches.load(Ordering::Relaxed);
         let has_switched = async || self.fetches.load(Ordering::Relaxed) >= before + 2;
         eventually(STARTED, "the partner asks the new process", has_switched).await;
@@ -172,7 +172,7 @@ async fn every_role_is_replaced_under_load() {
         processes.push(Process::start(&before, role).await);
     }
     let partner = Partner::begin(&processes[0].address);
-    let mut files = HandIn::new(&province);
+    let mut files = FileFeeder::new(&province);
     let portion = files.left() / (8 * rounds());
     if earlier().is_some() {
         files.step(&hub, portion);
@@ -195,7 +195,7 @@ async fn every_role_is_replaced_under_load() {
         } else {
             processes.push(Process::start(&hub, role).await);
             if role == "api" {
-                partner.lead_to(&processes.last().unwrap().address).await;
+                partner.switch_to(&processes.last().unwrap().address).await;
             }
             old.stop(&hub).await;
         }
@@ -205,14 +205,14 @@ async fn every_role_is_replaced_under_load() {
         files.step(&hub, usize::MAX);
         sleep(Duration::from_millis(200)).await;
     }
-    let inspector = hub.look().await;
+    let inspector = hub.inspector().await;
     let all = async || {
         let books = inspector.books().await;
         sum(&books, |line| line.received) > 0 && sum(&books, |line| line.in_flight) == 0 && sum(&books, |line| line.gap) == 0
     };
     eventually(Duration::from_secs(90), "everything is delivered", all).await;
     let expected = async || {
-        let received = partner.has.lock().unwrap().len();
+        let received = partner.received.lock().unwrap().len();
         i64::try_from(received).unwrap() == sum(&inspector.books().await, |line| line.delivered)
     };
     eventually(STARTED, "the partner has everything", expected).await;
@@ -222,5 +222,5 @@ async fn every_role_is_replaced_under_load() {
         process.stop(&hub).await;
     }
     drain(&hub).await;
-    all_is_well(&hub, &stub).await;
+    assert_exactly_once(&hub, &stub).await;
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 #[derive(Default)]
-struct Book {
+struct StubState {
     requests: usize,
     /// By `webhook-id`: digest of the body.
     effects: HashMap<String, [u8; 32]>,
@@ -29,7 +29,7 @@ struct Book {
 
 /// A stub's request and effect counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct StubCounts {
     pub requests: usize,
     pub effects: usize,
 }
@@ -38,63 +38,63 @@ pub struct Seen {
 #[derive(Clone)]
 pub struct Stub {
     pub url: String,
-    book: Arc<Mutex<Book>>,
-    away: Arc<AtomicBool>,
+    state: Arc<Mutex<StubState>>,
+    unavailable: Arc<AtomicBool>,
 }
 
 impl Stub {
     pub async fn start() -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/events", listener.local_addr().unwrap());
-        let stub = Self { url, book: Arc::default(), away: Arc::default() };
+        let stub = Self { url, state: Arc::default(), unavailable: Arc::default() };
         let app = Router::new().route("/events", post(receive)).with_state(stub.clone());
         tokio::spawn(async move { axum::serve(listener, app).await });
         stub
     }
 
     /// While set, the stub answers every request with 503.
-    pub fn set_away(&self, unavailable: bool) {
-        self.away.store(unavailable, Ordering::Relaxed);
+    pub fn set_unavailable(&self, unavailable: bool) {
+        self.unavailable.store(unavailable, Ordering::Relaxed);
     }
 
-    pub fn seen(&self) -> Seen {
-        let state = self.book.lock().unwrap();
-        Seen { requests: state.requests, effects: state.effects.len() }
+    pub fn seen(&self) -> StubCounts {
+        let state = self.state.lock().unwrap();
+        StubCounts { requests: state.requests, effects: state.effects.len() }
     }
 
     /// Ids of the events that had an effect.
     pub fn events(&self) -> BTreeSet<String> {
-        self.book.lock().unwrap().events.clone()
+        self.state.lock().unwrap().events.clone()
     }
 
     /// Whether any applied event has a subject that starts with `prefix`.
     pub fn has_subject(&self, prefix: &str) -> bool {
-        let state = self.book.lock().unwrap();
+        let state = self.state.lock().unwrap();
         state.subjects.range(prefix.to_owned()..).next().is_some_and(|subject| subject.starts_with(prefix))
     }
 
     /// Subjects that had an effect.
     pub fn subjects(&self) -> BTreeSet<String> {
-        self.book.lock().unwrap().subjects.clone()
+        self.state.lock().unwrap().subjects.clone()
     }
 
     /// Asserts that each ID always had the same body, and that each object's effects came in order.
     pub fn check(&self) {
-        let state = self.book.lock().unwrap();
+        let state = self.state.lock().unwrap();
         assert!(state.differing.is_empty(), "{} ids came with two bodies, e.g. {}", state.differing.len(), state.differing[0]);
         assert!(state.disordered.is_empty(), "{} effects came late, e.g. {}", state.disordered.len(), state.disordered[0]);
     }
 }
 
 async fn receive(State(stub): State<Stub>, headers: HeaderMap, body: Bytes) -> StatusCode {
-    if stub.away.load(Ordering::Relaxed) {
+    if stub.unavailable.load(Ordering::Relaxed) {
         return StatusCode::SERVICE_UNAVAILABLE;
     }
     let Some(id) = headers.get("webhook-id").and_then(|id| id.to_str().ok()) else { return StatusCode::BAD_REQUEST };
     let Ok(event) = serde_json::from_slice::<Value>(&body) else { return StatusCode::BAD_REQUEST };
     let text = |name: &str| event[name].as_str().unwrap_or_default().to_owned();
     let digest: [u8; 32] = Sha256::digest(&body).into();
-    let mut state = stub.book.lock().unwrap();
+    let mut state = stub.state.lock().unwrap();
     state.requests += 1;
     match state.effects.get(id) {
         Some(previous) if *previous != digest => state.differing.push(id.to_owned()),

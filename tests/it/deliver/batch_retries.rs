@@ -89,13 +89,13 @@ async fn a_batch_in_flight_survives_a_kill_on_rabbitmq() {
 
 /// Fails each request that contains the key `bad`, and records the sequence numbers of all requests.
 #[derive(Clone)]
-struct Picky {
+struct SelectiveTarget {
     failure: Code,
     requests: Arc<Mutex<Vec<Vec<i64>>>>,
 }
 
 #[async_trait]
-impl Target for Picky {
+impl Target for SelectiveTarget {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         self.requests.lock().unwrap().push(batch.iter().map(|delivery| delivery.event.sequence).collect());
         let outcome = if batch.iter().any(|delivery| delivery.event.partitionkey.as_str() == "bad") {
@@ -108,9 +108,9 @@ impl Target for Picky {
 }
 
 /// A lane without pauses.
-fn lane_to(target: &Picky, store: &Store) -> Lane {
+fn lane_to(target: &SelectiveTarget, store: &Store) -> Lane {
     let settings =
-        lane::Settings { pauses: CircuitBackoff { first: Duration::ZERO, most: Duration::ZERO }, ..lane::Settings::default() };
+        lane::Settings { backoff: CircuitBackoff { first: Duration::ZERO, max: Duration::ZERO }, ..lane::Settings::default() };
     Lane::new("bank-jlbank".into(), Box::new(target.clone()), settings).with_batches(store.clone(), "deliver")
 }
 
@@ -122,7 +122,7 @@ async fn a_batch_that_always_fails_blocks_no_other_keys() {
         (egress::TIMED_OUT, [Some(egress::TIMED_OUT); 3]),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        let target = Picky { failure, requests: Arc::default() };
+        let target = SelectiveTarget { failure, requests: Arc::default() };
         let lane = lane_to(&target, &Store::scratch(folder.path()).await.unwrap());
         let (mut due, mut settled) = (vec![delivery(0, "a"), delivery(1, "bad"), delivery(2, "b")], BTreeMap::new());
         for number in 3..50 {
@@ -146,7 +146,7 @@ async fn a_batch_that_always_fails_blocks_no_other_keys() {
 #[tokio::test]
 async fn a_failing_batch_is_not_overtaken_by_its_own_keys_or_by_a_merge() {
     let folder = tempfile::tempdir().unwrap();
-    let target = Picky { failure: response::SERVER_ERROR, requests: Arc::default() };
+    let target = SelectiveTarget { failure: response::SERVER_ERROR, requests: Arc::default() };
     let lane = lane_to(&target, &Store::scratch(folder.path()).await.unwrap());
     let mut due = vec![delivery(0, "a"), delivery(1, "bad")];
     for _ in 0..5 {
@@ -162,7 +162,7 @@ async fn a_failing_batch_is_not_overtaken_by_its_own_keys_or_by_a_merge() {
 async fn a_new_lane_knows_which_members_are_missing() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
-    let target = Picky { failure: response::SERVER_ERROR, requests: Arc::default() };
+    let target = SelectiveTarget { failure: response::SERVER_ERROR, requests: Arc::default() };
     let batch = [deliveries(2, 2), vec![delivery(2, "bad")]].concat();
     assert_eq!(delivered(&lane_to(&target, &store).deliver(&batch).await), 0);
     let restarted = lane_to(&target, &store);

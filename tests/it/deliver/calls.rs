@@ -107,8 +107,8 @@ async fn receiver_failure_stops_the_batch_immediately() {
         (Mood::Redirect(elsewhere.url.clone()), response::REDIRECTED),
         (Mood::Hang, egress::TIMED_OUT),
         (Mood::Trickle, egress::TIMED_OUT),
-        (Mood::CloseMidAnswer, egress::BROKEN_ANSWER),
-        (Mood::HangUp, egress::BROKEN_ANSWER),
+        (Mood::CloseMidAnswer, egress::BROKEN_RESPONSE),
+        (Mood::HangUp, egress::BROKEN_RESPONSE),
     ] {
         let (receiver, target) = partner(behaviour.clone()).await;
         let start = Instant::now();
@@ -142,7 +142,7 @@ async fn huge_response_body_is_not_read() {
 async fn retry_after_a_lost_response_has_one_effect() {
     let (receiver, target) = partner(Mood::First(1, Box::new(Mood::CloseMidAnswer))).await;
     let batch = deliveries(1, 1);
-    assert_eq!(code(&target.deliver(&batch).await[0]), Some(egress::BROKEN_ANSWER));
+    assert_eq!(code(&target.deliver(&batch).await[0]), Some(egress::BROKEN_RESPONSE));
     assert_eq!(delivered(&target.deliver(&batch).await), 1);
     assert_eq!(receiver.effects().len(), 1);
     assert_eq!(receiver.requests().values().copied().collect::<Vec<_>>(), [2], "the same id both times");

@@ -17,16 +17,16 @@ use model::event::Outcome;
 use super::{code, delivered, deliveries, partner, receiver::Mood, settings};
 
 fn lane_settings() -> lane::Settings {
-    let pauses = CircuitBackoff { first: Duration::from_millis(200), most: Duration::from_secs(2) };
-    lane::Settings { pauses, ..lane::Settings::default() }
+    let pauses = CircuitBackoff { first: Duration::from_millis(200), max: Duration::from_secs(2) };
+    lane::Settings { backoff: pauses, ..lane::Settings::default() }
 }
 
 #[tokio::test]
 async fn an_open_circuit_sends_nothing() {
     let (receiver, target) = partner(Mood::Status(500)).await;
     // Long enough that the circuit stays open on any machine.
-    let pauses = CircuitBackoff { first: Duration::from_secs(3600), most: Duration::from_secs(3600) };
-    let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane::Settings { pauses, ..lane_settings() });
+    let pauses = CircuitBackoff { first: Duration::from_secs(3600), max: Duration::from_secs(3600) };
+    let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane::Settings { backoff: pauses, ..lane_settings() });
     let batch = deliveries(20, 20);
     lane.deliver(&batch).await;
     let calls = receiver.calls();

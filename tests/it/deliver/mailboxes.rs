@@ -1,6 +1,6 @@
 //! The mailbox on both stores.
 
-mod fetched;
+mod http_api;
 
 use std::{
     sync::Arc,
@@ -35,7 +35,7 @@ async fn stores() -> Vec<(Store, Option<tempfile::TempDir>)> {
 }
 
 /// Returns a unique partner name and `count` deliveries for it, so that runs on a shared server do not collide.
-fn fresh(count: usize) -> (String, Vec<Delivery>) {
+fn new_partner(count: usize) -> (String, Vec<Delivery>) {
     let partner = format!("p{:016x}", rand::random::<u64>());
     let mut batch = deliveries(count, 7);
     for delivery in &mut batch {
@@ -48,7 +48,7 @@ fn fresh(count: usize) -> (String, Vec<Delivery>) {
 #[tokio::test]
 async fn a_mailbox_gives_each_delivery_one_cursor() {
     for (store, _dir) in stores().await {
-        let (partner, batch) = fresh(10);
+        let (partner, batch) = new_partner(10);
         let target = Mailbox::new(boxes(&store), partner.as_str(), 1_000);
         assert_eq!(target.deliver(&batch[..6]).await[5], Outcome::Delivered { receipt: "cursor 6".to_owned() });
         // A batch that mixes retries, an internal duplicate and new deliveries.
@@ -60,17 +60,17 @@ async fn a_mailbox_gives_each_delivery_one_cursor() {
         let boxes = boxes(&store);
         let page = boxes.read(&partner, 0, 4).await.unwrap();
         assert!(page.more);
-        assert_eq!(page.letters.iter().map(|letter| letter.cursor).collect::<Vec<_>>(), [1, 2, 3, 4]);
-        assert_eq!(page.letters[0].body.as_bytes(), batch[0].event.to_bytes());
+        assert_eq!(page.entries.iter().map(|letter| letter.cursor).collect::<Vec<_>>(), [1, 2, 3, 4]);
+        assert_eq!(page.entries[0].body.as_bytes(), batch[0].event.to_bytes());
         let rest = boxes.read(&partner, 4, 100).await.unwrap();
-        assert_eq!((rest.letters.len(), rest.more), (6, false));
+        assert_eq!((rest.entries.len(), rest.more), (6, false));
     }
 }
 
 #[tokio::test]
 async fn an_acknowledged_delivery_does_not_come_back() {
     for (store, _dir) in stores().await {
-        let (partner, batch) = fresh(5);
+        let (partner, batch) = new_partner(5);
         let boxes = boxes(&store);
         boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();
         assert_eq!(boxes.acknowledge(&partner, 9).await.unwrap(), Acknowledged::Beyond(5));
@@ -78,7 +78,7 @@ async fn an_acknowledged_delivery_does_not_come_back() {
         assert_eq!(boxes.acknowledge(&partner, 2).await.unwrap(), Acknowledged::UpTo(3));
         assert_eq!(boxes.waiting(&partner).await.unwrap(), 2);
         assert_eq!(boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap(), [1, 2, 3, 4, 5]);
-        let left = boxes.read(&partner, 0, 100).await.unwrap().letters;
+        let left = boxes.read(&partner, 0, 100).await.unwrap().entries;
         assert_eq!(left.iter().map(|letter| letter.cursor).collect::<Vec<_>>(), [4, 5]);
         let bodies =
             store.read("SELECT body FROM mailbox WHERE partner = $1 AND cursor = 1", &[partner.as_str().into()]).await.unwrap();
@@ -108,14 +108,14 @@ async fn bodies(store: &Store, partner: &str) -> Vec<String> {
 #[tokio::test]
 async fn large_batch_is_stored_in_packs_and_read_back_unchanged() {
     for (store, _dir) in stores().await {
-        let ((partner, mut batch), boxes) = (fresh(200), boxes(&store));
+        let ((partner, mut batch), boxes) = (new_partner(200), boxes(&store));
         // The delivery that would hold the first pack is already in the mailbox.
         boxes.append(&partner, &batch[63..64], 1_000).await.unwrap().unwrap();
         boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();
         batch[..64].rotate_right(1);
         assert!(bodies(&store, &partner).await.concat().len() * 2 < 200 * batch[0].event.to_bytes().len());
         for wanted in batch.chunks(23) {
-            let entries = boxes.read(&partner, 0, 23).await.unwrap().letters;
+            let entries = boxes.read(&partner, 0, 23).await.unwrap().entries;
             assert!(entries.iter().map(|letter| letter.body.as_bytes()).eq(wanted.iter().map(|one| one.event.to_bytes())));
             boxes.acknowledge(&partner, entries.last().unwrap().cursor).await.unwrap();
             let ids: Vec<&str> = batch.iter().map(|delivery| delivery.id.as_str()).collect();
@@ -129,7 +129,7 @@ async fn large_batch_is_stored_in_packs_and_read_back_unchanged() {
 #[tokio::test]
 async fn legacy_id_scheme_writes_entries_that_the_released_version_reads() {
     for (store, _dir) in stores().await {
-        let ((partner, batch), keys) = (fresh(70), Keys { ids: IdScheme::Hashed, ..Keys::dry_run() });
+        let ((partner, batch), keys) = (new_partner(70), Keys { ids: IdScheme::Hashed, ..Keys::dry_run() });
         Mailboxes::new(store.clone(), keys.clone()).append(&partner, &batch, 1_000).await.unwrap().unwrap();
         let opened = bodies(&store, &partner).await.into_iter().map(|body| keys.open(&body).unwrap());
         assert!(opened.eq(batch.iter().map(|delivery| delivery.event.to_bytes())));
@@ -140,17 +140,17 @@ async fn legacy_id_scheme_writes_entries_that_the_released_version_reads() {
 #[tokio::test]
 async fn undecryptable_entries_are_an_error_not_empty() {
     for (store, _dir) in stores().await {
-        let ((partner, batch), newer) = (fresh(2), Mailboxes::new(store.clone(), Keys::dry_run().next().unwrap()));
+        let ((partner, batch), newer) = (new_partner(2), Mailboxes::new(store.clone(), Keys::dry_run().next().unwrap()));
         newer.append(&partner, &batch, 1_000).await.unwrap().unwrap();
         assert_eq!(boxes(&store).read(&partner, 0, 10).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
-        assert_eq!(newer.read(&partner, 0, 10).await.unwrap().letters.len(), 2);
+        assert_eq!(newer.read(&partner, 0, 10).await.unwrap().entries.len(), 2);
     }
 }
 
 #[tokio::test]
 async fn full_mailbox_defers_deliveries_until_there_is_room() {
     for (store, _dir) in stores().await {
-        let (partner, batch) = fresh(8);
+        let (partner, batch) = new_partner(8);
         let target = Mailbox::new(boxes(&store), partner.as_str(), 5);
         assert_eq!(delivered(&target.deliver(&batch[..5]).await), 5);
         let outcomes = target.deliver(&batch[4..]).await;
@@ -158,14 +158,14 @@ async fn full_mailbox_defers_deliveries_until_there_is_room() {
         let boxes = boxes(&store);
         boxes.acknowledge(&partner, 5).await.unwrap();
         assert_eq!(delivered(&target.deliver(&batch[4..]).await), 4);
-        assert_eq!(boxes.read(&partner, 0, 100).await.unwrap().letters.len(), 3);
+        assert_eq!(boxes.read(&partner, 0, 100).await.unwrap().entries.len(), 3);
     }
 }
 
 #[tokio::test]
 async fn concurrent_writers_leave_no_cursor_gap() {
     for (store, _dir) in stores().await {
-        let (partner, batch) = fresh(200);
+        let (partner, batch) = new_partner(200);
         let partner: Arc<str> = partner.into();
         let mut writers = Vec::new();
         for writer in 0..4 {
@@ -184,7 +184,7 @@ async fn concurrent_writers_leave_no_cursor_gap() {
         let start = Instant::now();
         while after < 200 {
             assert!(start.elapsed() < Duration::from_secs(30), "{:?}: stuck after cursor {after}", store.backend());
-            for entry in boxes.read(&partner, after, 50).await.unwrap().letters {
+            for entry in boxes.read(&partner, after, 50).await.unwrap().entries {
                 assert_eq!(entry.cursor, after + 1, "{:?}", store.backend());
                 after = entry.cursor;
             }
@@ -192,7 +192,7 @@ async fn concurrent_writers_leave_no_cursor_gap() {
         for writer in writers {
             writer.await.unwrap();
         }
-        assert_eq!(boxes.read(&partner, 200, 1).await.unwrap().letters.len(), 0);
+        assert_eq!(boxes.read(&partner, 200, 1).await.unwrap().entries.len(), 0);
     }
 }
 
@@ -202,7 +202,7 @@ async fn a_page_is_bounded_in_bytes() {
         if store.backend() == Backend::Postgres {
             continue; // The SQL is the same, so skip the second 12 MB run.
         }
-        let (partner, mut batch) = fresh(12);
+        let (partner, mut batch) = new_partner(12);
         for delivery in &mut batch {
             std::sync::Arc::make_mut(&mut delivery.event).data.record =
                 serde_json::value::to_raw_value(&json!({ "note": "x".repeat(1 << 20) })).unwrap().into();
@@ -210,7 +210,7 @@ async fn a_page_is_bounded_in_bytes() {
         let boxes = boxes(&store);
         boxes.append(&partner, &batch, 1_000).await.unwrap().unwrap();
         let page = boxes.read(&partner, 0, 500).await.unwrap();
-        assert_eq!((page.letters.len(), page.more), (3, true));
+        assert_eq!((page.entries.len(), page.more), (3, true));
     }
 }
 
@@ -219,7 +219,7 @@ async fn a_page_is_bounded_in_bytes() {
 async fn cursors_and_file_numbers_are_not_reused_after_a_restore() {
     for backend in [Backend::Sqlite, Backend::Postgres] {
         let db = crate::store::Db::new(backend).await;
-        let (store, (partner, batch), (new, other)) = (db.open().await, fresh(5), fresh(1));
+        let (store, (partner, batch), (new, other)) = (db.open().await, new_partner(5), new_partner(1));
         let boxes = boxes(&store);
         boxes.append(&partner, &batch[..3], 9).await.unwrap();
         boxes.acknowledge(&partner, 1).await.unwrap();
@@ -231,8 +231,8 @@ async fn cursors_and_file_numbers_are_not_reused_after_a_restore() {
         boxes.append(&new, &other, 1).await.unwrap().unwrap();
         std::assert_matches!(boxes.acknowledge(&partner, 7).await.unwrap(), Acknowledged::UpTo(_));
         let page = boxes.read(&partner, 7, 9).await.unwrap();
-        assert_eq!((page.letters.len(), boxes.read(&new, 7, 9).await.unwrap().letters.len()), (4, 1));
-        boxes.acknowledge(&partner, page.letters[3].cursor).await.unwrap();
+        assert_eq!((page.entries.len(), boxes.read(&new, 7, 9).await.unwrap().entries.len()), (4, 1));
+        boxes.acknowledge(&partner, page.entries[3].cursor).await.unwrap();
         assert_eq!(boxes.waiting(&partner).await.unwrap(), 0);
         let day = store.read("SELECT day FROM restored", &[]).await.unwrap()[0].text(0);
         let mut tx = store.begin().await.unwrap();

@@ -20,10 +20,11 @@ use tempfile::TempDir;
 use crate::{
     sources::http::serve,
     support::{
-        eventually, few,
+        eventually,
         hub::Backends,
         polling::{PERSON_MAPPING, person, person_adapter},
-        program::{self, Done, Running},
+        program::{self, CommandOutput, Running},
+        subset,
     },
 };
 
@@ -77,7 +78,7 @@ impl ScriptedHub {
         let base = serve(routes.with_state(Arc::clone(&shared))).await;
         let folder = tempfile::tempdir().unwrap();
         let (root, dir) = (Path::new(env!("CARGO_MANIFEST_DIR")), folder.path());
-        few::schemas(&["person"], &root.join("schemas"), &dir.join("schemas"));
+        subset::schemas(&["person"], &root.join("schemas"), &dir.join("schemas"));
         let servers = match backends {
             Backends::Embedded => String::new(),
             Backends::Servers { amqp, prefix, postgres } => {
@@ -118,7 +119,7 @@ impl ScriptedHub {
         Running::start(self.command(&["serve"]), &self.folder.path().join("hub.log"))
     }
 
-    pub async fn run(&self, arguments: &[&str]) -> Done {
+    pub async fn run(&self, arguments: &[&str]) -> CommandOutput {
         tokio::process::Command::from(self.command(arguments)).output().await.unwrap().into()
     }
 

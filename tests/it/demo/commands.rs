@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use crate::support::program::{expect, json};
 
-pub fn work(data: &Path) {
+pub fn check_all(data: &Path) {
     let folder = data.to_str().unwrap();
-    letters(data);
+    check_dead_letters(data);
     traces(data);
     expect(0, &["ledger", "verify", "--data", folder]);
     assert_eq!(json(data, &["ledger", "verify", "-o", "json"])["faults"], serde_json::json!([]));
@@ -19,7 +19,7 @@ pub fn work(data: &Path) {
     files(data);
 }
 
-fn letters(data: &Path) {
+fn check_dead_letters(data: &Path) {
     let letters = json(data, &["dead", "list", "-o", "json", "--system", "fund-payment"]);
     let letter = &letters.as_array().unwrap()[0];
     let shown = json(data, &["dead", "show", letter["id"].as_str().unwrap(), "-o", "json"]);

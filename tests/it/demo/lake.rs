@@ -6,7 +6,7 @@ use db::Store;
 use ledger::{Kind, page};
 
 /// Asserts that the row counts match the deliveries in the ledger, per table and in total.
-pub async fn agrees(data: &Path) {
+pub async fn assert_matches_ledger(data: &Path) {
     let proven = proven(data).await;
     let hub: BTreeMap<String, u64> = lake::counts(data.join("lake").to_str().unwrap(), &Default::default())
         .await

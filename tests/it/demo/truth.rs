@@ -28,12 +28,12 @@ struct Refused {
 }
 
 /// Compares the dead letters and reconciliation counts with the simulator's ground truth.
-pub async fn judge(data: &Path, books: &BTreeMap<String, BTreeMap<String, i64>>) {
+pub async fn assert_matches_truth(data: &Path, books: &BTreeMap<String, BTreeMap<String, i64>>) {
     let truth = data.join("province/truth");
     let mut reader = csv::Reader::from_path(truth.join("faults.csv")).unwrap();
     let planted: Vec<Planted> =
         reader.deserialize().map(Result::unwrap).filter(|line: &Planted| line.outcome == "rejected").collect();
-    let refused = letters(data).await;
+    let refused = dead_letters(data).await;
 
     let missed: Vec<&Planted> =
         planted.iter().filter(|planted| !refused.iter().any(|dead_letter| same(planted, dead_letter))).collect();
@@ -81,7 +81,7 @@ fn kind(system: &str) -> String {
     adapter["source"]["kind"].as_str().unwrap().to_owned()
 }
 
-async fn letters(data: &Path) -> Vec<Refused> {
+async fn dead_letters(data: &Path) -> Vec<Refused> {
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
     let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
     let rows = store.read("SELECT system, dataset, faults, body FROM dead WHERE state = 'rejected'", &[]).await.unwrap();

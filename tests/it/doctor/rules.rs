@@ -8,7 +8,7 @@ const ALERTS: &str = "WITH a (id, rule) AS (VALUES ('a', 'old'), ('b', 'old'), (
      INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \
      evidence, amount, at, changed_at, reason) SELECT id, rule, 'high', '', 'open', '', '', '', '', '', '', '', '[]', 0, 1, 1, '' FROM a";
 
-pub async fn a_removed_one_is_told_until_it_is_retired(site: &mut Site) {
+pub async fn removed_rule_is_reported_until_retired(site: &mut Site) {
     site.sql(ALERTS);
     for (rule, reason) in [("R1", "repealed"), ("illegal-step", "repealed"), ("olt", "repealed"), ("old", " ")] {
         let refused = site.supervise(&["retire", rule, "--reason", reason]).await;

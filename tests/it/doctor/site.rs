@@ -11,10 +11,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::{process::Command, sync::OnceCell};
 
-use super::doors::http;
+use super::mock_servers::http;
 use crate::support::{
     folders::{copy, files_below},
-    program::{Done, PROGRAM},
+    program::{CommandOutput, PROGRAM},
 };
 
 /// Data folder of a hub that has run once: keys, store, bus.
@@ -212,7 +212,7 @@ impl Site {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    pub async fn supervise(&self, arguments: &[&str]) -> Done {
+    pub async fn supervise(&self, arguments: &[&str]) -> CommandOutput {
         self.command("supervise", arguments).output().await.unwrap().into()
     }
 

@@ -6,12 +6,12 @@ const EDGES: [u64; 8] = [0, 1, 0x7f, 0xff, 0x7fff, 0xffff, 0x7fff_ffff, 0xffff_f
 pub struct Mutator {
     state: u64,
     words: &'static [&'static str],
-    most: usize,
+    max_len: usize,
 }
 
 impl Mutator {
     pub fn new(seed: u64, words: &'static [&'static str], max_len: usize) -> Self {
-        Self { state: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1, words, most: max_len }
+        Self { state: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1, words, max_len }
     }
 
     /// xorshift64*.
@@ -32,7 +32,7 @@ impl Mutator {
         for _ in 0..=self.below(8) {
             self.change(&mut bytes, corpus);
         }
-        bytes.truncate(self.most);
+        bytes.truncate(self.max_len);
         bytes
     }
 
@@ -113,7 +113,7 @@ impl Mutator {
     fn repeat(&mut self, bytes: &mut Vec<u8>, at: usize) {
         let piece = bytes[at..(at + 1 + self.below(8)).min(bytes.len()).max(at)].to_vec();
         let times = 1 << self.below(11);
-        if piece.len() * times + bytes.len() <= self.most {
+        if piece.len() * times + bytes.len() <= self.max_len {
             bytes.splice(at..at, piece.repeat(times));
         }
     }

@@ -61,7 +61,7 @@ pub async fn all(hub: &mut Hub) {
     names(hub).await;
     sizes(hub).await;
     let (dbf, fpt) = table(&[("220171001", "777", "first")]);
-    hub.takes(SYSTEM, "TK201801.ZIP", &pack(&[("TK220171.DBF", &dbf), ("TK220171.FPT", &fpt)]), &[], PER_ROW).await;
+    hub.submit_and_expect(SYSTEM, "TK201801.ZIP", &pack(&[("TK220171.DBF", &dbf), ("TK220171.FPT", &fpt)]), &[], PER_ROW).await;
 }
 
 async fn memos(hub: &mut Hub) {
@@ -77,7 +77,7 @@ async fn memos(hub: &mut Hub) {
         [(memo::BROKEN, Some(2), Some("BZ")), (DIVISION, Some(3), Some("XZDM")), (memo::BROKEN, Some(4), Some("BZ"))];
     let before = hub.delivered(SYSTEM).await;
     hub.hand_in(SYSTEM, "TK201701.ZIP", &pack(&[("TK220171.DBF", &dbf), ("TK220171.FPT", &fpt)]));
-    hub.comes(SYSTEM, file, &expected, before + PER_ROW).await;
+    hub.wait_for_outcome(SYSTEM, file, &expected, before + PER_ROW).await;
 
     // One county's table is truncated, and the other is intact.
     let (good, good_memos) = table(&[("220171001", "530", "first")]);
@@ -89,7 +89,7 @@ async fn memos(hub: &mut Hub) {
         ("TK220171.FPT", &good_memos),
     ]);
     hub.hand_in(SYSTEM, "TK201702.ZIP", &bytes);
-    hub.comes(SYSTEM, "TK201702.ZIP/TK220102.DBF", &[(dbf::COUNT, None, None)], before + PER_ROW).await;
+    hub.wait_for_outcome(SYSTEM, "TK201702.ZIP/TK220102.DBF", &[(dbf::COUNT, None, None)], before + PER_ROW).await;
 
     let cut = &good_memos[..512];
     let whole: [(&str, Vec<u8>, Expected); 3] = [
@@ -98,7 +98,7 @@ async fn memos(hub: &mut Hub) {
         ("TK201705.ZIP", pack(&[("TK220171.DBF", &good), ("TK220171.FPT", b"")]), (memo::BROKEN, None, None)),
     ];
     for (name, bytes, expected) in whole {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
     }
 }
 
@@ -117,8 +117,8 @@ async fn names(hub: &mut Hub) {
         ("TK201712.ZIP", with("TK220171.DBF"), (inflate::BROKEN, None, None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
-        hub.quarantines(SYSTEM, name).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.wait_for_quarantine(SYSTEM, name).await;
     }
 }
 
@@ -147,6 +147,6 @@ async fn sizes(hub: &mut Hub) {
         ("TK201718.ZIP", b"PK\x05\x06".repeat(100_000), (inflate::LIMIT, None, None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
     }
 }

@@ -13,7 +13,7 @@ use runtime::Hub;
 use serde_json::{Value, json};
 use settings::{BusKind, Config};
 
-use crate::support::{broker::Broker, events::said, eventually, unique};
+use crate::support::{broker::Broker, events::source_event, eventually, unique};
 
 fn event(number: usize) -> Event {
     let record = json!({
@@ -27,7 +27,7 @@ fn event(number: usize) -> Event {
         division: "220221100000".to_owned(),
         sequence: i64::try_from(number).unwrap(),
         partitionkey: PartitionKey::from("one"),
-        ..said("disaster-report", "disaster-report", (&number.to_string(), 0), "2017-07-13T19:30:00+08:00", record)
+        ..source_event("disaster-report", "disaster-report", (&number.to_string(), 0), "2017-07-13T19:30:00+08:00", record)
     }
 }
 
@@ -97,7 +97,7 @@ async fn open(data: &Path, kind: BusKind, url: &str) -> Arc<Hub> {
     Hub::open(config, None).await.unwrap()
 }
 
-async fn suffers(kind: BusKind, url: &str) {
+async fn dead_letters_invalid_messages(kind: BusKind, url: &str) {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), kind, url).await;
     let mut running = Some(RunningHub::start(&hub, Role::All).await.unwrap());
@@ -139,10 +139,10 @@ async fn suffers(kind: BusKind, url: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_messages_are_dead_lettered_on_the_embedded_bus() {
-    suffers(BusKind::Embedded, "").await;
+    dead_letters_invalid_messages(BusKind::Embedded, "").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_messages_are_dead_lettered_on_rabbitmq() {
-    suffers(BusKind::Rabbitmq, &Broker::shared().await).await;
+    dead_letters_invalid_messages(BusKind::Rabbitmq, &Broker::shared().await).await;
 }

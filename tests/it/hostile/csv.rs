@@ -50,7 +50,7 @@ fn with_field(card: u32, at: usize, value: &[u8]) -> Vec<u8> {
 }
 
 pub async fn all(hub: &mut Hub) {
-    stays_out(hub);
+    create_ignored_entries(hub);
     half_written(hub).await;
     rows(hub).await;
     files(hub).await;
@@ -61,7 +61,7 @@ pub async fn all(hub: &mut Hub) {
 }
 
 /// Creates inbox entries that the hub must never open.
-fn stays_out(hub: &Hub) {
+fn create_ignored_entries(hub: &Hub) {
     let inbox = hub.inbox(SYSTEM);
     fs::write(hub.path("secret.csv"), file(&[row(900)], 1)).unwrap();
     symlink(hub.path("secret.csv"), inbox.join("GL_full_link.csv")).unwrap();
@@ -91,7 +91,7 @@ async fn half_written(hub: &mut Hub) {
         hub.hand_in(SYSTEM, "GL_full_slow.csv", &whole);
         eventually(LIMIT, "the whole file is read", async || hub.delivered(SYSTEM).await == 2 * PER_ROW).await;
     } else {
-        hub.comes(SYSTEM, "GL_full_slow.csv", &[], 2 * PER_ROW).await;
+        hub.wait_for_outcome(SYSTEM, "GL_full_slow.csv", &[], 2 * PER_ROW).await;
     }
 }
 
@@ -120,15 +120,15 @@ async fn rows(hub: &mut Hub) {
         (csv::QUOTE, Some(9), None),
         (formats::ROW_TOO_LONG, Some(10), None),
     ];
-    hub.takes(SYSTEM, "GL_full_rows.csv", &file(&lines, lines.len()), &expected, 2 * PER_ROW).await;
+    hub.submit_and_expect(SYSTEM, "GL_full_rows.csv", &file(&lines, lines.len()), &expected, 2 * PER_ROW).await;
 
     let mut empty = vec![row(20)];
     empty.extend(std::iter::repeat_n(Vec::new(), 10_000_000));
     empty.push(row(21));
-    hub.takes(SYSTEM, "GL_full_empty.csv", &file(&empty, 2), &[], 2 * PER_ROW).await;
-    hub.takes(SYSTEM, "GL_full..csv", &file(&[row(22)], 1), &[], PER_ROW).await;
+    hub.submit_and_expect(SYSTEM, "GL_full_empty.csv", &file(&empty, 2), &[], 2 * PER_ROW).await;
+    hub.submit_and_expect(SYSTEM, "GL_full..csv", &file(&[row(22)], 1), &[], PER_ROW).await;
     let exact = with_field(23, 5, b"9007199254.99");
-    hub.takes(SYSTEM, "GL_full_exact.csv", &file(&[exact], 1), &[], PER_ROW).await;
+    hub.submit_and_expect(SYSTEM, "GL_full_exact.csv", &file(&[exact], 1), &[], PER_ROW).await;
 }
 
 async fn files(hub: &mut Hub) {
@@ -150,8 +150,8 @@ async fn files(hub: &mut Hub) {
         ("GL_full_nulls.csv", b"\0\0\0\r\n".repeat(1000), (formats::NUL, Some(1), None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
-        hub.quarantines(SYSTEM, name).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.wait_for_quarantine(SYSTEM, name).await;
         assert!(hub.inbox(SYSTEM).join(".quarantine").join(format!("{name}.fault.json")).is_file(), "{name}");
     }
     // Files that are rejected as a whole are logged.
@@ -160,11 +160,11 @@ async fn files(hub: &mut Hub) {
     // A rejected file that is moved back by hand is rejected again but counted once.
     let name = "GL_full_count.csv";
     fs::rename(hub.inbox(SYSTEM).join(".quarantine").join(name), hub.inbox(SYSTEM).join(name)).unwrap();
-    hub.takes(SYSTEM, "GL_full_good.csv", &file(&[row(40)], 1), &[], PER_ROW).await;
-    hub.quarantines(SYSTEM, name).await;
-    assert_eq!(hub.letters(SYSTEM).await.iter().filter(|letter| letter["faults"][0]["file"] == name).count(), 1);
+    hub.submit_and_expect(SYSTEM, "GL_full_good.csv", &file(&[row(40)], 1), &[], PER_ROW).await;
+    hub.wait_for_quarantine(SYSTEM, name).await;
+    assert_eq!(hub.dead_letters(SYSTEM).await.iter().filter(|letter| letter["faults"][0]["file"] == name).count(), 1);
     // An ID number in a file name is masked.
     hub.hand_in(SYSTEM, "GL_full_220171197001010053.csv", b"x");
     let delivered = hub.delivered(SYSTEM).await;
-    hub.comes(SYSTEM, "GL_full_***.csv", &[(csv::COLUMNS, Some(1), Some("LNZH"))], delivered).await;
+    hub.wait_for_outcome(SYSTEM, "GL_full_***.csv", &[(csv::COLUMNS, Some(1), Some("LNZH"))], delivered).await;
 }

@@ -60,10 +60,10 @@ pub async fn all(hub: &mut Hub) {
         (RESIDENT_ID, Some(5), Some("SFZH")),
         (DATE, Some(6), Some("SWRQ")),
     ];
-    hub.takes(SYSTEM, "HH170701.DBF", &bytes, &expected, 3).await;
+    hub.submit_and_expect(SYSTEM, "HH170701.DBF", &bytes, &expected, 3).await;
     headers(hub).await;
     let bytes = table(hub, 100, 1);
-    hub.takes(SYSTEM, "HH170730.DBF", &bytes, &[], 1).await;
+    hub.submit_and_expect(SYSTEM, "HH170730.DBF", &bytes, &[], 1).await;
 }
 
 async fn headers(hub: &mut Hub) {
@@ -93,7 +93,7 @@ async fn headers(hub: &mut Hub) {
         ("HH170713.DBF", utf8, (formats::ENCODING, Some(1), None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
     }
-    hub.takes(SYSTEM, "HH170714.DBF", &[], &[(dbf::HEADER, None, None)], 0).await;
+    hub.submit_and_expect(SYSTEM, "HH170714.DBF", &[], &[(dbf::HEADER, None, None)], 0).await;
 }

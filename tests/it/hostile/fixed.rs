@@ -37,7 +37,7 @@ fn file(batch: &str, count: usize, sum: u64, records: &[Vec<u8>]) -> Vec<u8> {
 pub async fn all(hub: &mut Hub) {
     records(hub).await;
     files(hub).await;
-    hub.takes(SYSTEM, "PAYgood.txt", &file("220171UD20170799", 1, 48_000, &[good(1)]), &[], 1).await;
+    hub.submit_and_expect(SYSTEM, "PAYgood.txt", &file("220171UD20170799", 1, 48_000, &[good(1)]), &[], 1).await;
 }
 
 async fn records(hub: &mut Hub) {
@@ -66,11 +66,11 @@ async fn records(hub: &mut Hub) {
         (fixed::RECORD_TYPE, Some(7), None),
         (MONEY, Some(8), Some("JE")),
     ];
-    hub.takes(SYSTEM, "PAYrecords.txt", &file("220171UD20170701", 8, sum, &lines), &expected, 3).await;
+    hub.submit_and_expect(SYSTEM, "PAYrecords.txt", &file("220171UD20170701", 8, sum, &lines), &expected, 3).await;
     let mut empty = file("220171UD20170702", 2, 96_000, &[good(1)]);
     empty.extend(vec![b'\n'; 10_000_000]);
     empty.extend(good(2));
-    hub.takes(SYSTEM, "PAYempty.txt", &empty, &[], 2).await;
+    hub.submit_and_expect(SYSTEM, "PAYempty.txt", &empty, &[], 2).await;
 }
 
 async fn files(hub: &mut Hub) {
@@ -86,6 +86,6 @@ async fn files(hub: &mut Hub) {
         ("PAYutf8.txt", utf8, (formats::ENCODING, Some(2), None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
     }
 }

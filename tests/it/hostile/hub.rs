@@ -16,9 +16,9 @@ use time::Date;
 use super::{pages::Server, pull, soap};
 use crate::support::{
     eventually,
-    look::Look,
+    inspector::Inspector,
+    pause_after,
     program::{self, Running, command},
-    rest_after,
 };
 
 pub const PUSH_SECRET: &str = "hostile-push-secret-of-thirty-two";
@@ -27,7 +27,7 @@ pub const LIMIT: Duration = Duration::from_secs(60);
 /// A file that has not changed for so long is read.
 pub const SETTLE: Duration = Duration::from_millis(400);
 /// Long enough for a small file to be found, settle and be read.
-const TURN: Duration = Duration::from_secs(3);
+const PICKUP_TIME: Duration = Duration::from_secs(3);
 
 /// An expected dead-letter error: its code, row, and column or pointer.
 pub type Expected = (Code, Option<u64>, Option<&'static str>);
@@ -35,7 +35,7 @@ pub type Expected = (Code, Option<u64>, Option<&'static str>);
 pub struct Hub {
     folder: TempDir,
     running: Running,
-    look: Look,
+    inspector: Inspector,
     pub url: String,
     pub server: Server,
     began: Date,
@@ -79,8 +79,8 @@ impl Hub {
         }
         let mut running = Running::start(command, &at("hub.log"));
         let listen = running.wait_for("listen=", Duration::from_secs(60));
-        let inspector = Look::in_folder(&at("data")).await;
-        Self { url: format!("http://{listen}"), folder, running, look: inspector, server, began }
+        let inspector = Inspector::in_folder(&at("data")).await;
+        Self { url: format!("http://{listen}"), folder, running, inspector, server, began }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -105,22 +105,22 @@ impl Hub {
     }
 
     /// Waits until a rejected file is in quarantine, which happens after its dead letter is written.
-    pub async fn quarantines(&self, system: &str, name: &str) {
+    pub async fn wait_for_quarantine(&self, system: &str, name: &str) {
         let path = self.inbox(system).join(".quarantine").join(name);
         eventually(LIMIT, &format!("{name} is in quarantine"), async || path.is_file()).await;
     }
 
     /// Submits a file, and asserts that it causes exactly these dead-letter errors and `delivered` deliveries.
-    pub async fn takes(&mut self, system: &str, name: &str, bytes: &[u8], expected: &[Expected], delivered: i64) {
+    pub async fn submit_and_expect(&mut self, system: &str, name: &str, bytes: &[u8], expected: &[Expected], delivered: i64) {
         let before = self.delivered(system).await;
         let started = Instant::now();
         self.hand_in(system, name, bytes);
         // Avoid querying the database while the file waits to be picked up.
         let file = self.inbox(system).join(name);
-        while file.exists() && started.elapsed() < TURN {
+        while file.exists() && started.elapsed() < PICKUP_TIME {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        self.comes(system, name, expected, before + delivered).await;
+        self.wait_for_outcome(system, name, expected, before + delivered).await;
         println!(
             "{system:16} {name:28} {:>9} bytes {:>5} ms  {expected:?}, {delivered} delivered",
             bytes.len(),
@@ -129,7 +129,7 @@ impl Hub {
     }
 
     /// Waits for the expected errors of one file, table or URL, and for the system's total delivered count.
-    pub async fn comes(&mut self, system: &str, file: &str, expected: &[Expected], delivered: i64) {
+    pub async fn wait_for_outcome(&mut self, system: &str, file: &str, expected: &[Expected], delivered: i64) {
         let started = Instant::now();
         loop {
             assert!(self.running.is_alive(), "the hub died of {file}: {}", self.running.log());
@@ -144,13 +144,13 @@ impl Hub {
                 "{system} {file}: missing {missing:?}, {now} of {delivered} delivered, faults {faults:#?}\n{}",
                 last_lines(&self.running.log())
             );
-            rest_after(polled_at).await;
+            pause_after(polled_at).await;
         }
     }
 
     /// The first error of each dead letter that refers to this file.
     async fn faults(&self, system: &str, file: &str) -> Vec<Value> {
-        let of = self.letters(system).await.into_iter();
+        let of = self.dead_letters(system).await.into_iter();
         let first = of.filter_map(|letter| letter["faults"].as_array()?.first().cloned());
         let mut faults: Vec<Value> = first.filter(|fault| fault["file"].as_str().is_some_and(|name| name == file)).collect();
         // An unreadable page is reported again each day.
@@ -161,12 +161,12 @@ impl Hub {
         faults
     }
 
-    pub async fn letters(&self, system: &str) -> Vec<Value> {
-        self.look.dead().await.into_iter().filter(|letter| letter["system"] == system).collect()
+    pub async fn dead_letters(&self, system: &str) -> Vec<Value> {
+        self.inspector.dead().await.into_iter().filter(|letter| letter["system"] == system).collect()
     }
 
     pub async fn delivered(&self, system: &str) -> i64 {
-        self.look.delivered(system).await
+        self.inspector.delivered(system).await
     }
 
     pub fn high_water_mib(&self) -> u64 {
@@ -174,21 +174,21 @@ impl Hub {
     }
 
     /// Asserts that no dead-letter list or log line contains an ID number or name from the input.
-    pub fn names_no_citizen(&self) {
+    pub fn assert_no_personal_data(&self) {
         let lists = [["dead", "list", "--limit", "100000", "--data"], ["dead", "list", "-o", "json", "--data"]];
         let mut texts: Vec<String> =
             lists.iter().map(|list| program::expect(0, &[&list[..], &[self.data().to_str().unwrap()]].concat()).stdout).collect();
         texts.push(self.running.log());
         for text in texts {
-            assert_eq!(crate::support::numbers::first(&text).map(|at| &text[at..at + 18]), None);
+            assert_eq!(crate::support::id_numbers::first(&text).map(|at| &text[at..at + 18]), None);
             assert!(!text.contains("王建国"));
         }
     }
 
     /// Asserts that reconciliation has no gap, the ledger verifies, the hub stops cleanly and the CLI agrees with the database.
-    pub async fn ends_well(self) {
+    pub async fn stop_and_verify(self) {
         let (data, started) = (self.data(), Instant::now());
-        while self.look.books().await.iter().any(|line| line.gap != 0 || line.in_flight != 0)
+        while self.inspector.books().await.iter().any(|line| line.gap != 0 || line.in_flight != 0)
             && started.elapsed() < Duration::from_secs(20)
         {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -200,8 +200,8 @@ impl Hub {
         }
         program::expect(0, &["ledger", "verify", "--data", data.to_str().unwrap()]);
         assert_eq!(self.running.stop(), Some(0));
-        assert_eq!(program::dead(&data), self.look.dead().await);
-        self.look.close().await;
+        assert_eq!(program::dead(&data), self.inspector.dead().await);
+        self.inspector.close().await;
     }
 }
 

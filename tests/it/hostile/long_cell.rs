@@ -36,12 +36,12 @@ async fn a_huge_cell_is_rejected_without_being_loaded() {
         book(5, &format!("<c><v>{text}</v></c>"), ""),
     ];
     let mut hub = Hub::start(SYSTEM).await;
-    hub.takes(SYSTEM, "FW_220171_201701.xlsx", &book(0, shared, "<t>王芳</t>"), &[], 2).await;
+    hub.submit_and_expect(SYSTEM, "FW_220171_201701.xlsx", &book(0, shared, "<t>王芳</t>"), &[], 2).await;
     let before = hub.high_water_mib();
     for (month, book) in (2..).zip(books) {
-        hub.takes(SYSTEM, &format!("FW_220171_20170{month}.xlsx"), &book, &[(ROW_TOO_LONG, Some(2), None)], 1).await;
+        hub.submit_and_expect(SYSTEM, &format!("FW_220171_20170{month}.xlsx"), &book, &[(ROW_TOO_LONG, Some(2), None)], 1).await;
     }
     let grown = hub.high_water_mib().saturating_sub(before);
-    hub.ends_well().await;
+    hub.stop_and_verify().await;
     assert!(grown < CELL_MIB, "the peak memory grew by {grown} MiB");
 }

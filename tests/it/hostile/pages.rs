@@ -32,11 +32,11 @@ impl Server {
 }
 
 /// Serves the pages and waits for the outcome. `shown` lists the dead letters of all cases so far.
-pub async fn takes(hub: &mut Hub, system: &str, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
+pub async fn serve_and_expect(hub: &mut Hub, system: &str, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
     let (before, started) = (hub.delivered(system).await, Instant::now());
     let bytes: usize = pages.iter().map(Vec::len).sum();
     *hub.server.pages.lock().unwrap() = pages;
-    hub.comes(system, shown.0, shown.1, before + delivered).await;
+    hub.wait_for_outcome(system, shown.0, shown.1, before + delivered).await;
     let (what, last, took) = (shown.0, shown.1.last(), started.elapsed().as_millis());
     println!("{system:16} {what:28} {bytes:>9} bytes {took:>5} ms  {last:?}, {delivered} delivered");
 }

@@ -13,7 +13,7 @@ use formats::jsonfile;
 
 use super::{
     hub::{Expected, Hub},
-    pages::{ANSWER_TOO_LARGE, Pages, takes},
+    pages::{ANSWER_TOO_LARGE, Pages, serve_and_expect},
 };
 
 const SYSTEM: &str = "assist-hall";
@@ -51,7 +51,7 @@ fn good(number: u32) -> String {
 pub async fn all(hub: &mut Hub) {
     rows(hub).await;
     pages(hub).await;
-    takes(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &of_rows()), 1).await;
+    serve_and_expect(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &of_rows()), 1).await;
 }
 
 fn of_rows() -> Vec<Expected> {
@@ -81,7 +81,7 @@ async fn rows(hub: &mut Hub) {
         with(9, r#","score":9007199254740993"#),
         good(10),
     ];
-    takes(hub, SYSTEM, vec![list(&rows)], (ROWS, &of_rows()), 3).await;
+    serve_and_expect(hub, SYSTEM, vec![list(&rows)], (ROWS, &of_rows()), 3).await;
 }
 
 /// Pages that are invalid as a whole. The following page is still read each time.
@@ -100,6 +100,6 @@ async fn pages(hub: &mut Hub) {
     let mut expected_errors = Vec::new();
     for (number, (bytes, expected)) in (100..).zip(cases) {
         expected_errors.push(expected);
-        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &expected_errors), 1).await;
+        serve_and_expect(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &expected_errors), 1).await;
     }
 }

@@ -49,16 +49,16 @@ async fn push(hub: &Hub, id: &str, body: Vec<u8>) -> (u16, Value) {
 }
 
 pub async fn all(hub: &mut Hub) {
-    answered(hub).await;
-    liars(hub).await;
+    invalid_bodies(hub).await;
+    malformed_requests(hub).await;
     many_at_once(hub).await;
     let (status, _) = push(hub, "good", report(900, "").into_bytes()).await;
     assert_eq!(status, 202);
-    hub.comes(SYSTEM, "none", &[], 3 + 24 + 1).await;
+    hub.wait_for_outcome(SYSTEM, "none", &[], 3 + 24 + 1).await;
 }
 
 /// Each invalid body gets a specific error, and valid reports are still accepted afterwards.
-async fn answered(hub: &mut Hub) {
+async fn invalid_bodies(hub: &mut Hub) {
     let nested = |count: usize| report(1, &format!(",\"A03\":{}", "[".repeat(count))).into_bytes();
     let cases: [(&str, Vec<u8>, u16, Code, &str); 11] = [
         ("nested", nested(100_000), 400, json::DEPTH, "pointer"),
@@ -87,10 +87,10 @@ async fn answered(hub: &mut Hub) {
         assert_eq!(status, 202, "{response}");
     }
     eventually(LIMIT, "three are delivered and one is refused", async || {
-        !hub.letters(SYSTEM).await.is_empty() && hub.delivered(SYSTEM).await == 3
+        !hub.dead_letters(SYSTEM).await.is_empty() && hub.delivered(SYSTEM).await == 3
     })
     .await;
-    let letters = hub.letters(SYSTEM).await;
+    let letters = hub.dead_letters(SYSTEM).await;
     assert_eq!(letters.len(), 1, "{letters:?}");
     let fault = &letters[0]["faults"][0];
     assert_eq!(
@@ -101,7 +101,7 @@ async fn answered(hub: &mut Hub) {
 }
 
 /// Headers that misdescribe the body, and bytes that are not HTTP.
-async fn liars(hub: &Hub) {
+async fn malformed_requests(hub: &Hub) {
     let head = |length: &str| format!("POST {PATH} HTTP/1.1\r\nhost: hub\r\n{length}\r\n");
     let requests: [(Vec<u8>, bool); 6] = [
         (head("content-length: 100000\r\n").into_bytes(), true),

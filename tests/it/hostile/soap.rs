@@ -8,7 +8,7 @@ use sources::soap;
 
 use super::{
     hub::{Expected, Hub},
-    pages::{ANSWER_TOO_LARGE, Pages, takes},
+    pages::{ANSWER_TOO_LARGE, Pages, serve_and_expect},
 };
 
 const SYSTEM: &str = "child-adoption";
@@ -65,7 +65,7 @@ fn good(number: u32) -> String {
 pub async fn all(hub: &mut Hub) {
     let row_errors = rows(hub).await;
     pages(hub).await;
-    takes(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &row_errors), 1).await;
+    serve_and_expect(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &row_errors), 1).await;
 }
 
 /// Invalid rows among valid ones.
@@ -88,7 +88,7 @@ async fn rows(hub: &mut Hub) -> Vec<Expected> {
     answer.extend(hostile.iter().map(|(row, _)| row.clone()));
     answer.push(good(14));
     let expected: Vec<Expected> = hostile.into_iter().map(|(_, expected)| expected).collect();
-    takes(hub, SYSTEM, vec![list(&answer)], (ROWS, &expected), 2).await;
+    serve_and_expect(hub, SYSTEM, vec![list(&answer)], (ROWS, &expected), 2).await;
     expected
 }
 
@@ -114,6 +114,6 @@ async fn pages(hub: &mut Hub) {
         if !expected_errors.iter().any(|(code, ..)| *code == expected.0) {
             expected_errors.push(expected);
         }
-        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &expected_errors), 1).await;
+        serve_and_expect(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &expected_errors), 1).await;
     }
 }

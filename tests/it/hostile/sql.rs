@@ -65,10 +65,10 @@ pub async fn all(hub: &mut Hub) {
     ];
     expected.extend(std::iter::repeat_n((MONEY, None, Some("PAY_MONEY")), 5));
     expected.push((UNREADABLE_WATERMARK, None, Some("MOD_TIME")));
-    hub.comes(SYSTEM, "DB_PAY", &expected, 3).await;
+    hub.wait_for_outcome(SYSTEM, "DB_PAY", &expected, 3).await;
     println!("{SYSTEM:16} DB_PAY {} rows {:>5} ms", rows.len(), started.elapsed().as_millis());
     sqlx::raw_sql(sqlx::AssertSqlSafe(pay(20, "'480.00'", account))).execute(&mut connection).await.unwrap();
-    hub.comes(SYSTEM, "DB_PAY", &expected, 4).await;
-    hub.comes(SYSTEM, "DB_FAMILY", &[(UNREADABLE_WATERMARK, None, Some("MOD_TIME"))], 4).await;
+    hub.wait_for_outcome(SYSTEM, "DB_PAY", &expected, 4).await;
+    hub.wait_for_outcome(SYSTEM, "DB_FAMILY", &[(UNREADABLE_WATERMARK, None, Some("MOD_TIME"))], 4).await;
     connection.close().await.unwrap();
 }

@@ -43,14 +43,14 @@ fn event(number: u32, more: &str) -> String {
 }
 
 pub async fn all(hub: &mut Hub) {
-    answered(hub).await;
+    invalid_bodies(hub).await;
     let (status, _) = push(hub, "chuanying", "good", gbk(&event(900, ""))).await;
     assert_eq!(status, 202);
-    hub.comes(SYSTEM, "none", &[], 1).await;
+    hub.wait_for_outcome(SYSTEM, "none", &[], 1).await;
 }
 
 /// Each invalid body gets a specific error, and none of its content is published.
-async fn answered(hub: &mut Hub) {
+async fn invalid_bodies(hub: &mut Hub) {
     let attributes: String = (0..80_000).map(|n| format!(" a{n}=''")).collect();
     let utf8 = gbk("").len();
     let cases: Vec<(Vec<u8>, u16, Code)> = vec![

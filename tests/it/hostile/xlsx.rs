@@ -58,7 +58,7 @@ pub async fn all(hub: &mut Hub) {
     rows(hub).await;
     bombs(hub).await;
     damaged(hub).await;
-    hub.takes(SYSTEM, "FW_220171_201801.xlsx", &book(99, vec![]), &[], 1).await;
+    hub.submit_and_expect(SYSTEM, "FW_220171_201801.xlsx", &book(99, vec![]), &[], 1).await;
 }
 
 async fn rows(hub: &mut Hub) {
@@ -75,7 +75,7 @@ async fn rows(hub: &mut Hub) {
         (xlsx::CELL_ERROR, Some(6), Some("身份证号")),
         (RESIDENT_ID, Some(7), Some("身份证号")),
     ];
-    hub.takes(SYSTEM, "FW_220171_201701.xlsx", &book(1, ids), &expected, 2).await;
+    hub.submit_and_expect(SYSTEM, "FW_220171_201701.xlsx", &book(1, ids), &expected, 2).await;
 }
 
 async fn bombs(hub: &mut Hub) {
@@ -106,8 +106,8 @@ async fn bombs(hub: &mut Hub) {
         ("FW_220171_201710.xlsx", raw(&sheet(&"<row>".repeat(100_000)), &[]), (inflate::LIMIT, None, None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
-        hub.quarantines(SYSTEM, name).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.wait_for_quarantine(SYSTEM, name).await;
         assert!(hub.inbox(SYSTEM).join(".quarantine").join(format!("{name}.fault.json")).is_file(), "{name}");
     }
 }
@@ -132,6 +132,6 @@ async fn damaged(hub: &mut Hub) {
         ("FW_220171_201718.xlsx", both(b"<worksheet><sheetData><row"), (xlsx::BROKEN, None, None)),
     ];
     for (name, bytes, expected) in cases {
-        hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
+        hub.submit_and_expect(SYSTEM, name, &bytes, &[expected], 0).await;
     }
 }

@@ -19,7 +19,7 @@ use sqlx::{ConnectOptions, Connection, sqlite::SqliteConnectOptions};
 use super::Database;
 use crate::support::{
     folders::copy,
-    hub::{Backends, HubFolder, Plan},
+    hub::{Backends, HubFolder, HubPlan},
     program,
 };
 
@@ -39,13 +39,13 @@ fn cases() -> Vec<Case> {
 }
 
 /// The person of each record ID, and the pairs of persons that have a review task.
-struct Found {
+struct MatchResult {
     persons: BTreeMap<String, String>,
-    asked: BTreeSet<(String, String)>,
+    reviews: BTreeSet<(String, String)>,
 }
 
 /// Describes every case whose result differs from the table.
-fn wrong(cases: &[Case], found: &Found) -> String {
+fn mismatches(cases: &[Case], found: &MatchResult) -> String {
     let mut wrong = String::new();
     for (number, case) in cases.iter().enumerate() {
         let person = |record: &String| found.persons.get(&format!("{number}/{record}"));
@@ -55,7 +55,7 @@ fn wrong(cases: &[Case], found: &Found) -> String {
         }
         let has_review = persons.keys().any(|one| {
             let pair = |other: &Option<&String>| Some(((*one)?.clone(), (*other)?.clone()));
-            persons.keys().filter_map(pair).any(|pair| pair.0 != pair.1 && found.asked.contains(&pair))
+            persons.keys().filter_map(pair).any(|pair| pair.0 != pair.1 && found.reviews.contains(&pair))
         });
         // Records that never arrived would pass for one person.
         if let Some(lost) = persons.get(&None) {
@@ -90,18 +90,21 @@ fn batch_matching_agrees_with_the_case_table() {
         let clusters = batch::cluster(&rules, &Model::built_in().unwrap(), &raws).unwrap();
         let persons = raws.iter().zip(&clusters.persons).map(|(raw, person)| (raw.id.clone(), person.to_string()));
         let pairs = clusters.engine.questions.iter().map(|question| (question.person.to_string(), question.other.to_string()));
-        let found = Found { persons: persons.collect(), asked: pairs.flat_map(both).collect() };
-        assert_eq!(wrong(&cases, &found), "", "{order}");
+        let found = MatchResult { persons: persons.collect(), reviews: pairs.flat_map(both).collect() };
+        assert_eq!(mismatches(&cases, &found), "", "{order}");
         raws.reverse();
     }
 }
 
 /// Reads the results for records whose reference starts with `case:`.
-async fn found(store: &Store) -> Found {
+async fn found(store: &Store) -> MatchResult {
     let records = store.read("SELECT reference, person_key FROM source_record", &[]).await.unwrap();
     let records = records.iter().filter_map(|row| Some((row.text(0).strip_prefix("case:")?.to_owned(), row.text(1))));
     let reviews = store.read("SELECT person_key, other_key FROM review_item", &[]).await.unwrap();
-    Found { persons: records.collect(), asked: reviews.iter().map(|row| (row.text(0), row.text(1))).flat_map(both).collect() }
+    MatchResult {
+        persons: records.collect(),
+        reviews: reviews.iter().map(|row| (row.text(0), row.text(1))).flat_map(both).collect(),
+    }
 }
 
 fn query(number: usize, id: &str, record: &BTreeMap<String, String>) -> PersonQuery {
@@ -119,14 +122,14 @@ fn query(number: usize, id: &str, record: &BTreeMap<String, String>) -> PersonQu
     }
 }
 
-pub(super) async fn records_that_come_one_by_one_are_linked_by_the_table(database: &Database) {
+pub(super) async fn streaming_matching_agrees_with_the_case_table(database: &Database) {
     let (index, cases) = (database.index().await, cases());
     let of =
         |(number, case): (usize, &Case)| case.records.iter().map(|(id, record)| query(number, id, record)).collect::<Vec<_>>();
     for batch in cases.iter().enumerate().flat_map(of).collect::<Vec<_>>().chunks(9) {
         index.resolve(batch).await.unwrap();
     }
-    assert_eq!(wrong(&cases, &found(&database.open().await).await), "");
+    assert_eq!(mismatches(&cases, &found(&database.open().await).await), "");
 }
 
 /// Partitions can reorder a file's records. This tries 24 orders, which is all of them for up to four records.
@@ -145,7 +148,7 @@ async fn the_table_holds_in_any_order_of_arrival() {
         }
         let database = Database::sqlite();
         database.index().await.resolve(&batch).await.unwrap();
-        assert_eq!(wrong(&cases, &found(&database.open().await).await), "", "order {order}");
+        assert_eq!(mismatches(&cases, &found(&database.open().await).await), "", "order {order}");
     }
 }
 
@@ -158,7 +161,7 @@ async fn known_person_is_not_linked_by_his_brothers_number() {
     for (id, record) in &cases[0].records {
         index.resolve(&[query(0, id, record)]).await.unwrap();
     }
-    assert_eq!(wrong(&cases, &found(&database.open().await).await), "");
+    assert_eq!(mismatches(&cases, &found(&database.open().await).await), "");
 }
 
 /// A file adapter that produces only person records.
@@ -228,7 +231,7 @@ async fn running_hub_agrees_with_the_case_table() {
     let dir = tempfile::tempdir().unwrap();
     let (folder, dibao) = (dir.path().join("hub"), dir.path().join("none.sqlite"));
     let stub = "http://127.0.0.1:9/".to_owned();
-    let mut hub = HubFolder::write(Plan { dir: &folder, backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
+    let mut hub = HubFolder::write(HubPlan { dir: &folder, backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
     fs::remove_file(folder.join("partners/stub.toml")).unwrap();
     fs::create_dir_all(folder.join("adapters/cases")).unwrap();
     fs::write(folder.join("adapters/cases/adapter.toml"), ADAPTER).unwrap();
@@ -241,18 +244,18 @@ async fn running_hub_agrees_with_the_case_table() {
     assert!(cases.len() > 20);
     let file = dir.path().join("P1.ndjson");
     fs::write(&file, lines(&cases, "id")).unwrap();
-    hub.hand_in("cases", &file);
+    hub.submit("cases", &file);
     let once = hub.start(&["serve", "all", "--once"]).wait().await.unwrap();
     assert!(once.success(), "{}", hub.log_tail());
     let store = Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
-    assert_eq!(wrong(&cases, &found(&store).await), "", "{}", hub.log_tail());
+    assert_eq!(mismatches(&cases, &found(&store).await), "", "{}", hub.log_tail());
     let sql = "SELECT person_key FROM source_record WHERE reference LIKE 'party:%-1' ORDER BY reference";
     let grooms: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
     assert!(grooms.len() == 3 && grooms[0] != grooms[1] && grooms[0] == grooms[2], "{grooms:?}");
 }
 
 /// Runs `identity match` on a file with the cases.
-fn matched(cases: &[Case], options: &[&str]) -> Found {
+fn matched(cases: &[Case], options: &[&str]) -> MatchResult {
     let dir = tempfile::tempdir().unwrap();
     let [input, output, review] = ["input", "output", "review"].map(|name| dir.path().join(name).display().to_string());
     fs::write(&input, lines(cases, "record_id")).unwrap();
@@ -265,14 +268,14 @@ fn matched(cases: &[Case], options: &[&str]) -> Found {
         ["records", "other"].map(|side| persons[review_task[side][0].as_str().unwrap()].clone()).into()
     };
     let reviews = fs::read_to_string(review).unwrap().lines().map(sides).flat_map(both).collect();
-    Found { persons, asked: reviews }
+    MatchResult { persons, reviews }
 }
 
 #[test]
 fn match_command_agrees_with_the_case_table_in_both_modes() {
     let cases = cases();
     for options in [&[][..], &["--one-by-one"]] {
-        assert_eq!(wrong(&cases, &matched(&cases, options)), "", "{options:?}");
+        assert_eq!(mismatches(&cases, &matched(&cases, options)), "", "{options:?}");
     }
 }
 
@@ -288,5 +291,5 @@ fn one_by_one_mode_rejects_fields_that_a_hub_does_not_compare() {
 #[test]
 fn batch_matching_solves_the_whole_file_cases() {
     let cases: Vec<Case> = serde_json::from_str(include_str!("../../fixtures/same_person_whole.json")).unwrap();
-    assert_eq!(wrong(&cases, &matched(&cases, &[])), "");
+    assert_eq!(mismatches(&cases, &matched(&cases, &[])), "");
 }

@@ -6,11 +6,11 @@ use model::event::object_of;
 use settings::keys::Keys;
 
 use super::{
-    linking::{AWAY, HOME, NUMBERS, said},
-    one,
+    linking::{HOME, NUMBERS, OTHER_HOME, person_query},
+    resolve_one,
 };
 use crate::support::{
-    program::{Done, command},
+    program::{CommandOutput, command},
     tables,
 };
 
@@ -31,13 +31,14 @@ async fn ledger_names_the_user_and_root_skips_a_forged_head() {
     let keys = Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
-    let person = one(&index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
-    one(&index, said("b", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"])).await;
+    let person =
+        resolve_one(&index, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
+    resolve_one(&index, person_query("b", "1", ["王芳", "", "1970-01-01", "2", OTHER_HOME, "14009299299"])).await;
     let ReviewTask { id: review, event_id, .. } = index.reviews(Some("open"), None, 10).await.unwrap().remove(0);
     store.write(LIST, &[keys.seal(b"[{}]").into()]).await.unwrap();
     store.write(DEAD, &[]).await.unwrap();
     let run = |code: i32, arguments: &[&str]| {
-        let done = Done::from(command(arguments).arg("--data").arg(dir.path()).env("SUDO_USER", "li").output().unwrap());
+        let done = CommandOutput::from(command(arguments).arg("--data").arg(dir.path()).env("SUDO_USER", "li").output().unwrap());
         assert_eq!(done.code, Some(code), "{arguments:?}: {}", done.stderr);
         done
     };

@@ -6,12 +6,12 @@ use identity::index::{PersonIndex, PersonQuery};
 
 use super::{
     Database, count,
-    linking::{NUMBERS, invariants, said},
-    one,
+    linking::{NUMBERS, invariants, person_query},
+    resolve_one,
 };
 
 fn at(street: &str, n: usize) -> PersonQuery {
-    said("a", &n.to_string(), ["王大山", NUMBERS[0], "", "", &format!("长春市南关区{street}{n}号"), ""])
+    person_query("a", &n.to_string(), ["王大山", NUMBERS[0], "", "", &format!("长春市南关区{street}{n}号"), ""])
 }
 
 /// Updating a record must not take time proportional to the person's number of records.
@@ -26,7 +26,7 @@ async fn updating_many_records_of_one_person_is_not_quadratic() {
         }
         took.push(began.elapsed());
     }
-    keys.push(one(&database.index().await, at("岳阳街", 0)).await.key);
+    keys.push(resolve_one(&database.index().await, at("岳阳街", 0)).await.key);
     keys.dedup();
     let store = database.open().await;
     assert_eq!((keys.len(), count(&store, "person").await, count(&store, "review_item").await), (1, 1, 0));

@@ -2,14 +2,14 @@
 
 use std::{io::Write, process::Stdio};
 
-use crate::support::program::{Done, command};
+use crate::support::program::{CommandOutput, command};
 
 #[test]
 fn refuses_to_overwrite_the_file_on_stdin() {
     let (file, record) = (tempfile::NamedTempFile::new().unwrap(), r#"{"record_id":"1","name":"赵强"}"#);
     std::fs::write(file.path(), record).unwrap();
     let mut linking = command(&["identity", "match", "--input", "-", "--output"]);
-    let done = Done::from(linking.arg(file.path()).stdin(file.reopen().unwrap()).output().unwrap());
+    let done = CommandOutput::from(linking.arg(file.path()).stdin(file.reopen().unwrap()).output().unwrap());
     assert!(done.stderr.contains("CH-5406"));
     assert_eq!(std::fs::read_to_string(file.path()).unwrap(), record);
 }
@@ -28,7 +28,8 @@ fn refuses_to_overwrite_the_rules_or_the_model() {
         let file = folder.path().join(name);
         std::fs::write(&file, text).unwrap();
         let mut run = command(&["identity"]);
-        let done = Done::from(run.args(line.split(' ')).args(["--input", "in"]).current_dir(folder.path()).output().unwrap());
+        let done =
+            CommandOutput::from(run.args(line.split(' ')).args(["--input", "in"]).current_dir(folder.path()).output().unwrap());
         assert!(done.stderr.contains(&format!("written over the {name}")), "{line}: {}", done.stderr);
         assert_eq!(std::fs::read_to_string(file).unwrap(), text, "{line}");
     }
@@ -47,17 +48,17 @@ fn refuses_two_outputs_with_the_same_path() {
         ("-", "-", false),
     ] {
         let arguments = ["identity", "match", "--explain", "--input", "in", "--output", output, "--review", review];
-        let done = Done::from(command(&arguments).current_dir(folder.path()).output().unwrap());
+        let done = CommandOutput::from(command(&arguments).current_dir(folder.path()).output().unwrap());
         assert_eq!((done.code == Some(0), done.stderr.contains("CH-5406")), (!is_refused, is_refused), "{output} {review}");
     }
 }
 
 /// Runs `identity match` with this input on stdin.
-fn linked(input: &[u8]) -> Done {
+fn linked(input: &[u8]) -> CommandOutput {
     let mut linking = command(&["identity", "match", "--input", "-", "--output", "-"]);
     let mut child = linking.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(input).unwrap();
-    Done::from(child.wait_with_output().unwrap())
+    CommandOutput::from(child.wait_with_output().unwrap())
 }
 
 const REGISTER: &str = "编号,姓名,身份证号,电话,手机

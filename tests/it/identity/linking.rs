@@ -16,14 +16,14 @@ use model::event::{PersonKey, SubscriptionId};
 use serde_json::json;
 use settings::keys::Keys;
 
-use super::{Database, count, one, rules};
+use super::{Database, count, resolve_one, rules};
 
 pub(super) const HOME: &str = "长春市双阳区鹿乡镇信家村3组250号";
-pub(super) const AWAY: &str = "白城市洮北区和平路123号";
+pub(super) const OTHER_HOME: &str = "白城市洮北区和平路123号";
 pub(super) const NUMBERS: [&str; 3] = ["220171197001010053", "220171201001010108", "220171201001010124"];
 
 /// Builds a query from name, ID number, birth date, sex, address and phone.
-pub(super) fn said(system: &str, reference: &str, [name, number, birth, sex, address, phone]: [&str; 6]) -> PersonQuery {
+pub(super) fn person_query(system: &str, reference: &str, [name, number, birth, sex, address, phone]: [&str; 6]) -> PersonQuery {
     let filled = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     PersonQuery {
         system: system.into(),
@@ -39,7 +39,7 @@ pub(super) fn said(system: &str, reference: &str, [name, number, birth, sex, add
 }
 
 impl Database {
-    pub(super) async fn desk(&self) -> StewardshipService {
+    pub(super) async fn stewardship(&self) -> StewardshipService {
         StewardshipService { store: self.open().await, index: self.index().await, keys: Keys::dry_run() }
     }
 }
@@ -85,24 +85,29 @@ pub(super) async fn partition(store: &Store) -> BTreeMap<String, String> {
     rows.iter().map(|row| (row.text(0), row.text(1))).collect()
 }
 
-pub(super) async fn evidence_links_asks_or_parts(database: &Database) {
+pub(super) async fn evidence_decides_between_link_review_and_new_person(database: &Database) {
     let index = database.index().await;
-    let first = one(&index, said("a", "1", ["张国强", NUMBERS[0], "1970-01-01", "1", HOME, "14005802577"])).await;
+    let first = resolve_one(&index, person_query("a", "1", ["张国强", NUMBERS[0], "1970-01-01", "1", HOME, "14005802577"])).await;
     // Use a new index, so that everything must come from the database.
     let index = database.index().await;
-    let wild = one(&index, said("b", "1", ["张?强", "", "1970-01-01", "1", HOME, ""])).await;
+    let wild = resolve_one(&index, person_query("b", "1", ["张?强", "", "1970-01-01", "1", HOME, ""])).await;
     assert_eq!(wild.key, first.key);
     std::assert_matches!(&wild.evidence, Evidence::Match { tenths, model } if *tenths >= 180 && !model.is_empty(), "{wild:?}");
-    let lunar = one(&index, said("c", "1", ["張國強", "", "1969-11-24", "", HOME, "+86 140-0580-2577"])).await;
+    let lunar = resolve_one(&index, person_query("c", "1", ["張國強", "", "1969-11-24", "", HOME, "+86 140-0580-2577"])).await;
     assert_eq!(lunar.key, first.key);
-    let typo = one(&index, said("d", "1", ["张国强", "220171197001010052", "1970-01-01", "", "", ""])).await;
+    let typo = resolve_one(&index, person_query("d", "1", ["张国强", "220171197001010052", "1970-01-01", "", "", ""])).await;
     assert_eq!((key_of(&typo), rules(&typo)), (key_of(&first), vec!["number-bad"]));
-    let namesake = one(&index, said("e", "1", ["张国强", "", "1970-01-01", "1", AWAY, "14009299299"])).await;
+    let namesake =
+        resolve_one(&index, person_query("e", "1", ["张国强", "", "1970-01-01", "1", OTHER_HOME, "14009299299"])).await;
     assert_ne!(namesake.key, first.key);
     assert_eq!(rules(&namesake), ["uncertain-match"]);
-    let again = one(&database.index().await, said("e", "1", ["张国强", "", "1970-01-01", "1", AWAY, "14009299299"])).await;
+    let again = resolve_one(
+        &database.index().await,
+        person_query("e", "1", ["张国强", "", "1970-01-01", "1", OTHER_HOME, "14009299299"]),
+    )
+    .await;
     assert_eq!((again.key.clone(), rules(&again)), (namesake.key.clone(), vec!["uncertain-match"]), "the doubt is remembered");
-    let stranger = one(&index, said("f", "1", ["李秀英", "", "1971-05-06", "2", HOME, "14005802577"])).await;
+    let stranger = resolve_one(&index, person_query("f", "1", ["李秀英", "", "1971-05-06", "2", HOME, "14005802577"])).await;
     assert!(stranger.created && stranger.remarks.is_empty(), "a household is no evidence");
     let reviews = index.reviews(Some("open"), None, 10).await.unwrap();
     assert_eq!((reviews.len(), reviews[0].reason.as_str()), (1, "uncertain-match"));
@@ -110,10 +115,11 @@ pub(super) async fn evidence_links_asks_or_parts(database: &Database) {
     invariants(&database.open().await).await;
 }
 
-pub(super) async fn twins_stay_two(database: &Database) {
+pub(super) async fn twins_stay_distinct(database: &Database) {
     let index = database.index().await;
-    let twin =
-        |reference: &str, name: &str, number: &str| said("a", reference, [name, number, "2010-01-01", "2", HOME, "14005802577"]);
+    let twin = |reference: &str, name: &str, number: &str| {
+        person_query("a", reference, [name, number, "2010-01-01", "2", HOME, "14005802577"])
+    };
     let batch =
         [twin("1", "刘梓敏", NUMBERS[1]), twin("2", "刘欣敏", NUMBERS[2]), twin("3", "刘欣敏", ""), twin("4", "刘梓敏", "")];
     let answers = index.resolve(&batch).await.unwrap();
@@ -123,7 +129,7 @@ pub(super) async fn twins_stay_two(database: &Database) {
 }
 
 /// The same new citizens, without numbers, in two routers at the same moment.
-pub(super) async fn two_routers_make_a_new_citizen_once(database: &Database) {
+pub(super) async fn two_routers_create_a_person_without_a_number_once(database: &Database) {
     let routers = [Arc::new(database.index().await), Arc::new(database.index().await)];
     routers[0].check_keys().await.unwrap();
     let names = ["张国强", "刘梓敏", "王建华", "李秀英", "赵小梅", "孙德胜", "周玉兰", "吴志远"];
@@ -138,7 +144,7 @@ pub(super) async fn two_routers_make_a_new_citizen_once(database: &Database) {
                     let of = |(ordinal, name): (usize, &&str)| {
                         let birth = format!("19{}-{:02}-{:02}", 50 + round, ordinal + 1, round + 1);
                         let phone = format!("1400580{round:02}{ordinal:02}");
-                        said(&format!("s{router}"), &format!("{round}-{ordinal}"), [name, "", &birth, "1", HOME, &phone])
+                        person_query(&format!("s{router}"), &format!("{round}-{ordinal}"), [name, "", &birth, "1", HOME, &phone])
                     };
                     let batch: Vec<_> = names.iter().enumerate().map(of).collect();
                     barrier.wait().await;
@@ -160,17 +166,20 @@ pub(super) async fn two_routers_make_a_new_citizen_once(database: &Database) {
     invariants(&store).await;
 }
 
-async fn two_who_may_be_one(service: &StewardshipService) -> (PersonKey, PersonKey, String) {
-    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
-    let second = one(&service.index, said("b", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"])).await.key;
+async fn uncertain_pair(service: &StewardshipService) -> (PersonKey, PersonKey, String) {
+    let first = resolve_one(&service.index, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"]))
+        .await
+        .key;
+    let second =
+        resolve_one(&service.index, person_query("b", "1", ["王芳", "", "1970-01-01", "2", OTHER_HOME, "14009299299"])).await.key;
     let reviews = service.index.reviews(Some("open"), None, 10).await.unwrap();
     assert_eq!(reviews.len(), 1);
     (first, second, reviews[0].id.clone())
 }
 
-pub(super) async fn an_accepted_review_joins(database: &Database) {
-    let service = database.desk().await;
-    let (first, second, id) = two_who_may_be_one(&service).await;
+pub(super) async fn accepted_review_merges_the_persons(database: &Database) {
+    let service = database.stewardship().await;
+    let (first, second, id) = uncertain_pair(&service).await;
     let sides = service.index.review(&id).await.unwrap();
     assert_eq!((sides.person.len(), sides.other.len()), (1, 1));
     service.answer(&id, Answer::Later, "card 220171197001010053 is asked for").await.unwrap();
@@ -186,15 +195,15 @@ pub(super) async fn an_accepted_review_joins(database: &Database) {
     invariants(&service.store).await;
 }
 
-pub(super) async fn who_is_told_apart_stays_apart(database: &Database) {
-    let service = database.desk().await;
-    let (first, second, id) = two_who_may_be_one(&service).await;
+pub(super) async fn rejected_pair_merges_only_with_an_override(database: &Database) {
+    let service = database.stewardship().await;
+    let (first, second, id) = uncertain_pair(&service).await;
     service.answer(&id, Answer::Reject, "two cards were shown").await.unwrap();
     // Now all evidence points to one person: the second gets the same address and phone number.
-    let moved = said("c", "1", ["王芳", "", "1970-01-01", "2", AWAY, "14009299299"]);
-    assert_eq!(one(&service.index, moved).await.key, second);
-    let both = said("c", "1", ["王芳", "", "1970-01-01", "2", HOME, "14005802577"]);
-    assert_eq!(one(&service.index, both).await.key, second);
+    let moved = person_query("c", "1", ["王芳", "", "1970-01-01", "2", OTHER_HOME, "14009299299"]);
+    assert_eq!(resolve_one(&service.index, moved).await.key, second);
+    let both = person_query("c", "1", ["王芳", "", "1970-01-01", "2", HOME, "14005802577"]);
+    assert_eq!(resolve_one(&service.index, both).await.key, second);
     assert_ne!(service.index.current(&second).await.unwrap(), first);
     let fault = service.merge(&first, &second, "by mistake", false).await.unwrap_err();
     assert_eq!(fault.code.to_string(), "CH-5005");
@@ -206,9 +215,13 @@ pub(super) async fn who_is_told_apart_stays_apart(database: &Database) {
 }
 
 pub(super) async fn golden_records_follow_their_records(database: &Database) {
-    let service = database.desk().await;
-    let first = one(&service.index, said("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let other = one(&service.index, said("marriage", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", "", "14005802577"])).await.key;
+    let service = database.stewardship().await;
+    let first =
+        resolve_one(&service.index, person_query("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let other =
+        resolve_one(&service.index, person_query("marriage", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", "", "14005802577"]))
+            .await
+            .key;
     assert_eq!(first, other);
     let view = service.citizen(&first, true).await.unwrap();
     assert_eq!((&view.golden["name"]["value"], &view.golden["name"]["system"]), (&json!("王芳"), &json!("marriage")));
@@ -223,10 +236,10 @@ pub(super) async fn golden_records_follow_their_records(database: &Database) {
     assert_eq!((&gone.golden["name"]["value"], gone.numbers.len()), (&json!("王芳"), 0), "the number stays with the first");
     assert_eq!(gone.records[0].remarks, ["number-held-by-other-name"]);
     // When a record changes, both versions are kept.
-    one(&service.index, said("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", AWAY, ""])).await;
+    resolve_one(&service.index, person_query("tekun", "1", ["王?", NUMBERS[0], "1970-01-01", "2", OTHER_HOME, ""])).await;
     let view = service.citizen(&first, true).await.unwrap();
     let addresses: Vec<&str> = view.records[0].history.iter().map(|version| version.says["address"].as_str()).collect();
-    assert_eq!(addresses, [HOME, AWAY]);
+    assert_eq!(addresses, [HOME, OTHER_HOME]);
     invariants(&service.store).await;
 }
 
@@ -236,7 +249,7 @@ pub(super) async fn strangers(service: &StewardshipService) -> Vec<PersonKey> {
     let of = |(index, name): (usize, &&str)| {
         let number = NUMBERS.get(index).copied().unwrap_or_default();
         ["a", "b"].map(|system| {
-            said(system, &format!("{index}"), [name, number, &format!("19{}-03-04", 60 + index), "", "", "1400580010"])
+            person_query(system, &format!("{index}"), [name, number, &format!("19{}-03-04", 60 + index), "", "", "1400580010"])
         })
     };
     let mut batch: Vec<PersonQuery> = names.iter().enumerate().flat_map(of).collect();
@@ -250,54 +263,57 @@ pub(super) async fn strangers(service: &StewardshipService) -> Vec<PersonKey> {
 }
 
 /// A manual decision reaches a router that has all persons cached.
-pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
-    let (router, service) = (database.index().await, database.desk().await);
-    let first = one(&router, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
-    let second = one(&router, said("b", "1", ["李秀英", "", "1971-05-06", "2", AWAY, "14009299299"])).await.key;
-    let seen = |reference: &str| said("c", reference, ["李秀英", "", "1971-05-06", "2", AWAY, "14009299299"]);
-    assert_eq!(one(&router, seen("1")).await.key, second);
+pub(super) async fn routers_pick_up_manual_decisions(database: &Database) {
+    let (router, service) = (database.index().await, database.stewardship().await);
+    let first =
+        resolve_one(&router, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, "14005802577"])).await.key;
+    let second =
+        resolve_one(&router, person_query("b", "1", ["李秀英", "", "1971-05-06", "2", OTHER_HOME, "14009299299"])).await.key;
+    let seen = |reference: &str| person_query("c", reference, ["李秀英", "", "1971-05-06", "2", OTHER_HOME, "14009299299"]);
+    assert_eq!(resolve_one(&router, seen("1")).await.key, second);
     service.merge(&first, &second, "one person", false).await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    assert_eq!(one(&router, seen("2")).await.key, first, "the retired person's keys lead to the survivor");
+    assert_eq!(resolve_one(&router, seen("2")).await.key, first, "the retired person's keys lead to the survivor");
     let moved = ["b/1", "c/1", "c/2"].map(str::to_owned);
     let part = service.split(&first, &moved, "two persons").await.unwrap();
     assert_eq!(part.split_key, second, "her key comes back, also with a record that came since");
-    assert_eq!(one(&router, seen("3")).await.key, second);
-    let number = one(&router, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await;
+    assert_eq!(resolve_one(&router, seen("3")).await.key, second);
+    let number = resolve_one(&router, person_query("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await;
     assert_eq!(number.key, first, "the number stayed with its record");
     // A settlement record has only the ID number. In a split it must go with the records that own that number.
     let both = service.merge(&first, &part.split_key, "one after all", true).await.unwrap().person_key;
-    one(&router, said("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;
+    resolve_one(&router, person_query("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;
     let part = service.split(&both, &["a/1", "d/1"].map(str::to_owned), "two after all").await.unwrap();
     assert_eq!((service.index.by_number(NUMBERS[0]).await.unwrap(), part.split_key, part.records), (Some(first), second, 4));
     // Settlement records that arrived after the merge must not stop a split from reviving the retired key.
-    let her = one(&router, said("a", "2", ["张一", "", "1960-03-04", "2", "", ""])).await.key;
-    let him = one(&router, said("a", "3", ["钱五", NUMBERS[1], "", "", "", ""])).await.key;
+    let her = resolve_one(&router, person_query("a", "2", ["张一", "", "1960-03-04", "2", "", ""])).await.key;
+    let him = resolve_one(&router, person_query("a", "3", ["钱五", NUMBERS[1], "", "", "", ""])).await.key;
     for (settlement, named, records) in [("2", "a/2", 2), ("3", "a/3", 3)] {
         service.merge(&her, &him, "by mistake", true).await.unwrap();
         // The record must be at least a millisecond newer than the merge.
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        one(&router, said("settlement", settlement, ["", NUMBERS[1], "", "", "", ""])).await;
+        resolve_one(&router, person_query("settlement", settlement, ["", NUMBERS[1], "", "", "", ""])).await;
         let part = service.split(&her, &[named.to_owned()], "two persons").await.unwrap();
         assert_eq!((&part.split_key, part.revived, part.records), (&him, true, records), "{named}");
     }
     // Without a key to revive, the stranger's settlements go with him, even though that makes his part the larger one.
-    let child =
-        |system, number| said(system, "4", ["孙桂兰", number, "2010-01-01", "2", "通化市东昌区新华大街7号", "14001112222"]);
-    let child_key = one(&router, child("a", "")).await.key;
-    let settled = ["4", "5"].map(|no| said("settlement", no, ["", NUMBERS[2], "", "", "", ""]));
+    let child = |system, number| {
+        person_query(system, "4", ["孙桂兰", number, "2010-01-01", "2", "通化市东昌区新华大街7号", "14001112222"])
+    };
+    let child_key = resolve_one(&router, child("a", "")).await.key;
+    let settled = ["4", "5"].map(|no| person_query("settlement", no, ["", NUMBERS[2], "", "", "", ""]));
     for record in [child("b", ""), child("c", NUMBERS[2])].into_iter().chain(settled) {
-        assert_eq!(one(&router, record).await.key, child_key);
+        assert_eq!(resolve_one(&router, record).await.key, child_key);
     }
     assert_eq!(service.split(&child_key, &["c/4".to_owned()], "a stranger").await.unwrap().records, 3);
     invariants(&service.store).await;
 }
 
 /// A record of the person was delivered to the bank. Then the key is merged and split again.
-pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
-    let service = database.desk().await;
-    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let second = one(&service.index, said("b", "1", ["李秀英", "", "1971-05-06", "2", AWAY, ""])).await.key;
+pub(super) async fn receivers_of_an_old_key_are_notified(database: &Database) {
+    let service = database.stewardship().await;
+    let first = resolve_one(&service.index, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let second = resolve_one(&service.index, person_query("b", "1", ["李秀英", "", "1971-05-06", "2", OTHER_HOME, ""])).await.key;
     let event = format!("{:0>32}", hex::encode("1"));
     sent(&service, &event, &second).await;
 
@@ -328,13 +344,13 @@ pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
 
     // If both notifications were lost, only the split is resent. Resending the merge would join the two again.
     let lost: BTreeSet<String> = events.iter().map(|event| event["id"].as_str().unwrap().to_owned()).collect();
-    let resent = notify::again(&service.store, &lost, &["bank".into()]).await.unwrap();
+    let resent = notify::lost_notifications(&service.store, &lost, &["bank".into()]).await.unwrap();
     assert_eq!(resent.values().map(|message| &message.body).collect::<Vec<_>>(), [&received[1].body]);
-    assert!(notify::again(&service.store, &lost, &["other".into()]).await.unwrap().is_empty());
+    assert!(notify::lost_notifications(&service.store, &lost, &["other".into()]).await.unwrap().is_empty());
     // The merge is not resent even if the split was made on a machine whose clock is behind.
     let shift = "UPDATE identity_event SET at = at + $1 WHERE kind = 'person.split'";
     service.store.write(shift, &[(-600_000_i64).into()]).await.unwrap();
-    assert!(notify::again(&service.store, &lost, &["bank".into()]).await.unwrap().is_empty());
+    assert!(notify::lost_notifications(&service.store, &lost, &["bank".into()]).await.unwrap().is_empty());
     service.store.write(shift, &[600_000_i64.into()]).await.unwrap();
 
     let view = service.citizen(&second, false).await.unwrap();
@@ -370,7 +386,7 @@ async fn sent(service: &StewardshipService, event: &str, person: &PersonKey) {
     tx.commit().await.unwrap();
 }
 
-pub(super) async fn families_that_share_half_are_one_household(database: &Database) {
+pub(super) async fn families_that_share_half_their_members_are_one_household(database: &Database) {
     let index = database.index().await;
     let family = |system: &str, reference: &str, members: &[&str]| Family {
         system: system.into(),
@@ -407,16 +423,18 @@ fn code(fault: &errors::Fault) -> String {
 }
 
 /// Two persons are merged by mistake. Before the undo, each gets a new record and another merge happens.
-pub(super) async fn a_merge_is_taken_back_as_it_was(database: &Database) {
-    let service = database.desk().await;
-    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let second = one(&service.index, said("b", "1", ["李秀英", NUMBERS[1], "2010-01-01", "2", AWAY, ""])).await.key;
-    let third = one(&service.index, said("c", "1", ["赵敏", NUMBERS[2], "2010-01-01", "2", AWAY, ""])).await.key;
+pub(super) async fn undoing_a_merge_restores_both_persons(database: &Database) {
+    let service = database.stewardship().await;
+    let first = resolve_one(&service.index, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let second =
+        resolve_one(&service.index, person_query("b", "1", ["李秀英", NUMBERS[1], "2010-01-01", "2", OTHER_HOME, ""])).await.key;
+    let third =
+        resolve_one(&service.index, person_query("c", "1", ["赵敏", NUMBERS[2], "2010-01-01", "2", OTHER_HOME, ""])).await.key;
     let before = owners(&service.store).await;
     let merged = service.merge(&first, &second, "by mistake", false).await.unwrap();
     // Both numbers now belong to one person, and each attracts a new record.
-    let mine = one(&service.index, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await.key;
-    let hers = one(&service.index, said("d", "2", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key;
+    let mine = resolve_one(&service.index, person_query("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await.key;
+    let hers = resolve_one(&service.index, person_query("d", "2", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key;
     assert_eq!((&mine, &hers), (&first, &first));
     let later = service.merge(&first, &third, "another mistake", false).await.unwrap();
 
@@ -433,7 +451,7 @@ pub(super) async fn a_merge_is_taken_back_as_it_was(database: &Database) {
     assert_eq!((after["d/1"].as_str(), after["d/2"].as_str()), (first.as_str(), second.as_str()), "each goes with its number");
     invariants(&service.store).await;
     assert_eq!(with_two_strong_numbers(&service.store).await, 0);
-    assert_eq!(one(&service.index, said("e", "1", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key, second);
+    assert_eq!(resolve_one(&service.index, person_query("e", "1", ["李秀英", NUMBERS[1], "", "", "", ""])).await.key, second);
 
     assert_eq!(
         code(&service.undo(&merged.change, "once more").await.unwrap_err()),
@@ -451,9 +469,9 @@ pub(super) async fn a_merge_is_taken_back_as_it_was(database: &Database) {
     invariants(&service.store).await;
 }
 
-pub(super) async fn an_answer_is_taken_back_and_asked_again(database: &Database) {
-    let service = database.desk().await;
-    let (first, second, id) = two_who_may_be_one(&service).await;
+pub(super) async fn undoing_a_decision_reopens_its_review(database: &Database) {
+    let service = database.stewardship().await;
+    let (first, second, id) = uncertain_pair(&service).await;
     let item = service.index.review(&id).await.unwrap().item;
     let accepted = service.answer(&item.id, Answer::Accept, "rev: one person").await.unwrap();
     assert_eq!(service.index.current(&second).await.unwrap(), first);
@@ -465,10 +483,13 @@ pub(super) async fn an_answer_is_taken_back_and_asked_again(database: &Database)
     invariants(&service.store).await;
 }
 
-pub(super) async fn a_split_is_taken_back(database: &Database) {
-    let service = database.desk().await;
-    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    assert_eq!(one(&service.index, said("b", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key, first);
+pub(super) async fn undoing_a_split_rejoins_the_records(database: &Database) {
+    let service = database.stewardship().await;
+    let first = resolve_one(&service.index, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    assert_eq!(
+        resolve_one(&service.index, person_query("b", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key,
+        first
+    );
     let part = service.split(&first, &["b/1".to_owned()], "by mistake").await.unwrap();
     let undone = service.undo(&part.change, "one paper, one person").await.unwrap();
     assert_eq!((&undone.person_key, &undone.other_key, undone.records), (&first, &part.split_key, 1));
@@ -481,10 +502,10 @@ pub(super) async fn a_split_is_taken_back(database: &Database) {
 }
 
 /// The merge is undone before its notification is sent. Receivers get both notifications, including which events move back.
-pub(super) async fn receivers_hear_of_a_merge_and_of_its_end(database: &Database) {
-    let service = database.desk().await;
-    let first = one(&service.index, said("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
-    let second = one(&service.index, said("b", "2", ["李秀英", "", "1971-05-06", "2", AWAY, ""])).await.key;
+pub(super) async fn receivers_are_notified_of_a_merge_and_its_undo(database: &Database) {
+    let service = database.stewardship().await;
+    let first = resolve_one(&service.index, person_query("a", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key;
+    let second = resolve_one(&service.index, person_query("b", "2", ["李秀英", "", "1971-05-06", "2", OTHER_HOME, ""])).await.key;
     let event = format!("{:0>32}", hex::encode("2"));
     sent(&service, &event, &second).await;
     let (keys, bank) = (Keys::dry_run(), SubscriptionId::new("bank"));

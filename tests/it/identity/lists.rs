@@ -5,7 +5,7 @@ use model::event::PersonKey;
 
 use super::{
     Database, count,
-    linking::{NUMBERS, said},
+    linking::{NUMBERS, person_query},
 };
 
 const FATHER: [&str; 3] = ["蒋大年", NUMBERS[0], ""];
@@ -17,7 +17,7 @@ const AUNT: [&str; 3] = ["韩淑芬", "", "1941-03-05"];
 fn version(event: &str, members: &[[&str; 3]]) -> Vec<PersonQuery> {
     let mut batch = Vec::new();
     for (index, [name, number, birth]) in members.iter().copied().enumerate() {
-        let member = said("a", &format!("household:F1#/members/{index}/person_key"), [name, number, birth, "", "", ""]);
+        let member = person_query("a", &format!("household:F1#/members/{index}/person_key"), [name, number, birth, "", "", ""]);
         batch.push(PersonQuery { event: event.into(), ..member });
     }
     batch

@@ -8,7 +8,7 @@ use settings::{Config, keys::Keys};
 
 use super::{
     Database,
-    linking::{HOME, said},
+    linking::{HOME, person_query},
 };
 use crate::support::program;
 
@@ -28,7 +28,8 @@ async fn custom_model_applies_in_the_hub_and_in_identity_match() {
         fs::write(&model, Model { look_alikes, ..Model::built_in().unwrap() }.text()).unwrap();
         let database = Database::sqlite();
         let index = runtime::person_index(&config, &database.open().await, &Keys::dry_run()).unwrap();
-        let answers = index.resolve(&NAMES.map(|name| said("a", name, [name, "", "2004-03-05", "1", HOME, ""]))).await.unwrap();
+        let answers =
+            index.resolve(&NAMES.map(|name| person_query("a", name, [name, "", "2004-03-05", "1", HOME, ""]))).await.unwrap();
         assert_eq!(answers.iter().filter(|answer| answer.created).count(), persons);
         let done = program::run(&["identity", "match", "--input", &input, "--output", "-", "--one-by-one", "--model", &model]);
         assert!(done.stderr.contains(&format!("{persons} persons")), "{}", done.stderr);

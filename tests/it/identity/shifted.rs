@@ -9,7 +9,7 @@ use identity::{
     stewardship::StewardshipService,
 };
 
-use super::{Database, count, linking::invariants, number, one, query, rules};
+use super::{Database, count, linking::invariants, number, query, resolve_one, rules};
 
 const NAMES: [&str; 4] = ["郑守田", "冯玉兰", "陈广才", "韩春生"];
 
@@ -44,7 +44,7 @@ async fn corrections_fix_a_shifted_column_in_any_order() {
     for case in cases {
         let (last, references, order, size) = case;
         let database = Database::sqlite();
-        let (service, router) = (database.desk().await, database.index().await);
+        let (service, router) = (database.stewardship().await, database.index().await);
         let file = |persons: &[usize], gives: [usize; 3]| -> Vec<PersonQuery> {
             let rows = |person: usize| references.iter().map(move |reference| row(reference, person, gives[person]));
             persons.iter().copied().flat_map(rows).collect()
@@ -65,7 +65,7 @@ async fn corrections_fix_a_shifted_column_in_any_order() {
             (0, 3),
             "{case:?}"
         );
-        let stranger = one(&router, query("b", "1", NAMES[3], &number_of(3))).await;
+        let stranger = resolve_one(&router, query("b", "1", NAMES[3], &number_of(3))).await;
         assert!(stranger.created && stranger.remarks.is_empty(), "{case:?}");
         invariants(&service.store).await;
     }
@@ -75,18 +75,18 @@ async fn corrections_fix_a_shifted_column_in_any_order() {
 #[tokio::test]
 async fn changing_a_claimed_number_closes_the_review_with_its_holder() {
     let database = Database::sqlite();
-    let service = database.desk().await;
-    let living = one(&service.index, query("b", "1", NAMES[3], &number_of(3))).await.key;
+    let service = database.stewardship().await;
+    let living = resolve_one(&service.index, query("b", "1", NAMES[3], &number_of(3))).await.key;
     service.index.resolve(&[row("m", 0, 1), row("m", 1, 3)]).await.unwrap();
     assert_eq!(open(&service).await[0].other_key, living);
     // A review that closed this way reopens when the number returns.
     for gives in [1, 3, 1] {
-        one(&service.index, row("m", 1, gives)).await;
+        resolve_one(&service.index, row("m", 1, gives)).await;
         let reviews = open(&service).await;
         assert_eq!(reviews.iter().map(|item| item.other_key == living).collect::<Vec<_>>(), [gives == 3]);
     }
     // A correction does not take a number from a person to whom another source assigns it.
-    one(&service.index, row("m", 0, 3)).await;
+    resolve_one(&service.index, row("m", 0, 3)).await;
     correct_all(&service).await;
     let reviews = open(&service).await;
     assert!(reviews.len() == 1 && reviews[0].is_claim() && reviews[0].other_key == living);
@@ -98,15 +98,16 @@ async fn changing_a_claimed_number_closes_the_review_with_its_holder() {
 async fn freed_number_goes_only_to_the_claimant_it_fits() {
     for sex in [None, Some("1")] {
         let database = Database::sqlite();
-        let service = database.desk().await;
+        let service = database.stewardship().await;
         service.index.resolve(&[row("m", 0, 1), row("m", 3, 3)]).await.unwrap();
-        one(&service.index, PersonQuery { sex: sex.map(str::to_owned), ..query("b", "1", "李子轩", &number_of(1)) }).await;
-        let mother = one(&service.index, query("c", "1", NAMES[1], &number_of(1))).await.key;
-        one(&service.index, row("m", 0, 3)).await;
+        resolve_one(&service.index, PersonQuery { sex: sex.map(str::to_owned), ..query("b", "1", "李子轩", &number_of(1)) })
+            .await;
+        let mother = resolve_one(&service.index, query("c", "1", NAMES[1], &number_of(1))).await.key;
+        resolve_one(&service.index, row("m", 0, 3)).await;
         correct_all(&service).await;
         assert_eq!(service.index.by_number(&number_of(1)).await.unwrap(), sex.and(Some(mother)), "{sex:?}");
         // No review may remain with the person who gave the number up.
-        let former = one(&service.index, row("m", 0, 3)).await.key;
+        let former = resolve_one(&service.index, row("m", 0, 3)).await.key;
         assert!(open(&service).await.iter().all(|item| item.other_key != former), "{sex:?}");
         if sex.is_none() {
             // The two claimants get a review instead, in which each can be offered the number.
@@ -126,10 +127,10 @@ async fn freed_number_goes_only_to_the_claimant_it_fits() {
 #[tokio::test]
 async fn freed_number_is_not_offered_to_a_sole_claimant_it_does_not_fit() {
     let database = Database::sqlite();
-    let service = database.desk().await;
-    one(&service.index, row("m", 0, 1)).await;
-    one(&service.index, PersonQuery { sex: Some("1".to_owned()), ..query("b", "1", "李子轩", &number_of(1)) }).await;
-    one(&service.index, row("m", 0, 0)).await;
+    let service = database.stewardship().await;
+    resolve_one(&service.index, row("m", 0, 1)).await;
+    resolve_one(&service.index, PersonQuery { sex: Some("1".to_owned()), ..query("b", "1", "李子轩", &number_of(1)) }).await;
+    resolve_one(&service.index, row("m", 0, 0)).await;
     correct_all(&service).await;
     assert_eq!((service.index.by_number(&number_of(1)).await.unwrap(), open(&service).await.len()), (None, 0));
 }
@@ -144,11 +145,11 @@ async fn claim(service: &StewardshipService) -> ReviewTask {
 #[tokio::test]
 async fn accepting_a_number_that_another_holds_opens_a_review() {
     let database = Database::sqlite();
-    let service = database.desk().await;
+    let service = database.stewardship().await;
     let known = service.index.resolve(&[row("m", 0, 0), row("m", 1, 1)]).await.unwrap();
-    one(&service.index, row("m", 0, 1)).await;
+    resolve_one(&service.index, row("m", 0, 1)).await;
     Box::pin(service.answer(&open(&service).await[0].id, Answer::Accept, "he has had both")).await.unwrap();
-    one(&service.index, row("h", 0, 0)).await;
+    resolve_one(&service.index, row("h", 0, 0)).await;
     let review = claim(&service).await;
     assert_eq!([&review.person_key, &review.other_key], [&known[0].key, &known[1].key]);
     Box::pin(service.answer(&review.id, Answer::Reject, "two persons")).await.unwrap();
@@ -159,7 +160,7 @@ async fn accepting_a_number_that_another_holds_opens_a_review() {
 #[tokio::test]
 async fn split_opens_a_review_about_the_shared_number() {
     let database = Database::sqlite();
-    let service = database.desk().await;
+    let service = database.stewardship().await;
     let key = service.index.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
     let records = ["a/h:0".to_owned()];
     let parted = Box::pin(service.split(&key, &records, "a namesake")).await.unwrap();
@@ -180,8 +181,8 @@ async fn split_opens_a_review_about_the_shared_number() {
 #[tokio::test]
 async fn review_opened_by_a_split_shares_no_facts() {
     let database = Database::sqlite();
-    let service = database.desk().await;
-    let elder = one(&service.index, row("m", 1, 1)).await.key;
+    let service = database.stewardship().await;
+    let elder = resolve_one(&service.index, row("m", 1, 1)).await.key;
     let key = service.index.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
     let records = ["a/h:0".to_owned()];
     let parted = Box::pin(service.split(&key, &records, "a namesake")).await.unwrap();
@@ -195,11 +196,11 @@ async fn review_opened_by_a_split_shares_no_facts() {
 #[tokio::test]
 async fn third_claimant_is_reviewed_against_the_new_holder() {
     let database = Database::sqlite();
-    let service = database.desk().await;
-    one(&service.index, row("m", 0, 0)).await;
+    let service = database.stewardship().await;
+    resolve_one(&service.index, row("m", 0, 0)).await;
     let mut claimants = Vec::new();
     for (person, answer) in [(2, Answer::Reject), (3, Answer::Correct)] {
-        claimants.push(one(&service.index, row("m", person, 0)).await.key);
+        claimants.push(resolve_one(&service.index, row("m", person, 0)).await.key);
         Box::pin(service.answer(&claim(&service).await.id, answer, "seen the cards")).await.unwrap();
     }
     let review = claim(&service).await;
@@ -211,23 +212,23 @@ async fn third_claimant_is_reviewed_against_the_new_holder() {
 async fn number_is_not_offered_to_a_person_who_has_one() {
     for has_own in [true, false] {
         let database = Database::sqlite();
-        let service = database.desk().await;
-        one(&service.index, row("m", 1, 1)).await;
+        let service = database.stewardship().await;
+        resolve_one(&service.index, row("m", 1, 1)).await;
         if has_own {
-            one(&service.index, row("m", 0, 0)).await;
+            resolve_one(&service.index, row("m", 0, 0)).await;
         }
-        one(&service.index, row("m", 0, 1)).await;
+        resolve_one(&service.index, row("m", 0, 1)).await;
         if has_own {
             Box::pin(service.answer(&open(&service).await[0].id, Answer::Accept, "he has had both")).await.unwrap();
         }
         let id = claim(&service).await.id;
         // Assign the number, then reverse that.
         for answer in [Answer::Correct, Answer::Reject] {
-            assert_eq!(service.index.review(&id).await.unwrap().number_may_go, !has_own);
+            assert_eq!(service.index.review(&id).await.unwrap().can_assign_number, !has_own);
             let is_done = Box::pin(service.answer(&id, answer, "seen the cards")).await.is_ok();
             assert_eq!(is_done, !has_own || answer == Answer::Reject);
         }
-        assert_eq!(service.index.review(&id).await.unwrap().number_may_go, !has_own);
+        assert_eq!(service.index.review(&id).await.unwrap().can_assign_number, !has_own);
     }
 }
 
@@ -235,7 +236,7 @@ async fn number_is_not_offered_to_a_person_who_has_one() {
 #[tokio::test]
 async fn undoing_an_overriding_merge_restores_the_split() {
     let database = Database::sqlite();
-    let service = database.desk().await;
+    let service = database.stewardship().await;
     let key = service.index.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
     let parted = Box::pin(service.split(&key, &["a/h:0".to_owned()], "a namesake")).await.unwrap();
     let merged = Box::pin(service.merge(&key, &parted.split_key, "by mistake", true)).await.unwrap();
@@ -249,9 +250,9 @@ async fn undoing_an_overriding_merge_restores_the_split() {
 #[tokio::test]
 async fn undo_fully_reverts_a_correction_that_only_split() {
     let database = Database::sqlite();
-    let (service, router) = (database.desk().await, database.index().await);
+    let (service, router) = (database.stewardship().await, database.index().await);
     let key = router.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
-    one(&router, row("h", 0, 1)).await;
+    resolve_one(&router, row("h", 0, 1)).await;
     let id = open(&service).await.remove(0).id;
     let done = Box::pin(service.answer(&id, Answer::Correct, "by mistake")).await.unwrap();
     Box::pin(service.undo(&done.parted.unwrap().change, "it was another card")).await.unwrap();
@@ -266,9 +267,9 @@ async fn undo_fully_reverts_a_correction_that_only_split() {
 #[tokio::test]
 async fn undoing_a_correction_closes_its_claim_review() {
     let database = Database::sqlite();
-    let service = database.desk().await;
+    let service = database.stewardship().await;
     service.index.resolve(&[row("m", 0, 0), row("h", 0, 0), row("m", 1, 1)]).await.unwrap();
-    one(&service.index, row("h", 0, 1)).await;
+    resolve_one(&service.index, row("h", 0, 1)).await;
     let id = open(&service).await.remove(0).id;
     for _ in 0..2 {
         let done = Box::pin(service.answer(&id, Answer::Correct, "by mistake")).await.unwrap();

@@ -4,8 +4,8 @@ use identity::index::PersonQuery;
 
 use super::{
     Database, count,
-    linking::{HOME, invariants, said},
-    one, rules,
+    linking::{HOME, invariants, person_query},
+    resolve_one, rules,
 };
 
 const ZEROS: &str = "220171195006013000";
@@ -13,40 +13,40 @@ const ZEROS: &str = "220171195006013000";
 const TRUE: &str = "220171195006013027";
 
 fn woman(reference: &str, name: &str, number: &str) -> PersonQuery {
-    said("a", reference, [name, number, "1950-06-01", "2", HOME, ""])
+    person_query("a", reference, [name, number, "1950-06-01", "2", HOME, ""])
 }
 
 fn nameless(reference: &str, number: &str) -> PersonQuery {
-    said("b", reference, ["", number, "", "", "", ""])
+    person_query("b", reference, ["", number, "", "", "", ""])
 }
 
-pub(super) async fn a_number_that_ends_in_zeros_finds_who_alone_has_no_other(database: &Database) {
+pub(super) async fn number_ending_in_zeros_finds_its_only_possible_holder(database: &Database) {
     let index = database.index().await;
     let found = async |number| index.by_number(number).await.unwrap();
-    let hers = one(&index, woman("1", "王金花", ZEROS)).await;
+    let hers = resolve_one(&index, woman("1", "王金花", ZEROS)).await;
     assert!(rules(&hers).is_empty());
-    assert_eq!(one(&index, nameless("1", ZEROS)).await.key, hers.key);
+    assert_eq!(resolve_one(&index, nameless("1", ZEROS)).await.key, hers.key);
     assert_eq!(index.holder("王金花", ZEROS).await.unwrap().as_ref(), Some(&hers.key));
     assert_eq!(index.person(&hers.key).await.unwrap().unwrap().numbers[0].0, ZEROS);
 
     // Another router, which knows her only from the database.
-    let twin = one(&database.index().await, woman("2", "王银花", ZEROS)).await;
+    let twin = resolve_one(&database.index().await, woman("2", "王银花", ZEROS)).await;
     assert_ne!(twin.key, hers.key);
     assert_eq!(found(ZEROS).await, None);
     assert_eq!(index.records(&hers.key).await.unwrap().len(), 1, "the record without a name may be the twin's");
 
-    assert_eq!(one(&index, woman("2", "王银花", TRUE)).await.key, twin.key);
+    assert_eq!(resolve_one(&index, woman("2", "王银花", TRUE)).await.key, twin.key);
     assert_eq!([found(ZEROS).await, found(TRUE).await], [Some(hers.key), Some(twin.key)]);
     invariants(&database.open().await).await;
 }
 
-pub(super) async fn a_start_finds_stored_persons_whose_number_ends_in_zeros(database: &Database) {
+pub(super) async fn startup_indexes_stored_numbers_that_end_in_zeros(database: &Database) {
     let (before, store) = (database.index().await, database.open().await);
-    let hers = one(&before, woman("1", "王金花", ZEROS)).await.key;
+    let hers = resolve_one(&before, woman("1", "王金花", ZEROS)).await.key;
     for (reference, number) in [("kept", ZEROS), ("x", "220171198001010001"), ("y", "220171199102020002")] {
-        one(&before, nameless(reference, number)).await;
+        resolve_one(&before, nameless(reference, number)).await;
     }
-    let parted = one(&before, nameless("z", "220171198903030003")).await.key;
+    let parted = resolve_one(&before, nameless("z", "220171198903030003")).await.key;
     let mut tx = store.begin().await.unwrap();
     before.mark_different(&mut tx, &hers, &parted, "split").await.unwrap();
     tx.commit().await.unwrap();

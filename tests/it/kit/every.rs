@@ -12,7 +12,7 @@ use model::schema::SchemaRegistry;
 use runtime::HubDefinitions;
 use settings::{Config, keys::Keys};
 
-use super::{CHECKS, rows, spelled};
+use super::{CHECKS, rows, value_forms};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn adapter_passes_coverage_lint_tests_and_docs() {
@@ -25,11 +25,11 @@ async fn adapter_passes_coverage_lint_tests_and_docs() {
     let has_page = |spec: &AdapterSpec| pages.iter().any(|(name, _)| *name == format!("{}.md", spec.slug));
     let wrong: [(&str, Vec<String>); 6] = [
         ("adapter coverage", specs.iter().filter_map(uncovered).collect()),
-        ("adapter lint", specs.iter().flat_map(|spec| unclean(spec, &registry, &store)).collect()),
-        ("adapter test", unproven(&specs, &registry)),
+        ("adapter lint", specs.iter().flat_map(|spec| lint_problems(spec, &registry, &store)).collect()),
+        ("adapter test", test_failures(&specs, &registry)),
         ("adapter docs", specs.iter().filter(|spec| !has_page(spec)).map(|spec| spec.slug.to_string()).collect()),
-        ("rows that went wrong once", rows::wrong_again(&specs, &registry)),
-        ("values that are written otherwise", spelled::misread(&specs, &registry)),
+        ("rows that went wrong once", rows::failing_cases(&specs, &registry)),
+        ("values that are written otherwise", value_forms::misread(&specs, &registry)),
     ];
     assert!(wrong.iter().all(|(_, found)| found.is_empty()), "{wrong:#?}");
 }
@@ -40,13 +40,13 @@ fn uncovered(spec: &AdapterSpec) -> Option<String> {
 }
 
 /// Findings and warnings.
-fn unclean(spec: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<String> {
+fn lint_problems(spec: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<String> {
     let found = lint::lint(spec, registry, store).into_iter().map(|finding| finding.fault);
     found.chain(lint::key_warnings(spec, registry)).map(|fault| format!("{}: {fault}", spec.slug)).collect()
 }
 
 /// The golden samples and checks that fail. Run `civilhub adapter test` for details.
-fn unproven(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
+fn test_failures(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
     let (mut wrong, mut made) = (Vec::new(), BTreeSet::new());
     for spec in specs {
         let cases =

@@ -51,10 +51,10 @@ impl Decoded {
 fn decode(options: &str, fields: &[&str], file: &[u8]) -> Decoded {
     let value = |field: &&str| format!(r#"(string({field}) ?? "<null>")"#);
     let shown = fields.iter().map(value).collect::<Vec<_>>().join(r#" + "|" + "#);
-    let dir = room(&[("adapter.toml", &format!("{ADAPTER}{options}")), ("rz.vrl", &format!("shown = {shown}{RECORD}"))]);
+    let dir = workspace(&[("adapter.toml", &format!("{ADAPTER}{options}")), ("rz.vrl", &format!("shown = {shown}{RECORD}"))]);
     fs::write(dir.path().join("input"), file).unwrap();
     let output = program::command(&["adapter", "run", "shelter", "--input", "input"]).current_dir(dir.path()).output().unwrap();
-    let done = program::Done::from(output);
+    let done = program::CommandOutput::from(output);
     let lines = |text: &str| -> Vec<Value> {
         text.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {text}"))).collect()
     };

@@ -11,7 +11,7 @@ use axum::{
 use serde_json::{Value, json};
 use sqlx::{AnyPool, AssertSqlSafe};
 
-use super::{room, run_in};
+use super::{run_in, workspace};
 use crate::sources::http::serve;
 
 const PEOPLE: [[&str; 5]; 3] = [
@@ -22,7 +22,7 @@ const PEOPLE: [[&str; 5]; 3] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drafts_and_runs_an_adapter_from_a_database_url() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let file = dir.path().join("shelter.db");
     sqlx::any::install_default_drivers();
     let pool = AnyPool::connect(&format!("sqlite://{}?mode=rwc", file.display())).await.unwrap();
@@ -69,7 +69,7 @@ async fn drafts_and_runs_an_adapter_from_an_api_url() {
         Json(json!({ "code": 0, "data": { "totalCount": PEOPLE.len(), "list": rows } }))
     };
     let base = serve(Router::new().route("/api/people", get(handler))).await;
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     fs::write(dir.path().join("civilhub.toml"), "[env]\nSHELTER_KEY = \"hush\"\n").unwrap();
     let address = format!("{base}/api/people?pageNo=1&pageSize=3");
     let new = [
@@ -118,7 +118,7 @@ async fn guarded() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn variable_in_a_path_is_expanded_and_never_printed() {
-    let (dir, address) = (room(&[]), guarded().await + "hush");
+    let (dir, address) = (workspace(&[]), guarded().await + "hush");
     let (code, output) = run_in(dir.path(), &["adapter", "new", "shelters", "--from", &address, "--dataset", "person"]);
     assert_eq!(code, Some(0), "{output}");
     let file = dir.path().join("adapters/shelters/adapter.toml");
@@ -132,7 +132,7 @@ async fn variable_in_a_path_is_expanded_and_never_printed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn token_in_the_url_is_not_written_to_the_draft() {
-    let (dir, address) = (room(&[]), guarded().await);
+    let (dir, address) = (workspace(&[]), guarded().await);
     fs::write(dir.path().join("civilhub.toml"), "[env]\nOWN = \"hush\"\n").unwrap();
     for (slug, typed, written) in [("typed", "hush", "${TYPED_ACCESS_TOKEN}"), ("named", "${OWN}", "${OWN}")] {
         let from = format!("{address}{typed}");
@@ -145,7 +145,7 @@ async fn token_in_the_url_is_not_written_to_the_draft() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn key_and_update_time_may_be_nested_fields() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let rows = PEOPLE.map(|row| json!({ "meta": { "no": row[0], "updateTime": row[4] }, "name": row[1], "idCard": row[2] }));
     let (code, output) = draft_of(dir.path(), rows, "").await;
     assert_eq!(code, Some(0), "{output}");
@@ -162,7 +162,7 @@ async fn key_and_update_time_may_be_nested_fields() {
 async fn variable_in_a_path_segment_is_kept_in_the_draft() {
     let handler =
         || async { Json(PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateTime": row[4] }))) };
-    let (dir, base) = (room(&[]), serve(Router::new().route("/people/hush", get(handler))).await);
+    let (dir, base) = (workspace(&[]), serve(Router::new().route("/people/hush", get(handler))).await);
     fs::write(dir.path().join("civilhub.toml"), "[env]\nOWN = \"hush\"\n").unwrap();
     for (path, expected) in [("/nobody/${OWN}", 1), ("/people/${OWN}?page=1", 0)] {
         let from = format!("{base}{path}");
@@ -185,7 +185,7 @@ async fn draft_of(dir: &Path, rows: [Value; 3], query: &str) -> (Option<i32>, St
 #[tokio::test(flavor = "multi_thread")]
 async fn draft_recognises_unix_timestamps() {
     for (time, format) in [(1_499_043_600_000_u64, "unix_ms"), (1_499_043_600, "unix")] {
-        let dir = room(&[]);
+        let dir = workspace(&[]);
         let rows = PEOPLE
             .map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateBy": 1_000_000_001, "updateTime": time }));
         let (code, output) = draft_of(dir.path(), rows, "").await;
@@ -202,7 +202,7 @@ async fn draft_recognises_unix_timestamps() {
 /// `serve` would skip the source, so `check` must warn.
 #[tokio::test(flavor = "multi_thread")]
 async fn check_warns_of_a_draft_that_cannot_be_opened() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let rows = PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2] }));
     let (code, output) = draft_of(dir.path(), rows, "").await;
     assert_eq!(code, Some(0), "{output}");
@@ -213,7 +213,7 @@ async fn check_warns_of_a_draft_that_cannot_be_opened() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hint_calls_a_token_a_token_not_a_password() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let rows = PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateTime": row[4] }));
     let (_, output) = draft_of(dir.path(), rows, "&access_token=hush").await;
     assert!(output.contains("the token or key is written nowhere: set `SHELTERS_ACCESS_TOKEN`"), "{output}");
@@ -222,7 +222,7 @@ async fn hint_calls_a_token_a_token_not_a_password() {
 /// A script that gives the same key to all rows without `meta.no` must fail.
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_row_check_also_removes_a_nested_key() {
-    let dir = room(&[]);
+    let dir = workspace(&[]);
     let rows = PEOPLE.map(|row| json!({ "meta": { "no": row[0] }, "name": row[1], "idCard": row[2], "updateTime": row[4] }));
     let (code, output) = draft_of(dir.path(), rows, "").await;
     assert_eq!(code, Some(0), "{output}");

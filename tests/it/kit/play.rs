@@ -7,7 +7,7 @@ use model::{china::codes, schema::SchemaRegistry};
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
-use super::{SAMPLE, TOML, room};
+use super::{SAMPLE, TOML, workspace};
 
 const TOKEN: &str = "token-of-the-test";
 const PROGRAM: &str = r#". = [{ "dataset": "person", "op": "upsert", "key": string!(.BH), "division": "220171000000", "occurred_at": %read_at, "record": { "name": nfkc(.XM) } }]"#;
@@ -22,7 +22,7 @@ struct Page {
 impl Page {
     async fn open() -> Self {
         let toml = TOML.replace("encodng", "encoding").replace("\"persn\", ", "");
-        let dir = room(&[("adapter.toml", &toml), ("rz.vrl", PROGRAM), ("samples/rz.a.csv", SAMPLE)]);
+        let dir = workspace(&[("adapter.toml", &toml), ("rz.vrl", PROGRAM), ("samples/rz.a.csv", SAMPLE)]);
         let folder = dir.path().join("adapters/shelter");
         let registry = SchemaRegistry::load(&dir.path().join("schemas"), Arc::new(codes::has)).unwrap();
         let listener = play::listen(0).await.unwrap();

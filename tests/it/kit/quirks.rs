@@ -3,18 +3,20 @@
 use adapter::spec::AdapterSpec;
 use serde_json::json;
 
-use super::{spelled::said, *};
+use super::{value_forms::outputs_without_remarks, *};
 
 /// Returns a function that changes one field of the object's first valid row and maps it.
 fn record_of(system: &str, object: &'static str) -> impl Fn(&str, Value) -> Value {
-    let (spec, registry) = (AdapterSpec::load(&Path::new("adapters").join(system)).unwrap(), spelled::registry());
+    let (spec, registry) = (AdapterSpec::load(&Path::new("adapters").join(system)).unwrap(), value_forms::registry());
     let of = spec.object(object).unwrap();
     let mut rows = adapter_tools::fields::samples(&spec, of).into_iter().flat_map(|sample| sample.rows);
-    let row = rows.find(|row| said(of, &registry, row).is_some_and(|(outputs, _)| !outputs.is_empty())).unwrap();
+    let row =
+        rows.find(|row| outputs_without_remarks(of, &registry, row).is_some_and(|(outputs, _)| !outputs.is_empty())).unwrap();
     move |field, value| {
         let mut row = row.clone();
         row.data[field] = value;
-        said(spec.object(object).unwrap(), &registry, &row).map_or(Value::Null, |(mut outputs, _)| outputs.remove(0).record)
+        outputs_without_remarks(spec.object(object).unwrap(), &registry, &row)
+            .map_or(Value::Null, |(mut outputs, _)| outputs.remove(0).record)
     }
 }
 

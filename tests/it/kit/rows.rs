@@ -9,7 +9,7 @@ use model::schema::SchemaRegistry;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::spelled::mapped;
+use super::value_forms::mapped;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -28,7 +28,7 @@ struct Case {
 }
 
 /// What is wrong with the outputs of a case.
-fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<String> {
+fn mismatches(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<String> {
     let object = spec.object(&case.object).unwrap();
     let outputs = |row: &Row| {
         let whole = |output: &Mapped| {
@@ -78,18 +78,19 @@ fn long_ledger() -> Case {
 }
 
 /// The cases that do not give the right record.
-pub(super) fn wrong_again(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
+pub(super) fn failing_cases(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
     let mut wrong = Vec::new();
     for file in fs::read_dir("tests/fixtures/rows").unwrap().map(|entry| entry.unwrap().path()) {
         let spec = specs.iter().find(|spec| spec.dir.file_name() == file.file_stem()).unwrap();
         for line in fs::read_to_string(&file).unwrap().lines() {
             let case: Case = serde_json::from_str(line).unwrap();
             wrong.extend(
-                judge(spec, registry, &case).into_iter().map(|problem| format!("{}: {}: {problem}", spec.slug, case.about)),
+                mismatches(spec, registry, &case).into_iter().map(|problem| format!("{}: {}: {problem}", spec.slug, case.about)),
             );
         }
     }
     let (spec, case) = (specs.iter().find(|spec| spec.slug.as_str() == "disaster-report").unwrap(), long_ledger());
-    wrong.extend(judge(spec, registry, &case).into_iter().map(|problem| format!("{}: {}: {problem}", spec.slug, case.about)));
+    wrong
+        .extend(mismatches(spec, registry, &case).into_iter().map(|problem| format!("{}: {}: {problem}", spec.slug, case.about)));
     wrong
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::program::{self, Done};
+use crate::support::program::{self, CommandOutput};
 
 #[test]
 fn no_tables_are_created_under_a_bare_mount_point() {
@@ -12,7 +12,8 @@ fn no_tables_are_created_under_a_bare_mount_point() {
     fs::copy("config/partners/bigdata-platform.toml", dir.path().join("config/partners/bigdata-platform.toml")).unwrap();
     let settings = "[hub]\nsystems = ['funeral']\n[lake]\nurl = 'lake'\n[http]\nlisten = '127.0.0.1:0'\n";
     fs::write(dir.path().join("civilhub.toml"), settings).unwrap();
-    let run = |arguments: &[&str]| -> Done { program::command(arguments).current_dir(dir.path()).output().unwrap().into() };
+    let run =
+        |arguments: &[&str]| -> CommandOutput { program::command(arguments).current_dir(dir.path()).output().unwrap().into() };
     let serves = || {
         let done = run(&["serve", "--once"]);
         assert_eq!(done.code, Some(0), "{}", done.stderr);

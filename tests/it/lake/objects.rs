@@ -49,8 +49,8 @@ impl Objects {
         })
     }
 
-    fn bench(&self) -> Bench {
-        Bench { elsewhere: Some((format!("s3://lake/{}", unique("civil")), self.access())), ..Bench::new() }
+    fn bench(&self) -> LakeFixture {
+        LakeFixture { object_store: Some((format!("s3://lake/{}", unique("civil")), self.access())), ..LakeFixture::new() }
     }
 }
 
@@ -64,8 +64,8 @@ impl Drop for Objects {
 #[tokio::test(flavor = "multi_thread")]
 async fn crashes_concurrency_and_compaction_work_on_an_object_store() {
     let Some(objects) = Objects::start(false).await else { return };
-    steps_end_early(|| objects.bench()).await;
-    writers_meet(objects.bench()).await;
+    crash_after_each_step(|| objects.bench()).await;
+    concurrent_writers(objects.bench()).await;
     files_are_merged(objects.bench()).await;
 }
 
@@ -121,7 +121,7 @@ async fn python_reads_a_lake_behind_a_private_ca() {
     let target = bench.open(LakeOptions::default()).await;
     assert_eq!(delivered(&target.deliver(&people(0..7)).await), 7);
     let python = script("interop/foreign.sh", &[]).await;
-    let (address, access) = bench.place();
+    let (address, access) = bench.location();
     let program = "import sys; from deltalake import DeltaTable; rows = DeltaTable(sys.argv[1]).to_pyarrow_dataset().to_table(); \
                    print(rows.num_rows, len(set(rows.column('delivery_id').to_pylist())), flush=True); import os; os._exit(0)";
     let mut reading = Command::new(python);

@@ -6,7 +6,7 @@ use crate::support::script;
 #[tokio::test]
 async fn python_reads_the_same_rows_and_types() {
     let python = script("interop/foreign.sh", &[]).await;
-    let bench = Bench::new();
+    let bench = LakeFixture::new();
     let target = bench.open(LakeOptions { small_files: 1, checkpoint_every: 2, ..LakeOptions::default() }).await;
     let paid =
         json!({ "amount": "-480.05", "months": 3, "paid_at": "2017-07-03T09:00:00.25+08:00", "members": [{ "姓名": "古丽" }] });

@@ -96,10 +96,10 @@ async fn a_paused_upload_to_an_sftp_server_is_neither_read_nor_removed() {
     let _running = hub.hub.start(&["serve"]);
     for tick in 1..=2 {
         fs::write(server.files().join(format!("clock{tick}.csv")), csv([tick], JULY)).unwrap();
-        eventually(LIMIT, "the other system is read", async || hub.hub.has_put_away("clock", &format!("clock{tick}.csv"))).await;
+        eventually(LIMIT, "the other system is read", async || hub.hub.has_processed("clock", &format!("clock{tick}.csv"))).await;
     }
     for system in ["full", "removed", "cut"] {
-        assert!(!hub.hub.has_put_away(system, &format!("{system}1.csv")), "{system} has read a part");
+        assert!(!hub.hub.has_processed(system, &format!("{system}1.csv")), "{system} has read a part");
     }
     for (upload, rest) in uploads.iter().zip([lines([102], JULY), lines([202], JULY), format!("\n{}", lines([302], JULY))]) {
         append(upload, &rest);

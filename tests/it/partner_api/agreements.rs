@@ -14,7 +14,7 @@ use site::{Site, objects};
 
 on_both! {
     a_record_that_leaves_the_agreement_is_withdrawn_by_default
-    withheld_values_leave_through_no_key
+    keys_do_not_reveal_withheld_values
     lookups_disputes_and_traces_accept_opaque_keys
     an_upgraded_partner_keeps_its_subjects_until_it_is_moved
     editing_an_agreement_changes_no_subject
@@ -66,7 +66,7 @@ async fn a_record_that_leaves_the_agreement_is_withdrawn_by_default(db: Db) {
 }
 
 /// Neither `subject` nor the case number may reveal the source's key or the birth date.
-async fn withheld_values_leave_through_no_key(db: Db) {
+async fn keys_do_not_reveal_withheld_values(db: Db) {
     let mut site = Site::new(db);
     site.partner("office", &agreement("a", NARROW, ""));
     site.partner("other", &agreement("a", NARROW, ""));

@@ -13,7 +13,7 @@ fn payment() -> Value {
         "sent_at": "2017-07-10T09:00:00+08:00", "case_no": "220171UD20170601000001" })
 }
 
-async fn hand_in(side: &Side, line: &str) -> Value {
+async fn submit_batch(side: &Side, line: &str) -> Value {
     let sha256 = digest::sha256_hex(line.as_bytes());
     let (_, batch) =
         side.post("/v1/batches", json!({ "dataset": "assistance-payment", "rows": 1, "sha256": sha256 }), &sha256).await;
@@ -35,7 +35,7 @@ async fn arrives(side: Side) {
 async fn rejects_a_row_without_its_key() {
     let (side, mut row) = (sender().await, payment());
     row.as_object_mut().unwrap().remove("case_no");
-    let batch = hand_in(&side, &row.to_string()).await;
+    let batch = submit_batch(&side, &row.to_string()).await;
     assert_eq!([&batch["state"], &batch["faults"][0]["pointer"]], ["refused", "/case_no"], "{batch}");
 }
 
@@ -53,13 +53,13 @@ async fn rejects_a_keyless_row_accepted_before_the_key_was_configured() {
     eventually(Duration::from_secs(30), "the batch is processed", is_processed).await;
     let batch = side.get("/v1/batches/old").await;
     assert_eq!((&batch["state"], &batch["faults"][0]["row"]), (&json!("refused"), &json!(2)), "{batch}");
-    hand_in(&side, &payment().to_string()).await;
+    submit_batch(&side, &payment().to_string()).await;
     arrives(side).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_a_row_with_a_duplicate_field() {
-    let batch = hand_in(&sender().await, &payment().to_string().replace('}', r#","amount":"4800.00"}"#)).await;
+    let batch = submit_batch(&sender().await, &payment().to_string().replace('}', r#","amount":"4800.00"}"#)).await;
     assert_eq!([&batch["state"], &batch["faults"][0]["pointer"]], ["refused", "/amount"], "{batch}");
 }
 
@@ -81,7 +81,7 @@ async fn invalid_sm3_and_utf16_files_get_specific_errors() {
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_a_file_with_a_bom_and_crlf() {
     let side = sender().await;
-    assert_eq!(hand_in(&side, &format!("\u{feff}{}\r\n\r\n", payment())).await["faults"], json!([]));
+    assert_eq!(submit_batch(&side, &format!("\u{feff}{}\r\n\r\n", payment())).await["faults"], json!([]));
     arrives(side).await;
 }
 
@@ -91,7 +91,7 @@ async fn undecryptable_batch_does_not_block_later_ones() {
     let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) \
                VALUES ('old', 'finance', 'assistance-payment', '{}', 'accepted', '[]', 'damaged', 1)";
     side.running.hub.store.write(sql, &[]).await.unwrap();
-    hand_in(&side, &payment().to_string()).await;
+    submit_batch(&side, &payment().to_string()).await;
     arrives(side).await;
 }
 

@@ -25,8 +25,9 @@ use tempfile::TempDir;
 
 use super::Call;
 use crate::support::{
-    eventually, few, http,
-    program::{self, Done, Running},
+    eventually, http,
+    program::{self, CommandOutput, Running},
+    subset,
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -136,7 +137,7 @@ impl Site {
         site.write("adapters/payroll/adapter.toml", ADAPTER);
         site.write("adapters/payroll/rows.vrl", MAPPING);
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
-        few::schemas(&["assistance-payment", "person"], &shipped, &site.path("schemas"));
+        subset::schemas(&["assistance-payment", "person"], &shipped, &site.path("schemas"));
         for (slug, text) in partners {
             site.write(&format!("partners/{slug}.toml"), text);
         }
@@ -171,7 +172,7 @@ impl Site {
 
     /// Runs a command that must succeed, and returns its output.
     fn run(&self, arguments: &[&str]) -> String {
-        let done = Done::from(self.command(arguments).output().unwrap());
+        let done = CommandOutput::from(self.command(arguments).output().unwrap());
         assert_eq!(done.code, Some(0), "{arguments:?}: {}{}", done.stdout, done.stderr);
         done.stdout
     }

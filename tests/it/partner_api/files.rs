@@ -187,7 +187,8 @@ async fn pending_file_keeps_its_name_while_its_agreement_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let text = blocked(folder.path());
     let side = side(Algorithm::Ed25519, &text).await;
-    super::late::say(&side.running.hub, (1..=3).map(|number| super::late::payment(number, 1, Some("1.00")))).await;
+    super::backfills::publish_events(&side.running.hub, (1..=3).map(|number| super::backfills::payment(number, 1, Some("1.00"))))
+        .await;
     let count = async |hub: &Hub, which: &str| {
         hub.store.read(&format!("SELECT COUNT(*) FROM partner_file WHERE {which}"), &[]).await.unwrap()[0].int(0)
     };

@@ -4,7 +4,7 @@ use super::*;
 use crate::store::{Db, on_both};
 
 on_both! {
-    every_list_leads_to_its_end
+    every_list_can_be_paged_to_its_end
 }
 
 /// ID, partner, and a second in the year 2100 so that no row expires. Three rows share a timestamp, so a page of two ends among
@@ -24,7 +24,7 @@ async fn pages(side: &Side, path: &str, list: &str, id: &str) -> String {
     pages.join(" ")
 }
 
-async fn every_list_leads_to_its_end(db: Db) {
+async fn every_list_can_be_paged_to_its_end(db: Db) {
     let side = side_with(Algorithm::Ed25519, PARTNER, |config| config.store.url.clone_from(&db.url)).await;
     let manifest = json!({ "dataset": "assistance-payment", "rows": 1, "sha256": "ab".repeat(32) });
     for sql in [

@@ -18,7 +18,7 @@ use simulate::serve::mock_banks::{self, BankBehaviour, BankProtocol};
 use tempfile::TempDir;
 
 use crate::support::{
-    described, eventually,
+    api_contract, eventually,
     program::{self, PROGRAM},
 };
 
@@ -78,7 +78,7 @@ impl Sandbox {
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         let response = serde_json::from_slice(&output.stdout).unwrap_or_default();
         if arguments[0] == "trigger" {
-            described::answer("POST", "/v1/sandbox/trigger", 202, &response);
+            api_contract::check_response("POST", "/v1/sandbox/trigger", 202, &response);
         }
         response
     }
@@ -86,7 +86,7 @@ impl Sandbox {
     fn get(&self, path: &str) -> Value {
         let key = self.key().display().to_string();
         let response = self.ask(&["call", "GET", &format!("{}{path}", self.url), "--key", &key, "--keyid", &self.keyid]);
-        described::answer("GET", path, 200, &response);
+        api_contract::check_response("GET", path, 200, &response);
         response
     }
 }
@@ -227,11 +227,11 @@ async fn listen_forwards_events_locally_and_resend_repeats_them() {
     assert_eq!(again, delivery.as_str(), "under the same id");
     let far = sandbox.command(&["listen", "--once", "--forward-to", "http://192.0.2.1/events"]).output().unwrap();
     assert!(String::from_utf8_lossy(&far.stderr).contains("CH-6020"), "personal data stay on this machine: {far:?}");
-    a_department_opens_its_matter(&mut sandbox).await;
+    department_decrypts_its_matter(&mut sandbox).await;
 }
 
 /// Decrypts a matter's fields with the key from `partner key data` and the recipe in docs/partners.md.
-async fn a_department_opens_its_matter(sandbox: &mut Sandbox) {
+async fn department_decrypts_its_matter(sandbox: &mut Sandbox) {
     let (data, key) = (sandbox.dir.path().join("data"), data_key(sandbox.dir.path()).await);
     let public = sandbox.get("/v1/keys")["keys"][0]["public_key"].as_str().unwrap().to_owned();
     let added = program::json(&data, &["partner", "key", "add", "dept-health", "--public", &public, "-o", "json"]);
@@ -265,7 +265,7 @@ async fn data_key(dir: &Path) -> String {
     let (file, key_file) = (dir.join("data.key"), dir.join("data/keys.toml"));
     let write = |partner: &str, keys: &Path| {
         let mut command = program::command(&["partner", "key", "data", partner, "--data", "data", "--out", "data.key"]);
-        program::Done::from(command.current_dir(dir).env("CIVILHUB__KEYS__FILE", keys).output().unwrap())
+        program::CommandOutput::from(command.current_dir(dir).env("CIVILHUB__KEYS__FILE", keys).output().unwrap())
     };
     // This key file differs only in the key from which partner keys are derived.
     let foreign = dir.join("foreign.toml");

@@ -38,7 +38,7 @@ async fn client_certificate_is_enforced_and_server_certificates_reload() {
     .await;
     let plain = side.signed("GET", "/v1/keys", "", &[]).send().await;
     assert_eq!((plain.0, &plain.1["code"]), (401, &json!("CH-6904")), "without TLS there is no certificate");
-    let base: url::Url = format!("https://{}", side.running.secured.unwrap()).parse().unwrap();
+    let base: url::Url = format!("https://{}", side.running.tls_listen.unwrap()).parse().unwrap();
     let get = async |client: reqwest::Client| {
         let url = base.join("/v1/keys").unwrap();
         let mut headers = HeaderMap::new();
@@ -85,7 +85,7 @@ async fn reload_keeps_the_old_certificate_while_the_new_files_are_unusable() {
         config.tls.key = dir.path().join("server.key");
     })
     .await;
-    let url = format!("https://{}/v1/openapi.json", running.secured.unwrap());
+    let url = format!("https://{}/v1/openapi.json", running.tls_listen.unwrap());
     for (ending, shown) in [("pem", "server"), ("pem", "server"), ("key", "next")] {
         std::fs::copy(dir.path().join(format!("next.{ending}")), dir.path().join(format!("server.{ending}"))).unwrap();
         running = Box::pin(running.reload(&hub)).await.unwrap();
@@ -108,7 +108,7 @@ async fn client_cas_reload_even_if_the_new_certificate_is_unusable() {
         config.tls.client_ca = dir.path().join("bank-ca.pem");
     })
     .await;
-    let url = format!("https://{}/v1/openapi.json", running.secured.unwrap());
+    let url = format!("https://{}/v1/openapi.json", running.tls_listen.unwrap());
     let is_accepted = async |identity: &str| client(dir.path(), "server", Some(identity)).get(url.as_str()).send().await.is_ok();
     assert_eq!([is_accepted("bank").await, is_accepted("next").await], [true, false]);
     for (from, to) in [("next.pem", "server.pem"), ("next-ca.pem", "bank-ca.pem")] {
@@ -130,7 +130,7 @@ async fn damaged_or_not_yet_valid_certificate_is_not_loaded() {
         config.tls.key = dir.path().join("server.key");
     })
     .await;
-    let url = format!("https://{}/v1/openapi.json", running.secured.unwrap());
+    let url = format!("https://{}/v1/openapi.json", running.tls_listen.unwrap());
     let office =
         "[ca]\ndefault_ca=a\n[a]\ndatabase=issued\nserial=next-ca.srl\nnew_certs_dir=.\npolicy=p\n[p]\ncommonName=supplied";
     std::fs::write(dir.path().join("office"), office).unwrap();

@@ -224,9 +224,9 @@ async fn field_removed_from_an_agreement_is_no_longer_disclosed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replay_preserves_the_original_order() {
     let side = side(Algorithm::Ed25519, PARTNER).await;
-    super::late::say(
+    super::backfills::publish_events(
         &side.running.hub,
-        (1..=30).map(|sequence| super::late::payment(1, sequence, Some(&format!("{sequence}.00")))),
+        (1..=30).map(|sequence| super::backfills::payment(1, sequence, Some(&format!("{sequence}.00")))),
     )
     .await;
     side.running.wait_until_drained().await;
@@ -261,8 +261,7 @@ async fn resend_honours_retry_after() {
     assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
     // This tells other processes that they need not send it.
     let (sends, store) = (db::process::sends_to("finance"), &side.running.hub.store);
-    let is_announced =
-        async || db::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
+    let is_announced = async || db::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
     eventually(Duration::from_secs(20), "it says to whom it sends", async || is_announced().await).await;
     // A partner whose file has a webhook URL cannot register another endpoint.
     assert_eq!(side.post("/v1/endpoints", json!({ "url": receiver.url.as_str() }), "moved").await.0, 409);

@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, path::Path};
 
-use crate::support::numbers;
+use crate::support::id_numbers;
 
 /// The names and ID numbers of all simulated persons.
 pub struct Scan {
@@ -32,7 +32,7 @@ impl Scan {
     pub fn find(&self, what: &str, text: &str) -> Vec<String> {
         let mut found = Vec::new();
         for line in text.lines() {
-            if let Some(at) = numbers::first(line) {
+            if let Some(at) = id_numbers::first(line) {
                 found.push(format!("{what}: a number in `{}`", around(line, at)));
             }
             if let Some(name) = self.name_in(line) {
@@ -45,7 +45,7 @@ impl Scan {
     /// Counts the simulated numbers and names that appear in the bytes as UTF-8.
     pub fn count(&self, bytes: &[u8]) -> (usize, usize) {
         let known = |at: &usize| self.numbers.contains(&String::from_utf8_lossy(&bytes[*at..at + 18]).to_ascii_uppercase());
-        let numbers = numbers::runs(bytes).filter(known).count();
+        let numbers = id_numbers::runs(bytes).filter(known).count();
         let text = String::from_utf8_lossy(bytes);
         (numbers, text.split(|c: char| !ideograph(c)).filter(|run| self.name_in(run).is_some()).count())
     }

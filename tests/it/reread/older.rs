@@ -2,22 +2,22 @@
 
 use std::fs;
 
-use adapter::again::order::Asked;
+use adapter::reread::job::RereadRequest;
 use ledger::actor::Actor;
 use sources::load::held;
 
-use super::{FAULTY, FILES, MENDED, Place, Said, csv};
+use super::{FAULTY, FILES, FIXED, Fixture, SourceRow, csv};
 use crate::store::{Db, on_both};
 
 on_both! {
-    what_was_read_while_the_clock_was_ahead_is_corrected
-    a_row_that_is_back_in_a_later_full_file_arrives
-    a_file_keeps_the_clock_of_its_first_reading
-    a_held_load_keeps_what_its_refused_rows_give
+    record_read_while_the_clock_was_ahead_can_be_corrected
+    deleted_row_that_returns_in_a_later_full_file_is_delivered
+    reread_file_keeps_its_original_read_time
+    releasing_a_held_load_keeps_keys_recovered_by_a_reread
 }
 
 /// Submits a file and returns the resulting deliveries.
-async fn arrives(fixture: &Place, name: &str, rows: &[Said]) -> String {
+async fn arrives(fixture: &Fixture, name: &str, rows: &[SourceRow]) -> String {
     fs::create_dir_all(fixture.inbox()).unwrap();
     fs::write(fixture.inbox().join(name), csv(rows)).unwrap();
     fixture.run().await;
@@ -25,81 +25,81 @@ async fn arrives(fixture: &Place, name: &str, rows: &[Said]) -> String {
 }
 
 /// Corrections and deletions must not be dropped as stale until that future date arrives.
-async fn what_was_read_while_the_clock_was_ahead_is_corrected(db: Db) {
-    let fixture = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
-    let program = |clock: &str| fixture.program(&format!("if .T == \"now\" {{ .T = {clock} }}\n{MENDED}"));
-    let row = |no, amount| Said(no, "now", amount, "");
+async fn record_read_while_the_clock_was_ahead_can_be_corrected(db: Db) {
+    let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+    let program = |clock: &str| fixture.program(&format!("if .T == \"now\" {{ .T = {clock} }}\n{FIXED}"));
+    let row = |no, amount| SourceRow(no, "now", amount, "");
     program("\"2099-01-01 09:00:00\"");
     assert_eq!(arrives(&fixture, "a.csv", &[row("P000001", "1.00"), row("P000002", "2.00")]).await, "P000001 P000002");
     // Make it stale, as an earlier version did.
     program("\"2017-07-03 09:00:00\"");
     assert_eq!(arrives(&fixture, "b.csv", &[row("P000001", "3.00"), row("P000002", "2.00")]).await, "");
     program("%today");
-    fixture.ask(Asked::default()).await.unwrap();
+    fixture.request_reread(RereadRequest::default()).await.unwrap();
     fixture.run().await;
     assert_eq!((fixture.delivered().as_str(), fixture.amounts().as_str()), ("P000001", "3.00 2.00"));
     program("%read_at");
     assert_eq!(arrives(&fixture, "c.csv", &[row("P000001", "4.00")]).await, "-P000002 P000001");
-    let dated = Said("P000001", "2017-07-03 09:00:00", "5.00", "");
+    let dated = SourceRow("P000001", "2017-07-03 09:00:00", "5.00", "");
     assert_eq!(arrives(&fixture, "d.csv", &[dated]).await, "", "a timestamp from the source is not adjusted");
-    assert!(!fixture.road.books().await.contains("gap"), "{}", fixture.road.books().await);
+    assert!(!fixture.pipeline.books().await.contains("gap"), "{}", fixture.pipeline.books().await);
 }
 
 /// Otherwise the reread rows of an old file would be newer than their deletion.
-async fn a_file_keeps_the_clock_of_its_first_reading(db: Db) {
-    let fixture = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+async fn reread_file_keeps_its_original_read_time(db: Db) {
+    let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
     fixture.program(&format!(".T = %read_at\n{FAULTY}"));
-    let row = |no, amount, kind| Said(no, "now", amount, kind);
+    let row = |no, amount, kind| SourceRow(no, "now", amount, kind);
     assert_eq!(arrives(&fixture, "a.csv", &[row("P000001", "1.00", ""), row("P000002", "2.00", "")]).await, "P000001 P000002");
     assert_eq!(arrives(&fixture, "b.csv", &[row("P000001", "3.00", "name")]).await, "-P000002 P000001");
-    assert_eq!(fixture.look().await.changed, 0);
-    fixture.program(&format!(".T = %read_at\n{MENDED}"));
+    assert_eq!(fixture.dry_run().await.changed, 0);
+    fixture.program(&format!(".T = %read_at\n{FIXED}"));
     for expected in ["P000001", ""] {
-        fixture.ask(Asked::default()).await.unwrap();
+        fixture.request_reread(RereadRequest::default()).await.unwrap();
         fixture.run().await;
         assert_eq!(fixture.delivered(), expected);
     }
-    assert!(!fixture.road.books().await.contains("gap"), "{}", fixture.road.books().await);
+    assert!(!fixture.pipeline.books().await.contains("gap"), "{}", fixture.pipeline.books().await);
 }
 
-async fn a_row_that_is_back_in_a_later_full_file_arrives(db: Db) {
-    let fixture = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
-    fixture.program(MENDED);
+async fn deleted_row_that_returns_in_a_later_full_file_is_delivered(db: Db) {
+    let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+    fixture.program(FIXED);
     // No two files have the same bytes.
-    let old = |file| Said("P000001", "2017-01-02 09:00:00", "1.00", file);
-    let new = |file| Said("P000002", "2017-06-01 09:00:00", "2.00", file);
+    let old = |file| SourceRow("P000001", "2017-01-02 09:00:00", "1.00", file);
+    let new = |file| SourceRow("P000002", "2017-06-01 09:00:00", "2.00", file);
     assert_eq!(arrives(&fixture, "20170701.csv", &[old("a"), new("a")]).await, "P000001 P000002");
     assert_eq!(arrives(&fixture, "20170703.csv", &[new("b")]).await, "-P000001");
     assert_eq!(arrives(&fixture, "20170702.csv", &[old("c"), new("c")]).await, "", "a late file brings nothing back");
     fixture.program_with_deletions();
     assert_eq!(arrives(&fixture, "20170704.csv", &[old("e"), old("gone"), new("e")]).await, "", "its last row is a deletion");
-    let older = Said("P000001", "2017-01-01 09:00:00", "9.00", "");
+    let older = SourceRow("P000001", "2017-01-01 09:00:00", "9.00", "");
     assert_eq!(arrives(&fixture, "20170705.csv", &[old("d"), older, new("d")]).await, "P000001");
     assert_eq!(fixture.amounts(), "1.00 2.00");
-    assert!(!fixture.road.books().await.contains("gap"), "{}", fixture.road.books().await);
+    assert!(!fixture.pipeline.books().await.contains("gap"), "{}", fixture.pipeline.books().await);
 }
 
 const JUNE: &str = "2017-06-01 09:00:00";
 const JULY: &str = "2017-07-01 09:00:00";
 
 /// The rows of a file of one time, by number and kind.
-fn list<const N: usize>(time: &'static str, rows: [(&'static str, &'static str); N]) -> [Said; N] {
-    rows.map(|(no, kind)| Said(no, time, "1.00", kind))
+fn list<const N: usize>(time: &'static str, rows: [(&'static str, &'static str); N]) -> [SourceRow; N] {
+    rows.map(|(no, kind)| SourceRow(no, time, "1.00", kind))
 }
 
 /// One key's row was unchanged in the held file, and the other has an older time. Releasing the load must delete neither.
-async fn a_held_load_keeps_what_its_refused_rows_give(db: Db) {
-    let fixture = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 0.0")).await;
+async fn releasing_a_held_load_keeps_keys_recovered_by_a_reread(db: Db) {
+    let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 0.0")).await;
     let june = list(JUNE, [("P000001", ""), ("P000002", ""), ("P000003", "refused")]);
     assert_eq!(arrives(&fixture, "a.csv", &june).await, "P000001 P000002");
     let [unchanged, refused] = list(JULY, [("P000001", ""), ("P000003", "refused")]);
-    assert_eq!(arrives(&fixture, "b.csv", &[unchanged, refused, Said("P000004", JUNE, "1.00", "refused")]).await, "");
-    fixture.program(MENDED);
-    fixture.ask(Asked::default()).await.unwrap();
+    assert_eq!(arrives(&fixture, "b.csv", &[unchanged, refused, SourceRow("P000004", JUNE, "1.00", "refused")]).await, "");
+    fixture.program(FIXED);
+    fixture.request_reread(RereadRequest::default()).await.unwrap();
     fixture.run().await;
     assert_eq!(fixture.delivered(), "P000003 P000004");
-    let load = held::list(&fixture.road.store, Some("held"), 10).await.unwrap().remove(0);
-    assert!(held::release(&fixture.road.store, &load, "it has left", Actor::unrecorded("test")).await.unwrap());
+    let load = held::list(&fixture.pipeline.store, Some("held"), 10).await.unwrap().remove(0);
+    assert!(held::release(&fixture.pipeline.store, &load, "it has left", Actor::unrecorded("test")).await.unwrap());
     fixture.run().await;
     assert_eq!(fixture.delivered(), "-P000002");
 }

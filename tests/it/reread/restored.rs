@@ -2,29 +2,29 @@
 
 use std::{fs, time::Duration};
 
-use adapter::again::order::{self, Asked};
+use adapter::reread::job::{self, RereadRequest};
 use ledger::{actor::Actor, books::books, writeoff};
 use model::clock;
 
-use super::{FILES, MENDED, Place, ROWS, Said, csv};
+use super::{FILES, FIXED, Fixture, ROWS, SourceRow, csv};
 use crate::{
     store::{Db, on_both},
     support::{eventually, process::runs_with},
 };
 
 on_both! {
-    deletions_that_no_router_got_go_again
-    a_restore_orders_one_reading
-    files_since_the_copy_come_before_those_that_wait
-    what_waits_for_a_router_is_not_taken_for_lost
-    a_lost_file_that_changed_nothing_keeps_a_late_one_old
+    unrouted_deletions_are_resent
+    restore_requests_one_reread
+    files_since_the_backup_are_read_before_waiting_ones
+    records_waiting_for_a_router_are_not_treated_as_lost
+    reread_of_a_lost_unchanged_file_makes_a_late_one_stale
 }
 
 /// Otherwise a person who left a benefit would stay in it.
-async fn deletions_that_no_router_got_go_again(db: Db) {
-    let fixture = Place::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
-    let store = &fixture.road.store;
-    fixture.program(MENDED);
+async fn unrouted_deletions_are_resent(db: Db) {
+    let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
+    let store = &fixture.pipeline.store;
+    fixture.program(FIXED);
     fs::create_dir_all(fixture.inbox()).unwrap();
     fs::write(fixture.inbox().join("a.csv"), csv(&ROWS[..4])).unwrap();
     fixture.run().await;
@@ -42,28 +42,28 @@ async fn deletions_that_no_router_got_go_again(db: Db) {
         "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) VALUES ('0', 'toy', '', '', 0, 'damaged')";
     store.write(damaged, &[]).await.unwrap();
     for expected in ["-P000001", ""] {
-        fixture.ask(Asked::default()).await.unwrap();
+        fixture.request_reread(RereadRequest::default()).await.unwrap();
         fixture.run().await;
         assert_eq!((fixture.delivered().as_str(), gap().await), (expected, 4));
     }
-    let counts: Vec<_> = order::list(store, None, 9).await.unwrap().iter().map(|order| (order.sent, order.refused)).collect();
+    let counts: Vec<_> = job::list(store, None, 9).await.unwrap().iter().map(|order| (order.sent, order.refused)).collect();
     assert_eq!(counts, [(0, 1), (1, 1)]);
     assert_eq!(store.read("SELECT 1 FROM load_gone", &[]).await.unwrap().len(), 1, "the damaged one");
 }
 
 /// The reread is requested automatically, even if the backup has one in progress.
-async fn a_restore_orders_one_reading(db: Db) {
-    let fixture = Place::new(db, FILES).await;
-    let store = &fixture.road.store;
+async fn restore_requests_one_reread(db: Db) {
+    let fixture = Fixture::new(db, FILES).await;
+    let store = &fixture.pipeline.store;
     let job_count = async || {
-        order::after_restore(store, &fixture.road.keys, &[fixture.spec()]).await.unwrap();
-        order::list(store, None, 9).await.unwrap().len()
+        job::after_restore(store, &fixture.pipeline.keys, &[fixture.spec()]).await.unwrap();
+        job::list(store, None, 9).await.unwrap().len()
     };
-    fixture.ask(Asked::default()).await.unwrap();
+    fixture.request_reread(RereadRequest::default()).await.unwrap();
     assert_eq!(job_count().await, 1);
     db::restored::record_restore(store).await.unwrap();
     assert_eq!(job_count().await, 2);
-    order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
+    job::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(job_count().await, 2, "not at each start");
     store.write("UPDATE restored SET at = at + 1", &[]).await.unwrap();
     assert_eq!(job_count().await, 3, "for another restore");
@@ -71,13 +71,13 @@ async fn a_restore_orders_one_reading(db: Db) {
 
 /// If the waiting file came first, it would be a duplicate of the backup's state, and receivers would keep the amount of the file
 /// in between.
-async fn files_since_the_copy_come_before_those_that_wait(db: Db) {
-    let fixture = Place::new(db, FILES).await;
-    let store = &fixture.road.store;
-    fixture.program(MENDED);
+async fn files_since_the_backup_are_read_before_waiting_ones(db: Db) {
+    let fixture = Fixture::new(db, FILES).await;
+    let store = &fixture.pipeline.store;
+    fixture.program(FIXED);
     fs::create_dir_all(fixture.inbox()).unwrap();
     let put =
-        |name: &str, time, amount| fs::write(fixture.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
+        |name: &str, time, amount| fs::write(fixture.inbox().join(name), csv(&[SourceRow("P000001", time, amount, "")])).unwrap();
     put("a.csv", "2017-08-01 09:00:00", "1.00");
     fixture.run().await;
     assert_eq!(fixture.delivered(), "P000001");
@@ -88,51 +88,51 @@ async fn files_since_the_copy_come_before_those_that_wait(db: Db) {
     drop(moved);
     put("c.csv", "2017-10-01 09:00:00", "1.00");
     db::restored::record_restore(store).await.unwrap();
-    order::after_restore(store, &fixture.road.keys, &[fixture.spec()]).await.unwrap();
+    job::after_restore(store, &fixture.pipeline.keys, &[fixture.spec()]).await.unwrap();
     fixture.run().await;
     assert!(fixture.delivered().contains("P000001"));
     assert_eq!(fixture.amounts(), "1.00");
-    assert_eq!(order::list(store, None, 9).await.unwrap()[0].state, "done");
+    assert_eq!(job::list(store, None, 9).await.unwrap()[0].state, "done");
 }
 
 /// Otherwise the reread would deliver both corrections twice.
-async fn what_waits_for_a_router_is_not_taken_for_lost(db: Db) {
-    let fixture = Place::new(db, FILES).await;
-    let store = &fixture.road.store;
-    fixture.program(MENDED);
+async fn records_waiting_for_a_router_are_not_treated_as_lost(db: Db) {
+    let fixture = Fixture::new(db, FILES).await;
+    let store = &fixture.pipeline.store;
+    fixture.program(FIXED);
     fs::create_dir_all(fixture.inbox()).unwrap();
     for (name, amount) in [("a.csv", "2.00"), ("b.csv", "3.00")] {
-        fs::write(fixture.inbox().join(name), csv(&[Said("P000001", "2017-08-01 09:00:00", amount, "")])).unwrap();
+        fs::write(fixture.inbox().join(name), csv(&[SourceRow("P000001", "2017-08-01 09:00:00", amount, "")])).unwrap();
     }
     let noted = "INSERT INTO queue_depth (queue, messages, at, oldest_at) VALUES ('records.0', 2, $1, $1)";
     store.write(noted, &[clock::millis().into()]).await.unwrap();
-    fixture.ask(Asked::default()).await.unwrap();
+    fixture.request_reread(RereadRequest::default()).await.unwrap();
     let routers = async {
         let is_read = async || store.read("SELECT 1 FROM file_seen", &[]).await.unwrap().len() == 2;
         eventually(Duration::from_secs(30), "both files are read", is_read).await;
         // The routers lag for longer than the reread takes.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        fixture.road.settle().await;
+        fixture.pipeline.settle().await;
         store.write("DELETE FROM queue_depth", &[]).await.unwrap();
     };
-    tokio::join!(fixture.read(fixture.road.bus.clone()), routers);
-    fixture.road.settle().await;
+    tokio::join!(fixture.read(fixture.pipeline.bus.clone()), routers);
+    fixture.pipeline.settle().await;
     assert_eq!((fixture.delivered().as_str(), fixture.amounts().as_str()), ("P000001 P000001", "3.00"));
-    assert_eq!(fixture.road.books().await, "2 received, 2 delivered");
+    assert_eq!(fixture.pipeline.books().await, "2 received, 2 delivered");
 }
 
 /// Rereading the unchanged file must still advance the record's sequence, so that the late file is stale.
-async fn a_lost_file_that_changed_nothing_keeps_a_late_one_old(db: Db) {
-    let fixture = Place::new(db, FILES).await;
-    fixture.program(MENDED);
+async fn reread_of_a_lost_unchanged_file_makes_a_late_one_stale(db: Db) {
+    let fixture = Fixture::new(db, FILES).await;
+    fixture.program(FIXED);
     fs::create_dir_all(fixture.inbox()).unwrap();
     let put =
-        |name: &str, time, amount| fs::write(fixture.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
+        |name: &str, time, amount| fs::write(fixture.inbox().join(name), csv(&[SourceRow("P000001", time, amount, "")])).unwrap();
     put("a.csv", "2017-08-01 09:00:00", "1.00");
     fixture.run().await;
     put("b.csv", "2017-10-01 09:00:00", "1.00");
     fixture.lose().await;
-    fixture.ask(Asked::default()).await.unwrap();
+    fixture.request_reread(RereadRequest::default()).await.unwrap();
     fixture.run().await;
     put("c.csv", "2017-09-01 09:00:00", "9.00");
     fixture.run().await;
@@ -141,18 +141,18 @@ async fn a_lost_file_that_changed_nothing_keeps_a_late_one_old(db: Db) {
 }
 
 /// The record that no router got leaves a gap, which can be written off.
-async fn the_gap_is_written_off(fixture: &Place) {
-    let store = &fixture.road.store;
+async fn the_gap_is_written_off(fixture: &Fixture) {
+    let store = &fixture.pipeline.store;
     let day = books(store, None, 0).await.unwrap().into_iter().find(|line| line.gap == 1).unwrap().date;
     let write_off = async || {
-        let done = writeoff::write_off(store, &fixture.road.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
+        let done = writeoff::write_off(store, &fixture.pipeline.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
         done.map_err(|error| error.to_string())
     };
     assert!(write_off().await.unwrap_err().contains("no hub runs"));
-    runs_with(store, &fixture.road.keys).await;
-    fixture.ask(Asked::default()).await.unwrap();
+    runs_with(store, &fixture.pipeline.keys).await;
+    fixture.request_reread(RereadRequest::default()).await.unwrap();
     assert!(write_off().await.unwrap_err().contains("being read again"));
-    order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
+    job::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(write_off().await, Ok(1));
     let line = books(store, Some(day.as_str()), 0).await.unwrap().remove(0);
     assert_eq!((line.lost, line.gap), (1, 0));

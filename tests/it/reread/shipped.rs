@@ -12,8 +12,8 @@ use settings::keys::Keys;
 use versions::copies::DeliveryTable;
 
 use crate::support::{
-    few,
-    hub::{Backends, HubFolder, Plan, total},
+    hub::{Backends, HubFolder, HubPlan, total},
+    subset,
 };
 
 const SYSTEMS: [&str; 3] = ["temp-aid", "econ-verify", "urban-dibao"];
@@ -41,7 +41,7 @@ async fn delivered(hub: &HubFolder) -> Vec<Event> {
 fn hub_in(root: &Path, folder: &Path) -> HubFolder {
     let stub = "http://127.0.0.1:9/".to_owned();
     let hub =
-        HubFolder::write(Plan { dir: folder, backends: Backends::Embedded, dibao: &folder.join("legacy.db"), stub, rate: 0 });
+        HubFolder::write(HubPlan { dir: folder, backends: Backends::Embedded, dibao: &folder.join("legacy.db"), stub, rate: 0 });
     fs::remove_dir_all(folder.join("adapters")).unwrap();
     for system in SYSTEMS {
         let target = folder.join("adapters").join(system);
@@ -51,9 +51,9 @@ fn hub_in(root: &Path, folder: &Path) -> HubFolder {
             fs::copy(&file, target.join(file.file_name().unwrap())).unwrap();
         }
     }
-    few::schemas(&["asset-query", "asset-report"], &root.join("schemas"), &folder.join("schemas"));
+    subset::schemas(&["asset-query", "asset-report"], &root.join("schemas"), &folder.join("schemas"));
     let lake = example::renewed(&fs::read_to_string(root.join("config/partners/bigdata-platform.toml")).unwrap());
-    let lake = few::agreements(&["person", "assistance-case", "assistance-payment", "asset-report"], &lake);
+    let lake = subset::agreements(&["person", "assistance-case", "assistance-payment", "asset-report"], &lake);
     fs::write(folder.join("partners/bigdata-platform.toml"), lake.replace("kind = \"lake\"", "kind = \"mailbox\"")).unwrap();
     fs::remove_file(folder.join("partners/stub.toml")).unwrap();
     hub

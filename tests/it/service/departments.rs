@@ -23,7 +23,7 @@ async fn department_that_joins_for_one_city_gets_its_waiting_matters() {
         let elsewhere =
             |slug: &str, text: String| if slug == "dept-housing" { text.replace("[\"22\"]", "[\"2203\"]") } else { text };
         let world = World::with(backend, elsewhere).await;
-        world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
+        world.submit_request("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
         world.settle().await;
         let matter = world.matters().await.remove(0);
         let sql = "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, ended_at, \
@@ -50,7 +50,7 @@ async fn department_that_joins_for_one_city_gets_its_waiting_matters() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_department_cannot_give_a_matter_back_to_itself() {
     let world = World::new(None).await;
-    world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
+    world.submit_request("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
     world.settle().await;
     let id = world.matters().await.remove(0).id;
     let (status, problem) = world.step("dept-housing", &id, json!({ "step": "wrong_dept", "dept": "04" }), "b1").await;
@@ -66,7 +66,7 @@ async fn corrected_division_and_applicant_reach_the_department() {
     let mut moved = another.clone();
     moved["division_code"] = json!("220202001000");
     for (hour, change) in (0..).zip([json!({}), another, moved]) {
-        world.say("community-platform", "SQ1", "04001", (hour, "ACCEPTED"), change).await;
+        world.submit_request("community-platform", "SQ1", "04001", (hour, "ACCEPTED"), change).await;
         world.settle().await;
     }
     let mail = world.mail("dept-housing", 3).await;
@@ -80,7 +80,7 @@ async fn corrected_division_and_applicant_reach_the_department() {
 #[tokio::test(flavor = "multi_thread")]
 async fn department_cannot_access_a_matter_outside_its_agreement() {
     let world = World::new(None).await;
-    world.say("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
+    world.submit_request("community-platform", "SQ1", "04001", (0, "ACCEPTED"), json!({})).await;
     world.settle().await;
     let elsewhere = Matter { division: "230102000000".to_owned(), ..world.matters().await.remove(0) };
     world.hub.store.write("UPDATE service_matter SET body = $1", &[json!(elsewhere).to_string().into()]).await.unwrap();
@@ -101,7 +101,9 @@ async fn matter_api_applies_the_agreement() {
     };
     let world = World::with(None, coarse).await;
     for (number, person) in [("SQ1", "220171197001010053"), ("SQ2", "220171197001010280")] {
-        world.say("community-platform", number, "04001", (0, "ACCEPTED"), json!({ "applicant_id_number": person })).await;
+        world
+            .submit_request("community-platform", number, "04001", (0, "ACCEPTED"), json!({ "applicant_id_number": person }))
+            .await;
     }
     world.settle().await;
     let matters = world.matters().await;

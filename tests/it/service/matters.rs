@@ -7,16 +7,16 @@ use model::clock;
 use serde_json::{Value, json};
 
 use super::{World, backends};
-use crate::support::{described, eventually, program};
+use crate::support::{api_contract, eventually, program};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
     for backend in backends().await {
         let world = World::new(backend).await;
-        world.say("community-platform", "SQ1", "02001", (0, "SUBMITTED"), json!({})).await;
+        world.submit_request("community-platform", "SQ1", "02001", (0, "SUBMITTED"), json!({})).await;
         // Most steps name no applicant.
         let unnamed = json!({ "applicant_name": null, "applicant_id_number": null, "applicant_mobile": null });
-        world.say("community-platform", "SQ1", "02001", (1, "ACCEPTED"), unnamed).await;
+        world.submit_request("community-platform", "SQ1", "02001", (1, "ACCEPTED"), unnamed).await;
         world.settle().await;
         let work = world.mail("dept-hrss", 1).await.remove(0);
         let (id, record) = (work["subject"].as_str().unwrap().to_owned(), &work["data"]["record"]);
@@ -26,7 +26,7 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
         );
         assert_eq!((&record["applicant_name"], &record["applicant_ref"]), (&json!("王建国"), &Value::Null), "{record}");
         assert!(record["due_at"].is_string() && record["applicant_id_number"] != "220171197001010053", "{record}");
-        assert_eq!(world.told("platform-community", 1).await, ["DISPATCHED"]);
+        assert_eq!(world.statuses("platform-community", 1).await, ["DISPATCHED"]);
         // Each department sees only its own items.
         world.mail("dept-health", 0).await;
         let path = format!("/v1/matters/{id}");
@@ -47,7 +47,7 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
         let (status, done) = world.step("dept-hrss", &id, complete, "c1").await;
         assert_eq!((status, &done["status"], &done["legal_steps"]), (200, &json!("COMPLETED"), &json!([])), "{done}");
         assert_eq!(
-            world.told("platform-community", 5).await,
+            world.statuses("platform-community", 5).await,
             ["DISPATCHED", "PROCESSING", "SUSPENDED", "PROCESSING", "COMPLETED"]
         );
         let last = world.mail("platform-community", 5).await.pop().unwrap();
@@ -72,7 +72,7 @@ async fn a_matter_goes_from_the_platform_to_the_department_and_back() {
         assert!(told["deliveryid"].is_string(), "the delivery ID is needed to decrypt the result: {told}");
         // The OpenAPI description allows a result without a decision, and an encrypted document number.
         told["result"] = json!({ "document_no": "A".repeat(72) });
-        described::answer("GET", "/v1/service-requests/SQ1", 200, &told);
+        api_contract::check_response("GET", "/v1/service-requests/SQ1", 200, &told);
         // The citizen rates the matter on the platform where it was requested.
         let path = "/v1/service-requests/SQ1/evaluation";
         let (status, evaluated) = world.call("platform-community", "POST", path, &json!({ "score": 4 }), "e1").await;
@@ -98,15 +98,15 @@ async fn same_request_on_several_platforms_is_one_matter() {
     for backend in backends().await {
         let world = World::new(backend).await;
         let nobody = json!({ "applicant_name": "金哲洙", "applicant_id_number": null, "applicant_mobile": null });
-        world.say("assist-hall", "SL1", "01008", (0, "ACCEPTED"), json!({})).await;
-        world.say("smart-community", "DZ-7", "01008", (2, "SUBMITTED"), json!({})).await;
+        world.submit_request("assist-hall", "SL1", "01008", (0, "ACCEPTED"), json!({})).await;
+        world.submit_request("smart-community", "DZ-7", "01008", (2, "SUBMITTED"), json!({})).await;
         // The community platform names another person, and the number at the hall.
         let mut stated = nobody.clone();
         stated["origin_no"] = json!("SL1");
-        world.say("community-platform", "SQ1", "01008", (3, "ACCEPTED"), stated).await;
+        world.submit_request("community-platform", "SQ1", "01008", (3, "ACCEPTED"), stated).await;
         // Two requests on one platform are two matters, and so are requests for different items.
-        world.say("assist-hall", "SL2", "01008", (4, "ACCEPTED"), json!({})).await;
-        world.say("assist-hall", "SL3", "01016", (5, "ACCEPTED"), json!({})).await;
+        world.submit_request("assist-hall", "SL2", "01008", (4, "ACCEPTED"), json!({})).await;
+        world.submit_request("assist-hall", "SL3", "01016", (5, "ACCEPTED"), json!({})).await;
         // Several workers process them concurrently.
         let (services, bus) = (world.hub.services(), world.hub.bus.as_ref());
         while worker::pending(&world.hub.store).await.unwrap() {
@@ -124,7 +124,7 @@ async fn same_request_on_several_platforms_is_one_matter() {
                 .collect::<Vec<_>>()
         };
         assert_eq!(numbers(&one), ["SL1", "DZ-7", "SQ1"], "{one}");
-        assert_eq!(world.told("platform-dongzhan", 1).await, ["DISPATCHED"]);
+        assert_eq!(world.statuses("platform-dongzhan", 1).await, ["DISPATCHED"]);
         // Internet+ submits the same request through the API.
         let online = json!({ "request_no": "WW1", "at": clock::rfc3339(clock::now()), "item_code": "01008", "division_code": "220171001001",
             "applicant_name": "王建国", "applicant_id_number": "220171197001010053", "status": "ACCEPTED" });
@@ -162,7 +162,7 @@ async fn same_request_on_several_platforms_is_one_matter() {
         world.settle().await;
         world.mail("dept-civil-affairs", 4).await;
         // A later version from the platform does not undo the manual decision.
-        world.say("community-platform", "SQ1", "01008", (6, "DISPATCHED"), nobody).await;
+        world.submit_request("community-platform", "SQ1", "01008", (6, "DISPATCHED"), nobody).await;
         world.settle().await;
         assert_eq!(numbers(&world.program(&["service", "show", "SQ1"]).await.1), ["SQ1"]);
         let (code, joined) = world

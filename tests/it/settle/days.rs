@@ -4,18 +4,18 @@ use db::{Backend, Store};
 use serde_json::json;
 use settlement::processing::{NO_DIFFERENCE, NOT_REVERSIBLE, SettlementService, dispute::Ruling, reconciliation::SiteLine};
 
-use super::{code, desk, request};
+use super::{code, request, settlement_service};
 use crate::{
     store::{Db, on_both},
-    support::order::overlap,
+    support::lock_order::overlap,
 };
 
 on_both! {
-    a_line_that_is_taken_out_of_the_file_is_no_difference
+    removing_a_line_from_the_file_closes_its_difference
     a_settlement_that_came_later_is_not_reversed
-    a_line_of_midnight_is_decided_once
-    a_line_that_was_reversed_does_not_stand
-    an_amount_that_is_decided_hides_no_reversal
+    line_dated_across_midnight_is_decided_once
+    decision_that_reversed_a_line_cannot_be_overturned
+    decided_amount_does_not_hide_a_later_reversal
 }
 
 const KEY: &str = "220105H00001-v1-1";
@@ -30,15 +30,15 @@ async fn open(service: &SettlementService) -> Vec<String> {
     service.differences(None).await.unwrap().iter().map(|one| format!("{} {} {}", one.date, one.result, one.hub_aid)).collect()
 }
 
-async fn a_line_that_is_taken_out_of_the_file_is_no_difference(db: Db) {
-    let service = desk(&db.open().await);
+async fn removing_a_line_from_the_file_closes_its_difference(db: Db) {
+    let service = settlement_service(&db.open().await);
     assert_eq!([check(&service, 3, true).await, check(&service, 4, false).await, open(&service).await.len()], [1, 0, 1]);
     assert_eq!([check(&service, 3, false).await, open(&service).await.len()], [0, 0]);
 }
 
 /// The request was lost and is resent the next day.
 async fn a_settlement_that_came_later_is_not_reversed(db: Db) {
-    let service = desk(&db.open().await);
+    let service = settlement_service(&db.open().await);
     check(&service, 3, true).await;
     service.settle(&request("v1", json!({ "settled_on": "2017-07-04" }))).await.unwrap();
     service.decide(KEY, Ruling::Site, "the patient was treated").await.unwrap();
@@ -47,9 +47,9 @@ async fn a_settlement_that_came_later_is_not_reversed(db: Db) {
     assert_eq!(open(&service).await, ["2017-07-04 HUB_ONLY 600.00"]);
 }
 
-async fn a_line_of_midnight_is_decided_once(db: Db) {
+async fn line_dated_across_midnight_is_decided_once(db: Db) {
     let store = db.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     service.settle(&request("v1", json!({}))).await.unwrap();
     assert_eq!([check(&service, 3, false).await, check(&service, 4, true).await], [1, 1]);
     assert_eq!(open(&service).await, ["2017-07-03 HUB_ONLY 600.00"]);
@@ -70,8 +70,8 @@ async fn a_line_of_midnight_is_decided_once(db: Db) {
     assert_eq!(service.issue("2017-07").await.unwrap()[0].payable, "600.00");
 }
 
-async fn a_line_that_was_reversed_does_not_stand(db: Db) {
-    let service = desk(&db.open().await);
+async fn decision_that_reversed_a_line_cannot_be_overturned(db: Db) {
+    let service = settlement_service(&db.open().await);
     service.settle(&request("v1", json!({}))).await.unwrap();
     check(&service, 3, false).await;
     let first = service.decide(KEY, Ruling::Site, "nobody was treated").await.unwrap();
@@ -80,8 +80,8 @@ async fn a_line_that_was_reversed_does_not_stand(db: Db) {
 }
 
 /// A reversal that the hospital reports later must open a new difference.
-async fn an_amount_that_is_decided_hides_no_reversal(db: Db) {
-    let service = desk(&db.open().await);
+async fn decided_amount_does_not_hide_a_later_reversal(db: Db) {
+    let service = settlement_service(&db.open().await);
     service.settle(&request("v1", json!({}))).await.unwrap();
     let check = async |status: &str| {
         let line = SiteLine { idem_key: KEY.to_owned(), aid_pay: 50_000, status: status.to_owned() };
@@ -102,7 +102,7 @@ const LINE: &str = "SELECT 1 FROM settlement";
 /// A service on PostgreSQL with a settlement that its hospital's file lacks.
 async fn differing() -> (Store, SettlementService) {
     let store = Db::new(Backend::Postgres).await.open().await;
-    let service = desk(&store);
+    let service = settlement_service(&store);
     service.settle(&request("v1", json!({}))).await.unwrap();
     assert_eq!(check(&service, 3, false).await, 1);
     (store, service)

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::production::{PATIENT, Production, days_ago, desk_request};
+use super::production::{PATIENT, Production, days_ago, officer_request};
 use crate::store::{Db, on_both};
 
 on_both! {
@@ -19,7 +19,7 @@ fn import(hub: &Production, content: impl AsRef<[u8]>) -> Value {
 
 /// The aid for an outpatient bill of 1,000 yuan, or the error code. The ratio is 60 % and the cap is 2,000 yuan.
 fn outpatient(hub: &Production, op: &str, visit: &str, date: &str) -> String {
-    let line = hub.desk(&desk_request(op, visit, "outpatient_chronic", date));
+    let line = hub.run_request(&officer_request(op, visit, "outpatient_chronic", date));
     line["answer"]["aid_pay"].as_str().or_else(|| line["error"]["code"].as_str()).unwrap().to_owned()
 }
 
@@ -38,15 +38,19 @@ async fn imported_balances_count_against_cap_and_deductible(db: Db) {
         json!({ "year": 2017, "rows": 2, "added": 2, "corrected": 0, "aid_paid": "1750.00", "deductible_used": "1500.00" });
     assert_eq!(import(&hub, &file), report);
     assert_eq!(outpatient(&hub, "settle", "M1", DAY), "250.00");
-    let mut stay = desk_request("quote", "Z1", "inpatient", DAY);
+    let mut stay = officer_request("quote", "Z1", "inpatient", DAY);
     stay["category"] = "LI".into();
-    assert_eq!(hub.desk(&stay)["answer"]["aid_pay"], "300.00", "60 % of what exceeds the remaining deductible of 500 yuan");
+    assert_eq!(
+        hub.run_request(&stay)["answer"]["aid_pay"],
+        "300.00",
+        "60 % of what exceeds the remaining deductible of 500 yuan"
+    );
 
     let again = import(&hub, &file);
     assert_eq!([&again["added"], &again["corrected"]], [0, 0]);
     assert_eq!(import(&hub, format!("{HEADER}\n{PATIENT},outpatient_chronic,1400,0\n"))["corrected"], 1);
     assert_eq!(outpatient(&hub, "quote", "M2", DAY), "350.00", "1,400 imported and 250 settled");
-    assert_eq!(hub.desk(&stay)["answer"]["aid_pay"], "300.00", "a row that the correction omits stays");
+    assert_eq!(hub.run_request(&stay)["answer"]["aid_pay"], "300.00", "a row that the correction omits stays");
     assert_eq!(outpatient(&hub, "quote", "M2", "2018-07-03"), "CH-7233", "the hub was not in charge of that year either");
 
     let statements = hub.json(&["settle", "clearing", "--month", &days_ago(0)[..7], "-o", "json"]);

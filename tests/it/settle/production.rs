@@ -9,10 +9,10 @@ use sha2::Sha256;
 use tempfile::TempDir;
 
 use crate::{
-    aid::side::{FIRST, PHARMACY},
+    settlement_api::harness::{FIRST, PHARMACY},
     support::{
         eventually, http,
-        program::{self, Done, Running},
+        program::{self, CommandOutput, Running},
     },
 };
 
@@ -77,7 +77,7 @@ impl Production {
         self.write("policies/medical-aid.json", EXAMPLE_POLICY.replace("JL-ASSUMED-2017.1", "OURS-1"));
     }
 
-    pub fn run(&self, arguments: &[&str]) -> Done {
+    pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         program::run(&[arguments, &["--config", self.path("hub.toml").to_str().unwrap()]].concat())
     }
 
@@ -94,7 +94,7 @@ impl Production {
     }
 
     /// The output line of `settle run` for one request.
-    pub fn desk(&self, request: &Value) -> Value {
+    pub fn run_request(&self, request: &Value) -> Value {
         let done = self.run(&["settle", "run", "--input", &self.write("request.json", request.to_string())]);
         serde_json::from_str(&done.stdout).unwrap_or_else(|error| panic!("{error}: {}", done.stderr))
     }
@@ -156,7 +156,7 @@ pub(super) fn bill(visit: &str, service: &str, date: &str) -> Value {
 }
 
 /// The same bill as a request of `settle run`.
-pub(super) fn desk_request(op: &str, visit: &str, service: &str, date: &str) -> Value {
+pub(super) fn officer_request(op: &str, visit: &str, service: &str, date: &str) -> Value {
     let mut request = bill(visit, service, date);
     for (field, value) in [("op", op), ("institution", FIRST), ("category", "DB"), ("division", "220171")] {
         request[field] = value.into();

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::production::{EXAMPLE_POLICY, PATIENT, Production, bill, days_ago, desk_request, offline_sale};
-use crate::aid::side::{FIRST, PHARMACY, tag};
+use super::production::{EXAMPLE_POLICY, PATIENT, Production, bill, days_ago, officer_request, offline_sale};
+use crate::settlement_api::harness::{FIRST, PHARMACY, tag};
 
 /// Otherwise a backdated bill would be paid from an earlier year's unused cap.
 #[tokio::test(flavor = "multi_thread")]
@@ -30,7 +30,7 @@ async fn a_backdated_bill_is_paid_only_after_an_officer_registers_its_visit() {
     hub.open_year_of(&old);
     let late = json!({ "op": "register", "institution": FIRST, "visit_no": "Z1", "id_number": PATIENT, "service": "inpatient",
         "admit_date": old });
-    assert_eq!(hub.desk(&late)["answer"]["category"], "DB");
+    assert_eq!(hub.run_request(&late)["answer"]["category"], "DB");
     assert_eq!(hub.call(FIRST, "presettlements", &stay).0, 200);
     assert_eq!(hub.call(FIRST, "settlements", &stay).1["aid_pay"], "700.00");
     let ledger = hub.run(&["ledger", "export", "--written", &days_ago(0)]).stdout;
@@ -47,7 +47,7 @@ async fn nothing_is_settled_until_the_operator_supplies_a_policy() {
         "<request><visitNo>M2</visitNo><idCard>{PATIENT}</idCard><serviceType>3</serviceType>\
          <totalExpense>100</totalExpense><insuranceExpense>100</insuranceExpense></request>"
     );
-    let by_officer = desk_request("settle", "M3", "outpatient_chronic", &today);
+    let by_officer = officer_request("settle", "M3", "outpatient_chronic", &today);
     for has_copy in [false, true] {
         if has_copy {
             hub.write("policies/medical-aid.json", EXAMPLE_POLICY.replace('\n', "\r\n"));
@@ -64,7 +64,7 @@ async fn nothing_is_settled_until_the_operator_supplies_a_policy() {
             assert_eq!((status, &response["code"]), (503, &json!("CH-7232")), "{path}: {response}");
         }
         assert_eq!(tag(&hub.soap("settle", &soap_bill).await, "returnCode"), "07232");
-        assert_eq!(hub.desk(&by_officer)["error"]["code"], "CH-7232");
+        assert_eq!(hub.run_request(&by_officer)["error"]["code"], "CH-7232");
     }
 
     hub.supply_policy();
@@ -83,7 +83,7 @@ async fn nothing_is_settled_until_the_operator_supplies_a_policy() {
     let sold = hub.call(PHARMACY, "till", &sale).1["results"][0].take();
     assert_eq!([&sold["aid_pay"], &sold["county_loss"]], ["30.00", "20.00"], "30 yuan of the cap were left");
     assert_eq!(tag(&hub.soap("settle", &soap_bill).await, "assistPay"), "60.00");
-    assert_eq!(hub.desk(&by_officer)["answer"]["aid_pay"], "600.00");
+    assert_eq!(hub.run_request(&by_officer)["answer"]["aid_pay"], "600.00");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -92,11 +92,11 @@ async fn earlier_settlements_are_repeated_reversed_and_reconciled_without_a_poli
     let today = days_ago(0);
     hub.supply_policy();
     hub.open_year_of(&today);
-    let requests = ["M1", "M2", "M3"].map(|visit| desk_request("settle", visit, "outpatient_chronic", &today));
-    let settled = requests.each_ref().map(|request| hub.desk(request)["answer"].take());
+    let requests = ["M1", "M2", "M3"].map(|visit| officer_request("settle", visit, "outpatient_chronic", &today));
+    let settled = requests.each_ref().map(|request| hub.run_request(request)["answer"].take());
     std::fs::remove_file(hub.path("policies/medical-aid.json")).unwrap();
 
-    assert_eq!(hub.desk(&requests[0])["answer"]["repeated"], true);
+    assert_eq!(hub.run_request(&requests[0])["answer"]["repeated"], true);
     let number = settled[1]["settle_no"].as_str().unwrap();
     assert_eq!(hub.json(&["settle", "reverse", number, "--reason", "wrong patient"])["aid_pay"], "-600.00");
     hub.serve().await;

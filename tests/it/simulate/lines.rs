@@ -9,7 +9,7 @@ use simulate::Summary;
 
 use super::{export, faults, files};
 
-pub(super) fn senior_allowance_trailers_hold_except_the_planted_ones(dir: &Path, summary: &Summary) {
+pub(super) fn senior_allowance_trailers_are_valid_except_the_planted_ones(dir: &Path, summary: &Summary) {
     let planted = faults(dir, "senior-allowance");
     let wrong: BTreeSet<&str> =
         planted.iter().filter(|fault| fault["kind"] == "wrong_trailer").map(|fault| fault["file"].as_str()).collect();

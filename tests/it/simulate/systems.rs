@@ -84,7 +84,7 @@ async fn rural_dibao_has_its_number_formats_and_row_versions() {
     assert!(!lost && script.contains("INSERT INTO T_HJXX (hzbh,") && !script.contains("rv,"));
 }
 
-pub(super) async fn mysql_has_its_accidents_with_text_and_dates(dir: &Path) {
+pub(super) async fn mysql_exports_have_zero_dates_and_mojibake(dir: &Path) {
     let mut db = open(dir, "temp-aid").await;
     assert!(count(&mut db, "SELECT count(*) FROM jz_apply WHERE approved_at = '0000-00-00 00:00:00'").await > 0);
     assert!(count(&mut db, "SELECT count(*) FROM jz_apply WHERE unicode(name) < 256").await > 0, "encoded twice");
@@ -112,7 +112,7 @@ pub(super) async fn couples_marry_on_working_days_and_are_old_enough(dir: &Path)
     assert!(count(&mut db, "SELECT count(*) FROM HYDJ WHERE ZSBH LIKE '%字第%号'").await > 0);
 }
 
-pub(super) fn notices_and_veterans_are_in_the_bytes_of_their_time(dir: &Path, summary: &Summary) {
+pub(super) fn notices_and_veterans_files_have_their_legacy_formats(dir: &Path, summary: &Summary) {
     let mut amounts = 0;
     for entry in std::fs::read_dir(dir.join("disclosure")).unwrap() {
         let bytes = std::fs::read(entry.unwrap().path()).unwrap();
@@ -131,7 +131,7 @@ pub(super) fn notices_and_veterans_are_in_the_bytes_of_their_time(dir: &Path, su
     assert_eq!(lines, summary.systems["veterans-benefit"].rows);
 }
 
-pub(super) fn archives_workbooks_and_answers_have_their_shape(dir: &Path, summary: &Summary) {
+pub(super) fn archives_workbooks_and_soap_responses_are_well_formed(dir: &Path, summary: &Summary) {
     let archive = std::fs::read(dir.join("tekun/TK201707.ZIP")).unwrap();
     assert!(archive.starts_with(b"PK\x03\x04"));
     let names = String::from_utf8_lossy(&archive);
@@ -152,7 +152,7 @@ pub(super) fn archives_workbooks_and_answers_have_their_shape(dir: &Path, summar
     assert_eq!(rows, summary.systems["shelter"].rows);
 }
 
-pub(super) fn four_vendors_speak_four_dialects(dir: &Path, summary: &Summary) {
+pub(super) fn four_vendors_use_four_formats(dir: &Path, summary: &Summary) {
     let folder = dir.join("smart-community");
     let system = &summary.systems["smart-community"];
     for (file, key) in [("dongzhan.ndjson", "eventId"), ("jianguo.ndjson", "事件编号"), ("fengman.ndjson", "grid_code")] {

@@ -13,14 +13,14 @@ use tokio::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mood {
-    Well,
+pub enum Behaviour {
+    Healthy,
     /// One byte in ten seconds.
     Trickle,
 }
 
 struct Shared {
-    mood: Mutex<Mood>,
+    behaviour: Mutex<Behaviour>,
     /// When an answered payment arrived, and the order of the answers.
     arrived: Mutex<(HashMap<String, Instant>, Vec<String>)>,
 }
@@ -31,10 +31,10 @@ pub struct Stub {
 }
 
 impl Stub {
-    pub async fn start(behaviour: Mood) -> Self {
+    pub async fn start(behaviour: Behaviour) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/receive", listener.local_addr().unwrap());
-        let shared = Arc::new(Shared { mood: Mutex::new(behaviour), arrived: Mutex::default() });
+        let shared = Arc::new(Shared { behaviour: Mutex::new(behaviour), arrived: Mutex::default() });
         let keep = Arc::clone(&shared);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -44,8 +44,8 @@ impl Stub {
         Self { url, shared }
     }
 
-    pub fn set(&self, behaviour: Mood) {
-        *self.shared.mood.lock().unwrap() = behaviour;
+    pub fn set(&self, behaviour: Behaviour) {
+        *self.shared.behaviour.lock().unwrap() = behaviour;
     }
 
     pub fn arrivals(&self) -> usize {
@@ -70,7 +70,7 @@ async fn serve(mut stream: TcpStream, shared: Arc<Shared>) {
     let mut buffer = Vec::new();
     while let Some(body) = request(&mut stream, &mut buffer).await {
         let now = Instant::now();
-        if *shared.mood.lock().unwrap() == Mood::Trickle {
+        if *shared.behaviour.lock().unwrap() == Mood::Trickle {
             for byte in b"HTTP/1.1 204 No Content\r\n\r\n" {
                 if stream.write_all(&[*byte]).await.is_err() {
                     return;

@@ -1,7 +1,7 @@
 //! Tables that are altered while the hub runs, and keys that are declared in unusual ways.
 
 use super::{
-    databases::{Db, Road},
+    databases::{Db, Driver},
     *,
 };
 
@@ -9,7 +9,7 @@ use super::{
 #[tokio::test(flavor = "multi_thread")]
 async fn poll_sees_altered_column_types_and_new_columns() {
     for (driver, float, alter) in [(Road::Postgres, "REAL", "ALTER COLUMN m TYPE"), (Road::MariaDb, "FLOAT", "MODIFY m")] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         db.run(&format!("CREATE TABLE t (id INTEGER PRIMARY KEY, m {float})")).await;
         db.run("INSERT INTO t VALUES (1, 1.5)").await;
@@ -25,7 +25,7 @@ async fn poll_sees_altered_column_types_and_new_columns() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaced_sqlite_file_is_reopened() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     let [file, older, newer] = ["legacy.db", "older.db", "newer.db"].map(|name| fixture.folder.path().join(name));
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1)").await;
@@ -41,7 +41,7 @@ async fn replaced_sqlite_file_is_reopened() {
 /// As key columns they would turn each change of a row into a new record.
 #[tokio::test(flavor = "multi_thread")]
 async fn included_columns_are_not_part_of_the_primary_key() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::open(&fixture, Road::Postgres).await;
     db.run("CREATE TABLE t (id INTEGER, name TEXT, PRIMARY KEY (id) INCLUDE (name)); INSERT INTO t VALUES (1, 'a')").await;
     let source: toml::Table = format!("kind = 'sql'\n{}", db.source).parse().unwrap();

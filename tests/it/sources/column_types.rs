@@ -1,7 +1,7 @@
 //! Columns whose text differs from what the database compares: GBK, enums, bytes and padded `CHAR`.
 
 use super::{
-    databases::{Db, Road},
+    databases::{Db, Driver},
     site::{Site, values},
     *,
 };
@@ -12,7 +12,7 @@ const CHILDREN: &str = "children = [{ name = 'C', table = 'c', on = 'k' }]";
 /// 䶮 is FE9F, and AAA1 is the first user-defined character. The server converts both to `?`.
 #[tokio::test(flavor = "multi_thread")]
 async fn rare_gbk_characters_arrive_unchanged() {
-    let (fixture, site) = (Place::new().await, Site::new(&[], &[]));
+    let (fixture, site) = (Fixture::new().await, Site::new(&[], &[]));
     let db = Db::open(&fixture, Road::MariaDb).await;
     db.run(
         "CREATE TABLE p (id INTEGER, k CHAR(9), name TEXT, e ENUM('男')) CHARACTER SET gbk;
@@ -46,7 +46,7 @@ async fn children_are_found_whatever_the_types_of_the_two_columns() {
         #[cfg(feature = "odbc")]
         (Road::OdbcGeneric, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1"]),
     ] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         if driver == Road::Postgres {
             db.run("CREATE TYPE e AS ENUM ('F2', 'F1')").await;
@@ -79,7 +79,7 @@ async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
         (Road::MariaDb, "VARBINARY(6)"),
         (Road::MariaDb, "CHAR(6) CHARACTER SET gbk"),
     ] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         if kind == "e" {
             db.run("CREATE TYPE e AS ENUM ('30', '100', '20')").await;
@@ -103,7 +103,7 @@ async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
 /// MySQL sorts an enum by declaration but compares it as text. The poll after `submitted` must still find `approved`.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enum_watermark_grows_in_the_order_of_its_labels() {
-    let (fixture, site) = (Place::new().await, Site::new(&[], &[]));
+    let (fixture, site) = (Fixture::new().await, Site::new(&[], &[]));
     let db = Db::open(&fixture, Road::MariaDb).await;
     db.run("CREATE TABLE p (id INTEGER, stage ENUM('submitted', 'approved')); INSERT INTO p VALUES (1, 'submitted')").await;
     let object = "table = 'p'\nkey = ['id']\nwatermark = 'stage'\nwatermark_format = 'text'";

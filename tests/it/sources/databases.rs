@@ -7,13 +7,13 @@ use sqlx::{AnyPool, AssertSqlSafe, any::AnyPoolOptions};
 
 use super::*;
 use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, unique};
-use texts::{names_may_be_chinese, old_texts_come_as_their_bytes_say};
+use texts::{gbk_stored_in_latin1_columns_is_decoded, identifiers_may_be_chinese};
 
 mod texts;
 
 /// How the source connects to a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Road {
+pub enum Driver {
     Sqlite,
     Postgres,
     MariaDb,
@@ -31,16 +31,16 @@ pub struct Db {
     pool: AnyPool,
     /// The lines of `[source]`.
     pub source: String,
-    road: Road,
+    driver: Driver,
     url: String,
 }
 
 impl Db {
-    pub async fn sqlite(fixture: &Place) -> Self {
+    pub async fn sqlite(fixture: &Fixture) -> Self {
         Self::open(fixture, Road::Sqlite).await
     }
 
-    pub async fn open(fixture: &Place, driver: Road) -> Self {
+    pub async fn open(fixture: &Fixture, driver: Driver) -> Self {
         sqlx::any::install_default_drivers();
         let url = match driver.server() {
             Server::Sqlite => format!("sqlite://{}", fixture.folder.path().join("legacy.db").display()),
@@ -50,7 +50,7 @@ impl Db {
         let made = if driver == Road::Sqlite { format!("{url}?mode=rwc") } else { url.clone() };
         let pool = AnyPoolOptions::new().max_connections(1).connect(&made).await.unwrap();
         let source = driver.source(&url);
-        let db = Self { pool, source, road: driver, url };
+        let db = Self { pool, source, driver, url };
         if driver.server() == Server::MariaDb {
             db.run("SET SESSION sql_mode = 'ANSI_QUOTES'").await;
         }
@@ -76,14 +76,14 @@ impl Db {
         self.run(&sql).await;
     }
 
-    pub fn source(&self, fixture: &Place, object: &str) -> Box<dyn Source> {
+    pub fn source(&self, fixture: &Fixture, object: &str) -> Box<dyn Source> {
         fixture.open(&format!("kind = 'sql'\n{}", self.source), object).unwrap()
     }
 
     /// The same database through an account that may only read its tables.
     async fn read_only(&self) -> Self {
         let name = unique("ro");
-        match self.road.server() {
+        match self.driver.server() {
             Server::Sqlite => {}
             Server::Postgres => {
                 self.run(&format!("CREATE ROLE {name} LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}")).await;
@@ -98,7 +98,7 @@ impl Db {
             Some((_, host)) => format!("{scheme}://{name}@{host}"),
             None => self.url.clone(),
         };
-        Self { pool: self.pool.clone(), source: self.road.source(&url), road: self.road, url }
+        Self { pool: self.pool.clone(), source: self.driver.source(&url), driver: self.driver, url }
     }
 }
 
@@ -109,7 +109,7 @@ enum Server {
     MariaDb,
 }
 
-impl Road {
+impl Driver {
     fn server(self) -> Server {
         match self {
             Self::Sqlite => Server::Sqlite,
@@ -153,7 +153,7 @@ pub fn ids(rows: &[Value]) -> Vec<&str> {
     rows.iter().map(|row| row["ID"].as_str().unwrap()).collect()
 }
 
-async fn equal_watermarks_and_late_commits(fixture: &Place, db: &Db) {
+async fn equal_watermarks_and_late_commits(fixture: &Fixture, db: &Db) {
     db.tables().await;
     // Ten rows of one second, read three at a time.
     for id in 0..10 {
@@ -178,11 +178,11 @@ async fn equal_watermarks_and_late_commits(fixture: &Place, db: &Db) {
 }
 
 /// Each database has its own lossless types. Values are always returned as exact text.
-async fn values_stay_what_they_are(fixture: &Place, db: &Db) {
-    if by_driver(db.road) {
+async fn values_are_read_as_exact_text(fixture: &Fixture, db: &Db) {
+    if is_generic_odbc(db.driver) {
         return;
     }
-    let (table, rows, expected) = match db.road.server() {
+    let (table, rows, expected) = match db.driver.server() {
         Server::Sqlite => (
             "id INTEGER PRIMARY KEY, n TEXT, f REAL, m REAL, d TEXT, b BLOB, t TEXT",
             "(9007199254740993, '480.10', 0.1, 480.1, '0000-00-00', x'00ff', '2017-07-03 09:00:00.123')",
@@ -219,11 +219,11 @@ async fn values_stay_what_they_are(fixture: &Place, db: &Db) {
 }
 
 /// Whether the ODBC driver alone converts values to text, so that non-standard types have no fixed format.
-fn by_driver(driver: Road) -> bool {
+fn is_generic_odbc(driver: Driver) -> bool {
     format!("{driver:?}") == "OdbcGeneric"
 }
 
-async fn null_and_the_empty_text_differ(fixture: &Place, db: &Db) {
+async fn null_and_the_empty_text_differ(fixture: &Fixture, db: &Db) {
     db.tables().await;
     db.put("A", "", "20170703090000").await;
     db.run("INSERT INTO \"T_FAMILY\" VALUES ('B', NULL, NULL, '20170703090001')").await;
@@ -232,7 +232,7 @@ async fn null_and_the_empty_text_differ(fixture: &Place, db: &Db) {
     assert_eq!((&rows[0]["NAME"], &rows[1]["NAME"]), (&json!(""), &Value::Null));
 }
 
-async fn seconds_since_1970_are_a_watermark(fixture: &Place, db: &Db) {
+async fn unix_seconds_work_as_a_watermark(fixture: &Fixture, db: &Db) {
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, s BIGINT)").await;
     let now = model::clock::now().unix_timestamp();
     db.run(&format!("INSERT INTO t VALUES (1, 1499043600), (2, 1499043600), (3, {}), (4, NULL)", now + 400_000)).await;
@@ -248,7 +248,7 @@ async fn seconds_since_1970_are_a_watermark(fixture: &Place, db: &Db) {
 
 /// Counters and keys have one to six digits, with many rows per counter value. Pages must follow numeric order, not text order,
 /// so that no row is skipped.
-async fn counters_cross_powers_of_ten(fixture: &Place, db: &Db) {
+async fn counters_cross_powers_of_ten(fixture: &Fixture, db: &Db) {
     let mut random = StdRng::seed_from_u64(20_170_703);
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, rv BIGINT)").await;
     let mut number = |digits: u32, least: i64| {
@@ -270,7 +270,7 @@ async fn counters_cross_powers_of_ten(fixture: &Place, db: &Db) {
     }
 }
 
-async fn a_counter_ends_its_run_at_a_bound(fixture: &Place, db: &Db) {
+async fn poll_stops_at_the_upper_bound_it_started_with(fixture: &Fixture, db: &Db) {
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, v BIGINT)").await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'integer'\noverlap = 0\nupper = 'max'";
     let (mut source, mut position) = (db.source(fixture, object), Position::default());
@@ -287,10 +287,10 @@ async fn a_counter_ends_its_run_at_a_bound(fixture: &Place, db: &Db) {
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
 }
 
-async fn values_are_bound_and_names_checked(fixture: &Place, db: &Db) {
+async fn values_are_bound_and_names_checked(fixture: &Fixture, db: &Db) {
     db.tables().await;
     for (at, id) in ["O''B\"--", "a; DROP TABLE x", "张三%_", "\\"].iter().enumerate() {
-        let id = if db.road.server() == Server::MariaDb { id.replace('\\', "\\\\") } else { (*id).to_owned() };
+        let id = if db.driver.server() == Server::MariaDb { id.replace('\\', "\\\\") } else { (*id).to_owned() };
         db.put(&id, "a", &format!("2017070309000{at}")).await;
     }
     db.run("INSERT INTO \"T_MEMBER\" VALUES (1, 'O''B\"--', 'x'), (2, '张三%_', 'y')").await;
@@ -306,7 +306,7 @@ async fn values_are_bound_and_names_checked(fixture: &Place, db: &Db) {
     }
 }
 
-async fn an_account_that_may_only_read_is_enough(fixture: &Place, db: &Db) {
+async fn read_only_account_is_enough(fixture: &Fixture, db: &Db) {
     db.tables().await;
     db.put("A", "a", "20170703090000").await;
     let reader = db.read_only().await;
@@ -317,7 +317,7 @@ async fn an_account_that_may_only_read_is_enough(fixture: &Place, db: &Db) {
 }
 
 /// The sampling that `adapter new` does before an adapter exists.
-async fn a_table_tells_its_columns_key_and_rows(fixture: &Place, db: &Db) {
+async fn sampling_returns_columns_key_and_rows(fixture: &Fixture, db: &Db) {
     db.tables().await;
     db.put("A", "张伟", "20170703090000").await;
     let source: toml::Table = format!("kind = 'sql'\n{}", db.source).parse().unwrap();
@@ -329,7 +329,7 @@ async fn a_table_tells_its_columns_key_and_rows(fixture: &Place, db: &Db) {
     assert_eq!(columns, &["ID", "NAME", "INCOME", "MOD_TIME"]);
     assert_eq!(rows, &[json!({ "ID": "A", "NAME": "张伟", "INCOME": null, "MOD_TIME": "20170703090000" })]);
     // The generic dialect cannot look up the primary key.
-    assert_eq!(seen[0].key, if by_driver(db.road) { vec![] } else { vec!["ID".to_owned()] });
+    assert_eq!(seen[0].key, if is_generic_odbc(db.driver) { vec![] } else { vec!["ID".to_owned()] });
     let missing = sources::sql::live::sample_tables(&reader, &["T_NONE".to_owned()]).await.unwrap_err();
     assert_eq!(missing[0].code, sources::sql::TABLE);
     let _ = fixture;
@@ -340,16 +340,16 @@ macro_rules! suite {
         $(#[$gate])?
         mod $module {
             use super::*;
-            suite!(@cases $road: equal_watermarks_and_late_commits values_stay_what_they_are null_and_the_empty_text_differ
-                old_texts_come_as_their_bytes_say names_may_be_chinese seconds_since_1970_are_a_watermark
-                counters_cross_powers_of_ten a_counter_ends_its_run_at_a_bound
-                values_are_bound_and_names_checked an_account_that_may_only_read_is_enough a_table_tells_its_columns_key_and_rows);
+            suite!(@cases $road: equal_watermarks_and_late_commits values_are_read_as_exact_text null_and_the_empty_text_differ
+                gbk_stored_in_latin1_columns_is_decoded identifiers_may_be_chinese unix_seconds_work_as_a_watermark
+                counters_cross_powers_of_ten poll_stops_at_the_upper_bound_it_started_with
+                values_are_bound_and_names_checked read_only_account_is_enough sampling_returns_columns_key_and_rows);
         }
     )*};
     (@cases $road:ident: $($case:ident)*) => {$(
         #[tokio::test(flavor = "multi_thread")]
         async fn $case() {
-            let place = Place::new().await;
+            let place = Fixture::new().await;
             let db = Db::open(&place, Road::$road).await;
             super::$case(&place, &db).await;
         }
@@ -370,7 +370,7 @@ suite! {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn postgres_poll_stops_below_open_transactions() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::open(&fixture, Road::Postgres).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, x BIGINT NOT NULL DEFAULT txid_current())").await;
     let slow = AnyPoolOptions::new().max_connections(1).connect(&db.url).await.unwrap();
@@ -405,7 +405,7 @@ async fn rejected_database_login_backs_off() {
         #[cfg(feature = "odbc")]
         (Road::OdbcMariaDb, None),
     ] {
-        let (fixture, user) = (Place::new().await, unique("late"));
+        let (fixture, user) = (Fixture::new().await, unique("late"));
         let db = Db::open(&fixture, driver).await;
         if let Some(how) = made {
             db.run(&format!("CREATE USER '{user}'@'%' IDENTIFIED BY 'hush' {how}")).await;
@@ -427,7 +427,7 @@ async fn rejected_database_login_backs_off() {
 #[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn odbc_errors_do_not_contain_the_password() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let read = async |url: &str, dialect: &str| {
         let source = format!("kind = 'sql'\nurl = '{url}'\ndialect = '{dialect}'");
         let mut source = fixture.open(&source, OBJECT).unwrap();
@@ -448,7 +448,7 @@ async fn odbc_errors_do_not_contain_the_password() {
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_value_rejects_only_its_row() {
     for driver in [Road::OdbcPostgres, Road::OdbcMariaDb] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         let text = if driver == Road::OdbcMariaDb { "LONGTEXT" } else { "TEXT" };
         db.run(&format!("CREATE TABLE t (id INTEGER PRIMARY KEY, c {text}, v BIGINT)")).await;

@@ -39,22 +39,22 @@ fn objects() -> Vec<ObjectOptions> {
     ]
 }
 
-struct Door {
+struct PushServer {
     base: String,
     inbox: Arc<Inbox>,
-    _place: Place,
+    _fixture: Fixture,
 }
 
-async fn door() -> Door {
-    let mut fixture = Place::new().await;
+async fn push_server() -> PushServer {
+    let mut fixture = Fixture::new().await;
     fixture.context.env.insert("CY_SECRET".into(), "secret-of-chuanying".into());
     let push = http_push::open(&System::from("sample"), &SOURCE.parse().unwrap(), &objects(), &fixture.context).unwrap();
     let inbox = Arc::new(Inbox::default());
     let base = serve(http_push::routes(vec![push], inbox.clone())).await;
-    Door { base, inbox, _place: fixture }
+    PushServer { base, inbox, _fixture: fixture }
 }
 
-impl Door {
+impl PushServer {
     async fn send(&self, path: &str, headers: [&str; 3], secret: &str, id: &str, body: Vec<u8>) -> (u16, Value) {
         let timestamp = clock::now().unix_timestamp().to_string();
         let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).unwrap();
@@ -76,7 +76,7 @@ fn gbk(rows: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn each_vendor_has_its_own_format_and_signature() {
-    let server = door().await;
+    let server = push_server().await;
     let json = br#"{"data":[{"id":"1"},{"id":"2"}]}"#.to_vec();
     let xml = gbk("<event ID='3'><内容>路灯不亮</内容></event>");
     assert_eq!(server.send("dongzhan", OURS, "secret-of-the-source", "a", json.clone()).await.0, 202);
@@ -93,7 +93,7 @@ async fn each_vendor_has_its_own_format_and_signature() {
 
 #[tokio::test]
 async fn invalid_xml_is_rejected_with_its_error_code() {
-    let server = door().await;
+    let server = push_server().await;
     let attributes: String = (0..60_000).map(|n| format!(" a{n}='1'")).collect();
     let cases = [
         (b"{}".to_vec(), 400, "CH-3450"),
@@ -117,7 +117,7 @@ async fn invalid_xml_is_rejected_with_its_error_code() {
 /// It must not be remembered as accepted, so that it can be resent once the adapter is fixed.
 #[tokio::test]
 async fn delivery_with_a_renamed_row_element_can_be_resent() {
-    let server = door().await;
+    let server = push_server().await;
     for _ in 0..2 {
         let (status, response) = server.send("chuanying", CY, "secret-of-chuanying", "a", gbk("<item><id>1</id></item>")).await;
         assert_eq!((status, response["repeat"].as_bool()), (202, Some(false)));
@@ -126,7 +126,7 @@ async fn delivery_with_a_renamed_row_element_can_be_resent() {
 
 #[tokio::test]
 async fn wrong_options_are_refused() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let open = |source: &str, objects: &[ObjectOptions]| {
         http_push::open(&System::from("sample"), &source.parse().unwrap(), objects, &fixture.context).map(drop)
     };

@@ -11,7 +11,7 @@ use crate::support::polling::{PollingHub, person};
 
 /// The number of rows, the code of the first fault, and whether the next poll starts after these rows.
 async fn poll(source: &str, object: &str) -> (usize, Option<String>, bool) {
-    let (fixture, mut position) = (Place::new().await, Position::default());
+    let (fixture, mut position) = (Fixture::new().await, Position::default());
     let (rows, faults) = drain(&mut *fixture.open(source, object).unwrap(), &mut position).await;
     (rows.len(), faults.first().map(|fault| fault.code.to_string()), position.0["since"].is_string())
 }

@@ -1,14 +1,14 @@
 //! Parent and child tables with the quirks of legacy systems.
 
 use super::{
-    databases::{Db, Road},
+    databases::{Db, Driver},
     *,
 };
 
 const OBJECT: &str =
     "table = 'p'\nkey = ['id']\nwatermark = 't'\nchildren = [{ name = 'M', table = 'c', on = 'pid', parent = 'id' }]";
 
-async fn tables(fixture: &Place, driver: Road, [id, pid]: [&str; 2]) -> Db {
+async fn tables(fixture: &Fixture, driver: Driver, [id, pid]: [&str; 2]) -> Db {
     let db = Db::open(fixture, driver).await;
     db.run(&format!("CREATE TABLE p (id {id}, t DATE); CREATE TABLE c (pid {pid}, name VARCHAR(9), t DATE)")).await;
     db
@@ -27,7 +27,7 @@ async fn children_are_matched_as_the_database_joins_them() {
         (Road::Postgres, ["INTEGER", "NUMERIC(9, 2)"], ["1", "10"], ["1", "1", "10"]),
         (Road::Postgres, ["TEXT COLLATE \"C\"", "TEXT"], ["1X", "1x"], ["1X", "1X", "1x"]),
     ] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = tables(&fixture, driver, kinds).await;
         db.run(&format!("INSERT INTO p VALUES ('{first}', '2017-07-03'), ('{second}', '2017-07-03')")).await;
         db.run(&format!("INSERT INTO c (pid) VALUES ('{}')", children.join("'), ('"))).await;
@@ -38,7 +38,7 @@ async fn children_are_matched_as_the_database_joins_them() {
 
 #[tokio::test]
 async fn child_with_key_zero_does_not_match_non_numeric_parents() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = tables(&fixture, Road::MariaDb, ["VARCHAR(9)", "INTEGER"]).await;
     db.run("INSERT INTO p VALUES ('007', '2017-07-03'), ('F1', '2017-07-03'); INSERT INTO c (pid) VALUES (7), (0)").await;
     assert_eq!(sizes(&drain(&mut *db.source(&fixture, OBJECT), &mut Position::default()).await.0), [1, 0]);
@@ -47,7 +47,7 @@ async fn child_with_key_zero_does_not_match_non_numeric_parents() {
 /// Two years of monthly payments per case must not stall the source.
 #[tokio::test]
 async fn page_with_too_many_children_is_shortened() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = tables(&fixture, Road::Postgres, ["INTEGER"; 2]).await;
     db.run("INSERT INTO p SELECT generate_series(1, 900), '2017-07-03'; INSERT INTO c SELECT id FROM p, generate_series(1, 24)")
         .await;
@@ -63,7 +63,7 @@ async fn page_with_too_many_children_is_shortened() {
 #[tokio::test]
 async fn each_child_change_within_a_day_rereads_its_parent() {
     for driver in [Road::Postgres, Road::MariaDb, Road::Sqlite] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = tables(&fixture, driver, ["INTEGER"; 2]).await;
         db.run("INSERT INTO p VALUES (1, '2017-01-03'), (2, '2017-07-03')").await;
         let (mut source, mut position) = (db.source(&fixture, &format!("{OBJECT}\ntouch = 'c.t'")), Position::default());
@@ -80,7 +80,7 @@ async fn each_child_change_within_a_day_rereads_its_parent() {
 #[tokio::test]
 async fn late_rows_of_the_previous_day_are_read_once() {
     for driver in [Road::Postgres, Road::MariaDb] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let db = tables(&fixture, driver, ["INTEGER"; 2]).await;
         let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
         for (id, day) in [(3, 2), (2, 3), (1, 2)] {
@@ -93,7 +93,7 @@ async fn late_rows_of_the_previous_day_are_read_once() {
 /// After a page of known children, parents must still be read only up to the settled bound.
 #[tokio::test]
 async fn paging_children_keeps_the_settled_bound() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::open(&fixture, Road::Postgres).await;
     db.run("CREATE TABLE p (id INTEGER, t BIGINT); CREATE TABLE c (pid INTEGER, t BIGINT)").await;
     db.run("INSERT INTO p VALUES (1, 1), (2, txid_current() + 1000000000); INSERT INTO c SELECT 1, generate_series(1, 9)").await;

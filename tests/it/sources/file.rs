@@ -19,7 +19,7 @@ pub fn names(folder: &Path) -> Vec<String> {
 
 #[tokio::test]
 async fn files_are_read_in_name_order_and_archived() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     fs::write(folder.join("b.csv"), "A\n5\n").unwrap();
     fs::write(folder.join("a.csv"), "A\n1\n2\n3\n4,x\n").unwrap();
@@ -34,7 +34,7 @@ async fn files_are_read_in_name_order_and_archived() {
 
 #[tokio::test]
 async fn files_keep_their_order_while_the_database_fails() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for (name, text) in [("a.csv", "A\n1\n"), ("b.csv", "A\n2\n"), ("c.csv", "A\n3\n")] {
         fs::write(fixture.drop_folder().join(name), text).unwrap();
     }
@@ -50,7 +50,7 @@ async fn files_keep_their_order_while_the_database_fails() {
 /// If the file named by the position always fails, later files must still be read.
 #[tokio::test]
 async fn unreadable_file_in_the_position_does_not_block_others() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for (stage, expected_codes) in [("open", vec![FILE_CHANGED]), ("gone", vec![]), ("read", vec![]), ("refused", vec![])] {
         fs::write(fixture.drop_folder().join(format!("{stage}.csv")), format!("A\n{stage}\n")).unwrap();
         // Every access to a name this long fails.
@@ -66,7 +66,7 @@ async fn unreadable_file_in_the_position_does_not_block_others() {
 
 #[tokio::test]
 async fn duplicate_content_is_skipped_under_any_name() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     for (name, rows) in [("a.csv", 1), ("a.csv", 0), ("z.csv", 0)] {
@@ -80,7 +80,7 @@ async fn duplicate_content_is_skipped_under_any_name() {
 
 #[tokio::test]
 async fn content_that_returns_after_other_content_is_read_again() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     let mut all = Vec::new();
@@ -109,7 +109,7 @@ async fn content_that_returns_after_other_content_is_read_again() {
 #[tokio::test]
 async fn a_crash_at_any_step_repeats_rows_but_loses_none() {
     for died_after in 0..8 {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let folder = fixture.drop_folder();
         fs::write(folder.join("a.csv"), "A\n1\n2\nbad,row\n4\n5\n").unwrap();
         let (mut source, mut position, mut step) = (fixture.open(SOURCE, CSV).unwrap(), Position::default(), 0);
@@ -155,7 +155,7 @@ async fn a_crash_at_any_step_repeats_rows_but_loses_none() {
 /// Simulates a crash between recording the file as seen and moving it.
 #[tokio::test]
 async fn file_recorded_but_not_moved_is_archived_and_not_a_duplicate() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     fs::write(folder.join("a.csv"), "A\n1\n").unwrap();
     let mut source = fixture.open(SOURCE, CSV).unwrap();
@@ -171,7 +171,7 @@ async fn file_recorded_but_not_moved_is_archived_and_not_a_duplicate() {
 
 #[tokio::test]
 async fn rejected_file_is_one_bad_row_and_is_reread_when_moved_back() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let object = format!("{CSV}\ntrailer = 'count-md5'");
     fs::write(folder.join("a.csv"), "A\n1\n").unwrap();
@@ -193,7 +193,7 @@ async fn rejected_file_is_one_bad_row_and_is_reread_when_moved_back() {
 
 #[tokio::test]
 async fn detects_a_file_that_changes_while_it_is_read() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     fs::write(folder.join("a.csv"), "A\n1\n2\n3\n4\n").unwrap();
     let mut source = fixture.open(SOURCE, CSV).unwrap();
@@ -226,7 +226,7 @@ pub async fn read_while_it_grows(source: &mut dyn Source, path: &Path) -> usize 
 
 #[tokio::test]
 async fn growing_file_is_not_read_until_it_settles() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let path = fixture.drop_folder().join("a.csv");
     fs::write(&path, "A,B\n").unwrap();
     let mut source = fixture.open("kind = 'file'\nsettle = '300ms'", CSV).unwrap();
@@ -237,7 +237,7 @@ async fn growing_file_is_not_read_until_it_settles() {
 /// Otherwise a half-written amount of 1200 would be delivered as 12.
 #[tokio::test]
 async fn file_without_final_newline_waits_longer_and_keeps_its_order() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let put = |name: &str, text: &str| fs::write(fixture.drop_folder().join(name), text).unwrap();
     let (mut source, mut position) = (fixture.open("kind = 'file'\nsettle = '100ms'", CSV).unwrap(), Position::default());
     put("a.csv", "A\n12");
@@ -265,7 +265,7 @@ async fn file_without_final_newline_waits_longer_and_keeps_its_order() {
 async fn rows_appended_to_an_archived_file_are_read() {
     use std::io::Write as _;
     for restarted in [false, true] {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let folder = fixture.drop_folder();
         fs::write(folder.join("a.csv"), "A\n1\n2\n").unwrap();
         let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
@@ -285,7 +285,7 @@ async fn rows_appended_to_an_archived_file_are_read() {
 /// Copying the archive changes file metadata, which must not count as growth.
 #[tokio::test]
 async fn copied_archive_is_not_read_again() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let (mut source, mut position) = (fixture.open(SOURCE, CSV).unwrap(), Position::default());
     for version in 1..=3 {
@@ -302,7 +302,7 @@ async fn copied_archive_is_not_read_again() {
 #[tokio::test]
 async fn reads_a_file_with_a_gbk_name() {
     use std::os::unix::ffi::OsStrExt;
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     fs::write(folder.join(std::ffi::OsStr::from_bytes(b"\xb3\xa4\xb4\xba.csv")), "A\n1\n").unwrap();
     assert_eq!(drain(&mut *fixture.open(SOURCE, CSV).unwrap(), &mut Position::default()).await.0, [json!({ "A": "1" })]);
@@ -312,7 +312,7 @@ async fn reads_a_file_with_a_gbk_name() {
 /// With the same origins, reconciliation would count its first rows twice and the router once.
 #[tokio::test]
 async fn interrupted_file_resubmitted_after_another_gets_new_origins() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let whole = "A\n1\n2\n3\n";
     fs::write(folder.join("a.csv"), whole).unwrap();
@@ -329,7 +329,7 @@ async fn interrupted_file_resubmitted_after_another_gets_new_origins() {
 
 #[tokio::test]
 async fn symlinks_are_never_followed() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let secret = fixture.folder.path().join("secret.csv");
     fs::write(&secret, "A\nsecret\n").unwrap();
@@ -343,7 +343,7 @@ async fn symlinks_are_never_followed() {
 
 #[tokio::test]
 async fn batch_size_is_bounded_for_very_large_rows() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let line = format!("{{\"a\":\"{}\"}}\n", "x".repeat(1_000_000));
     fs::write(fixture.drop_folder().join("a.ndjson"), line.repeat(40)).unwrap();
     let mut source = fixture.open(SOURCE, "files = '*.ndjson'\nformat = 'ndjson'").unwrap();
@@ -362,7 +362,7 @@ fn workbook(first: &[&str], second_header: &str) -> Vec<u8> {
     bytes(&sheets).unwrap()
 }
 
-fn two_sheets(fixture: &Place) -> sources::Sources {
+fn two_sheets(fixture: &Fixture) -> sources::Sources {
     let object = |name: &str, sheet: u8, column: &str| ObjectOptions {
         name: name.to_owned(),
         key: Vec::new(),
@@ -379,7 +379,7 @@ fn two_sheets(fixture: &Place) -> sources::Sources {
 
 #[tokio::test]
 async fn workbook_is_archived_after_all_its_sheets_are_read() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     fs::write(folder.join("a.xlsx"), workbook(&["1", "2"], "B")).unwrap();
     fs::write(folder.join("b.xlsx"), workbook(&["3"], "B")).unwrap();
@@ -403,7 +403,7 @@ async fn workbook_is_archived_after_all_its_sheets_are_read() {
 
 #[tokio::test]
 async fn renamed_xml_row_element_is_a_bad_row() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     fs::write(fixture.drop_folder().join("a.xml"), "<list><row a='1'/><row a='2'/></list>").unwrap();
     let mut source = fixture.open(SOURCE, "files = '*.xml'\nformat = 'xml'\nrows = 'list/item'").unwrap();
     let (_, faults) = drain(&mut *source, &mut Position::default()).await;
@@ -413,7 +413,7 @@ async fn renamed_xml_row_element_is_a_bad_row() {
 #[tokio::test]
 async fn records_sheets_that_no_object_reads() {
     use simulate::write::xlsx::{Cell, Sheet, bytes};
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     // The next workbook of the same list clears the record. A workbook of another county does not.
     for (file, count) in [("a_1.xlsx", 2), ("a_2.xlsx", 1), ("b_1.xlsx", 2), ("c_1.xlsx", 1)] {
         let sheets = ["一", "二"].map(|name| {
@@ -436,7 +436,7 @@ async fn records_sheets_that_no_object_reads() {
 
 #[tokio::test]
 async fn zip_members_are_read_in_order_and_resumed_midway() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let archive = crate::support::pack(&[("二.csv", b"A\n3\n4\n"), ("一.csv", b"A\n1\n2\n"), ("三.csv", b"B\n1\n")]);
     fs::write(folder.join("a.zip"), archive).unwrap();
@@ -462,7 +462,7 @@ async fn dbf_table_is_read_and_archived_with_its_memo_file() {
     use formats::dbf::memo;
     use simulate::write::dbf::{CodePage, Field, Memos, Table};
     const FIELDS: [Field; 1] = [Field { name: "BZ", kind: b'M', length: 10, decimals: 0 }];
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let folder = fixture.drop_folder();
     let (mut table, mut memos) = (Table::new(&FIELDS), Memos::default());
     table.push(&[memos.push("备注")], false);

@@ -30,13 +30,13 @@ struct Legacy {
     rows: Mutex<Vec<Value>>,
     calls: AtomicUsize,
     /// Status and Retry-After of the responses that are sent before the rows.
-    first: Mutex<Vec<(u16, &'static str)>>,
+    scripted: Mutex<Vec<(u16, &'static str)>>,
     since: Mutex<Vec<Option<String>>>,
 }
 
 async fn list(State(legacy): State<Arc<Legacy>>, Query(query): Query<BTreeMap<String, String>>, headers: HeaderMap) -> Response {
     let call = legacy.calls.fetch_add(1, Ordering::SeqCst);
-    if let Some((status, pause)) = legacy.first.lock().unwrap().pop() {
+    if let Some((status, pause)) = legacy.scripted.lock().unwrap().pop() {
         return (StatusCode::from_u16(status).unwrap(), [("retry-after", pause), ("location", "/elsewhere")]).into_response();
     }
     if headers.get("authorization").is_none_or(|token| token != "Bearer t0ken") {
@@ -74,7 +74,7 @@ fn numbers(rows: &[Value]) -> Vec<&str> {
 
 #[tokio::test]
 async fn unstable_pages_yield_each_row_once_in_order() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (legacy, source) = legacy().await;
     let stamps = [9, 3, 7, 1, 8, 2, 6, 0, 5, 4];
     *legacy.rows.lock().unwrap() =
@@ -99,7 +99,7 @@ async fn unstable_pages_yield_each_row_once_in_order() {
 /// A UTC server that is queried in China time without a zone would omit eight hours of changes.
 #[tokio::test]
 async fn since_parameter_uses_the_time_format_of_the_server() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for [expected_since, first, later] in [
         ["2017-07-03T00:55:00.000+0000", "2017-07-03T01:00:00.000+0000", "2017-07-03T01:01:00.000+0000"],
         ["2017-07-03T08:55:00.000+0800", "2017-07-03T09:00:00.000+0800", "2017-07-03T09:01:00.000+0800"],
@@ -124,7 +124,7 @@ async fn since_parameter_uses_the_time_format_of_the_server() {
 
 #[tokio::test]
 async fn dot_net_dates_are_queried_in_the_configured_format() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for (format, time, expected) in [
         ("", "/Date(1499043600000)/", None),
         ("updated_format = 'unix_ms'", "/Date(1499043600000)/", Some("1499043300000")),
@@ -141,7 +141,7 @@ async fn dot_net_dates_are_queried_in_the_configured_format() {
 /// The server reports the failure in the body, with status 200 and no rows.
 #[tokio::test]
 async fn error_code_in_the_body_is_not_an_empty_page() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let object = format!("{}\ncode = '/code'\ngood = ['200']", PULL.replace("/data/list", "/data"));
     for (code, expected) in [(200, vec![]), (500, vec![sources::soap::RETURN_CODE])] {
         let handler = move || async move { axum::Json(json!({ "code": code, "data": null })) };
@@ -154,7 +154,7 @@ async fn error_code_in_the_body_is_not_an_empty_page() {
 /// Servers that cap the page size, hide rows, return an empty page, or signal the end in different ways.
 #[tokio::test]
 async fn end_of_pagination_is_confirmed_not_guessed() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let all: Vec<Value> = (0..50).map(|n| row(&format!("A{n:02}"), &format!("2017-07-03 09:{n:02}:00"))).collect();
     for (name, expected) in [
         ("cap", 50),
@@ -206,7 +206,7 @@ async fn end_of_pagination_is_confirmed_not_guessed() {
 /// If the server caps the page size, no row may be skipped between two pages.
 #[tokio::test]
 async fn offset_pagination_returns_every_row() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     // The last server ignores the page size. Another counts offsets from 1, so a row may come twice and must not be counted
     // twice.
     let (with_total, from_one) = ("total = '/data/total'", "total = '/data/total'\nfirst_offset = 1");
@@ -231,7 +231,7 @@ async fn offset_pagination_returns_every_row() {
 /// The total of 0 in a failed response must not end the list.
 #[tokio::test]
 async fn failure_within_an_offset_page_does_not_end_the_list() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let calls = Arc::new(AtomicUsize::new(0));
     let handler = move |Query(query): Query<BTreeMap<String, String>>| async move {
         let total = if calls.fetch_add(1, Ordering::SeqCst) == 1 { 0 } else { 4 };
@@ -248,7 +248,7 @@ async fn failure_within_an_offset_page_does_not_end_the_list() {
 /// On a server that caps its page size every page is short, so a rejection after a short page does not prove the end.
 #[tokio::test]
 async fn rejection_between_capped_pages_loses_no_row() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for (status, total) in [(403, ""), (400, "total = '/data/total'"), (400, "")] {
         let broken = Arc::new(std::sync::atomic::AtomicBool::new(true));
         let is_broken = Arc::clone(&broken);
@@ -276,7 +276,7 @@ async fn rejection_between_capped_pages_loses_no_row() {
 /// The next poll must also cover the duration of the scan, not just `overlap` before the newest row.
 #[tokio::test]
 async fn rows_changed_during_a_slow_scan_are_fetched_next_time() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (legacy, source) = legacy().await;
     *legacy.rows.lock().unwrap() = vec![row("A", "2017-07-03 08:00:00"), row("B", "2017-07-03 09:00:02")];
     let mut pull = fixture.open(&source, &format!("{PULL}\noverlap = '1s'")).unwrap();
@@ -289,7 +289,7 @@ async fn rows_changed_during_a_slow_scan_are_fetched_next_time() {
 
 #[tokio::test]
 async fn a_crash_in_the_middle_of_a_run_loses_no_row() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (legacy, source) = legacy().await;
     *legacy.rows.lock().unwrap() =
         (0..9).map(|second| row(&format!("A{second}"), &format!("2017-07-03 09:00:0{second}"))).collect();
@@ -302,24 +302,24 @@ async fn a_crash_in_the_middle_of_a_run_loses_no_row() {
 
 #[tokio::test]
 async fn retries_a_busy_server_and_reports_a_broken_one_unreachable() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (legacy, source) = legacy().await;
     *legacy.rows.lock().unwrap() = vec![row("A", "2017-07-03 09:00:00")];
-    *legacy.first.lock().unwrap() = vec![(408, "0"), (503, "0"), (429, "1")];
+    *legacy.scripted.lock().unwrap() = vec![(408, "0"), (503, "0"), (429, "1")];
     let started = std::time::Instant::now();
     let batch = fixture.open(&source, PULL).unwrap().read(&Position::default(), 9).await.unwrap();
     assert!(batch.rows.len() == 1 && started.elapsed() >= Duration::from_secs(1), "Retry-After was not obeyed");
-    *legacy.first.lock().unwrap() = vec![(500, "0"); 5];
+    *legacy.scripted.lock().unwrap() = vec![(500, "0"); 5];
     let failed = fixture.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
     std::assert_matches!(failed, Err(Error::Unreachable(_)));
 }
 
 #[tokio::test]
 async fn permanent_errors_are_not_retried() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (legacy, source) = legacy().await;
     for status in [302, 404] {
-        *legacy.first.lock().unwrap() = vec![(status, "0")];
+        *legacy.scripted.lock().unwrap() = vec![(status, "0")];
         let before = legacy.calls.load(Ordering::SeqCst);
         let rejected = fixture.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
         std::assert_matches!(rejected, Err(Error::Refused(_)));
@@ -331,7 +331,7 @@ async fn permanent_errors_are_not_retried() {
 
 #[tokio::test]
 async fn malicious_responses_are_rejected_with_bounded_memory() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let endless =
         || axum::body::Body::from_stream(futures_util::stream::repeat_with(|| Ok::<_, std::io::Error>(vec![b' '; 65536])));
     let router = Router::new()
@@ -361,13 +361,13 @@ async fn malicious_responses_are_rejected_with_bounded_memory() {
 
 /// An intake that records origins, and fails on demand.
 #[derive(Default)]
-struct Inbox {
+struct MockIntake {
     origins: Mutex<Vec<String>>,
     fail: Mutex<bool>,
 }
 
 #[async_trait]
-impl Intake for Inbox {
+impl Intake for MockIntake {
     async fn accept(&self, system: &System, batch: Batch) -> Result<Accepted, IntakeError> {
         assert_eq!(system.as_str(), "sample");
         if *self.fail.lock().unwrap() {
@@ -378,16 +378,16 @@ impl Intake for Inbox {
     }
 }
 
-struct Door {
-    intake: Arc<Inbox>,
+struct PushServer {
+    intake: Arc<MockIntake>,
     base: String,
     http: reqwest::Client,
-    _place: Place,
+    _fixture: Fixture,
 }
 
-impl Door {
+impl PushServer {
     async fn new() -> Self {
-        let fixture = Place::new().await;
+        let fixture = Fixture::new().await;
         let source = "kind = 'http_push'\nsecret = 'a-secret-of-the-sender'\nskew = '5m'\nsignature_header = 'X-Signature'"
             .parse()
             .unwrap();
@@ -397,10 +397,10 @@ impl Door {
             options: "path = '/in/sample/report'".parse().unwrap(),
         };
         let push = http_push::open(&System::from("sample"), &source, &[object], &fixture.context).unwrap();
-        let intake = Arc::new(Inbox::default());
+        let intake = Arc::new(MockIntake::default());
         let base = serve(http_push::routes(vec![push], intake.clone())).await;
         let http = crate::support::http::builder().timeout(Duration::from_secs(20)).build().unwrap();
-        Self { intake, base, http, _place: fixture }
+        Self { intake, base, http, _fixture: fixture }
     }
 
     async fn send(&self, body: impl Into<Vec<u8>>, id: Option<&str>, age_seconds: i64) -> (u16, Value) {
@@ -419,45 +419,45 @@ impl Door {
         (response.status().as_u16(), serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or_default())
     }
 
-    fn taken(&self) -> usize {
+    fn accepted(&self) -> usize {
         self.intake.origins.lock().unwrap().len()
     }
 }
 
 #[tokio::test]
 async fn repeated_push_is_accepted_once() {
-    let server = Door::new().await;
+    let server = PushServer::new().await;
     for (id, accepted) in [(Some("d1"), 1), (Some("d1"), 1), (Some("d2"), 2), (None, 3), (None, 3)] {
         let (status, _) = server.send(r#"{"no":"1"}"#, id, 0).await;
-        assert_eq!((status, server.taken()), (202, accepted), "{id:?}");
+        assert_eq!((status, server.accepted()), (202, accepted), "{id:?}");
     }
     let (status, body) = server.send(r#"{"no":"2"}"#, Some("d1"), 0).await;
     assert_eq!((status, body["code"].as_str()), (409, Some("CH-2094")));
     assert_eq!(server.send(r#"[{"no":"3"},{"no":"4"}]"#, None, 0).await.0, 202);
-    assert_eq!(server.taken(), 5);
+    assert_eq!(server.accepted(), 5);
 }
 
 #[tokio::test]
 async fn only_one_concurrent_push_with_the_same_id_is_accepted() {
-    let server = Door::new().await;
+    let server = PushServer::new().await;
     let bodies: Vec<String> = (0..8).map(|no| format!(r#"{{"no":"{no}"}}"#)).collect();
     let responses = futures_util::future::join_all(bodies.iter().map(|body| server.send(body.as_str(), Some("d1"), 0))).await;
-    assert_eq!((responses.iter().filter(|(status, _)| *status == 409).count(), server.taken()), (7, 1));
+    assert_eq!((responses.iter().filter(|(status, _)| *status == 409).count(), server.accepted()), (7, 1));
 }
 
 #[tokio::test]
 async fn push_is_not_acknowledged_until_it_is_durable() {
-    let server = Door::new().await;
+    let server = PushServer::new().await;
     *server.intake.fail.lock().unwrap() = true;
     let (status, body) = server.send(r#"{"no":"1"}"#, Some("d1"), 0).await;
-    assert_eq!((status, body["status"].as_i64(), server.taken()), (503, Some(503), 0));
+    assert_eq!((status, body["status"].as_i64(), server.accepted()), (503, Some(503), 0));
     *server.intake.fail.lock().unwrap() = false;
-    assert_eq!((server.send(r#"{"no":"1"}"#, Some("d1"), 0).await.0, server.taken()), (202, 1));
+    assert_eq!((server.send(r#"{"no":"1"}"#, Some("d1"), 0).await.0, server.accepted()), (202, 1));
 }
 
 #[tokio::test]
 async fn invalid_pushes_get_a_problem_with_an_error_code() {
-    let server = Door::new().await;
+    let server = PushServer::new().await;
     let too_many_rows = format!("[{}{{}}]", "{},".repeat(1000));
     let cases: [(Vec<u8>, i64, u16, &str); 7] = [
         (b"{}".to_vec(), 400, 401, "CH-2092"),
@@ -483,6 +483,6 @@ async fn invalid_pushes_get_a_problem_with_an_error_code() {
         .body("{}");
     assert_eq!(forged.send().await.unwrap().status(), 401);
     assert_eq!(server.http.post(format!("{}x", url)).body("{}").send().await.unwrap().status(), 404);
-    assert_eq!(server.taken(), 0);
+    assert_eq!(server.accepted(), 0);
     assert_eq!(server.send("{}", None, 0).await.0, 202);
 }

@@ -63,7 +63,7 @@ async fn the_hub_receives_all_linked_pages() {
 
 #[tokio::test]
 async fn links_are_found_in_all_common_forms() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for (form, option) in [
         (r#"{"links": {"next": "/api/list?skip=SKIP"}}"#, ""),
         (r#"{"links": {"next": {"href": "list?skip=SKIP"}}}"#, ""),
@@ -86,7 +86,7 @@ async fn links_are_found_in_all_common_forms() {
 
 #[tokio::test]
 async fn a_link_that_cannot_be_followed_is_an_error() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let calls = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&calls);
     let elsewhere =
@@ -114,7 +114,7 @@ async fn a_link_that_cannot_be_followed_is_an_error() {
 
 #[tokio::test]
 async fn reports_a_cursor_that_the_adapter_does_not_send() {
-    let (fixture, mut position) = (Place::new().await, Position::default());
+    let (fixture, mut position) = (Fixture::new().await, Position::default());
     let mut pull = fixture.open(&source(&twelve_rows(r#"{"next": "cSKIP"}"#).await), OBJECT).unwrap();
     let (read, faults) = drain(&mut *pull, &mut position).await;
     assert_eq!((read.len(), faults[0].code.to_string().as_str(), position.0["since"].is_string()), (5, "CH-2123", false));
@@ -122,7 +122,7 @@ async fn reports_a_cursor_that_the_adapter_does_not_send() {
 
 #[tokio::test]
 async fn credentials_in_the_url_are_sent_with_every_link() {
-    let mut fixture = Place::new().await;
+    let mut fixture = Fixture::new().await;
     fixture.context.env.insert("LIST_KEY".to_owned(), "k1".to_owned());
     let handler = |uri: Uri, Query(query): Query<BTreeMap<String, String>>, headers: HeaderMap| async move {
         // `hub:p@ss`
@@ -140,7 +140,7 @@ async fn credentials_in_the_url_are_sent_with_every_link() {
 /// Fifty pages, some of them empty. Each link works once, and the source is opened again after each batch.
 #[tokio::test]
 async fn restart_resumes_after_links_have_expired() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let issued = Arc::new(Mutex::new(Vec::<Option<usize>>::new()));
     let base = api(move |query, _| {
         let mut issued = issued.lock().unwrap();
@@ -170,7 +170,7 @@ async fn restart_resumes_after_links_have_expired() {
 
 #[tokio::test]
 async fn a_row_that_shifts_between_linked_pages_is_not_missed() {
-    let (fixture, calls) = (Place::new().await, Arc::new(AtomicUsize::new(0)));
+    let (fixture, calls) = (Fixture::new().await, Arc::new(AtomicUsize::new(0)));
     let base = api(move |query, _| {
         // The first row is removed after the first request.
         let (removed, at) = (calls.fetch_add(1, Ordering::SeqCst).min(1), skip(query));
@@ -184,7 +184,7 @@ async fn a_row_that_shifts_between_linked_pages_is_not_missed() {
 /// Such links omit the page size, or name the server behind a proxy.
 #[tokio::test]
 async fn page_numbers_are_used_despite_unusable_links() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for (prefix, option) in [("", ""), ("https://127.0.0.1/api/list", "link = 'none'")] {
         let base = api(move |query, _| {
             let (page, size): (usize, usize) = (query["page"].parse().unwrap(), query["size"].parse().unwrap());
@@ -199,7 +199,7 @@ async fn page_numbers_are_used_despite_unusable_links() {
 
 #[tokio::test]
 async fn oversized_single_page_without_a_link_is_the_whole_list() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let base = api(|_, _| Json(json!({ "@odata.context": "$metadata", "value": rows(0..12) })).into_response()).await;
     let mut pull = fixture.open(&source(&base), &format!("{OBJECT}\npage_size = 5")).unwrap();
     assert_eq!(drain(&mut *pull, &mut Position::default()).await.0.len(), 12);

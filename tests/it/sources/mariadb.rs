@@ -1,7 +1,7 @@
 //! Behaviour that is specific to MySQL and MariaDB sources.
 
 use super::{
-    databases::{Db, Road},
+    databases::{Db, Driver},
     *,
 };
 
@@ -9,7 +9,7 @@ const OBJECT: &str = "table = 't'\nkey = ['n']\nwatermark = 'rv'\nwatermark_form
 
 #[tokio::test(flavor = "multi_thread")]
 async fn geometry_columns_are_read_as_hex_bytes() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::open(&fixture, Road::MariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, p POINT, a MULTIPOLYGON, l LINESTRING, g GEOMETRY, rv INTEGER)").await;
     db.run("INSERT INTO t (n, p, rv) VALUES (1, POINT(1, 2), 7)").await;
@@ -21,7 +21,7 @@ async fn geometry_columns_are_read_as_hex_bytes() {
 #[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_closed_by_the_server_does_not_fail_a_poll() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::open(&fixture, Road::OdbcMariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, rv INTEGER)").await;
     let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
 use serde_json::{Map, Value, json};
 
-use super::{Place, Position, drain, file::SOURCE};
+use super::{Fixture, Position, drain, file::SOURCE};
 use crate::support::{
     eventually,
     file_hub::{FileHub, PERSONS},
@@ -46,7 +46,7 @@ async fn ten_systems_share_one_memory_budget() {
 
 #[tokio::test]
 async fn interrupted_source_releases_its_memory_and_resumes() {
-    let (first, second) = (Place::new().await, Place::new().await);
+    let (first, second) = (Fixture::new().await, Fixture::new().await);
     // With this padding and limit, each file needs the whole budget.
     let (text, object) = (format!("[{{\"A\":1}},{{\"A\":2}}]{}", " ".repeat(2 << 20)), format!("{JSON}\nlimit = 50000000"));
     let [mut interrupted, mut other] = [&first, &second].map(|fixture| {
@@ -94,7 +94,7 @@ async fn external_kill_does_not_quarantine_a_valid_file() {
     let mut running = hub.hub.start(&["serve"]);
     while !has_attempt(&inbox) {
         assert!(running.try_wait().unwrap().is_none(), "{}", hub.hub.log_tail());
-        assert!(!hub.hub.has_put_away("cards", "a.json"), "the file was read without a record of the attempt");
+        assert!(!hub.hub.has_processed("cards", "a.json"), "the file was read without a record of the attempt");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     running.kill().await.unwrap();

@@ -7,9 +7,9 @@ use super::{
     site::{Site, deletions, sample_table, values},
     *,
 };
-use crate::support::{eventually, program::Done};
+use crate::support::{eventually, program::CommandOutput};
 
-fn assert_rejected(done: &Done, code: &str, column: &str) {
+fn assert_rejected(done: &CommandOutput, code: &str, column: &str) {
     assert_eq!((done.code, done.stdout.as_str()), (Some(1), ""), "{}", done.stderr);
     assert!(done.stderr.contains(code) && done.stderr.contains(&format!("no column `{column}`")), "{}", done.stderr);
 }
@@ -108,7 +108,7 @@ fn files() -> [(&'static str, &'static str, Vec<u8>); 6] {
     ]
 }
 
-async fn run_file(site: &Site, format: &str, bytes: &[u8], program: &str) -> Done {
+async fn run_file(site: &Site, format: &str, bytes: &[u8], program: &str) -> CommandOutput {
     let input = site.dir.path().join("list.dat");
     fs::write(&input, bytes).unwrap();
     site.probe("kind = 'file'", &[&format!("key = ['id']\nfiles = '*.dat'\n{format}")], program);
@@ -143,7 +143,7 @@ async fn a_quarantined_file_is_delivered_once_the_mapping_is_corrected() {
     site.probe(source, &[object], r#"value = .flag || "none""#);
     let file = site.dir.path().join("list.csv");
     fs::write(&file, "id,mark\n1,a\n").unwrap();
-    site.hub.hand_in("probe", &file);
+    site.hub.submit("probe", &file);
     assert_eq!(site.deliver().await.len(), 0);
     let dead = site.hub.json(&["dead", "list", "-o", "json"]).await.to_string();
     assert!(dead.contains("CH-2020") && dead.contains("no column `flag`"), "{dead}");

@@ -7,7 +7,7 @@ use super::{
 use crate::support::hub::total;
 
 /// Requests the scan for removed rows that the hub otherwise runs every night.
-async fn list(site: &Site, system: &str) {
+async fn scan_for_deletions(site: &Site, system: &str) {
     let done = site.run(&["adapter", "reread", system, "--deletions"]).await;
     assert_eq!(done.code, Some(0), "{system}: {}", done.stderr);
 }
@@ -34,7 +34,7 @@ async fn shipped_adapters_delete_the_records_of_removed_rows() {
     assert_eq!(deletions(&site.deliver().await), Vec::<&str>::new());
     for (system, table) in tables {
         assert_eq!(database.write(&format!("DELETE FROM {table} WHERE rowid = 1"), &[]).await.unwrap(), 1);
-        list(&site, system).await;
+        scan_for_deletions(&site, system).await;
     }
     assert_eq!(deletions(&site.deliver().await), deleted.map(|dataset| format!("{dataset}.delete")));
     assert_eq!(total(&site.hub.books().await, "gap"), 0);
@@ -57,7 +57,7 @@ async fn removed_rows_are_deleted_by_default_unless_archived() {
     run("DELETE FROM live WHERE id IN (1, 2)").await;
     run("INSERT INTO archive VALUES (2)").await;
     run("DELETE FROM outbox WHERE id = 11").await;
-    list(&site, "probe").await;
+    scan_for_deletions(&site, "probe").await;
     let delivered = site.deliver().await;
     let deleted = delivered.iter().filter(|event| event.kind == "probe.delete");
     assert_eq!(deleted.map(|event| event.subject.as_str()).collect::<Vec<_>>(), ["1"]);

@@ -1,13 +1,13 @@
 //! Files on Debian's SFTP server are fetched under the same rules as files in the drop folder.
 
-use sources::file::remote;
+use sources::file::sftp;
 
 use super::{file::read_while_it_grows, *};
 use crate::support::sshd::Sshd;
 
 const OBJECT: &str = "files = 'k*.csv'\nformat = 'csv'\nencoding = 'UTF-8'\nkey = ['A']";
 
-fn open(fixture: &Place, source: &str) -> Box<dyn Source> {
+fn open(fixture: &Fixture, source: &str) -> Box<dyn Source> {
     // A removal waits for the quiet period, which is a multiple of `settle`.
     let settle = if source.contains("sftp_remove") { "20ms" } else { "300ms" };
     fixture.open(&format!("kind = 'file'\nsettle = '{settle}'\n{source}"), OBJECT).unwrap()
@@ -15,7 +15,7 @@ fn open(fixture: &Place, source: &str) -> Box<dyn Source> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fetches_files_once_and_skips_links_and_temporary_files() {
-    let (fixture, server) = (Place::new().await, Sshd::start().await);
+    let (fixture, server) = (Fixture::new().await, Sshd::start().await);
     let files = server.files();
     fs::write(files.join("k1.csv"), "A,B\n1,2\n").unwrap();
     fs::write(files.join("k2.csv"), "A,B\n3,4\n").unwrap();
@@ -40,7 +40,7 @@ async fn fetches_files_once_and_skips_links_and_temporary_files() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn growing_remote_file_is_not_fetched_until_it_settles() {
-    let (fixture, server) = (Place::new().await, Sshd::start().await);
+    let (fixture, server) = (Fixture::new().await, Sshd::start().await);
     let path = server.files().join("k1.csv");
     fs::write(&path, "A,B\n").unwrap();
     let mut source = open(&fixture, &server.source());
@@ -50,7 +50,7 @@ async fn growing_remote_file_is_not_fetched_until_it_settles() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn enforces_the_size_limit_and_removes_fetched_files() {
-    let (fixture, server) = (Place::new().await, Sshd::start().await);
+    let (fixture, server) = (Fixture::new().await, Sshd::start().await);
     let row = format!("{},{}\n", "1".repeat(500), "2".repeat(500));
     fs::write(server.files().join("k1.csv"), format!("A,B\n{}", row.repeat(20_000))).unwrap();
     fs::write(server.files().join("k2.csv"), format!("A,B\n{}", row.repeat(40_000))).unwrap();
@@ -67,7 +67,7 @@ async fn enforces_the_size_limit_and_removes_fetched_files() {
             Err(error) => break error,
         }
     };
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_TOO_LARGE, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sftp::SFTP_TOO_LARGE, "{error}");
     assert_eq!(rows, 20_000);
     assert!(!server.files().join("k1.csv").exists() && server.files().join("k2.csv").exists());
 }
@@ -76,7 +76,7 @@ async fn enforces_the_size_limit_and_removes_fetched_files() {
 #[tokio::test(flavor = "multi_thread")]
 async fn fetches_gbk_names_and_reports_undecodable_names() {
     use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
-    let (fixture, server) = (Place::new().await, Sshd::start().await);
+    let (fixture, server) = (Fixture::new().await, Sshd::start().await);
     let put = |name: &[u8], text: &str| fs::write(server.files().join(OsStr::from_bytes(name)), text).unwrap();
     let source_of = |more: &str| {
         let options = format!("kind = 'file'\nsettle = '50ms'\n{}\n{more}", server.source());
@@ -94,12 +94,12 @@ async fn fetches_gbk_names_and_reports_undecodable_names() {
     assert_eq!(fs::read_dir(server.files()).unwrap().count(), 2, "it is removed, and the others were not fetched again");
     put(b"\xff\xff.csv", "A\n4\n");
     let error = source.read(&position, 1).await.unwrap_err();
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_NAME, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sftp::SFTP_NAME, "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fetches_a_file_with_the_size_and_mtime_of_a_removed_one() {
-    let (fixture, server) = (Place::new().await, Sshd::start().await);
+    let (fixture, server) = (Fixture::new().await, Sshd::start().await);
     let (mut source, mut position) = (open(&fixture, &format!("{}\nsftp_remove = true", server.source())), Position::default());
     let path = server.files().join("k1.csv");
     for key in ["1", "2"] {
@@ -110,11 +110,11 @@ async fn fetches_a_file_with_the_size_and_mtime_of_a_removed_one() {
     }
 }
 
-async fn link_to(server: &Sshd) -> remote::SftpConnection {
+async fn connect(server: &Sshd) -> sftp::SftpConnection {
     let source: toml::Table = server.source().parse().unwrap();
     let [address, key, host_key] = ["sftp", "sftp_key", "sftp_host_key"].map(|name| source[name].as_str().unwrap());
-    let target = remote::Options::with_key(address, key, host_key).to_target().unwrap().unwrap();
-    remote::SftpConnection::open(&target).await.unwrap()
+    let target = sftp::Options::with_key(address, key, host_key).to_target().unwrap().unwrap();
+    sftp::SftpConnection::open(&target).await.unwrap()
 }
 
 /// A write must not start with a removal, which could arrive late and delete the file of a retry. A fetched file is removed only
@@ -126,9 +126,9 @@ async fn writes_remove_nothing_and_changed_files_are_kept() {
     let server = Sshd::with_flags(&flags).await;
     let folder = server.files().display().to_string();
     let path = format!("{folder}/a");
-    link_to(&server).await.write(&folder, "a", b"first").await.unwrap();
+    connect(&server).await.write(&folder, "a", b"first").await.unwrap();
     fs::write(&flags, "").unwrap();
-    let connection = link_to(&server).await;
+    let connection = connect(&server).await;
     let first = connection.stat(&path).await.unwrap().unwrap();
     connection.write(&folder, "a", b"second").await.unwrap();
     connection.remove_unchanged(&path, first).await.unwrap();
@@ -137,7 +137,7 @@ async fn writes_remove_nothing_and_changed_files_are_kept() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_removal_is_retried() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let flags = fixture.folder.path().join("flags");
     let server = Sshd::with_flags(&flags).await;
     let path = server.files().join("k1.csv");
@@ -151,15 +151,15 @@ async fn failed_removal_is_retried() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn distinguishes_a_wrong_host_key_from_a_wrong_account() {
-    let (fixture, server) = (Place::new().await, Sshd::start().await);
+    let (fixture, server) = (Fixture::new().await, Sshd::start().await);
     let read = async |options: String| open(&fixture, &options).read(&Position::default(), 1).await.unwrap_err();
     let error = read(server.source_with(&server.other_key(), &server.files())).await;
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_HOST_KEY, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sftp::SFTP_HOST_KEY, "{error}");
     let error = read(server.source().replace("sftp://", "sftp://nobody-").to_owned()).await;
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_REFUSED, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sftp::SFTP_REFUSED, "{error}");
     let host = server.source().split("sftp_host_key = '").nth(1).unwrap().trim_end_matches('\'').to_owned();
     let error = read(server.source_with(&host, Path::new("/no/such/folder"))).await;
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_REFUSED, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sftp::SFTP_REFUSED, "{error}");
     let gone = server.source().replace("127.0.0.1:", "127.0.0.1:1/");
     std::assert_matches!(read(gone).await, Error::Unreachable(_));
     for wrong in
@@ -173,7 +173,7 @@ async fn distinguishes_a_wrong_host_key_from_a_wrong_account() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_a_login_script_that_prints_output() {
     let more = "Match Address 127.0.0.1\nForceCommand echo Welcome; /usr/lib/openssh/sftp-server";
-    let (fixture, server) = (Place::new().await, Sshd::with(&[("SSHD_MORE", more)]).await);
+    let (fixture, server) = (Fixture::new().await, Sshd::with(&[("SSHD_MORE", more)]).await);
     let error = open(&fixture, &server.source()).read(&Position::default(), 1).await.unwrap_err();
     assert!(error.to_string().contains("login scripts"), "{error}");
 }
@@ -182,11 +182,11 @@ async fn reports_a_login_script_that_prints_output() {
 #[tokio::test(flavor = "multi_thread")]
 async fn sha_1_only_server_needs_sftp_legacy() {
     let old = "KexAlgorithms diffie-hellman-group14-sha1\nMACs hmac-sha1\nCiphers aes128-cbc";
-    let (fixture, server) = (Place::new().await, Sshd::with(&[("SSHD_MORE", old)]).await);
+    let (fixture, server) = (Fixture::new().await, Sshd::with(&[("SSHD_MORE", old)]).await);
     fs::write(server.files().join("k1.csv"), "A,B\n1,2\n").unwrap();
     let error = open(&fixture, &server.source()).read(&Position::default(), 1).await.unwrap_err();
     let Error::Refused(fault) = &error else { panic!("{error}") };
-    assert_eq!(fault.code, remote::SFTP_HANDSHAKE);
+    assert_eq!(fault.code, sftp::SFTP_HANDSHAKE);
     assert!(fault.message.contains("diffie-hellman-group14-sha1") && fault.to_string().contains("sftp_legacy"), "{fault}");
     let (mut source, mut position) = (open(&fixture, &format!("{}\nsftp_legacy = true", server.source())), Position::default());
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
@@ -198,7 +198,7 @@ async fn reads_from_a_server_with_one_key_exchange_and_one_cipher() {
     for (exchange, cipher) in [("ecdh-sha2-nistp256", "aes128-gcm@openssh.com"), ("diffie-hellman-group16-sha512", "aes128-ctr")]
     {
         let only = format!("KexAlgorithms {exchange}\nCiphers {cipher}");
-        let (fixture, server) = (Place::new().await, Sshd::with(&[("SSHD_MORE", &only)]).await);
+        let (fixture, server) = (Fixture::new().await, Sshd::with(&[("SSHD_MORE", &only)]).await);
         fs::write(server.files().join("k1.csv"), "A,B\n1,2\n").unwrap();
         assert_eq!(drain(&mut *open(&fixture, &server.source()), &mut Position::default()).await.0.len(), 1, "{exchange}");
     }
@@ -207,7 +207,7 @@ async fn reads_from_a_server_with_one_key_exchange_and_one_cipher() {
 /// A server presents only one of its keys. A pinned RSA key must be accepted even if the server also has a newer key.
 #[tokio::test(flavor = "multi_thread")]
 async fn negotiates_the_pinned_host_key_among_several() {
-    let (fixture, server) = (Place::new().await, Sshd::with(&[("SSHD_RSA", "1")]).await);
+    let (fixture, server) = (Fixture::new().await, Sshd::with(&[("SSHD_RSA", "1")]).await);
     for (at, key) in ["host", "host-rsa"].iter().flat_map(|name| server.host_key(name)).enumerate() {
         fs::write(server.files().join(format!("k{at}.csv")), format!("A,B\n{at},2\n")).unwrap();
         let (mut source, mut position) = (open(&fixture, &server.source_with(&key, &server.files())), Position::default());
@@ -215,5 +215,5 @@ async fn negotiates_the_pinned_host_key_among_several() {
     }
     let unknown = format!("SHA256:{}", "a".repeat(43));
     let error = open(&fixture, &server.source_with(&unknown, &server.files())).read(&Position::default(), 1).await.unwrap_err();
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_HOST_KEY, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sftp::SFTP_HOST_KEY, "{error}");
 }

@@ -10,9 +10,10 @@ use tempfile::TempDir;
 use versions::copies::DeliveryTable;
 
 use crate::support::{
-    few, folders,
-    hub::{Backends, HubFolder, Plan},
-    program::Done,
+    folders,
+    hub::{Backends, HubFolder, HubPlan},
+    program::CommandOutput,
+    subset,
 };
 
 const SCHEMA: &str = r#"{ "type": "object", "additionalProperties": false, "properties": {
@@ -52,7 +53,7 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         let (path, stub) = (dir.path(), "http://127.0.0.1:9/".to_owned());
         let hub =
-            HubFolder::write(Plan { dir: path, backends: Backends::Embedded, dibao: &path.join("legacy.db"), stub, rate: 0 });
+            HubFolder::write(HubPlan { dir: path, backends: Backends::Embedded, dibao: &path.join("legacy.db"), stub, rate: 0 });
         for folder in ["adapters", "schemas", "partners"] {
             fs::remove_dir_all(path.join(folder)).unwrap();
             fs::create_dir(path.join(folder)).unwrap();
@@ -60,11 +61,11 @@ impl Site {
         for system in systems {
             folders::copy(&repository().join("adapters").join(system), &path.join("adapters").join(system));
         }
-        few::schemas(datasets, &repository().join("schemas"), &path.join("schemas"));
+        subset::schemas(datasets, &repository().join("schemas"), &path.join("schemas"));
         fs::create_dir(path.join("schemas/probe")).unwrap();
         fs::write(path.join("schemas/probe/v1.json"), SCHEMA).unwrap();
         let partner = example::renewed(&fs::read_to_string(repository().join("config/partners/bigdata-platform.toml")).unwrap());
-        let partner = few::agreements(datasets, &partner).replace("kind = \"lake\"", "kind = \"mailbox\"");
+        let partner = subset::agreements(datasets, &partner).replace("kind = \"lake\"", "kind = \"mailbox\"");
         fs::write(path.join("partners/bigdata-platform.toml"), partner + AGREEMENT).unwrap();
         Self { hub, dir }
     }
@@ -81,12 +82,12 @@ impl Site {
         fs::write(folder.join("probe.vrl"), format!("{program}{OUTPUT}")).unwrap();
     }
 
-    pub async fn run(&self, arguments: &[&str]) -> Done {
+    pub async fn run(&self, arguments: &[&str]) -> CommandOutput {
         self.hub.run(arguments).await.into()
     }
 
     /// Runs `adapter run --live` for `probe`.
-    pub async fn live(&self) -> Done {
+    pub async fn live(&self) -> CommandOutput {
         self.run(&["adapter", "run", "probe", "--live"]).await
     }
 
@@ -109,7 +110,7 @@ impl Site {
 }
 
 /// The values of the records that a successful `adapter run` has printed.
-pub fn values(done: &Done) -> Vec<String> {
+pub fn values(done: &CommandOutput) -> Vec<String> {
     assert_eq!(done.code, Some(0), "{}", done.stderr);
     let value = |line: &str| serde_json::from_str::<Value>(line).unwrap()["data"]["record"]["value"].as_str().unwrap().to_owned();
     done.stdout.lines().map(value).collect()

@@ -16,11 +16,11 @@ use super::{http::serve, *};
 struct Service {
     rows: Mutex<Vec<(String, String)>>,
     calls: AtomicUsize,
-    asked: Mutex<Vec<String>>,
+    requested_since: Mutex<Vec<String>>,
     /// Responses that are sent before the rows.
-    first: Mutex<Vec<(u16, String)>>,
+    scripted: Mutex<Vec<(u16, String)>>,
     /// The server's cap on the page size.
-    most: AtomicUsize,
+    max_page_size: AtomicUsize,
 }
 
 fn envelope(document: &str) -> String {
@@ -48,11 +48,11 @@ fn parameter<'a>(body: &'a str, name: &str) -> &'a str {
     body.split(&format!("<{name}>")).nth(1).and_then(|rest| rest.split("</").next()).unwrap_or_default()
 }
 
-async fn answer(State(service): State<Arc<Service>>, headers: HeaderMap, body: String) -> Response {
+async fn handle(State(service): State<Arc<Service>>, headers: HeaderMap, body: String) -> Response {
     let call = service.calls.fetch_add(1, Ordering::SeqCst);
     assert_eq!(headers["soapaction"], "\"http://sample/query\"");
-    service.asked.lock().unwrap().push(parameter(&body, "begin").to_owned());
-    if let Some((status, text)) = service.first.lock().unwrap().pop() {
+    service.requested_since.lock().unwrap().push(parameter(&body, "begin").to_owned());
+    if let Some((status, text)) = service.scripted.lock().unwrap().pop() {
         return (StatusCode::from_u16(status).unwrap(), text).into_response();
     }
     assert_eq!((parameter(&body, "user"), body.contains("<n:query xmlns:n=\"http://sample/\">")), ("a&amp;b", true));
@@ -65,7 +65,7 @@ async fn answer(State(service): State<Arc<Service>>, headers: HeaderMap, body: S
     if call == 1 && page == 2 {
         rows.rotate_left(1);
     }
-    let max_page_size = service.most.load(Ordering::SeqCst);
+    let max_page_size = service.max_page_size.load(Ordering::SeqCst);
     let size = if max_page_size > 0 { max_page_size.min(size) } else { size };
     let row = |(no, time): (String, String)| format!("<row><no>{no}</no><name>李]]&gt;四</name><time>{time}</time></row>");
     let rows: String = rows.into_iter().skip((page - 1) * size).take(size).map(row).collect();
@@ -82,7 +82,7 @@ async fn answer(State(service): State<Arc<Service>>, headers: HeaderMap, body: S
 
 async fn start() -> (Arc<Service>, String) {
     let service = Arc::new(Service::default());
-    let base = serve(Router::new().route("/ws", post(answer)).with_state(Arc::clone(&service))).await;
+    let base = serve(Router::new().route("/ws", post(handle)).with_state(Arc::clone(&service))).await;
     let source = format!(
         "kind = 'soap'\nurl = '{base}/ws'\nnamespace = 'http://sample/'\nparameters = [{{ name = 'user', value = 'a&b' }}]\ntimeout = '2s'"
     );
@@ -105,11 +105,11 @@ fn fill(service: &Service, count: usize) {
 
 #[tokio::test]
 async fn unstable_pages_yield_each_row_once_in_order() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     for max_page_size in [0, 3] {
         let (service, source) = start().await;
         fill(&service, 10);
-        service.most.store(max_page_size, Ordering::SeqCst);
+        service.max_page_size.store(max_page_size, Ordering::SeqCst);
         let (mut soap, mut position) = (fixture.open(&source, QUERY).unwrap(), Position::default());
         let (rows, faults) = drain(&mut *soap, &mut position).await;
         assert_eq!((numbers(&rows), faults.len()), (vec!["A0", "A1", "A2", "A3", "A4", "A5", "A6", "A7", "A8", "A9"], 0));
@@ -117,7 +117,7 @@ async fn unstable_pages_yield_each_row_once_in_order() {
         service.rows.lock().unwrap().push(("L".into(), "2017-07-03 09:06:00".into()));
         let (rows, _) = drain(&mut *fixture.open(&source, QUERY).unwrap(), &mut position).await;
         assert_eq!(numbers(&rows), ["L"]);
-        let requested = service.asked.lock().unwrap();
+        let requested = service.requested_since.lock().unwrap();
         assert_eq!((requested[0].as_str(), requested.last().unwrap().as_str()), ("2000-01-01 00:00:00", "2017-07-03 09:04:00"));
     }
 }
@@ -125,7 +125,7 @@ async fn unstable_pages_yield_each_row_once_in_order() {
 /// A busy response is retried. A response with another structure is not the end, and the position stays before the unread rows.
 #[tokio::test]
 async fn reads_element_rows_and_does_not_end_at_an_unexpected_response() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let service = Arc::new(Service::default());
     fill(&service, 9);
     let is_broken = Arc::new(std::sync::atomic::AtomicBool::new(true));
@@ -160,10 +160,10 @@ async fn reads_element_rows_and_does_not_end_at_an_unexpected_response() {
 
 #[tokio::test]
 async fn transient_errors_are_retried() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
-    *service.first.lock().unwrap() = vec![
+    *service.scripted.lock().unwrap() = vec![
         (500, fault("Server")),
         (503, String::new()),
         (200, fault("Server.busy")),
@@ -171,13 +171,13 @@ async fn transient_errors_are_retried() {
     ];
     let batch = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
     // Pages are reread until nothing new arrives. This only checks that no failed response ended the read.
-    assert_eq!((batch.rows.len(), service.first.lock().unwrap().len()), (1, 0));
+    assert_eq!((batch.rows.len(), service.scripted.lock().unwrap().len()), (1, 0));
     assert!(service.calls.load(Ordering::SeqCst) > 4);
 }
 
 #[tokio::test]
 async fn permanent_errors_fail_at_once_with_their_code() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let coded = |code: &str| envelope(&format!("<![CDATA[{}]]>", document(code, 0, "")));
     let cases = [
         (500, fault("Client"), "CH-3460", true),
@@ -196,7 +196,7 @@ async fn permanent_errors_fail_at_once_with_their_code() {
     for (status, text, code, may_be_the_password) in cases {
         let (service, source) = start().await;
         fill(&service, 1);
-        *service.first.lock().unwrap() = vec![(status, text)];
+        *service.scripted.lock().unwrap() = vec![(status, text)];
         let rejected = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await;
         let Err(Error::Refused(fault)) = rejected else { panic!("{code}: {rejected:?}") };
         assert_eq!((fault.code.to_string().as_str(), service.calls.load(Ordering::SeqCst)), (code, 1), "{fault}");
@@ -211,7 +211,7 @@ async fn permanent_errors_fail_at_once_with_their_code() {
     let rows: String = (0..4).map(|no| format!("<row><no>{no}</no><time>2017-07-03 09:00:00</time></row>")).collect();
     let page = envelope(&format!("<![CDATA[{}]]>", document("00000", 4, &rows)));
     let mut soap = fixture.open(&source, QUERY).unwrap();
-    *service.first.lock().unwrap() = vec![(200, coded("20001")), (200, coded("20001")), (200, page)];
+    *service.scripted.lock().unwrap() = vec![(200, coded("20001")), (200, coded("20001")), (200, page)];
     for calls in [2, 3, 3] {
         assert!(soap.read(&Position::default(), 9).await.is_err());
         assert_eq!(service.calls.load(Ordering::SeqCst), calls);
@@ -220,7 +220,7 @@ async fn permanent_errors_fail_at_once_with_their_code() {
     let (service, source) = start().await;
     let source = source.replace("'a&b'", "''");
     for calls in 1..=2 {
-        *service.first.lock().unwrap() = vec![(500, fault("Client"))];
+        *service.scripted.lock().unwrap() = vec![(500, fault("Client"))];
         assert!(fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.is_err());
         assert_eq!(service.calls.load(Ordering::SeqCst), calls);
     }
@@ -230,13 +230,13 @@ async fn permanent_errors_fail_at_once_with_their_code() {
 /// `transient_errors_are_retried`.
 #[tokio::test]
 async fn server_fault_causes_backoff_until_a_secret_has_worked() {
-    let mut fixture = Place::new().await;
+    let mut fixture = Fixture::new().await;
     fixture.context.env.insert("SOAP_WORD".to_owned(), "x".to_owned());
     for secret in ["name = 'arg1', value = '${SOAP_WORD}'", "name = 'userPwd', value = 'x'"] {
         let (service, source) = start().await;
         fill(&service, 1);
         let mut soap = fixture.open(&source.replace("}]", &format!("}}, {{ {secret} }}]")), QUERY).unwrap();
-        *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+        *service.scripted.lock().unwrap() = vec![(500, fault("Server"))];
         for _ in 0..2 {
             let message = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
             assert!(message.contains("has not worked yet") && service.calls.load(Ordering::SeqCst) == 1, "{message}");
@@ -245,25 +245,25 @@ async fn server_fault_causes_backoff_until_a_secret_has_worked() {
     let (service, source) = start().await;
     fill(&service, 1);
     let mut soap = fixture.open(&format!("{source}\ntoken = 'x'"), QUERY).unwrap();
-    *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+    *service.scripted.lock().unwrap() = vec![(500, fault("Server"))];
     assert!(soap.glance(1).await.is_err());
     soap.glance(1).await.unwrap();
-    *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+    *service.scripted.lock().unwrap() = vec![(500, fault("Server"))];
     assert_eq!(soap.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }
 
 /// A "no data" code must not delay new rows, and an expired password must not be retried at once.
 #[tokio::test]
 async fn only_errors_listed_in_denied_cause_backoff() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
     let mut soap = fixture.open(&source, &format!("{QUERY}\ndenied = ['王建国']")).unwrap();
     let no_data = envelope(&format!("<![CDATA[{}]]>", document("20001", 0, "")));
-    *service.first.lock().unwrap() = vec![(500, fault("Server").replace("王建国", "busy")), (200, no_data)];
+    *service.scripted.lock().unwrap() = vec![(500, fault("Server").replace("王建国", "busy")), (200, no_data)];
     assert!(soap.read(&Position::default(), 9).await.is_err());
     assert_eq!(soap.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
-    *service.first.lock().unwrap() = vec![(500, fault("Server"))];
+    *service.scripted.lock().unwrap() = vec![(500, fault("Server"))];
     service.calls.store(0, Ordering::SeqCst);
     for _ in 0..2 {
         let message = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
@@ -274,7 +274,7 @@ async fn only_errors_listed_in_denied_cause_backoff() {
 
 #[tokio::test]
 async fn unreadable_response_is_one_bad_row() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (service, source) = start().await;
     fill(&service, 1);
     let doctype = "<!DOCTYPE r [<!ENTITY a 'ha'>]><response/>";
@@ -289,7 +289,7 @@ async fn unreadable_response_is_one_bad_row() {
         (envelope("<![CDATA[<response><list/></respons>]]>"), "CH-3450"),
     ];
     for (text, code) in cases {
-        *service.first.lock().unwrap() = vec![(200, text); 2];
+        *service.scripted.lock().unwrap() = vec![(200, text); 2];
         let batch = fixture.open(&source, QUERY).unwrap().read(&Position::default(), 9).await.unwrap();
         let codes: Vec<String> = batch.bad.iter().map(|bad| bad.faults[0].code.to_string()).collect();
         assert_eq!(codes, [code], "{:?}", batch.bad);
@@ -298,7 +298,7 @@ async fn unreadable_response_is_one_bad_row() {
 
 #[tokio::test]
 async fn reports_all_invalid_options_at_once() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let source = "kind = 'soap'\nurl = 'http://127.0.0.1:9/'\nnamespace = 'n'";
     let object = "operation = 'a b'\nrows = '/x'\nupdated = 't'\nparameters = [{ name = '1', value = '{when}' }]\npage_size = 0\noverlap = 'x'";
     let faults = fixture.open(source, object).err().unwrap();

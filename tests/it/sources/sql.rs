@@ -7,7 +7,7 @@ use super::{
 
 #[tokio::test]
 async fn a_crash_repeats_a_batch_with_the_same_origins() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.tables().await;
     for id in 0..5 {
@@ -24,7 +24,7 @@ async fn a_crash_repeats_a_batch_with_the_same_origins() {
 
 #[tokio::test]
 async fn children_are_nested_and_a_changed_child_resends_its_parent() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.tables().await;
     db.put("F1", "a", "20170703090000").await;
@@ -45,7 +45,7 @@ async fn children_are_nested_and_a_changed_child_resends_its_parent() {
 
 #[tokio::test]
 async fn touch_column_of_a_child_resends_an_old_parent() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.run("CREATE TABLE p (id TEXT, t TEXT)").await;
     db.run("CREATE TABLE c (no INTEGER, pid TEXT, name TEXT, changed TEXT)").await;
@@ -79,7 +79,7 @@ fn sorted(mut value: Value) -> Value {
 
 #[tokio::test]
 async fn unreadable_watermarks_are_reported_daily_and_hide_no_rows() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.tables().await;
     db.put("A", "a", "20170703090000").await;
@@ -98,7 +98,7 @@ async fn unreadable_watermarks_are_reported_daily_and_hide_no_rows() {
 
 #[tokio::test]
 async fn numbers_counters_and_blobs_keep_their_digits() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER, r REAL, b BLOB, v INTEGER)").await;
     db.run("INSERT INTO t VALUES (1, 9007199254740993, 0.1, x'00ff', 9), (2, -1, 12.5, 'a' || char(0) || 'b', 10)").await;
@@ -114,7 +114,7 @@ async fn numbers_counters_and_blobs_keep_their_digits() {
 
 #[tokio::test]
 async fn bulk_load_within_one_second_keeps_the_position_small() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.tables().await;
     db.run(
@@ -137,7 +137,7 @@ async fn bulk_load_within_one_second_keeps_the_position_small() {
 
 #[tokio::test]
 async fn distinguishes_missing_databases_tables_and_columns() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let gone =
         fixture.open("kind = 'sql'\nurl = 'sqlite:///no/such/file.db'", OBJECT).unwrap().read(&Position::default(), 1).await;
     std::assert_matches!(gone, Err(Error::Unreachable(_)));
@@ -156,7 +156,7 @@ async fn distinguishes_missing_databases_tables_and_columns() {
 /// Times in a text column are compared as strings, so a row in another format must not be skipped silently.
 #[tokio::test]
 async fn text_timestamps_are_read_in_any_format_or_reported() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let db = Db::sqlite(&fixture).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, w TEXT); INSERT INTO t VALUES (1, '2017-07-03T01:00:00.000Z')").await;
     let (mut source, mut position) = (db.source(&fixture, "table = 't'\nkey = ['id']\nwatermark = 'w'"), Position::default());

@@ -17,13 +17,13 @@ use super::{http::serve, *};
 struct Server {
     rows: Mutex<Vec<Value>>,
     granted: AtomicUsize,
-    refused: AtomicUsize,
+    rejected: AtomicUsize,
     /// The lifetime of a token in seconds. Zero means unspecified.
-    life: AtomicUsize,
+    lifetime: AtomicUsize,
     /// Tokens up to this number are rejected.
     revoked: AtomicUsize,
     /// The cursor and `since` of each page request.
-    asked: Mutex<Vec<(String, Option<String>)>>,
+    requests: Mutex<Vec<(String, Option<String>)>>,
     /// One item for each time that a cursor expires, naming how the server reports it.
     expire: Mutex<Vec<&'static str>>,
     /// If nonzero, the cursors form a loop.
@@ -35,11 +35,11 @@ async fn token(State(server): State<Arc<Server>>, headers: HeaderMap, body: Stri
     let basic = headers.get("authorization").is_some_and(|value| value == "Basic aHViOnMlMkJjcmV0");
     let form = body.contains("client_id=hub&client_secret=s%2Bcret");
     if !(basic || form) || !body.contains("grant_type=client_credentials") {
-        server.refused.fetch_add(1, Ordering::SeqCst);
+        server.rejected.fetch_add(1, Ordering::SeqCst);
         return (StatusCode::UNAUTHORIZED, r#"{"error":"invalid_client"}"#).into_response();
     }
     let number = server.granted.fetch_add(1, Ordering::SeqCst) + 1;
-    let lifetime = server.life.load(Ordering::SeqCst);
+    let lifetime = server.lifetime.load(Ordering::SeqCst);
     axum::Json(json!({"access_token": format!("t{number}"), "token_type": "Bearer", "expires_in": lifetime})).into_response()
 }
 
@@ -53,7 +53,7 @@ async fn page(State(server): State<Arc<Server>>, Query(query): Query<BTreeMap<St
     }
     let cursor = query.get("cursor").cloned().unwrap_or_default();
     let since = query.get("since").cloned();
-    server.asked.lock().unwrap().push((cursor.clone(), since.clone()));
+    server.requests.lock().unwrap().push((cursor.clone(), since.clone()));
     if cursor == "c2"
         && let Some(how) = server.expire.lock().unwrap().pop()
     {
@@ -75,7 +75,7 @@ async fn page(State(server): State<Arc<Server>>, Query(query): Query<BTreeMap<St
 
 async fn start() -> (Arc<Server>, String) {
     let server = Arc::new(Server::default());
-    server.life.store(3600, Ordering::SeqCst);
+    server.lifetime.store(3600, Ordering::SeqCst);
     let rows = (0..7).map(|second| json!({"no": format!("A{second}"), "updateTime": format!("2017-07-03 09:00:0{second}")}));
     *server.rows.lock().unwrap() = rows.collect();
     let router = Router::new().route("/token", post(token)).route("/api", get(page)).with_state(Arc::clone(&server));
@@ -89,7 +89,7 @@ async fn start() -> (Arc<Server>, String) {
 const PULL: &str = "path = '/api'\nitems = '/list'\nkey = ['no']\nupdated = 'updateTime'\nsince = 'since'\npage_size = 2\n\
                     cursor = 'cursor'\nnext = '/next'\ncode = '/code'\nexpired = ['CURSOR_GONE']";
 
-async fn read(fixture: &Place, source: &str, position: &mut Position) -> Vec<String> {
+async fn read(fixture: &Fixture, source: &str, position: &mut Position) -> Vec<String> {
     let (rows, faults) = drain(&mut *fixture.open(source, PULL).unwrap(), position).await;
     assert!(faults.is_empty(), "{faults:?}");
     rows.iter().map(|row| row["no"].as_str().unwrap().to_owned()).collect()
@@ -97,17 +97,17 @@ async fn read(fixture: &Place, source: &str, position: &mut Position) -> Vec<Str
 
 #[tokio::test]
 async fn token_is_reused_until_it_expires() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (server, source) = start().await;
     assert_eq!(read(&fixture, &source, &mut Position::default()).await.len(), 7);
     assert_eq!(server.granted.load(Ordering::SeqCst), 1);
     // The lifetime is two seconds, and the last fifth is not used.
-    server.life.store(2, Ordering::SeqCst);
+    server.lifetime.store(2, Ordering::SeqCst);
     let (mut pull, began) = (fixture.open(&source, PULL).unwrap(), std::time::Instant::now());
     pull.read(&Position::default(), 99).await.unwrap();
     let after = server.granted.load(Ordering::SeqCst);
     assert!(after == 2 || began.elapsed() >= Duration::from_millis(1600), "{after} tokens before the first ran out");
-    server.life.store(3600, Ordering::SeqCst);
+    server.lifetime.store(3600, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(1700)).await;
     pull.read(&Position::default(), 99).await.unwrap();
     assert_eq!(server.granted.load(Ordering::SeqCst), after + 1);
@@ -115,7 +115,7 @@ async fn token_is_reused_until_it_expires() {
 
 #[tokio::test]
 async fn rejected_token_is_renewed_once() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (server, source) = start().await;
     let mut pull = fixture.open(&format!("{source}\nclient_auth = 'body'"), PULL).unwrap();
     pull.read(&Position::default(), 99).await.unwrap();
@@ -130,7 +130,7 @@ async fn rejected_token_is_renewed_once() {
 
 #[tokio::test]
 async fn rejected_client_credentials_cause_backoff() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (server, source) = start().await;
     for _ in 0..2 {
         let rejected = fixture.open(&source.replace("s+cret", "other"), PULL).unwrap().read(&Position::default(), 9).await;
@@ -138,7 +138,7 @@ async fn rejected_client_credentials_cause_backoff() {
         assert_eq!(fault.code.to_string(), "CH-3470");
         assert!(!fault.to_string().contains("other"));
     }
-    assert_eq!(server.refused.load(Ordering::SeqCst), 1, "the credentials were retried on every poll");
+    assert_eq!(server.rejected.load(Ordering::SeqCst), 1, "the credentials were retried on every poll");
     assert_eq!(read(&fixture, &source, &mut Position::default()).await.len(), 7, "a corrected password is tried at once");
     for wrong in ["client_secret = 's+cret'", "client_id = 'hub'"] {
         assert!(fixture.open(&source.replace(wrong, ""), PULL).is_err());
@@ -148,16 +148,16 @@ async fn rejected_client_credentials_cause_backoff() {
 
 #[tokio::test]
 async fn expired_cursor_restarts_from_the_stored_position() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (server, source) = start().await;
     let mut position = Position::default();
     assert_eq!(read(&fixture, &source, &mut position).await, ["A0", "A1", "A2", "A3", "A4", "A5", "A6"]);
     for how in ["410", "400", "coded"] {
         server.rows.lock().unwrap().push(json!({"no": how, "updateTime": "2017-07-03 09:01:00"}));
         *server.expire.lock().unwrap() = vec![how];
-        server.asked.lock().unwrap().clear();
+        server.requests.lock().unwrap().clear();
         assert_eq!(read(&fixture, &source, &mut position).await, [how], "each row came once");
-        let requests = server.asked.lock().unwrap().clone();
+        let requests = server.requests.lock().unwrap().clone();
         let cursors: Vec<&str> = requests.iter().take(4).map(|(cursor, _)| cursor.as_str()).collect();
         assert_eq!(cursors, ["", "c2", "", "c2"]);
         assert!(requests.iter().all(|(_, since)| since == &requests[0].1 && since.is_some()));
@@ -169,7 +169,7 @@ async fn expired_cursor_restarts_from_the_stored_position() {
 
 #[tokio::test]
 async fn rejects_a_cursor_loop() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (server, source) = start().await;
     server.loops.store(1, Ordering::SeqCst);
     let rejected = fixture.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
@@ -181,7 +181,7 @@ async fn rejects_a_cursor_loop() {
 /// Frequent retries would lock the account.
 #[tokio::test]
 async fn rejected_static_token_causes_backoff() {
-    let fixture = Place::new().await;
+    let fixture = Fixture::new().await;
     let (server, source) = start().await;
     let source = format!("{}token = 't1'", source.split_once("token_url").unwrap().0);
     // The server would accept it on the second attempt.

@@ -61,7 +61,7 @@ fn only_roles_that_map_rows_compile_scripts() {
     let dir = tempfile::tempdir().unwrap();
     let config = with_broken_program(dir.path());
     let starts =
-        |role: Role| HubDefinitions::load_with(&config, &Keys::dry_run(), SecretsPolicy::Optional, role.compiles()).is_ok();
+        |role: Role| HubDefinitions::load_with(&config, &Keys::dry_run(), SecretsPolicy::Optional, role.compile_mode()).is_ok();
     assert_eq!([Role::Router, Role::Deliver, Role::Exchange].map(starts), [true; 3]);
     assert_eq!([Role::All, Role::Adapters, Role::Api].map(starts), [false; 3]);
 }
@@ -72,15 +72,15 @@ async fn lazy_compile_error_fails_the_batch_without_dead_letters() {
     let dir = tempfile::tempdir().unwrap();
     let config = with_broken_program(dir.path());
     crate::support::tables::for_hub(&config);
-    let hub = Hub::open_with(config, None, CompileMode::WhenNeeded).await.unwrap();
+    let hub = Hub::open_with(config, None, CompileMode::Lazy).await.unwrap();
     let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());
     let shared = AdapterContext {
         bus,
         store,
         keys,
         cancel: Default::default(),
-        orders: Default::default(),
-        hands: BatchLimiter::with_batch_size(1),
+        control: Default::default(),
+        limiter: BatchLimiter::with_batch_size(1),
     };
     let mut ingestor = Ingestor::new(Arc::clone(&hub.adapters[0]), "HH", shared).await.unwrap();
     let (object, origin, file, empty) = ("HH".to_owned(), "1".to_owned(), String::new(), serde_json::json!({}));

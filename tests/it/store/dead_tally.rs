@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Db, on_both, rows, scans::statement};
 
 on_both! {
-    the_tallies_are_the_count_of_all_dead_letters
+    tallies_equal_a_full_count_of_dead_letters
 }
 
 const FILE: &str = "INSERT INTO dead (id, state, stage, code, bookdate, system, subscription, partition_key, event_id, occurrence, \
@@ -47,7 +47,7 @@ async fn compare(store: &Store) {
     assert_eq!(rejected(store).await, read(store, rejected_rows, 2).await);
 }
 
-async fn the_tallies_are_the_count_of_all_dead_letters(db: Db) {
+async fn tallies_equal_a_full_count_of_dead_letters(db: Db) {
     let store = db.open().await;
     let mut seed = 1_210_usize;
     let mut draw = move |below: usize| {

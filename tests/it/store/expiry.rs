@@ -11,24 +11,24 @@ use tokio_util::sync::CancellationToken;
 use versions::latest::{self, Packer};
 
 use super::{Db, count, on_both};
-use crate::support::{eventually, order::waiting};
+use crate::support::{eventually, lock_order::waiting};
 
 const DAY: i64 = 86_400_000;
 const NOW: i64 = 100 * DAY;
 
 on_both! {
-    many_copies_go_in_steps_and_young_ones_stay
-    a_copy_that_is_asked_for_again_waits_thirty_days
-    ids_of_pushes_stay_thirty_days
-    files_that_a_partner_has_fetched_go_but_for_the_last
-    a_refused_file_goes_when_its_letter_is_closed
-    the_time_of_a_letter_begins_when_it_is_settled
-    a_record_that_was_set_aside_again_keeps_its_letters
-    a_row_that_is_refused_again_has_its_body_again
+    expired_deliveries_are_deleted_in_batches
+    delivery_with_a_pending_resend_is_kept_for_thirty_days
+    push_ids_are_kept_for_thirty_days
+    fetched_partner_files_expire_except_the_last
+    quarantined_file_is_purged_once_its_dead_letter_is_closed
+    dead_letter_retention_starts_when_it_is_closed
+    record_dead_lettered_again_keeps_its_dead_letters
+    row_rejected_again_gets_its_purged_body_back
 }
 
 /// One statement for all would scan the whole table every minute and could exceed its timeout.
-async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
+async fn expired_deliveries_are_deleted_in_batches(db: Db) {
     let store = db.open().await;
     let cutoff = NOW - 7 * DAY;
     let deliveries =
@@ -51,7 +51,7 @@ async fn many_copies_go_in_steps_and_young_ones_stay(db: Db) {
 }
 
 /// A stored delivery normally expires after seven days.
-async fn a_copy_that_is_asked_for_again_waits_thirty_days(db: Db) {
+async fn delivery_with_a_pending_resend_is_kept_for_thirty_days(db: Db) {
     let store = db.open().await;
     // `a3` is in the same batch as `a2`. `a4` is not, and has no resend request.
     let deliveries = [("a1", 10), ("a2", 9), ("a3", 9), ("a4", 8), ("b1", 9), ("c1", 31), ("d1", 8), ("d2", 1)];
@@ -70,7 +70,7 @@ async fn a_copy_that_is_asked_for_again_waits_thirty_days(db: Db) {
     }
 }
 
-async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
+async fn fetched_partner_files_expire_except_the_last(db: Db) {
     let store = db.open().await;
     let files = [
         ("a1", "ACKED", 1),
@@ -92,7 +92,7 @@ async fn files_that_a_partner_has_fetched_go_but_for_the_last(db: Db) {
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a2", "a3+", "a4+", "a5+", "a6", "b2", "b3+", "c1"]);
 }
 
-async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
+async fn quarantined_file_is_purged_once_its_dead_letter_is_closed(db: Db) {
     let (store, inbox) = (db.open().await, tempfile::tempdir().unwrap());
     std::fs::create_dir_all(inbox.path().join("tekun/.quarantine")).unwrap();
     std::fs::write(inbox.path().join("tekun/.quarantine/a.csv"), "x").unwrap();
@@ -106,7 +106,7 @@ async fn a_refused_file_goes_when_its_letter_is_closed(db: Db) {
 }
 
 /// A dead letter that waited longer than the retention period must not be purged right after it is closed.
-async fn the_time_of_a_letter_begins_when_it_is_settled(db: Db) {
+async fn dead_letter_retention_starts_when_it_is_closed(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                faults, body, at, note, place) SELECT value ->> 0, value ->> 1, value ->> 2, '', '', '', '', 'tekun', '', '', '', '[]', 'x', 1, '', 0 \
@@ -129,7 +129,7 @@ async fn the_time_of_a_letter_begins_when_it_is_settled(db: Db) {
 
 /// The replay removed the first arrival. Without the dead letters, the audit would miss the record and the next reread would
 /// deliver it.
-async fn a_record_that_was_set_aside_again_keeps_its_letters(db: Db) {
+async fn record_dead_lettered_again_keeps_its_dead_letters(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
                faults, body, at, note, place, settled_at) \
@@ -151,7 +151,7 @@ async fn a_record_that_was_set_aside_again_keeps_its_letters(db: Db) {
 }
 
 /// Otherwise `dead show` would have nothing to show for the reopened dead letter.
-async fn a_row_that_is_refused_again_has_its_body_again(db: Db) {
+async fn row_rejected_again_gets_its_purged_body_back(db: Db) {
     let (store, keys) = (db.open().await, Keys::dry_run());
     let event = Event::new("tekun", "1".into(), "person", serde_json::json!({}));
     let dead_letters = [DeadLetter::of_event(&event, "map", "", State::Rejected, Vec::new(), b"row")];
@@ -167,7 +167,7 @@ async fn a_row_that_is_refused_again_has_its_body_again(db: Db) {
     }
 }
 
-async fn ids_of_pushes_stay_thirty_days(db: Db) {
+async fn push_ids_are_kept_for_thirty_days(db: Db) {
     let store = db.open().await;
     let sql = "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('hotline', 'event', $1, '', $2)";
     for (id, days) in [("old", 31), ("young", 29)] {
@@ -204,7 +204,7 @@ async fn version_superseded_during_compaction_is_removed_too() {
     let db = Db::new(Backend::Postgres).await;
     let (store, keys, mut tx) = (db.open().await, Keys::dry_run(), db.open().await.begin().await.unwrap());
     let event = Event::new("tekun", "e".into(), "person", serde_json::json!({ "name": "王建国" }));
-    let pack = Packer::new(0).keep(&mut tx, &keys, &[&event.to_bytes()]).await.unwrap()[0].pack;
+    let pack = Packer::new(0).write_packs(&mut tx, &keys, &[&event.to_bytes()]).await.unwrap()[0].pack;
     let fence = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ($1, 1, 'upsert:x', 'e', $2, 0)";
     tx.execute(fence, &[event.object_id().into(), pack.into()]).await.unwrap();
     tx.execute("INSERT INTO latest_past (pack, records) VALUES ($1, 1)", &[pack.into()]).await.unwrap();

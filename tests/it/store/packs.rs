@@ -24,9 +24,9 @@ use super::{Db, on_both};
 use crate::ledger::{append, found, key, verified};
 
 on_both! {
-    packs_and_rows_are_one_chain
-    a_delivery_in_a_pack_is_traced
-    whatever_is_done_to_a_pack_is_found
+    packs_and_rows_form_one_chain
+    delivery_in_a_pack_can_be_traced
+    any_tampering_with_a_pack_is_detected
 }
 
 const CHAIN: &str = "deliver.bank";
@@ -69,7 +69,7 @@ async fn count(store: &Store, table: &str) -> i64 {
     store.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await.unwrap()[0].int(0)
 }
 
-async fn packs_and_rows_are_one_chain(db: Db) {
+async fn packs_and_rows_form_one_chain(db: Db) {
     let (store, mut random) = (db.open().await, StdRng::seed_from_u64(19));
     let lines = write(&store, &[300, 1, 31, 32, 128, 129, 5, 2_200, 160]).await;
     assert_eq!(count(&store, "ledger").await, 3 + 1 + 31 + 1 + 1 + 2 + 5 + (17 + 24) + 2);
@@ -92,7 +92,7 @@ async fn packs_and_rows_are_one_chain(db: Db) {
     }
 }
 
-async fn a_delivery_in_a_pack_is_traced(db: Db) {
+async fn delivery_in_a_pack_can_be_traced(db: Db) {
     let store = db.open().await;
     let line = write(&store, &[200, 200, 200]).await.remove(250);
     let delivery = line.body_json()["delivery"].as_str().unwrap().to_owned();
@@ -115,7 +115,7 @@ async fn forged(store: &Store) -> String {
     body.to_string()
 }
 
-async fn whatever_is_done_to_a_pack_is_found(db: Db) {
+async fn any_tampering_with_a_pack_is_detected(db: Db) {
     let store = db.open().await;
     for (sql, fault) in [
         ("UPDATE ledger SET body = 'FORGED' WHERE seq = 256", "CH-8101 deliver.bank:129"),

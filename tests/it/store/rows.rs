@@ -5,19 +5,19 @@ use db::{Arg, Store};
 use super::{Db, on_both};
 
 on_both! {
-    cells_come_back_as_they_were
-    a_statement_has_its_own_parameters_beside_the_rows
+    cells_round_trip
+    batch_can_be_combined_with_other_parameters
 }
 
 type Line = (String, i64, Option<String>);
 
-async fn there_and_back(store: &Store, lines: &[Line]) -> Vec<Line> {
+async fn round_trip(store: &Store, lines: &[Line]) -> Vec<Line> {
     let sql = "SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2 FROM {rows}";
     let rows = store.read(sql, &[Arg::rows(lines)]).await.unwrap();
     rows.iter().map(|row| (row.optional_text(0).unwrap(), row.int(1), row.optional_text(2))).collect()
 }
 
-async fn cells_come_back_as_they_were(db: Db) {
+async fn cells_round_trip(db: Db) {
     let store = db.open().await;
     let long = "长".repeat(100_000);
     let texts = [
@@ -28,18 +28,18 @@ async fn cells_come_back_as_they_were(db: Db) {
     let lines: Vec<Line> = texts.iter().zip([i64::MIN, 0, i64::MAX].into_iter().cycle()).map(line).collect();
     // Each row alone, paired with every other row in both orders, and all together.
     for one in &lines {
-        assert_eq!(there_and_back(&store, std::slice::from_ref(one)).await, std::slice::from_ref(one));
+        assert_eq!(round_trip(&store, std::slice::from_ref(one)).await, std::slice::from_ref(one));
         for other in &lines {
             let two = [one.clone(), other.clone()];
-            assert_eq!(there_and_back(&store, &two).await, two);
+            assert_eq!(round_trip(&store, &two).await, two);
         }
     }
-    assert_eq!(there_and_back(&store, &lines).await, lines);
-    assert_eq!(there_and_back(&store, &[]).await, []);
-    assert_eq!(there_and_back(&store, &[("a\0".to_owned(), 1, None)]).await, [("a\u{fffd}".to_owned(), 1, None)]);
+    assert_eq!(round_trip(&store, &lines).await, lines);
+    assert_eq!(round_trip(&store, &[]).await, []);
+    assert_eq!(round_trip(&store, &[("a\0".to_owned(), 1, None)]).await, [("a\u{fffd}".to_owned(), 1, None)]);
 }
 
-async fn a_statement_has_its_own_parameters_beside_the_rows(db: Db) {
+async fn batch_can_be_combined_with_other_parameters(db: Db) {
     let store = db.open().await;
     let sql =
         "INSERT INTO attempt (message_id, stage, attempts) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT) + $3 FROM {rows}";

@@ -6,7 +6,7 @@ use db::{Arg, Backend, Row, Store};
 use dead_letters::Filter;
 
 use super::Db;
-use crate::tidy::{code, files, is_test};
+use crate::source_rules::{code, files, is_test};
 
 mod postgres;
 
@@ -17,7 +17,7 @@ const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill con
      stored_ids_until subject_scheme tally tally_past unit_population unrouted verification_appeal written_off";
 
 /// Files below `src`, with the tables that they may scan.
-const WHOLE: &[(&str, &str)] = &[
+const ALLOWED_SCANS: &[(&str, &str)] = &[
     // Complete lists and totals, on request.
     ("services/disputes/list.rs", "dispute"),
     ("services/disaster/report.rs", "disaster_report"),
@@ -40,10 +40,11 @@ const WHOLE: &[(&str, &str)] = &[
 ];
 
 /// Files whose batches are joined with few rows: the receivers of one dispute.
-const FEW: [&str; 1] = ["services/disputes/worker.rs"];
+const SMALL_JOINS: [&str; 1] = ["services/disputes/worker.rs"];
 
 /// Low-cardinality columns.
-const SHARED: &str = "dataset institution keys kind partner provider published settled_on stage state subscription system till";
+const LOW_CARDINALITY: &str =
+    "dataset institution keys kind partner provider published settled_on stage state subscription system till";
 
 /// Returns the string literals of a source file that look like SQL statements. Column placeholders become `*`.
 fn statements(source: &str) -> Vec<String> {
@@ -80,8 +81,8 @@ fn is_listed(list: &[(&str, &str)], file: &str, table: &str) -> bool {
     list.iter().any(|(name, tables)| *name == file && tables.split(' ').any(|name| name == table))
 }
 
-fn may_be_read_whole(file: &str, table: &str) -> bool {
-    SMALL.split(' ').any(|name| name == table) || is_listed(WHOLE, file, table)
+fn may_be_scanned(file: &str, table: &str) -> bool {
+    SMALL.split(' ').any(|name| name == table) || is_listed(ALLOWED_SCANS, file, table)
 }
 
 async fn names(store: &Store, which: &str) -> BTreeSet<String> {
@@ -90,7 +91,7 @@ async fn names(store: &Store, which: &str) -> BTreeSet<String> {
 }
 
 /// Returns the table that a plan step scans. Building an automatic index and reading all links of one kind count as scans.
-fn read_whole<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
+fn scanned_table<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
     match step.split(' ').collect::<Vec<_>>()[..] {
         ["SCAN", name, ref by @ ..] if !by.iter().any(|index| partial.contains(*index)) => Some(name),
         ["SEARCH", name, "USING", "AUTOMATIC", ..] | ["SEARCH", name, .., "fact_link_value", "(kind=?)"] => Some(name),
@@ -99,9 +100,9 @@ fn read_whole<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> 
 }
 
 /// Returns the table if a plan step searches it only by low-cardinality columns such as state, partner or system.
-fn read_widely<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
+fn unselectively_searched_table<'s>(step: &'s str, partial: &BTreeSet<String>) -> Option<&'s str> {
     let (how, by) = step.strip_prefix("SEARCH ")?.split_once(" (")?;
-    let is_shared = |term: &str| SHARED.split(' ').any(|column| term.strip_suffix("=?") == Some(column));
+    let is_shared = |term: &str| LOW_CARDINALITY.split(' ').any(|column| term.strip_suffix("=?") == Some(column));
     let is_wide = by.split(')').next()?.split(" AND ").all(is_shared) && !how.split(' ').any(|index| partial.contains(index));
     how.split(' ').next().filter(|_| is_wide)
 }
@@ -134,13 +135,13 @@ async fn no_statement_scans_a_growing_table() {
         // Statements that fail here are assembled at run time, or are meant for PostgreSQL or a source.
         let Ok(plan) = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await else { continue };
         planned += 1;
-        if repeats_its_batch(&plan) && !FEW.contains(&file.as_str()) {
+        if repeats_its_batch(&plan) && !SMALL_JOINS.contains(&file.as_str()) {
             violations.push(format!("{file} scans its batch repeatedly: {sql}"));
         }
         for step in plan.iter().map(|row| row.text(3)) {
-            let widely = || read_widely(&step, &partial).filter(|_| sql.contains("{rows}"));
-            let scanned = read_whole(&step, &partial).or_else(widely).and_then(|name| table_of(name, &sql, &tables));
-            let forbidden = scanned.filter(|table| !may_be_read_whole(&file, table));
+            let widely = || unselectively_searched_table(&step, &partial).filter(|_| sql.contains("{rows}"));
+            let scanned = scanned_table(&step, &partial).or_else(widely).and_then(|name| table_of(name, &sql, &tables));
+            let forbidden = scanned.filter(|table| !may_be_scanned(&file, table));
             violations.extend(forbidden.map(|table| format!("{file} reads all of `{table}`: {sql}")));
         }
     }
@@ -164,10 +165,10 @@ async fn frequent_queries_use_indexes_that_skip_finished_rows() {
         ("services/verification/files/send.rs", "remind_at <= $2", "remind_at<?)"),
         ("services/verification/files/send.rs", "MAX(seq)", "(day=? AND provider=?)"),
         ("ingest/sources/file/state.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
-        ("ingest/adapter/finish.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
-        ("ingest/adapter/finish/ahead.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
-        ("ingest/adapter/finish/parts.rs", "FROM load_key", "(system=? AND keys=? AND id>?)"),
-        ("ingest/adapter/finish/delete.rs", "MAX(id)", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finalize_load.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finalize_load/future_dated.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finalize_load/multi_file.rs", "FROM load_key", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finalize_load/delete.rs", "MAX(id)", "(system=? AND keys=? AND id>?)"),
         ("ops/doctor/unacknowledged_files.rs", "MIN(name)", "(at>? AND at<?)"),
         ("services/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
         ("services/settlement/institution_api/offline_pos/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),

@@ -11,7 +11,7 @@ use sqlx::{AssertSqlSafe, migrate::Migrator};
 use super::count;
 use crate::support::{eventually, postgres::Postgres, program, unique};
 
-const LANGUAGE: &str = "LOCALE_PROVIDER icu ICU_LOCALE 'zh-CN' TEMPLATE template0";
+const CHINESE_COLLATION: &str = "LOCALE_PROVIDER icu ICU_LOCALE 'zh-CN' TEMPLATE template0";
 
 async fn made_with(options: &str) -> String {
     Postgres::made_with(&Postgres::database().await, options).await
@@ -23,7 +23,7 @@ async fn migrated(url: &str) -> Store {
     store
 }
 
-async fn begun_in_format_1(options: &str) -> String {
+async fn created_in_format_1(options: &str) -> String {
     let url = made_with(options).await;
     let steps = Migrator::new(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/migrations"))).await.unwrap();
     let first = Migrator::with_migrations(steps.iter().take(1).cloned().collect());
@@ -41,13 +41,13 @@ async fn columns(store: &Store) -> (i64, i64) {
 
 async fn drawbacks(url: &str) -> Vec<String> {
     let report = health::inspect(url, Duration::from_secs(30)).await.unwrap();
-    assert!(report.steps.iter().all(|step| step.state == health::MigrationState::Applied));
+    assert!(report.migrations.iter().all(|step| step.state == health::MigrationState::Applied));
     report.setup.unwrap().drawbacks().into_iter().map(|fault| fault.message).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_database_uses_the_c_collation_in_any_locale() {
-    let url = made_with(LANGUAGE).await;
+    let url = made_with(CHINESE_COLLATION).await;
     let store = migrated(&url).await;
     std::assert_matches!(columns(&store).await, (1.., 0));
     store.write("INSERT INTO push_counted (occurrence, at) VALUES ('a', 1), ('B', 1), ('_', 1)", &[]).await.unwrap();
@@ -59,8 +59,8 @@ async fn new_database_uses_the_c_collation_in_any_locale() {
 #[tokio::test(flavor = "multi_thread")]
 async fn format_1_database_keeps_its_collation_and_gets_a_warning() {
     let plain = "LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0";
-    for (options, warnings) in [(LANGUAGE, 1), (plain, 0)] {
-        let url = begun_in_format_1(options).await;
+    for (options, warnings) in [(CHINESE_COLLATION, 1), (plain, 0)] {
+        let url = created_in_format_1(options).await;
         std::assert_matches!(columns(&migrated(&url).await).await, (0, 1..));
         assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), warnings);
     }
@@ -69,7 +69,7 @@ async fn format_1_database_keeps_its_collation_and_gets_a_warning() {
 /// An upgrade next to a running hub may deadlock. It must also release the migration lock afterwards.
 #[tokio::test(flavor = "multi_thread")]
 async fn deadlocked_migration_is_retried_a_limited_number_of_times() {
-    let url = begun_in_format_1("").await;
+    let url = created_in_format_1("").await;
     let six_deadlocks = "CREATE SEQUENCE tries; \
         CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS \
         $$ BEGIN IF nextval('tries') <= 6 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$; \
@@ -87,7 +87,7 @@ async fn deadlocked_migration_is_retried_a_limited_number_of_times() {
 /// A linguistic collation sorts the colon before the digits, so `22:` cannot be the upper bound of a prefix search.
 #[tokio::test(flavor = "multi_thread")]
 async fn public_notices_are_found_under_a_linguistic_collation() {
-    let (store, keys) = (migrated(&begun_in_format_1(LANGUAGE).await).await, Keys::dry_run());
+    let (store, keys) = (migrated(&created_in_format_1(CHINESE_COLLATION).await).await, Keys::dry_run());
     let record = json!({ "kind": "REVIEW", "division_code": "220171001001", "from_date": "2017-07-03" });
     let mut tx = store.begin().await.unwrap();
     disclosure::store_notices(&mut tx, &keys, [&Event::new("disclosure", "e".into(), "disclosure-notice", record)].into_iter())
@@ -102,7 +102,7 @@ async fn public_notices_are_found_under_a_linguistic_collation() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unprivileged_role_migrates_in_its_own_schema() {
-    let (url, role) = (made_with(LANGUAGE).await, unique("hub"));
+    let (url, role) = (made_with(CHINESE_COLLATION).await, unique("hub"));
     let sql = format!("CREATE ROLE {role} LOGIN; CREATE SCHEMA AUTHORIZATION {role}; CREATE TABLE public.fence (object_id TEXT)");
     sqlx::raw_sql(AssertSqlSafe(sql)).execute(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
     let store = migrated(&url.replacen("postgres@", &format!("{role}@"), 1)).await;
@@ -292,7 +292,7 @@ async fn missing_and_invalid_indexes_are_reported_with_a_fix() {
         [("mailbox_pkey", false), ("mailbox_delivery_id_key", false), ("settlement_idem", true), ("aid_visit_open", false)]
     );
     for index in lost {
-        sqlx::raw_sql(AssertSqlSafe(index.cure)).execute(&pool).await.unwrap();
+        sqlx::raw_sql(AssertSqlSafe(index.repair_sql)).execute(&pool).await.unwrap();
     }
     assert_eq!(missing().await, []);
     store.close().await;

@@ -33,7 +33,7 @@ impl Cluster {
     }
 
     /// Removes a vhost with its queues.
-    pub async fn forget(&self, vhost: &str) {
+    pub async fn delete_vhost(&self, vhost: &str) {
         self.ctl(1, &["delete_vhost", vhost]).await;
     }
 
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// Partitions a node from the others by changing its Erlang cookie for them.
-    pub async fn part(&self, node: usize) {
+    pub async fn isolate(&self, node: usize) {
         let cut = "[begin erlang:set_cookie(N, parted), erlang:disconnect_node(N) end || N <- nodes(), not lists:prefix(\"rabbitmqcli\", atom_to_list(N))], ok.";
         self.script("eval", node, &[cut]).await;
     }

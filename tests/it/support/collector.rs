@@ -32,7 +32,7 @@ pub struct Collector {
 impl Collector {
     pub async fn start() -> Self {
         let spans = Spans::default();
-        let app = Router::new().route("/v1/traces", post(take)).with_state(Arc::clone(&spans));
+        let app = Router::new().route("/v1/traces", post(receive)).with_state(Arc::clone(&spans));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, app).await });
@@ -44,7 +44,7 @@ impl Collector {
     }
 }
 
-async fn take(State(spans): State<Spans>, body: Bytes) -> StatusCode {
+async fn receive(State(spans): State<Spans>, body: Bytes) -> StatusCode {
     for of_resource in all(&fields(&body), 1) {
         let of_resource = fields(of_resource);
         let process: BTreeMap<_, _> = all(&of_resource, 1).flat_map(|resource| attributes(&fields(resource), 1)).collect();

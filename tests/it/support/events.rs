@@ -6,7 +6,7 @@ use runtime::Hub;
 use serde_json::Value;
 
 /// Builds an event of a system for the object `key` at `time`, booked on that day. Tests override other fields as needed.
-pub fn said(system: &str, dataset: &str, (key, sequence): (&str, i64), time: &str, record: Value) -> Event {
+pub fn source_event(system: &str, dataset: &str, (key, sequence): (&str, i64), time: &str, record: Value) -> Event {
     let id = EventId::derive(&system.into(), dataset, key, &ContentHash::of(&record), sequence);
     Event {
         subject: key.to_owned(),

@@ -11,7 +11,7 @@ use axum::{Router, body::Bytes, routing::post};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::hub::{Backends, HubFolder, Plan};
+use super::hub::{Backends, HubFolder, HubPlan};
 
 /// Makes a person of a row with the columns `NO` and `DAY`. It rejects a key that is not `P` and three digits.
 pub const PERSONS: &str = r#"
@@ -47,7 +47,7 @@ impl FileHub {
         let app = Router::new().route("/events", post(receive));
         tokio::spawn(async move { axum::serve(listener, app).await });
         let dibao = dir.path().join("none.db");
-        let hub = HubFolder::write(Plan { dir: dir.path(), backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
+        let hub = HubFolder::write(HubPlan { dir: dir.path(), backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
         fs::remove_dir_all(dir.path().join("adapters")).unwrap();
         fs::remove_file(dir.path().join("partners/bigdata-platform.toml")).unwrap();
         Self { hub, dir, events }

@@ -11,7 +11,7 @@ use std::{
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
-use super::{broker::Broker, few, look::Look, postgres::Postgres, program::PROGRAM, unique};
+use super::{broker::Broker, inspector::Inspector, postgres::Postgres, program::PROGRAM, subset, unique};
 
 /// The timeout of a command, including one that migrates.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
@@ -60,7 +60,7 @@ pub struct HubFolder {
 }
 
 /// The options of [`HubFolder::write`].
-pub struct Plan<'a> {
+pub struct HubPlan<'a> {
     pub dir: &'a Path,
     pub backends: Backends,
     /// Database file of `urban-dibao`.
@@ -73,13 +73,13 @@ pub struct Plan<'a> {
 
 impl HubFolder {
     /// Writes everything a hub needs to start, but no data.
-    pub fn write(plan: Plan<'_>) -> Self {
+    pub fn write(plan: HubPlan<'_>) -> Self {
         fs::create_dir_all(plan.dir).unwrap();
         let hub = Self { dir: plan.dir.to_owned(), backends: plan.backends, env: BTreeMap::new(), program: PROGRAM.into() };
         for system in ["funeral", "senior-allowance", "fund-payment", "urban-dibao"] {
             adapter(&root().join("adapters").join(system), &hub.dir.join("adapters").join(system));
         }
-        few::schemas(&DATASETS, &root().join("schemas"), &hub.dir.join("schemas"));
+        subset::schemas(&DATASETS, &root().join("schemas"), &hub.dir.join("schemas"));
         hub.set_partners(&plan.stub, plan.rate);
         let show = |path: &Path| path.display().to_string();
         let paths = format!(
@@ -102,7 +102,7 @@ impl HubFolder {
     /// effect at the next start.
     pub fn set_partners(&self, stub: &str, rate: u32) {
         let shipped = fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap();
-        let lake = few::agreements(&DATASETS, &model::agreements::example::renewed(&shipped));
+        let lake = subset::agreements(&DATASETS, &model::agreements::example::renewed(&shipped));
         let transport = format!(
             "kind = \"webhook\"\nurl = \"{stub}\"\nallow = [\"127.0.0.0/8\"]\nsigning = \"ed25519\"\nsecret = \"${{STUB_SECRET}}\"\nrate_per_second = {rate}\n"
         );
@@ -136,7 +136,7 @@ impl HubFolder {
     }
 
     /// Puts a file into a drop folder atomically, by renaming a temporary file.
-    pub fn hand_in(&self, system: &str, file: &Path) {
+    pub fn submit(&self, system: &str, file: &Path) {
         let folder = self.inbox(system);
         fs::create_dir_all(&folder).unwrap();
         let name = file.file_name().unwrap().to_str().unwrap();
@@ -146,12 +146,12 @@ impl HubFolder {
     }
 
     /// Whether the hub has archived or quarantined a file.
-    pub fn has_put_away(&self, system: &str, name: &str) -> bool {
+    pub fn has_processed(&self, system: &str, name: &str) -> bool {
         [".done", ".quarantine"].iter().any(|to| self.inbox(system).join(to).join(name).exists())
     }
 
     /// Copies the keys of another hub, so that both derive the same ids.
-    pub fn keys_of(&self, other: &Self) {
+    pub fn copy_keys_from(&self, other: &Self) {
         fs::create_dir_all(self.data()).unwrap();
         fs::copy(other.data().join("keys.toml"), self.data().join("keys.toml")).unwrap();
     }
@@ -211,10 +211,10 @@ impl HubFolder {
     }
 
     /// Opens the database for polling. Call it once the hub listens.
-    pub async fn look(&self) -> Look {
+    pub async fn inspector(&self) -> Inspector {
         match &self.backends {
-            Backends::Embedded => Look::in_folder(&self.data()).await,
-            Backends::Servers { postgres, .. } => Look::at(postgres).await,
+            Backends::Embedded => Inspector::in_folder(&self.data()).await,
+            Backends::Servers { postgres, .. } => Inspector::at(postgres).await,
         }
     }
 

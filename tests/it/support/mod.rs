@@ -9,26 +9,25 @@ use std::{
 
 use tokio::{net::TcpSocket, process::Command};
 
+pub mod api_contract;
+pub mod api_hub;
 pub mod broker;
-pub mod called;
 pub mod certificates;
 pub mod cluster;
 pub mod collector;
 pub mod console;
 pub mod demo;
-pub mod described;
 pub mod events;
-pub mod few;
 pub mod file_hub;
 pub mod folders;
 pub mod http;
 pub mod hub;
-pub mod look;
+pub mod id_numbers;
+pub mod inspector;
+pub mod intercept;
+pub mod lock_order;
 pub mod mariadb;
-pub mod meddled;
-pub mod numbers;
 pub mod once;
-pub mod order;
 pub mod partners;
 pub mod polling;
 pub mod postgres;
@@ -36,6 +35,7 @@ pub mod process;
 pub mod program;
 pub mod proxy;
 pub mod sshd;
+pub mod subset;
 pub mod tables;
 pub mod workbooks;
 
@@ -100,11 +100,11 @@ pub async fn eventually(limit: Duration, what: &str, mut condition: impl AsyncFn
             return;
         }
         assert!(started.elapsed() < limit, "not within {limit:?}: {what}");
-        rest_after(checked_at).await;
+        pause_after(checked_at).await;
     }
 }
 
 /// Pauses between two checks, in proportion to their cost. An expensive check would otherwise starve the work that it waits for.
-pub async fn rest_after(checked_at: Instant) {
+pub async fn pause_after(checked_at: Instant) {
     tokio::time::sleep((4 * checked_at.elapsed()).clamp(Duration::from_millis(50), Duration::from_secs(1))).await;
 }

@@ -11,7 +11,7 @@ use std::{
 use super::unique;
 
 /// Folders of earlier runs are removed after this time.
-const OLD: Duration = Duration::from_secs(3 * 3600);
+const MAX_AGE: Duration = Duration::from_secs(3 * 3600);
 
 /// The id of this run. Nextest starts a process per test, so it provides a shared id.
 static RUN: LazyLock<String> = LazyLock::new(|| env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| unique("run")));
@@ -24,7 +24,7 @@ pub fn folder(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
     let lock = File::create(home.join("lock")).unwrap();
     lock.lock().unwrap();
     if !folder.join("done").exists() {
-        tidy(&home);
+        remove_old_runs(&home);
         fs::create_dir_all(&folder).unwrap();
         fill(&folder);
         File::create(folder.join("done")).unwrap();
@@ -33,7 +33,7 @@ pub fn folder(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
 }
 
 /// Runs correctness checks. Test retries exist only for timeouts, so once these checks have failed, they fail in every retry.
-pub async fn without_second_try<T>(checks: impl Future<Output = T>) -> T {
+pub async fn without_retry<T>(checks: impl Future<Output = T>) -> T {
     let Ok(test) = env::var("NEXTEST_TEST_NAME") else { return checks.await };
     let marker = folder("checks", |_| ()).join(test);
     assert!(!marker.exists(), "the result of an earlier try was wrong");
@@ -43,9 +43,9 @@ pub async fn without_second_try<T>(checks: impl Future<Output = T>) -> T {
     result
 }
 
-fn tidy(home: &Path) {
+fn remove_old_runs(home: &Path) {
     for path in fs::read_dir(home).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()) {
-        if path.metadata().unwrap().modified().unwrap().elapsed().is_ok_and(|age| age > OLD) {
+        if path.metadata().unwrap().modified().unwrap().elapsed().is_ok_and(|age| age > MAX_AGE) {
             fs::remove_dir_all(path).unwrap();
         }
     }

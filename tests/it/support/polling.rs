@@ -9,7 +9,7 @@ use std::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{few, folders, program};
+use super::{folders, program, subset};
 
 /// Maps the rows of [`person`].
 pub const PERSON_MAPPING: &str = r#"
@@ -44,7 +44,7 @@ pub struct PollingHub(TempDir);
 impl PollingHub {
     fn new(datasets: &[&str], env: &str) -> Self {
         let hub = Self(tempfile::tempdir().unwrap());
-        few::schemas(datasets, &root().join("schemas"), &hub.path("schemas"));
+        subset::schemas(datasets, &root().join("schemas"), &hub.path("schemas"));
         fs::create_dir_all(hub.path("partners")).unwrap();
         let config = format!(
             "[hub]\ndata = '{0}/data'\n[paths]\nadapters = '{0}/adapters'\nschemas = '{0}/schemas'\npartners = '{0}/partners'\n\
@@ -76,7 +76,7 @@ impl PollingHub {
         self.0.path().join(name)
     }
 
-    async fn run(&self, arguments: &[&str]) -> program::Done {
+    async fn run(&self, arguments: &[&str]) -> program::CommandOutput {
         let config = self.path("civilhub.toml");
         let command = program::command(&[&["--config", config.to_str().unwrap()], arguments].concat());
         tokio::process::Command::from(command).output().await.unwrap().into()
@@ -85,7 +85,7 @@ impl PollingHub {
     /// Polls once. Returns how many rows were accepted so far, and the distinct codes of the source's dead letters.
     pub async fn poll(&self) -> (i64, Vec<String>) {
         let served = self.run(&["serve", "--once"]).await;
-        let json = |done: program::Done| -> Value {
+        let json = |done: program::CommandOutput| -> Value {
             serde_json::from_str(&done.stdout).unwrap_or_else(|_| panic!("{}\n{}", served.stderr, done.stderr))
         };
         let books = json(self.run(&["books", "-o", "json"]).await);

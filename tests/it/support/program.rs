@@ -40,13 +40,13 @@ fn command_of(program: &OsStr, arguments: &[&str]) -> Command {
 }
 
 /// The exit code and output of a finished command.
-pub struct Done {
+pub struct CommandOutput {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-impl From<Output> for Done {
+impl From<Output> for CommandOutput {
     fn from(output: Output) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Self { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
@@ -54,12 +54,12 @@ impl From<Output> for Done {
 }
 
 /// Runs the binary to completion.
-pub fn run(arguments: &[&str]) -> Done {
+pub fn run(arguments: &[&str]) -> CommandOutput {
     command(arguments).output().unwrap().into()
 }
 
 /// Runs the binary and fails the test unless it exits with this code.
-pub fn expect(code: i32, arguments: &[&str]) -> Done {
+pub fn expect(code: i32, arguments: &[&str]) -> CommandOutput {
     let done = run(arguments);
     assert_eq!(done.code, Some(code), "{arguments:?}\n{}\n{}", tail(&done.stdout), tail(&done.stderr));
     done

@@ -98,21 +98,21 @@ async fn serve(mut client: TcpStream, server: String, fault: watch::Sender<Fault
     let down = async {
         tokio::select! {
             () = pump(from_server, &mut to_client, fault.subscribe()) => {}
-            () = told(cut.subscribe(), Cut::HalfClose) => {}
+            () = wait_for_cut(cut.subscribe(), Cut::HalfClose) => {}
         }
         let _ = to_client.shutdown().await;
         std::future::pending::<()>().await;
     };
     tokio::select! {
         biased;
-        () = told(cut.subscribe(), Cut::Silence) => told(cut.subscribe(), Cut::Reset).await,
-        () = told(cut.subscribe(), Cut::Reset) => {}
+        () = wait_for_cut(cut.subscribe(), Cut::Silence) => wait_for_cut(cut.subscribe(), Cut::Reset).await,
+        () = wait_for_cut(cut.subscribe(), Cut::Reset) => {}
         () = up => {}
         () = down => {}
     }
 }
 
-async fn told(mut cuts: broadcast::Receiver<Cut>, cut: Cut) {
+async fn wait_for_cut(mut cuts: broadcast::Receiver<Cut>, cut: Cut) {
     while cuts.recv().await != Ok(cut) {}
 }
 

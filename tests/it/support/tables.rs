@@ -30,7 +30,7 @@ pub fn for_hub(config: &Config) {
 /// URL of a new database on the server of the suite.
 pub async fn postgres(server: &str) -> String {
     let made = once::folder("tables-postgres", |folder| {
-        let url = aside(|runtime| runtime.block_on(Postgres::made_with(server, "")));
+        let url = on_own_runtime(|runtime| runtime.block_on(Postgres::made_with(server, "")));
         migrate(&url);
         fs::write(folder.join("name"), url.rsplit_once('/').unwrap().1).unwrap();
     });
@@ -40,7 +40,7 @@ pub async fn postgres(server: &str) -> String {
 
 /// Closes the database at the end. Only then is SQLite's data in one file, and PostgreSQL cannot copy a database that is in use.
 fn migrate(url: &str) {
-    aside(|runtime| {
+    on_own_runtime(|runtime| {
         let store = runtime.block_on(Store::open(url)).unwrap();
         runtime.block_on(store.migrate()).unwrap();
         runtime.block_on(store.close());
@@ -48,7 +48,7 @@ fn migrate(url: &str) {
 }
 
 /// Runs `work` on a new thread with its own runtime, because the caller may be inside a runtime.
-fn aside<T: Send>(work: impl FnOnce(&Runtime) -> T + Send) -> T {
+fn on_own_runtime<T: Send>(work: impl FnOnce(&Runtime) -> T + Send) -> T {
     thread::scope(|scope| scope.spawn(|| work(&Runtime::new().unwrap())).join().unwrap())
 }
 

@@ -14,21 +14,21 @@ use model::{
 use runtime::HubDefinitions;
 
 /// Maximum size of the input file, in bytes.
-const MOST_BYTES: u64 = 8 << 20;
+const MAX_INPUT_BYTES: u64 = 8 << 20;
 
 /// Reads a JSON or NDJSON file. A malformed line yields an error for that line only.
 pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
     let fault = |message: String| Fault::new(NOT_EXPLAINED, message).in_file(path.display().to_string());
     let mut bytes = Vec::new();
-    let mut read = |source: &mut dyn Read| source.take(MOST_BYTES + 1).read_to_end(&mut bytes);
+    let mut read = |source: &mut dyn Read| source.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes);
     let done = if path.as_os_str() == "-" {
         read(&mut std::io::stdin().lock())
     } else {
         std::fs::File::open(path).and_then(|mut file| read(&mut file))
     };
     done.map_err(|error| fault(format!("the record cannot be read: {}", error.kind())))?;
-    if bytes.len() as u64 > MOST_BYTES {
-        return Err(fault("the file is too large".to_owned()).expected(format!("at most {MOST_BYTES} bytes")));
+    if bytes.len() as u64 > MAX_INPUT_BYTES {
+        return Err(fault("the file is too large".to_owned()).expected(format!("at most {MAX_INPUT_BYTES} bytes")));
     }
     let text = &files::text_file::text(&bytes).map_err(|error| fault(error.to_string()))?;
     let mut records: Vec<Result<Value, Fault>> = Vec::new();

@@ -39,9 +39,9 @@ pub const NO_CONNECTION: Code = Code::new(6002);
 /// The partner did not respond before the timeout.
 pub const TIMED_OUT: Code = Code::new(6003);
 /// The partner closed the connection before or during its response.
-pub const BROKEN_ANSWER: Code = Code::new(6004);
+pub const BROKEN_RESPONSE: Code = Code::new(6004);
 /// The failures after which the partner may have processed the request.
-pub const OUTCOME_UNKNOWN: [Code; 2] = [TIMED_OUT, BROKEN_ANSWER];
+pub const OUTCOME_UNKNOWN: [Code; 2] = [TIMED_OUT, BROKEN_RESPONSE];
 /// The HTTP client cannot be created, because the CA file is unreadable or TLS cannot be initialised.
 pub const NO_CLIENT: Code = Code::new(6023);
 
@@ -55,13 +55,13 @@ pub struct Limits {
     /// Timeout for the whole request, up to the last byte of the response.
     pub total: Duration,
     /// Maximum number of response body bytes to read. The rest is ignored.
-    pub answer: usize,
+    pub max_body: usize,
 }
 
 impl Limits {
     /// Derives the limits from a total timeout, allowing half of it for connecting.
     pub fn within(total: Duration) -> Self {
-        Self { connect: (total / 2).max(Duration::from_millis(1)), read: total, total, answer: 64 * 1024 }
+        Self { connect: (total / 2).max(Duration::from_millis(1)), read: total, total, max_body: 64 * 1024 }
     }
 }
 
@@ -94,7 +94,7 @@ pub enum Error {
     TimedOut,
     /// The response ended early. The partner may or may not have processed the request.
     #[error("the partner's response was cut off")]
-    BrokenAnswer,
+    BrokenResponse,
 }
 
 impl Error {
@@ -111,7 +111,9 @@ impl Error {
                  the host in `subjectAltName`",
             ),
             Self::TimedOut => (TIMED_OUT, "check the partner's service, or raise the partner's `timeout`"),
-            Self::BrokenAnswer => (BROKEN_ANSWER, "the partner's service, or a proxy in front of it, closes connections early"),
+            Self::BrokenResponse => {
+                (BROKEN_RESPONSE, "the partner's service, or a proxy in front of it, closes connections early")
+            }
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
@@ -193,9 +195,9 @@ impl Client {
             let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
             let mut body = Vec::new();
             // Leave the rest of a long response unread, which closes the connection. The status already gives the outcome.
-            while body.len() < self.limits.answer {
+            while body.len() < self.limits.max_body {
                 let Some(chunk) = response.chunk().await.map_err(|error| classify(&error))? else { break };
-                let room = self.limits.answer - body.len();
+                let room = self.limits.max_body - body.len();
                 body.extend_from_slice(&chunk[..chunk.len().min(room)]);
             }
             Ok(PartnerResponse { status, headers, body: body.into() })
@@ -228,7 +230,7 @@ fn classify(error: &reqwest::Error) -> Error {
         Error::NoConnection
     } else {
         // The connection was established, so the partner may have read the request.
-        Error::BrokenAnswer
+        Error::BrokenResponse
     }
 }
 
@@ -372,6 +374,6 @@ mod tests {
     async fn truncated_response_is_an_error() {
         let (port, _) = server(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf").await;
         let client = client(&format!("http://partner.example:{port}/"), vec![vec!["127.0.0.1"]]);
-        assert_eq!(post(&client).await, Err(Error::BrokenAnswer));
+        assert_eq!(post(&client).await, Err(Error::BrokenResponse));
     }
 }

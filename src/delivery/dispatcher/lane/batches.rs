@@ -84,7 +84,7 @@ impl Lane {
             Err(error) => Some(Outcome::Unavailable { fault: error.fault(), retry_after: None }),
         };
         let suspects = deliveries.iter().filter(|delivery| self.is_suspect(&delivery.event.partitionkey));
-        self.doubted.store(suspects.count(), Ordering::Relaxed);
+        self.suspect_count.store(suspects.count(), Ordering::Relaxed);
         // Without a failure, every delivery has its own outcome.
         progress.outcomes.into_iter().filter_map(|outcome| outcome.or_else(|| rest.clone())).collect()
     }

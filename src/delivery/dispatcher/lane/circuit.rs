@@ -25,12 +25,12 @@ pub struct CircuitBackoff {
     /// The delay after the first failure. It doubles with each further failure.
     pub first: Duration,
     /// The maximum delay, unless the partner's `Retry-After` is longer.
-    pub most: Duration,
+    pub max: Duration,
 }
 
 impl Default for CircuitBackoff {
     fn default() -> Self {
-        Self { first: Duration::from_secs(1), most: Duration::from_secs(300) }
+        Self { first: Duration::from_secs(1), max: Duration::from_secs(300) }
     }
 }
 
@@ -47,10 +47,10 @@ pub(super) enum Admission {
 /// short.
 #[derive(Debug)]
 pub(super) struct Circuit {
-    pauses: CircuitBackoff,
+    backoff: CircuitBackoff,
     inner: Mutex<Inner>,
     /// The end of the partner's `Retry-After` period, shared by all lanes to that partner.
-    asked: Arc<Mutex<Option<Instant>>>,
+    retry_after: Arc<Mutex<Option<Instant>>>,
 }
 
 #[derive(Debug, Default)]
@@ -64,21 +64,21 @@ struct Inner {
 
 impl Circuit {
     pub fn new(backoff: CircuitBackoff) -> Self {
-        Self { pauses: backoff, inner: Mutex::default(), asked: Arc::default() }
+        Self { backoff, inner: Mutex::default(), retry_after: Arc::default() }
     }
 
     /// Creates the circuit breaker for a second lane to the same partner. Only the `Retry-After` deadline is shared.
     pub fn for_second_lane(&self) -> Self {
-        Self { asked: Arc::clone(&self.asked), ..Self::new(self.pauses) }
+        Self { retry_after: Arc::clone(&self.retry_after), ..Self::new(self.backoff) }
     }
 
-    fn asked(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_retry_after(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.retry_after.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a `Retry-After` deadline.
     pub fn set_retry_after(&self, until: Instant) {
-        let mut retry_after = self.asked();
+        let mut retry_after = self.lock_retry_after();
         *retry_after = retry_after.max(Some(until));
     }
 
@@ -98,13 +98,13 @@ impl Circuit {
     /// Decides whether a request may be sent now. Only one caller gets the probe. If it never reports back, another gets one
     /// after the maximum backoff.
     pub fn admit(&self, now: Instant) -> Admission {
-        let (mut inner, retry_after) = (self.inner(), self.asked().filter(|until| now < *until));
+        let (mut inner, retry_after) = (self.inner(), self.lock_retry_after().filter(|until| now < *until));
         let Some(until) = inner.until.max(retry_after) else { return Admission::Pass };
         if now < until {
             return Admission::Wait(until - now);
         }
         inner.probing = true;
-        inner.until = Some(now + self.pauses.most);
+        inner.until = Some(now + self.backoff.max);
         Admission::Probe
     }
 
@@ -115,7 +115,7 @@ impl Circuit {
     /// Opens the circuit and returns the backoff. `jitter`, from 0 to 1, keeps many lanes from retrying at once.
     pub fn failed(&self, now: Instant, retry_after: Option<Duration>, jitter: f64) -> Duration {
         let mut inner = self.inner();
-        let doubled = self.pauses.first.saturating_mul(1 << inner.failures.min(16)).min(self.pauses.most);
+        let doubled = self.backoff.first.saturating_mul(1 << inner.failures.min(16)).min(self.backoff.max);
         // Between half and the whole of the pause ("equal jitter").
         let pause = doubled.mul_f64(0.5 + 0.5 * jitter.clamp(0.0, 1.0)).max(retry_after.unwrap_or_default());
         *inner = Inner { failures: inner.failures.saturating_add(1), until: Some(now + pause), probing: false };

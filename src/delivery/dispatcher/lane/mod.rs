@@ -40,7 +40,7 @@ pub const MISCOUNT: Code = Code::new(6033);
 /// Maximum batch size in seconds of the rate limit. It is bounded because receipts are written only at the end of a batch.
 const RATED_SECONDS: usize = 10;
 /// Maximum extra room in a batch for deliveries with suspect keys, as a multiple of the usual batch size.
-const DOUBTED_ROOM: usize = 7;
+const SUSPECT_ROOM: usize = 7;
 
 /// The rate limit, backoff and timeouts of a lane.
 #[derive(Debug, Clone, Copy)]
@@ -50,15 +50,15 @@ pub struct Settings {
     /// Maximum time to wait for the rate limiter.
     pub rate_wait: Duration,
     /// The backoff settings of the circuit breaker.
-    pub pauses: CircuitBackoff,
+    pub backoff: CircuitBackoff,
     /// Backstop timeout for one call of the target, far longer than the target's own timeouts.
-    pub hang: Duration,
+    pub call_timeout: Duration,
 }
 
 impl Default for Settings {
     fn default() -> Self {
         let seconds = Duration::from_secs;
-        Self { rate_per_second: None, rate_wait: seconds(30), pauses: CircuitBackoff::default(), hang: seconds(600) }
+        Self { rate_per_second: None, rate_wait: seconds(30), backoff: CircuitBackoff::default(), call_timeout: seconds(600) }
     }
 }
 
@@ -70,9 +70,9 @@ pub struct Lane {
     circuit: Circuit,
     settings: Settings,
     /// The suspect keys, whose next delivery failed when it was sent alone.
-    doubts: Mutex<HashMap<PartitionKey, KeyFailures>>,
+    suspects: Mutex<HashMap<PartitionKey, KeyFailures>>,
     /// The number of deliveries with suspect keys in the last batch.
-    doubted: AtomicUsize,
+    suspect_count: AtomicUsize,
     /// Set if the partner takes several events in one request.
     outbox: Option<Outbox>,
 }
@@ -81,15 +81,15 @@ impl Lane {
     /// Creates a lane with a closed circuit and a full rate limit allowance.
     pub fn new(subscription: SubscriptionId, target: Box<dyn Target>, settings: Settings) -> Self {
         let rate = settings.rate_per_second.map(Quota::per_second).map(Rate::new);
-        let circuit = Circuit::new(settings.pauses);
+        let circuit = Circuit::new(settings.backoff);
         Self {
             subscription,
             target,
             rate,
             circuit,
             settings,
-            doubts: Mutex::default(),
-            doubted: AtomicUsize::new(0),
+            suspects: Mutex::default(),
+            suspect_count: AtomicUsize::new(0),
             outbox: None,
         }
     }
@@ -117,7 +117,7 @@ impl Lane {
     pub fn batch_size(&self) -> usize {
         let rated = self.rate.as_ref().map_or(usize::MAX, |rate| rate.burst().saturating_mul(RATED_SECONDS));
         let usual = self.target.batch_size().min(rated);
-        usual.saturating_add(self.doubted.load(Ordering::Relaxed).min(usual.saturating_mul(DOUBTED_ROOM)))
+        usual.saturating_add(self.suspect_count.load(Ordering::Relaxed).min(usual.saturating_mul(SUSPECT_ROOM)))
     }
 
     /// Delivers a batch, preserving order per key, and returns one outcome per delivery. Every `Unavailable` includes a retry
@@ -136,7 +136,7 @@ impl Lane {
                 .collect()
         };
         let suspect_count = failures.iter().filter(|failures| **failures > 0).count();
-        self.doubted.store(suspect_count, Ordering::Relaxed);
+        self.suspect_count.store(suspect_count, Ordering::Relaxed);
         if suspect_count == 0 {
             return self.in_order(batch).await;
         }
@@ -211,7 +211,7 @@ impl Lane {
     /// Calls the target and updates the circuit breaker and suspect keys. `was_healthy` says whether the partner accepted the
     /// previous request.
     async fn attempt(&self, chunk: &[Delivery], was_healthy: bool) -> Vec<Outcome> {
-        let mut outcomes = match tokio::time::timeout(self.settings.hang, self.target.deliver(chunk)).await {
+        let mut outcomes = match tokio::time::timeout(self.settings.call_timeout, self.target.deliver(chunk)).await {
             Ok(outcomes) => outcomes,
             Err(_) => vec![internal_error_outcome(HUNG, "the delivery target did not return"); chunk.len()],
         };
@@ -280,10 +280,10 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// A target that returns the same outcomes for every call.
-    struct Says(Vec<Outcome>);
+    struct FixedTarget(Vec<Outcome>);
 
     #[async_trait]
-    impl Target for Says {
+    impl Target for FixedTarget {
         async fn deliver(&self, _: &[Delivery]) -> Vec<Outcome> {
             self.0.clone()
         }
@@ -296,7 +296,8 @@ mod tests {
     #[tokio::test]
     async fn longest_retry_after_in_a_batch_wins() {
         let busy = |retry_after| Outcome::Unavailable { fault: Fault::new(CIRCUIT_OPEN, "busy"), retry_after };
-        let lane = Lane::new("bank".into(), Box::new(Says(vec![busy(None), busy(Some(HOUR)), busy(None)])), Settings::default());
+        let lane =
+            Lane::new("bank".into(), Box::new(FixedTarget(vec![busy(None), busy(Some(HOUR)), busy(None)])), Settings::default());
         assert_eq!(lane.deliver(&["a", "b", "c"].map(delivery)).await, vec![busy(Some(HOUR)); 3]);
     }
 
@@ -304,8 +305,8 @@ mod tests {
     #[tokio::test]
     async fn second_lane_honours_the_retry_after_of_the_first() {
         let busy = Outcome::Unavailable { fault: Fault::new(BUSY, "busy"), retry_after: Some(HOUR) };
-        let lane = Lane::new("bank".into(), Box::new(Says(vec![busy])), Settings::default());
-        let second = lane.second_lane(Box::new(Says(vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }])));
+        let lane = Lane::new("bank".into(), Box::new(FixedTarget(vec![busy])), Settings::default());
+        let second = lane.second_lane(Box::new(FixedTarget(vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }])));
         std::assert_matches!(second.deliver(&[delivery("a")]).await[0], Outcome::Delivered { .. });
         lane.deliver(&[delivery("b")]).await;
         let again = second.deliver(&[delivery("a")]).await;
@@ -316,10 +317,10 @@ mod tests {
     #[tokio::test]
     async fn second_lane_gets_half_of_the_rate() {
         let delivered = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }; 2];
-        let mut lane = Lane::new("bank".into(), Box::new(Says(delivered.clone())), Settings::default());
+        let mut lane = Lane::new("bank".into(), Box::new(FixedTarget(delivered.clone())), Settings::default());
         lane.rate = Some(Rate::new(Quota::per_hour(NonZeroU32::new(4).unwrap())));
         lane.settings.rate_wait = Duration::from_millis(10);
-        let second = lane.second_lane(Box::new(Says(delivered.clone())));
+        let second = lane.second_lane(Box::new(FixedTarget(delivered.clone())));
         let waits = |outcome: &Outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == RATE_LIMITED);
         let again = second.deliver(&["a", "b", "c", "d"].map(delivery)).await;
         assert_eq!(again.iter().map(waits).collect::<Vec<_>>(), [false, false, true, true]);

@@ -20,7 +20,7 @@ const POSSIBLY_CONTENT_RELATED: [Code; 9] = [
     response::GONE,
     response::UNEXPECTED,
     egress::TIMED_OUT,
-    egress::BROKEN_ANSWER,
+    egress::BROKEN_RESPONSE,
     egress::NO_CONNECTION,
 ];
 /// Number of failures, each directly after the partner accepted another delivery, at which a delivery is dead-lettered.
@@ -32,7 +32,7 @@ const MAX_SUSPECT_KEYS: usize = 10_000;
 pub(super) struct KeyFailures {
     pub(super) failures: u32,
     /// The number of failures that occurred while the partner was accepting other deliveries.
-    beside_others: u32,
+    isolated_failures: u32,
 }
 
 impl Lane {
@@ -42,7 +42,7 @@ impl Lane {
     }
 
     pub(super) fn lock_suspects(&self) -> MutexGuard<'_, HashMap<PartitionKey, KeyFailures>> {
-        self.doubts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Updates the failure counts of the keys in a request. Returns an error once the delivery or batch is identified as the
@@ -68,8 +68,8 @@ impl Lane {
         for key in &keys {
             let suspect = suspects.entry((*key).clone()).or_default();
             suspect.failures += 1;
-            suspect.beside_others += u32::from(was_healthy && !is_busy);
-            gives_up &= suspect.beside_others >= MAX_ISOLATED_FAILURES;
+            suspect.isolated_failures += u32::from(was_healthy && !is_busy);
+            gives_up &= suspect.isolated_failures >= MAX_ISOLATED_FAILURES;
         }
         if !gives_up {
             return None;
@@ -93,10 +93,10 @@ mod tests {
     use model::event::{DeliveryId, Target, event::placeholder_event};
 
     /// A target that fails on every delivery with the key `bad`, and accepts nothing after it in that call.
-    struct Picky(Code);
+    struct FailsOnBadKey(Code);
 
     #[async_trait]
-    impl Target for Picky {
+    impl Target for FailsOnBadKey {
         async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
             let good = batch.iter().take_while(|delivery| delivery.event.partitionkey.as_str() != "bad").count();
             let delivered = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
@@ -112,9 +112,9 @@ mod tests {
     }
 
     /// Returns the round in which the bad delivery is rejected. The others must be delivered from the third round on.
-    async fn set_aside(code: Code) -> Option<u32> {
-        let backoff = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky(code)), Settings { pauses: backoff, ..Settings::default() });
+    async fn round_of_rejection(code: Code) -> Option<u32> {
+        let backoff = CircuitBackoff { first: Duration::from_millis(2), max: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(FailsOnBadKey(code)), Settings { backoff, ..Settings::default() });
         for round in 0..2 * MAX_ISOLATED_FAILURES {
             let outcomes = lane.deliver(&[delivery("bad"), delivery("bad"), delivery(&format!("good{round}"))]).await;
             assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{code} {round}: {outcomes:?}");
@@ -131,18 +131,18 @@ mod tests {
     #[tokio::test]
     async fn always_failing_delivery_does_not_block_the_others() {
         for code in [response::SERVER_ERROR, response::REDIRECTED, response::GONE, response::UNEXPECTED] {
-            assert!(set_aside(code).await >= Some(MAX_ISOLATED_FAILURES), "{code}");
+            assert!(round_of_rejection(code).await >= Some(MAX_ISOLATED_FAILURES), "{code}");
         }
-        assert_eq!(set_aside(response::BUSY).await, None);
+        assert_eq!(round_of_rejection(response::BUSY).await, None);
     }
 
     #[tokio::test]
     async fn batch_size_grows_by_the_suspect_deliveries() {
-        let backoff = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let backoff = CircuitBackoff { first: Duration::from_millis(2), max: Duration::from_millis(4) };
         let lane = Lane::new(
             "bank".into(),
-            Box::new(Picky(response::SERVER_ERROR)),
-            Settings { pauses: backoff, ..Settings::default() },
+            Box::new(FailsOnBadKey(response::SERVER_ERROR)),
+            Settings { backoff, ..Settings::default() },
         );
         let usual = lane.batch_size();
         // Both fail together, then one fails alone. From then on their key is suspect.
@@ -157,11 +157,11 @@ mod tests {
 
     #[tokio::test]
     async fn unavailable_partner_rejects_nothing() {
-        let backoff = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let backoff = CircuitBackoff { first: Duration::from_millis(2), max: Duration::from_millis(4) };
         let lane = Lane::new(
             "bank".into(),
-            Box::new(Picky(response::SERVER_ERROR)),
-            Settings { pauses: backoff, ..Settings::default() },
+            Box::new(FailsOnBadKey(response::SERVER_ERROR)),
+            Settings { backoff, ..Settings::default() },
         );
         for _ in 0..20 {
             let outcomes = lane.deliver(&[delivery("bad")]).await;

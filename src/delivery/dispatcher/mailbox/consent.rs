@@ -25,10 +25,10 @@ impl Mailboxes {
         let (mut after, mut more) = (0, !self.store.read(unnamed, &[provider.into()]).await?.is_empty());
         while more {
             let page = self.read(partner, after, PAGE).await?;
-            let Some(last) = page.letters.last() else { break };
+            let Some(last) = page.entries.last() else { break };
             (after, more) = (last.cursor, page.more);
             let rows: Value =
-                page.letters.iter().filter_map(|one| query_no(&one.body).map(|no| json!([no, one.cursor]))).collect();
+                page.entries.iter().filter_map(|one| query_no(&one.body).map(|no| json!([no, one.cursor]))).collect();
             self.store.write(name, &[rows.to_string().into(), partner.into()]).await?;
         }
         Ok(())

@@ -193,7 +193,7 @@ async fn insert(tx: &mut Tx, partner: &str, rows: Arg) -> Result<(), Error> {
 
 /// The delivery target for one partner that pulls from a mailbox.
 pub struct Mailbox {
-    boxes: Mailboxes,
+    mailboxes: Mailboxes,
     partner: String,
     capacity: u32,
 }
@@ -201,7 +201,7 @@ pub struct Mailbox {
 impl Mailbox {
     /// Creates the target. At `capacity` unacknowledged deliveries, it pauses and further ones wait on the bus.
     pub fn new(mailboxes: Mailboxes, partner: impl Into<String>, capacity: u32) -> Self {
-        Self { boxes: mailboxes, partner: partner.into(), capacity }
+        Self { mailboxes, partner: partner.into(), capacity }
     }
 }
 
@@ -209,7 +209,7 @@ impl Mailbox {
 impl Target for Mailbox {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         let unavailable = |fault, pause| vec![Outcome::Unavailable { fault, retry_after: pause }; batch.len()];
-        match self.boxes.append(&self.partner, batch, self.capacity).await {
+        match self.mailboxes.append(&self.partner, batch, self.capacity).await {
             Ok(Some(cursors)) => cursors.iter().map(|cursor| Outcome::Delivered { receipt: receipt(*cursor) }).collect(),
             Ok(None) => {
                 let fault = Fault::new(FULL, "the partner's mailbox is full").hint("ask the partner to fetch and acknowledge");

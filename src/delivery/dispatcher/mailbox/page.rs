@@ -8,13 +8,13 @@ use telemetry::{record, stage::Stage};
 use versions::copies::DeliveryTable;
 
 /// Maximum total body size of a page, in bytes. A single larger delivery is still returned.
-const MOST_BYTES: i64 = 4 << 20;
+const MAX_PAGE_BYTES: i64 = 4 << 20;
 
 /// One page of mailbox entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
     /// The entries, oldest first.
-    pub letters: Vec<MailboxEntry>,
+    pub entries: Vec<MailboxEntry>,
     /// Whether more entries follow this page.
     pub more: bool,
     /// The last issued cursor, if the requested cursor is beyond it. The reader's cursor then comes from another hub, and
@@ -34,7 +34,7 @@ impl Mailboxes {
         let (mut taken, mut bytes) = (0, 0);
         for row in sizes.iter().take(limit as usize) {
             bytes += row.int(1);
-            if bytes > MOST_BYTES && taken > 0 {
+            if bytes > MAX_PAGE_BYTES && taken > 0 {
                 break;
             }
             taken += 1;
@@ -43,7 +43,7 @@ impl Mailboxes {
         consent::annotate_queries(&self.store, &mut entries).await?;
         let beyond =
             if sizes.is_empty() && after > 0 { Some(self.last(partner).await?).filter(|last| *last < after) } else { None };
-        Ok(Page { letters: entries, more: sizes.len() > taken, beyond })
+        Ok(Page { entries, more: sizes.len() > taken, beyond })
     }
 
     /// Returns a partner's last issued cursor. If a restored database lacks the mailbox, its cursors start at the time of the

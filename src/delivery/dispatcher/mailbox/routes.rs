@@ -41,7 +41,7 @@ const MAX_PAGE_SIZE: u32 = 500;
 pub struct Certificate(pub String);
 
 struct Api {
-    boxes: Mailboxes,
+    mailboxes: Mailboxes,
     agreements: Arc<Agreements>,
     tokens: Tokens,
 }
@@ -54,7 +54,7 @@ pub fn routes(mailboxes: Mailboxes, tokens: Tokens, agreements: Arc<Agreements>)
         .layer(DefaultBodyLimit::max(1024))
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, Duration::from_secs(60)))
         .route_layer(map_response(with_reason))
-        .with_state(Arc::new(Api { boxes: mailboxes, agreements, tokens }))
+        .with_state(Arc::new(Api { mailboxes, agreements, tokens }))
 }
 
 /// Replaces the timeout layer's empty 503 response with a problem details response.
@@ -74,21 +74,21 @@ async fn events(
 ) -> Result<Response, Problem> {
     authorize(&api, &partner, &headers, certificate.as_deref())?;
     let (after, limit) = page(query.as_deref().unwrap_or_default())?;
-    let page = api.boxes.read(&partner, after, limit).await.map_err(|error| Problem::unavailable(error.fault()))?;
+    let page = api.mailboxes.read(&partner, after, limit).await.map_err(|error| Problem::unavailable(error.fault()))?;
     if let Some(last) = page.beyond {
-        return Err(beyond(last));
+        return Err(cursor_not_issued(last));
     }
-    let next = page.letters.last().map_or(after, |entry| entry.cursor);
+    let next = page.entries.last().map_or(after, |entry| entry.cursor);
     // An empty page must not fix the partner's `dataschema` prefix.
-    let attributes = if page.letters.is_empty() {
+    let attributes = if page.entries.is_empty() {
         Attributes::default()
     } else {
-        let found = control::dataschema::attributes(&api.boxes.store, &api.agreements, &partner).await;
+        let found = control::dataschema::attributes(&api.mailboxes.store, &api.agreements, &partner).await;
         found.map_err(|error| Problem::unavailable(error.fault()))?
     };
-    let mut events = Vec::with_capacity(page.letters.len());
+    let mut events = Vec::with_capacity(page.entries.len());
     let (mut withheld, mut damaged) = (Vec::new(), Vec::new());
-    for entry in page.letters {
+    for entry in page.entries {
         if entry.body.is_empty() || entry.unauthorised || entry.is_outside_agreements(&api.agreements, &partner) {
             withheld.push(entry.cursor);
             damaged.extend(entry.body.is_empty().then_some(entry.cursor));
@@ -144,14 +144,14 @@ async fn acknowledge(
     let body = body.map_err(|rejection| Problem { status: rejection.status(), ..unreadable() })?;
     let without_bom = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
     let ack: Ack = serde_json::from_slice(without_bom).map_err(|_| unreadable())?;
-    match api.boxes.acknowledge(&partner, ack.cursor).await {
+    match api.mailboxes.acknowledge(&partner, ack.cursor).await {
         Ok(Acknowledged::UpTo(cursor)) => Ok(Json(json!({ "acknowledged": cursor })).into_response()),
-        Ok(Acknowledged::Beyond(last)) => Err(beyond(last)),
+        Ok(Acknowledged::Beyond(last)) => Err(cursor_not_issued(last)),
         Err(error) => Err(Problem::unavailable(error.fault())),
     }
 }
 
-fn beyond(last: i64) -> Problem {
+fn cursor_not_issued(last: i64) -> Problem {
     let fault = Fault::new(CURSOR_NOT_ISSUED, "this cursor was never issued").expected(format!("at most {last}"));
     Problem { status: StatusCode::CONFLICT, fault }
 }

@@ -54,7 +54,7 @@ pub use run::{KEY_HELD, OUT_OF_TIME};
 /// Media type of several events in one request.
 const BATCH_MEDIA_TYPE: &str = "application/cloudevents-batch+json";
 /// Largest body of a request with several events; one event alone may be larger.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BATCH_BYTES: usize = 1 << 20;
 
 /// The `Content-Type` of a call. It names the charset, because a servlet would otherwise read the body as Latin-1.
 pub fn content_type(media_type: &'static str) -> HeaderValue {
@@ -195,7 +195,7 @@ impl Target for Webhook {
         let mut bytes = 1;
         let fitting = deliveries.iter().take(self.batch).take_while(|delivery| {
             bytes += self.serialize(delivery).len() + 1;
-            bytes <= MOST_BYTES
+            bytes <= MAX_BATCH_BYTES
         });
         fitting.count()
     }

@@ -18,7 +18,7 @@ pub const OUT_OF_TIME: Code = Code::new(6011);
 
 /// The deadline and the outcomes so far of one webhook batch.
 pub(super) struct BatchRun {
-    until: Instant,
+    deadline: Instant,
     state: Mutex<Progress>,
 }
 
@@ -33,7 +33,7 @@ struct Progress {
 
 impl BatchRun {
     pub(super) fn new(limit: Duration) -> Self {
-        Self { until: Instant::now() + limit, state: Mutex::default() }
+        Self { deadline: Instant::now() + limit, state: Mutex::default() }
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, Progress> {
@@ -42,7 +42,7 @@ impl BatchRun {
 
     pub(super) fn may_send(&self, delivery: &Delivery) -> bool {
         let mut state = self.state();
-        if state.stopped.is_none() && Instant::now() > self.until {
+        if state.stopped.is_none() && Instant::now() > self.deadline {
             let fault = Fault::new(OUT_OF_TIME, "not sent: earlier deliveries used up the batch's time budget")
                 .hint("the partner is slow: raise `in_flight`, or use `batch = true`");
             state.stopped = Some(Outcome::Unavailable { fault, retry_after: Some(Duration::ZERO) });

@@ -36,9 +36,9 @@ impl Table {
         }
         let delta =
             builder.with_storage_options(options.storage.clone()).build().map_err(|error| Error::table(dataset, error))?;
-        let mut table = Self { dataset: dataset.to_owned(), delta, durable, end: None, limit: options.time_limit };
+        let mut table = Self { dataset: dataset.to_owned(), delta, durable, last_commit: None, timeout: options.time_limit };
         if !table.exists().await? {
-            table.refuse_files_without_log().await?;
+            table.check_no_files_without_log().await?;
             table.create(columns, options).await?;
         }
         table.refresh().await?;
@@ -63,7 +63,7 @@ impl Table {
 
     /// Fails if there are data files but no log. A new log would not list them, so the next sweep would delete the only copy
     /// of earlier versions and deletes.
-    async fn refuse_files_without_log(&self) -> Result<(), Error> {
+    async fn check_no_files_without_log(&self) -> Result<(), Error> {
         // Check the log last, because another process may have created and written to the table meanwhile.
         if !self.has_files().await? || self.exists().await? {
             return Ok(());

@@ -15,26 +15,26 @@ struct RetentionProperty {
     property: TableProperty,
     text: Option<String>,
     /// The value as the Delta library parses it.
-    read: Option<Duration>,
+    parsed: Option<Duration>,
 }
 
 impl RetentionProperty {
     /// Returns the value as Spark parses it, e.g. `365 days` or `INTERVAL 1 WEEK 3 DAYS`.
     fn intended_duration(&self) -> Option<Duration> {
         let text = self.text.as_ref()?.trim().to_lowercase();
-        humantime::parse_duration(text.trim_start_matches("interval").trim_start()).ok().or(self.read)
+        humantime::parse_duration(text.trim_start_matches("interval").trim_start()).ok().or(self.parsed)
     }
 
     /// Returns whether the library cannot parse the value or reads it as too short. It knows only one syntax and otherwise
     /// uses its default.
     fn is_misread(&self) -> bool {
-        self.text.is_some() && (self.read.is_none() || self.read < self.intended_duration())
+        self.text.is_some() && (self.parsed.is_none() || self.parsed < self.intended_duration())
     }
 
     /// Returns the property's new text, if it needs to change.
     fn change(&self, former: Duration, wanted: Duration, is_set: bool) -> Option<String> {
         if is_set || self.text == Some(interval(former)) {
-            return (self.read != Some(wanted)).then(|| interval(wanted));
+            return (self.parsed != Some(wanted)).then(|| interval(wanted));
         }
         // Use minutes, because the hub recognises its own values by the unit seconds.
         self.intended_duration()
@@ -68,7 +68,7 @@ impl Table {
     }
 
     /// Fails if the library would misread a retention property, so that nothing is deleted too early.
-    pub(crate) fn refuse_misread_retention(&self) -> Result<(), Error> {
+    pub(crate) fn check_retention_is_parsable(&self) -> Result<(), Error> {
         let Some(property) = self.retention_properties()?.into_iter().find(RetentionProperty::is_misread) else { return Ok(()) };
         let reason =
             format!("nothing is removed from it until `{}` is written like `interval 30 days`", property.property.as_ref());
@@ -82,7 +82,7 @@ impl Table {
             (TableProperty::LogRetentionDuration, config.log_retention_duration),
             (TableProperty::DeletedFileRetentionDuration, config.deleted_file_retention_duration),
         ];
-        Ok(both.map(|(property, read)| RetentionProperty { text: texts.get(property.as_ref()).cloned(), property, read }))
+        Ok(both.map(|(property, read)| RetentionProperty { text: texts.get(property.as_ref()).cloned(), property, parsed: read }))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use db::{Arg, Error, Store};
 
 /// Number of resends sorted at once. No index has this order, and sorting all open resends for every batch would be too slow.
-const AHEAD: usize = 10_000;
+const PREFETCH: usize = 10_000;
 
 /// A resend request: its ID and the ID of the original delivery.
 pub(super) struct ResendRequest {
@@ -33,13 +33,13 @@ impl ResendQueue {
             self.0.retain(|request| open.contains(request.id.as_str()));
             self.0.extend(rest);
         }
-        self.0 = soonest(store, partner, limit.max(AHEAD)).await?;
+        self.0 = load_open(store, partner, limit.max(PREFETCH)).await?;
         Ok(&self.0[..limit.min(self.0.len())])
     }
 }
 
 /// Loads up to `limit` open resends, ordered by request and then by original delivery order.
-async fn soonest(store: &Store, partner: &str, limit: usize) -> Result<Vec<ResendRequest>, Error> {
+async fn load_open(store: &Store, partner: &str, limit: usize) -> Result<Vec<ResendRequest>, Error> {
     // Join and sort only the requests within the limit, however many replays wait behind them.
     let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
                WHERE r.state = 'open' AND r.partner = $1 AND r.at <= (SELECT MAX(at) FROM \

@@ -15,13 +15,13 @@ use model::clock;
 use verification::files::{BatchFileName, DELIVERIES, DropBox, line::LineFormat, pack};
 
 /// Maximum number of uploads of a file that the partner reports as damaged.
-const TRIES: i64 = 5;
-const EVERY: Duration = Duration::from_secs(1);
+const MAX_UPLOADS: i64 = 5;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A partner's response to a file: acknowledged, received damaged, or rejected.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FileResponse {
-    Safe,
+    Acknowledged,
     Damaged,
     Refused,
 }
@@ -32,10 +32,10 @@ struct LeftoverResponses {
     /// Invalid responses, remembered so that each is logged only once.
     unusable: BTreeMap<String, String>,
     /// Processed responses that could not be removed, remembered so that each is applied only once.
-    taken: BTreeMap<String, String>,
+    processed: BTreeMap<String, String>,
     /// Files to upload again whose responses are already removed. They are kept here because nothing else would record them
     /// if the database fails.
-    owed: BTreeSet<String>,
+    to_reupload: BTreeSet<String>,
 }
 
 impl FileTarget {
@@ -52,7 +52,7 @@ impl FileTarget {
             if let Err(fault) = self.poll_responses(&mut leftovers, &cancel).await {
                 tracing::warn!(subscription = %self.partner, code = %fault.code, "cannot poll a partner's folder, will retry");
             }
-            clock::pause(EVERY, &cancel).await;
+            clock::pause(POLL_INTERVAL, &cancel).await;
         }
     }
 
@@ -64,14 +64,14 @@ impl FileTarget {
                 return Ok(());
             }
             // Skip an `.ACK` that was already processed. If removal keeps failing, each would cost two logins per poll.
-            if failed.is_some() && leftovers.taken.contains_key(&file) && file.to_ascii_uppercase().ends_with("ACK") {
+            if failed.is_some() && leftovers.processed.contains_key(&file) && file.to_ascii_uppercase().ends_with("ACK") {
                 continue;
             }
-            failed = self.take(&file, leftovers).await.err().or(failed);
+            failed = self.process_response(&file, leftovers).await.err().or(failed);
         }
-        while let Some(stem) = leftovers.owed.first() {
+        while let Some(stem) = leftovers.to_reupload.first() {
             self.schedule_reupload(stem).await.map_err(|error| error.fault())?;
-            leftovers.owed.pop_first();
+            leftovers.to_reupload.pop_first();
         }
         // Upload requested resends now, without waiting for the next delivery. A first upload is left to the lane, which
         // checks the agreement.
@@ -82,7 +82,7 @@ impl FileTarget {
     }
 
     /// Processes one file in `in`, if it is a response to one of the hub's delivery files.
-    async fn take(&self, file: &str, leftovers: &mut LeftoverResponses) -> Result<(), Fault> {
+    async fn process_response(&self, file: &str, leftovers: &mut LeftoverResponses) -> Result<(), Fault> {
         let Some((name, extension)) =
             BatchFileName::of(DELIVERIES, &self.partner, file).filter(|(_, extension)| extension != "RSP")
         else {
@@ -114,17 +114,17 @@ impl FileTarget {
                 return Ok(());
             }
         };
-        let is_processed = leftovers.taken.get(file) == Some(&digest);
+        let is_processed = leftovers.processed.get(file) == Some(&digest);
         if !is_processed {
-            self.settle(&stem, response).await.map_err(failed)?;
+            self.apply_response(&stem, response).await.map_err(failed)?;
             self.prove_if_void(&stem).await.map_err(failed)?;
-            leftovers.taken.insert(file.to_owned(), digest);
+            leftovers.processed.insert(file.to_owned(), digest);
         }
         self.files.remove(file, &bytes).await?;
-        leftovers.taken.remove(file);
+        leftovers.processed.remove(file);
         // A complaint about the next copy has identical bytes, and this may have been one. Prefer sending one copy too many.
         if is_processed && response == FileResponse::Damaged {
-            leftovers.owed.insert(stem);
+            leftovers.to_reupload.insert(stem);
         }
         Ok(())
     }
@@ -135,14 +135,14 @@ impl FileTarget {
         let bytes = pack::decode_bom(bytes);
         let details = pack::unpack(LineFormat::Csv, name, &bytes, |content, text| self.files.is_signed(content, text))?;
         if extension == "ACK" {
-            return Ok(FileResponse::Safe);
+            return Ok(FileResponse::Acknowledged);
         }
         Ok(if pack::was_damaged(LineFormat::Csv, &details)? { FileResponse::Damaged } else { FileResponse::Refused })
     }
 
-    async fn settle(&self, stem: &str, response: FileResponse) -> Result<(), Error> {
+    async fn apply_response(&self, stem: &str, response: FileResponse) -> Result<(), Error> {
         let store = &self.hub.store;
-        if response == FileResponse::Safe {
+        if response == FileResponse::Acknowledged {
             let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
             return store.write(sql, &[stem.into()]).await.map(|_| ());
         }
@@ -160,6 +160,6 @@ impl FileTarget {
     async fn schedule_reupload(&self, stem: &str) -> Result<bool, Error> {
         let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state IN ('PUT', 'MADE', 'REFUSED') \
                    AND tries > 0 AND tries < $2 AND body <> ''";
-        Ok(self.hub.store.write(sql, &[stem.into(), TRIES.into()]).await? == 1)
+        Ok(self.hub.store.write(sql, &[stem.into(), MAX_UPLOADS.into()]).await? == 1)
     }
 }

@@ -16,7 +16,7 @@ use model::{
 };
 
 /// Error code: a delivery file was voided, but may have arrived.
-const GIVEN_UP: Code = Code::new(6915);
+const VOIDED: Code = Code::new(6915);
 
 /// A pending ledger entry: event ID, system, book date, dataset and body. It has no personal data, so it is not encrypted.
 type PendingLedgerEntry = (String, String, String, String, Value);
@@ -64,7 +64,7 @@ impl FileTarget {
         let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
         tx.execute(sql, &args[..1]).await?;
         tx.commit().await?;
-        tracing::warn!(subscription = %self.partner, code = %GIVEN_UP, file = name, "voided a file that may have reached the partner");
+        tracing::warn!(subscription = %self.partner, code = %VOIDED, file = name, "voided a file that may have reached the partner");
         Ok(())
     }
 
@@ -89,7 +89,7 @@ impl FileTarget {
         }
         chain::append_shared(&self.hub.keys.ledger, &mut tx, "files", &entries).await?;
         tx.commit().await?;
-        tracing::error!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a voided file has reached the partner");
+        tracing::error!(subscription = %self.partner, code = %VOIDED, file = name, "a voided file has reached the partner");
         Ok(())
     }
 }

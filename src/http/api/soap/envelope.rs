@@ -9,7 +9,7 @@ use encoding_rs::GBK;
 use quick_xml::escape::escape;
 use serde_json::Value;
 
-use super::{MAX_MESSAGE_BYTES, MESSAGE, NAMESPACE, status};
+use super::{INVALID_MESSAGE, MAX_MESSAGE_BYTES, NAMESPACE, status};
 use crate::v1::guard::GZIP;
 use errors::Fault;
 use formats::xml::{self, XmlRules};
@@ -26,9 +26,9 @@ const HEAD: usize = 4096;
 pub(super) struct SoapDialect {
     gbk: bool,
     /// True for SOAP 1.2, false for 1.1.
-    newer: bool,
+    is_soap_12: bool,
     /// True if the envelope has the namespace of neither SOAP version.
-    foreign: bool,
+    is_unknown_version: bool,
 }
 
 /// A parsed SOAP request: the operation name, the authentication fields and the inner XML document.
@@ -74,8 +74,8 @@ impl SoapDialect {
         let is_soap_12 = head.contains(SOAP_12);
         Self {
             gbk: ["gbk", "gb2312", "gb18030"].iter().any(|name| named.contains(name)),
-            newer: is_soap_12,
-            foreign: !is_soap_12 && !head.contains(SOAP_11),
+            is_soap_12,
+            is_unknown_version: !is_soap_12 && !head.contains(SOAP_11),
         }
     }
 
@@ -86,21 +86,24 @@ impl SoapDialect {
     pub(super) fn read(self, bytes: &[u8]) -> Result<SoapRequest, (SoapFaultCode, Fault)> {
         let sender = |fault: Fault| (SoapFaultCode::Sender, fault);
         if bytes.starts_with(GZIP) {
-            return Err(sender(Fault::new(MESSAGE, "the message is compressed").hint("send it without gzip")));
+            return Err(sender(Fault::new(INVALID_MESSAGE, "the message is compressed").hint("send it without gzip")));
         }
         let charset = if self.gbk { "GB18030" } else { "UTF-8" };
         let options = [("rows", "Envelope/Body"), ("encoding", charset), ("declared", "ignore")];
         let table = toml::Table::from_iter(options.map(|(name, value)| (name.to_owned(), value.into())));
         let rules = XmlRules::new(&table).map_err(|_| sender(malformed_request()))?.with_size_limit(MAX_MESSAGE_BYTES as u64);
         let document = xml::document(bytes, &rules).map_err(sender)?;
-        if self.foreign {
-            let fault = Fault::new(MESSAGE, "the envelope has an unknown SOAP version").expected("SOAP 1.1 or 1.2");
+        if self.is_unknown_version {
+            let fault = Fault::new(INVALID_MESSAGE, "the envelope has an unknown SOAP version").expected("SOAP 1.1 or 1.2");
             return Err((SoapFaultCode::Version, fault));
         }
         let must_understand =
             |(name, value): (&String, &Value)| name.ends_with("@mustUnderstand") && matches!(value.as_str(), Some("1" | "true"));
         if document.header.iter().any(must_understand) {
-            return Err((SoapFaultCode::Header, Fault::new(MESSAGE, "a header marked `mustUnderstand` is not supported")));
+            return Err((
+                SoapFaultCode::Header,
+                Fault::new(INVALID_MESSAGE, "a header marked `mustUnderstand` is not supported"),
+            ));
         }
         let body = match document.rows.into_iter().next() {
             Some(Ok(body)) => body.data,
@@ -124,7 +127,7 @@ impl SoapDialect {
     }
 
     /// Builds the response of an operation, with `document` in a CDATA section.
-    pub(super) fn answer(self, operation: &str, document: &str) -> Response {
+    pub(super) fn response(self, operation: &str, document: &str) -> Response {
         // The document escapes every `>`, so it cannot close the CDATA section early.
         let inner = format!(
             "<m:{operation}Response xmlns:m=\"{NAMESPACE}\"><return><![CDATA[{}{document}]]></return></m:{operation}Response>",
@@ -137,7 +140,7 @@ impl SoapDialect {
         let (soap_11, soap_12) = fault_code.names();
         let (text, code) = (escape(super::detail(fault)), fault.code);
         let detail = format!("<m:code xmlns:m=\"{NAMESPACE}\">{code}</m:code>");
-        let inner = if self.newer {
+        let inner = if self.is_soap_12 {
             format!(
                 "<s:Fault><s:Code><s:Value>s:{soap_12}</s:Value></s:Code><s:Reason><s:Text xml:lang=\"en\">{code}: {text}</s:Text></s:Reason>\
                  <s:Detail>{detail}</s:Detail></s:Fault>"
@@ -147,7 +150,7 @@ impl SoapDialect {
                 "<s:Fault><faultcode>s:{soap_11}</faultcode><faultstring>{code}: {text}</faultstring><detail>{detail}</detail></s:Fault>"
             )
         };
-        self.message(status(fault_code, self.newer), &inner)
+        self.message(status(fault_code, self.is_soap_12), &inner)
     }
 
     fn declaration(self) -> String {
@@ -155,10 +158,10 @@ impl SoapDialect {
     }
 
     fn message(self, status: StatusCode, inner: &str) -> Response {
-        let namespace = if self.newer { SOAP_12 } else { SOAP_11 };
+        let namespace = if self.is_soap_12 { SOAP_12 } else { SOAP_11 };
         let text = format!("{}<s:Envelope xmlns:s=\"{namespace}\"><s:Body>{inner}</s:Body></s:Envelope>", self.declaration());
         let bytes = if self.gbk { GBK.encode(&text).0.into_owned() } else { text.into_bytes() };
-        let kind = match (self.newer, self.gbk) {
+        let kind = match (self.is_soap_12, self.gbk) {
             (true, true) => "application/soap+xml; charset=GBK",
             (true, false) => "application/soap+xml; charset=utf-8",
             (false, true) => "text/xml; charset=GBK",
@@ -172,7 +175,7 @@ impl SoapDialect {
 }
 
 fn malformed_request() -> Fault {
-    let fault = Fault::new(MESSAGE, "the message is not a valid request to this service");
+    let fault = Fault::new(INVALID_MESSAGE, "the message is not a valid request to this service");
     fault
         .expected("an operation with the string parameters `hospitalId`, `timestamp`, `sign` and `request`")
         .hint("GET /soap/medaid?wsdl describes them")
@@ -186,7 +189,7 @@ mod tests {
     use settlement::institution_api::InstitutionCall;
 
     /// A request as an Axis client writes it, with typed strings and an escaped document.
-    const WHOLE: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><soapenv:Envelope xmlns:soapenv=\"http://schemas.xmlsoap.org/soap/envelope/\" \
+    const AXIS_REQUEST: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><soapenv:Envelope xmlns:soapenv=\"http://schemas.xmlsoap.org/soap/envelope/\" \
         xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\"><soapenv:Body><ns1:settle xmlns:ns1=\"urn:civilhub:medaid\">\
         <hospitalId xsi:type=\"soapenc:string\">H1</hospitalId><timestamp xsi:type=\"xsd:string\">1</timestamp><sign>00</sign>\
         <request xsi:type=\"xsd:string\">&lt;request&gt;&lt;visitNo&gt;Z1&lt;/visitNo&gt;&lt;/request&gt;</request></ns1:settle></soapenv:Body></soapenv:Envelope>";
@@ -197,7 +200,7 @@ mod tests {
 
     #[test]
     fn parses_typed_string_parameters() {
-        let request = read(WHOLE.as_bytes()).unwrap();
+        let request = read(AXIS_REQUEST.as_bytes()).unwrap();
         assert_eq!((request.operation.as_str(), request.institution.as_str(), request.mac.as_str()), ("settle", "H1", "00"));
         assert_eq!(given(InstitutionCall::Settle, &request.payload).unwrap()["visit_no"], "Z1");
     }
@@ -209,13 +212,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn rejects_junk_and_one_wrong_byte_changes_at_most_one_field(junk in prop::collection::vec(any::<u8>(), 0..300), place in 0..WHOLE.len(), byte in any::<u8>()) {
+        fn rejects_junk_and_one_wrong_byte_changes_at_most_one_field(junk in prop::collection::vec(any::<u8>(), 0..300), place in 0..AXIS_REQUEST.len(), byte in any::<u8>()) {
             prop_assert!(read(&junk).is_err());
-            let mut message = WHOLE.as_bytes().to_vec();
+            let mut message = AXIS_REQUEST.as_bytes().to_vec();
             message[place] = byte;
             if let Ok(asked) = read(&message) {
                 let texts = |one: SoapRequest| [one.operation, one.institution, one.timestamp, one.mac, one.payload];
-                let (whole, fields) = (texts(read(WHOLE.as_bytes()).unwrap()), given(InstitutionCall::Settle, &asked.payload));
+                let (whole, fields) = (texts(read(AXIS_REQUEST.as_bytes()).unwrap()), given(InstitutionCall::Settle, &asked.payload));
                 let changed: Vec<bool> = texts(asked).iter().zip(&whole).map(|(now, before)| now != before).collect();
                 prop_assert!(changed.iter().filter(|is| **is).count() <= 1, "{changed:?}");
                 prop_assert!(changed[4] || fields.unwrap()["visit_no"] == "Z1");

@@ -35,9 +35,9 @@ use settlement::{
 use sources::http_push::body::{BodyError, read_limited};
 
 /// Error code: the SOAP message is not a valid request to this service.
-pub const MESSAGE: Code = Code::new(7226);
+pub const INVALID_MESSAGE: Code = Code::new(7226);
 /// Error code: authentication failed because of the hospital code, the source network or the MAC.
-pub const NOT_ADMITTED: Code = Code::new(7225);
+pub const AUTH_FAILED: Code = Code::new(7225);
 
 /// Maximum size of a SOAP message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
@@ -80,13 +80,13 @@ async fn handle_request(State(api): State<Api>, request: Request) -> Response {
     let caller = match sign::authenticate(&api, &soap_request, peer, certificate).await {
         Ok(caller) => caller,
         Err(Error::Refused(fault)) => return dialect.fault(SoapFaultCode::Sender, &fault),
-        Err(Error::Unknown(_)) => return dialect.answer(&soap_request.operation, &payload::document(&unknown_outcome())),
+        Err(Error::Unknown(_)) => return dialect.response(&soap_request.operation, &payload::document(&unknown_outcome())),
     };
-    if api.seats.check_key(&format!("{}:{}", caller.partner, caller.institution)).is_err() {
+    if api.institution_rates.check_key(&format!("{}:{}", caller.partner, caller.institution)).is_err() {
         return dialect.fault(SoapFaultCode::Receiver, &Fault::new(super::v1::problem::RATE.code, "too many requests"));
     }
     let result = call(&api, &caller, &soap_request.operation, &soap_request.payload).await;
-    dialect.answer(&soap_request.operation, &payload::document(&with_return_code(result)))
+    dialect.response(&soap_request.operation, &payload::document(&with_return_code(result)))
 }
 
 async fn call(api: &Api, caller: &Caller, operation: &str, payload: &str) -> Result<Value, Error> {
@@ -98,15 +98,15 @@ async fn call(api: &Api, caller: &Caller, operation: &str, payload: &str) -> Res
         let fault = Fault::new(NOT_ALLOWED.code, "the document names a different institution from the one that signed it");
         return Err(fault.at_pointer("/institution").hint("sign with the code and the secret of that institution").into());
     }
-    api.window.call(caller, call, &fields).await
+    api.settlement.call(caller, call, &fields).await
 }
 
 fn body_read_error(error: BodyError) -> Fault {
     match error {
         BodyError::TooLarge => {
-            Fault::new(MESSAGE, "the message is too large").expected(format!("at most {MAX_MESSAGE_BYTES} bytes"))
+            Fault::new(INVALID_MESSAGE, "the message is too large").expected(format!("at most {MAX_MESSAGE_BYTES} bytes"))
         }
-        BodyError::BrokenOff => Fault::new(MESSAGE, "the message is incomplete").hint("send it again"),
+        BodyError::Interrupted => Fault::new(INVALID_MESSAGE, "the message is incomplete").hint("send it again"),
     }
 }
 

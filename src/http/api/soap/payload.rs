@@ -4,7 +4,7 @@
 use quick_xml::escape::escape;
 use serde_json::{Map, Value};
 
-use super::MESSAGE;
+use super::INVALID_MESSAGE;
 use errors::Fault;
 use formats::xml::{self, XmlRules};
 use model::china::{amount_units::is_other_than_yuan, date, money};
@@ -73,8 +73,10 @@ pub(super) fn given(call: InstitutionCall, payload: &str) -> Result<Map<String, 
 }
 
 fn request(payload: &str) -> Result<Map<String, Value>, Fault> {
-    let shape =
-        || Fault::new(MESSAGE, "the payload is not a valid document for this service").expected("XML with the root `request`");
+    let shape = || {
+        Fault::new(INVALID_MESSAGE, "the payload is not a valid document for this service")
+            .expected("XML with the root `request`")
+    };
     let lists = toml::Value::Array(vec!["line".into()]);
     let table = toml::Table::from_iter([("rows".to_owned(), "request".into()), ("lists".to_owned(), lists)]);
     let rules = XmlRules::new(&table).map_err(|_| shape())?.already_decoded();

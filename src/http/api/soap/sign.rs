@@ -9,7 +9,7 @@ use sha2::Sha256;
 use subtle::{Choice, ConstantTimeEq};
 use time::{PrimitiveDateTime, macros::format_description};
 
-use super::{Api, NOT_ADMITTED, envelope::SoapRequest};
+use super::{AUTH_FAILED, Api, envelope::SoapRequest};
 use crate::v1::aid::{may_settle, settlement_caller};
 use errors::Fault;
 use model::{agreements::network::Network, clock};
@@ -36,7 +36,7 @@ pub(super) async fn authenticate(
     if site.as_ref().is_some_and(|site| site.secrets.is_empty()) {
         return Err(db::sealed::decryption_error().into());
     }
-    let rejection = |message: &'static str| Fault::new(NOT_ADMITTED, message);
+    let rejection = |message: &'static str| Fault::new(AUTH_FAILED, message);
     let Some(site) = site.filter(|site| mac_matches(site, request)) else {
         let fault = rejection("the hospital is not registered, or its signature is wrong").at_column("sign");
         let expected = "hexadecimal HMAC-SHA256 over hospitalId, operation, timestamp and request, joined with line feeds";
@@ -124,7 +124,7 @@ mod tests {
         }
     }
 
-    fn asked(mac: Vec<u8>, payload: &str) -> SoapRequest {
+    fn request(mac: Vec<u8>, payload: &str) -> SoapRequest {
         let (operation, timestamp) = ("settle".to_owned(), "20170703090000".to_owned());
         SoapRequest { operation, institution: "H".into(), timestamp, mac: hex::encode(mac), payload: payload.to_owned() }
     }
@@ -134,12 +134,12 @@ mod tests {
         let text = "H\nsettle\n20170703090000\n<a>张\n</a>";
         for bytes in [text.as_bytes().to_vec(), GBK.encode(text).0.into_owned()] {
             for secret in ["old", "new"] {
-                assert!(mac_matches(&site(&["new", "old"]), &asked(mac(secret, &bytes), "<a>张\r\n</a>")));
+                assert!(mac_matches(&site(&["new", "old"]), &request(mac(secret, &bytes), "<a>张\r\n</a>")));
             }
-            assert!(!mac_matches(&site(&["new"]), &asked(mac("old", &bytes), "<a>张\n</a>")));
-            assert!(!mac_matches(&site(&["new"]), &asked(mac("new", &bytes), "<a>李\n</a>")));
+            assert!(!mac_matches(&site(&["new"]), &request(mac("old", &bytes), "<a>张\n</a>")));
+            assert!(!mac_matches(&site(&["new"]), &request(mac("new", &bytes), "<a>李\n</a>")));
         }
-        assert!(!mac_matches(&site(&[]), &asked(Vec::new(), "")));
+        assert!(!mac_matches(&site(&[]), &request(Vec::new(), "")));
     }
 
     #[test]

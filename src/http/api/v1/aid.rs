@@ -46,19 +46,19 @@ type PathParams = Option<Path<BTreeMap<String, String>>>;
 
 fn post_for(call: InstitutionCall) -> MethodRouter<Api> {
     post(move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: PathParams, bytes: Bytes| async move {
-        answer(&api, &caller, call, names, parse_body(&bytes)).await
+        handle(&api, &caller, call, names, parse_body(&bytes)).await
     })
 }
 
 fn get_for(call: InstitutionCall) -> MethodRouter<Api> {
     get(
         move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: PathParams, RawQuery(query): RawQuery| async move {
-            answer(&api, &caller, call, names, parameters(call, query.as_deref())).await
+            handle(&api, &caller, call, names, parameters(call, query.as_deref())).await
         },
     )
 }
 
-async fn answer(
+async fn handle(
     api: &Api,
     caller: &Caller,
     call: InstitutionCall,
@@ -71,7 +71,7 @@ async fn answer(
         fields.insert(field(call, &name).to_owned(), Value::String(value));
     }
     let site = resolve_institution(api, caller, &mut fields)?;
-    let answer = api.window.call(&site, call, &fields).await.map_err(|error| match error {
+    let answer = api.settlement.call(&site, call, &fields).await.map_err(|error| match error {
         // The cursor is the only input that this listing can reject.
         Error::Refused(_) if call == InstitutionCall::Statements => page::invalid_parameter("after"),
         error => to_problem(error),
@@ -99,7 +99,7 @@ pub(super) fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(),
 pub(super) async fn check_not_reversed(api: &Api, stored: &[u8]) -> Result<(), Problem> {
     let stored: Value = serde_json::from_slice(stored).unwrap_or_default();
     let Some(key) = stored["idem_key"].as_str() else { return Ok(()) };
-    Box::pin(api.window.desk.ensure_not_reversed(key)).await.map_err(to_problem)
+    Box::pin(api.settlement.settlements.ensure_not_reversed(key)).await.map_err(to_problem)
 }
 
 /// Checks that a visit is still in the state that the `stored` response reports. A visit can be cancelled and registered again
@@ -108,7 +108,7 @@ pub(super) async fn check_visit_unchanged(api: &Api, caller: &Caller, bytes: &[u
     let stored: Value = serde_json::from_slice(stored).unwrap_or_default();
     let mut fields = parse_body(bytes)?;
     let Ok(site) = resolve_institution(api, caller, &mut fields) else { return Ok(()) };
-    if Box::pin(api.window.is_response_current(&site, &fields, &stored)).await.map_err(to_problem)? {
+    if Box::pin(api.settlement.is_response_current(&site, &fields, &stored)).await.map_err(to_problem)? {
         return Ok(());
     }
     Err(Problem::from(CONFLICT).detail("the visit has since been cancelled or registered: retry with a new Idempotency-Key"))
@@ -145,7 +145,9 @@ fn resolve_institution(api: &Api, caller: &Caller, fields: &mut Map<String, Valu
         (None, [one]) => Some(*one),
         (None, []) => None,
         (None, _) => {
-            return Err(Problem::from(INVALID).at("/institution").detail("specify which of your institutions the request is for"));
+            return Err(Problem::from(INVALID)
+                .at("/institution")
+                .detail("specify which of your institutions the request is for"));
         }
     };
     let institution =

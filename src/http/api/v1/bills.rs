@@ -51,7 +51,7 @@ struct BillCsv {
     api: Api,
     head: &'static str,
     receipts: Receipts,
-    most: usize,
+    max_deliveries: usize,
     open: Option<undelivered::UndeliveredCsv>,
     /// Number of deliveries read so far. `bytes` and `digests` are running values too.
     deliveries: usize,
@@ -67,7 +67,7 @@ impl BillCsv {
             api: api.clone(),
             head: "delivery_id,delivered_at,receipt\n",
             receipts,
-            most: deliveries,
+            max_deliveries: deliveries,
             open: open.then(|| undelivered::UndeliveredCsv::new(partner, start, end.min(made_at + 1))),
             deliveries: 0,
             bytes: 0,
@@ -94,17 +94,17 @@ impl BillCsv {
     }
 
     async fn delivered(&mut self) -> Result<Option<String>, Problem> {
-        if self.deliveries == self.most {
+        if self.deliveries == self.max_deliveries {
             return Ok(None);
         }
         let Some(mut rows) = self.receipts.read().await? else { return Ok(None) };
-        rows.truncate(self.most - self.deliveries);
+        rows.truncate(self.max_deliveries - self.deliveries);
         self.deliveries += rows.len();
         let mut text = String::new();
         for row in &rows {
             // A receipt is free text from the hub or the partner's server. Commas and quotes in it must not shift the
             // columns.
-            let receipt = row.word.replace(|one: char| one == '"' || one.is_control(), " ");
+            let receipt = row.ack.replace(|one: char| one == '"' || one.is_control(), " ");
             // Prevent formula injection when the bill is opened in a spreadsheet.
             let receipt = receipt.trim_start_matches(['=', '+', '-', '@', ' ']);
             text.push_str(&format!("{},{},\"{receipt}\"\n", row.delivery, format_time(row.at).unwrap_or_default()));

@@ -22,7 +22,7 @@ const COLUMNS: &str = "SELECT receipt.delivery_id, receipt.at, receipt.receipt, 
                        LEFT JOIN partner_sent ON partner_sent.delivery_id = receipt.delivery_id";
 const PAGE: &str = "WHERE receipt.subscription = $1 AND (receipt.at, receipt.delivery_id) > ($2, $3) AND receipt.at < $4 \
                     ORDER BY receipt.at, receipt.delivery_id LIMIT $5";
-const EARLIER: &str = "SELECT r.id FROM partner_resend r WHERE r.id = $1";
+const EARLIER_RESENDS: &str = "SELECT r.id FROM partner_resend r WHERE r.id = $1";
 
 /// Handles `GET /v1/deliveries`: lists completed deliveries, oldest first, or undelivered ones if `state` is given.
 pub async fn list(
@@ -104,7 +104,7 @@ pub async fn resend(
     Path(id): Path<String>,
     Extension(request): Extension<IdempotentRequest>,
 ) -> Result<Response, Problem> {
-    let resend = request.resend_id(&api.hub.store, "rs", EARLIER, &[]).await?;
+    let resend = request.resend_id(&api.hub.store, "rs", EARLIER_RESENDS, &[]).await?;
     let accepted =
         |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
     let Some(row) = receipt(&api, &caller, &id).await? else {
@@ -144,7 +144,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = db::Store::scratch(dir.path()).await.unwrap();
         let request = IdempotentRequest::new("bank", "resend-1", "/v1/deliveries/1/resend", b"");
-        let id = async || request.resend_id(&store, "rs", EARLIER, &[]).await.unwrap();
+        let id = async || request.resend_id(&store, "rs", EARLIER_RESENDS, &[]).await.unwrap();
         for days in [5, 2] {
             let first = id().await;
             let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ($1, 'bank', '1', 'sent', $2)";

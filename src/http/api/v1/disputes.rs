@@ -84,7 +84,7 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
     let claim = Claim { pointer: request.pointer, problem: request.problem, proposed: request.proposed };
     let hub = &api.hub;
     let (who, days) = (Disputant::Partner(caller.partner.clone()), hub.config.exchange.dispute_workdays);
-    let Opened { id, fresh } = open::open(&hub.disputes(), &hub.agreements, &who, &target, &claim, days).await?;
+    let Opened { id, created: fresh } = open::open(&hub.disputes(), &hub.agreements, &who, &target, &claim, days).await?;
     let response = detail_json(&api, &caller, &list::find(&hub.store, &id).await?).await?;
     let status = if fresh { StatusCode::CREATED } else { StatusCode::OK };
     Ok((status, Json(response)).into_response())

@@ -122,7 +122,7 @@ pub async fn create(
         return Err(Problem::from(INVALID).at("/url").detail(fault.message));
     }
     let id = request.id("ep");
-    let sealed = api.hub.keys.seal(fresh_secret()?.as_bytes());
+    let sealed = api.hub.keys.seal(new_secret()?.as_bytes());
     // A partner has one registered URL at a time. The new one replaces the previous one.
     let mut tx = api.hub.store.begin().await?;
     tx.lock_named(&format!("endpoints of {}", caller.partner)).await?;
@@ -149,7 +149,7 @@ async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
     rows.into_iter().next().ok_or_else(|| NOT_FOUND.into())
 }
 
-fn fresh_secret() -> Result<String, Problem> {
+fn new_secret() -> Result<String, Problem> {
     let mut seed = [0_u8; 32];
     SysRng.try_fill_bytes(&mut seed).map_err(|_| Problem::from(UNAVAILABLE))?;
     Ok(format!("whsk_{}", STANDARD.encode(seed)))
@@ -170,7 +170,7 @@ pub async fn rotate(
     let row = find(&api, &caller, &id).await?;
     let (secret, next) = (row.text(3), row.text(4));
     let (secret, next) =
-        if next.is_empty() { (secret, api.hub.keys.seal(fresh_secret()?.as_bytes())) } else { (next, String::new()) };
+        if next.is_empty() { (secret, api.hub.keys.seal(new_secret()?.as_bytes())) } else { (next, String::new()) };
     let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2 \
                RETURNING id, url, state, secret, next_secret";
     let mut tx = api.hub.store.begin().await?;
@@ -235,8 +235,8 @@ pub async fn replay(
         find(&api, &caller, &id).await?;
     }
     let range: Range = body(&bytes)?;
-    let from = page::moment(&range.from).ok_or_else(|| Problem::from(INVALID).at("/from"))?;
-    let to = page::moment(&range.to).ok_or_else(|| Problem::from(INVALID).at("/to"))?;
+    let from = page::parse_time(&range.from).ok_or_else(|| Problem::from(INVALID).at("/from"))?;
+    let to = page::parse_time(&range.to).ok_or_else(|| Problem::from(INVALID).at("/to"))?;
     if to < from {
         return Err(Problem::from(INVALID).at("/to").detail("`to` is before `from`"));
     }

@@ -33,10 +33,10 @@ pub async fn list(
     if let Some(last) = found.beyond {
         return Err(unknown_cursor("/query/after", last));
     }
-    let next = found.letters.last().map_or(after, |entry| entry.cursor);
+    let next = found.entries.last().map_or(after, |entry| entry.cursor);
     // An empty page must not fix the partner's `dataschema` prefix.
-    let attributes = if found.letters.is_empty() { Attributes::default() } else { api.hub.attributes(&caller.partner).await? };
-    let events: Vec<Value> = found.letters.iter().map(|entry| entry_json(&api, &caller, &attributes, entry)).collect();
+    let attributes = if found.entries.is_empty() { Attributes::default() } else { api.hub.attributes(&caller.partner).await? };
+    let events: Vec<Value> = found.entries.iter().map(|entry| entry_json(&api, &caller, &attributes, entry)).collect();
     let response = json!({ "events": events, "next": next, "more": found.more });
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(response)).into_response())
 }

@@ -174,7 +174,7 @@ fn check_certificate(api: &Api, parts: &Parts, caller: &Caller) -> Result<(), Pr
 
 fn check_rate_limit(api: &Api, caller: &Caller) -> Result<(), Problem> {
     let checked = match (caller.institution_code(), api.rates.get(&caller.partner)) {
-        (Some(_), _) => api.seats.check_key(&caller.partner),
+        (Some(_), _) => api.institution_rates.check_key(&caller.partner),
         (None, Some(limiter)) => limiter.check(),
         (None, None) => return Ok(()),
     };

@@ -38,7 +38,7 @@ pub struct IdempotentRequest {
     key: String,
     request: String,
     /// Milliseconds after which an unfinished attempt counts as abandoned.
-    patience: i64,
+    abandoned_after_ms: i64,
 }
 
 impl IdempotentRequest {
@@ -49,12 +49,7 @@ impl IdempotentRequest {
         hash.update(body);
         let abandoned_after_ms =
             if target.starts_with("/v1/aid/settlements") { SETTLEMENT_ABANDONED_AFTER_MS } else { ABANDONED_AFTER_MS };
-        Self {
-            partner: partner.to_owned(),
-            key: key.to_owned(),
-            request: hex::encode(hash.finalize()),
-            patience: abandoned_after_ms,
-        }
+        Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()), abandoned_after_ms }
     }
 
     /// Derives a resource ID from the request, so that a retry creates the same resource. The content is included because the
@@ -160,7 +155,7 @@ pub async fn begin(api: &Api, idempotent: &IdempotentRequest) -> Result<Option<S
         key.as_str().into(),
         request.as_str().into(),
         now.into(),
-        (now - idempotent.patience).into(),
+        (now - idempotent.abandoned_after_ms).into(),
         former.into(),
     ];
     // Claim the key if it is free, or if an earlier attempt of the same request was abandoned.

@@ -86,7 +86,7 @@ kinds! {
     BROKEN = server::cancel_safe::BROKEN, INTERNAL_SERVER_ERROR false "the hub had an internal error" "平台内部错误" "the request may have taken effect: read the resource before you retry with another Idempotency-Key, and notify \
          the department" "请求可能已执行：改用新的 Idempotency-Key 重发前请先读取该资源，并告知主管部门";
     /// A person lookup is incomplete or invalid.
-    QUESTION = lookup::UNUSABLE, UNPROCESSABLE_ENTITY false "the lookup request is invalid" "查询条件无效" "pointer names the field" "pointer 指明有误的字段";
+    QUESTION = lookup::INVALID_REQUEST, UNPROCESSABLE_ENTITY false "the lookup request is invalid" "查询条件无效" "pointer names the field" "pointer 指明有误的字段";
     /// No agreement permits lookups in this dataset.
     NOT_ASKABLE = lookup::NO_AGREEMENT, FORBIDDEN false "no agreement in force permits lookups in this dataset" "没有可按需查询该数据集的有效协议" "GET /v1/meta/allowed lists your agreements: one with `when` = `requested` is needed" "GET /v1/meta/allowed 列出贵方协议；需要 when 为 requested 的协议";
     /// The daily lookup quota is used up.

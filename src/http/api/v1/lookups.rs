@@ -16,7 +16,7 @@ use super::{
     problem::{ASKED_OFTEN, CONFLICT, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
 };
 use errors::Fault;
-use lookup::{LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, TOO_MANY, UNUSABLE};
+use lookup::{INVALID_REQUEST, LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, TOO_MANY};
 use model::clock;
 
 /// Handles `POST /v1/queries/{dataset}`: runs a lookup.
@@ -65,7 +65,7 @@ async fn records(api: &Api, caller: &Caller, answer: &LookupResponse) -> Result<
 
 fn to_problem(lookup_error: LookupError) -> Problem {
     let fault = match lookup_error {
-        LookupError::Asked(fault) => fault,
+        LookupError::Rejected(fault) => fault,
         LookupError::Store(error) => return error.into(),
     };
     let at = |problem: Problem, fault: &Fault| match &fault.place.pointer {
@@ -73,7 +73,7 @@ fn to_problem(lookup_error: LookupError) -> Problem {
         None => problem,
     };
     match fault.code {
-        UNUSABLE => at(QUESTION.into(), &fault).detail(fault.expected.unwrap_or(fault.message)),
+        INVALID_REQUEST => at(QUESTION.into(), &fault).detail(fault.expected.unwrap_or(fault.message)),
         NO_AGREEMENT => NOT_ASKABLE.into(),
         TOO_MANY => Problem::from(ASKED_OFTEN).retry_after(until_tomorrow()),
         _ => at(NOT_ALLOWED.into(), &fault).detail(format!("{}: {}", fault.code, fault.message)),

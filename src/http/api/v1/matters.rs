@@ -45,7 +45,7 @@ pub(super) fn to_problem(fault: Fault) -> Problem {
 }
 
 /// Builds the JSON of a service request for its department, with the result and the steps allowed next.
-fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
+fn matter_json(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
     let service = api.hub.services();
     let mut view = partner_view::shown_to(&service, &caller.partner, matter).ok_or(NOT_FOUND)?;
     view["result"] = partner_view::result_for(&service, &caller.partner, matter)?.unwrap_or_default();
@@ -79,7 +79,7 @@ pub async fn show(
     if matter.partner != caller.partner {
         return Err(NOT_FOUND.into());
     }
-    Ok(Json(shown(&api, &caller, &matter)?).into_response())
+    Ok(Json(matter_json(&api, &caller, &matter)?).into_response())
 }
 
 #[derive(Deserialize)]
@@ -115,8 +115,11 @@ pub async fn step(
     // A future-dated step would make every later step look stale.
     let latest = clock::millis() + MAX_CLOCK_AHEAD_MS;
     let wrong = || Problem::from(INVALID).at("/at").detail("a time in the past, with its zone: 2017-07-03T09:00:00+08:00");
-    let at =
-        request.at.map(|text| page::moment(&text).filter(|at| *at <= latest).ok_or_else(wrong)).transpose()?.unwrap_or_default();
+    let at = request
+        .at
+        .map(|text| page::parse_time(&text).filter(|at| *at <= latest).ok_or_else(wrong))
+        .transpose()?
+        .unwrap_or_default();
     let StepResult { decision, document_no } = request.result;
     let input = StepInput { step: request.step, at, reason: request.reason, dept: request.dept, decision, document_no, score: 0 };
     let who = MatterActor::Department(caller.partner.clone());
@@ -127,7 +130,7 @@ pub async fn step(
     let done = act(&api.hub.services(), &id, &who, &input).await.map_err(to_problem)?;
     // A department may no longer see a service request that it has returned.
     let mut response = if done.matter.partner == caller.partner {
-        shown(&api, &caller, &done.matter)?
+        matter_json(&api, &caller, &done.matter)?
     } else {
         json!({ "id": done.matter.id, "status": "RETURNED" })
     };

@@ -51,11 +51,11 @@ pub struct Api {
     pub hub: Arc<Hub>,
     rates: Arc<BTreeMap<String, Limiter>>,
     /// Rate limiter for the institutions that share a partner's agreements.
-    pub(crate) seats: Arc<DefaultKeyedRateLimiter<String>>,
+    pub(crate) institution_rates: Arc<DefaultKeyedRateLimiter<String>>,
     /// The person index used for partner lookups.
     persons: Option<Arc<StoreIndex>>,
     /// The settlement API. It has no policy while the medical assistance policy file is invalid.
-    pub(crate) window: InstitutionApi,
+    pub(crate) settlement: InstitutionApi,
 }
 
 /// The authenticated caller: the holder and serial number of the signing key.
@@ -84,7 +84,7 @@ fn slug(holder: &str) -> &str {
 
 /// Builds the medical assistance settlement API. It uses the latency-sensitive database handle, because callers wait for its
 /// responses.
-fn window(hub: &Hub) -> InstitutionApi {
+fn settlement_api(hub: &Hub) -> InstitutionApi {
     let policy = hub.policies.aid.as_ref().inspect_err(|error| {
         tracing::error!(%error, "settlement is disabled: the medical assistance policy is invalid");
     });
@@ -103,7 +103,13 @@ pub fn routes(hub: Arc<Hub>) -> Router {
     let partners = hub.agreements.partners().iter();
     let rates = partners.map(|partner| (partner.slug.clone(), guard::limiter(partner.requests_per_second))).collect();
     let persons = hub.policies.index(&hub.store, &hub.keys).ok().map(Arc::new);
-    let api = Api { window: window(&hub), persons, seats: Arc::new(guard::institution_limiter()), rates: Arc::new(rates), hub };
+    let api = Api {
+        settlement: settlement_api(&hub),
+        persons,
+        institution_rates: Arc::new(guard::institution_limiter()),
+        rates: Arc::new(rates),
+        hub,
+    };
     let open = Router::new()
         .route("/v1/openapi.json", get(openapi::json))
         .route("/v1/docs", get(openapi::page))

@@ -192,14 +192,14 @@ pub(super) fn limit(text: &str) -> Result<u32, Problem> {
 const MAX_TIME_MS: i64 = 253_402_271_999_000;
 
 /// Parses an RFC 3339 timestamp into Unix milliseconds.
-pub fn moment(text: &str) -> Option<i64> {
+pub fn parse_time(text: &str) -> Option<i64> {
     let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
     Some(model::clock::millis_of(moment).min(MAX_TIME_MS))
 }
 
 /// Like [`parse_time`], but tolerates an unescaped `+` in `+08:00`, which query decoding turns into a space.
 pub(super) fn parse_query_time(text: &str) -> Option<i64> {
-    moment(text).or_else(|| text.rsplit_once(' ').and_then(|(time, zone)| moment(&format!("{time}+{zone}"))))
+    parse_time(text).or_else(|| text.rsplit_once(' ').and_then(|(time, zone)| parse_time(&format!("{time}+{zone}"))))
 }
 
 /// Encodes the cursor that continues after the entry with this time and ID.
@@ -226,8 +226,8 @@ mod tests {
 
     #[test]
     fn latest_accepted_time_can_be_formatted() {
-        let last = moment("9999-12-31T23:59:59Z").unwrap();
+        let last = parse_time("9999-12-31T23:59:59Z").unwrap();
         let shown = model::clock::rfc3339_of(last);
-        assert_eq!((shown.as_str(), moment(&shown)), ("9999-12-31T23:59:59+08:00", Some(last)));
+        assert_eq!((shown.as_str(), parse_time(&shown)), ("9999-12-31T23:59:59+08:00", Some(last)));
     }
 }

@@ -20,12 +20,12 @@ pub struct Problem {
     detail: Option<String>,
     retry_after: Option<u64>,
     /// The signature base that the hub verified, shown on a signature mismatch.
-    checked: Option<String>,
+    signature_base: Option<String>,
 }
 
 impl From<&'static ProblemKind> for Problem {
     fn from(kind: &'static ProblemKind) -> Self {
-        Self { kind, pointer: None, detail: None, retry_after: kind.retryable.then_some(1), checked: None }
+        Self { kind, pointer: None, detail: None, retry_after: kind.retryable.then_some(1), signature_base: None }
     }
 }
 
@@ -44,7 +44,7 @@ impl Problem {
     /// Attaches the signature base that the caller should have signed. It is safe to show, because it is built from the
     /// request alone.
     pub fn with_signature_base(mut self, base: Option<String>) -> Self {
-        self.checked = base;
+        self.signature_base = base;
         self
     }
 
@@ -69,7 +69,7 @@ impl Problem {
             "retryable": kind.retryable,
             "trace_id": trace,
         });
-        if let Some(base) = &self.checked {
+        if let Some(base) = &self.signature_base {
             body["signature_base"] = base.as_str().into();
         }
         body

@@ -32,21 +32,21 @@ pub async fn open(
         return Err(Problem::from(PARAMETER).at("/query").detail("unknown parameter; known: after and limit"));
     }
     let books = api.hub.books();
-    let source = books.roll.of_partner(&caller.partner).ok_or_else(|| Problem::from(NOT_ALLOWED).detail(NO_PROVIDER))?;
+    let source = books.providers.of_partner(&caller.partner).ok_or_else(|| Problem::from(NOT_ALLOWED).detail(NOT_A_PROVIDER))?;
     let (at, number) = page.after.unwrap_or((0, String::new()));
     let found = outstanding::list(&books, source.code(), (at, &number), i64::from(page.limit) + 1).await?;
     let (shown, next) = page::split_page(&found, page.limit, |last| page::cursor(last.due_at, &last.number));
-    let queries: Vec<&Value> = shown.iter().map(|one| &one.shown).collect();
+    let queries: Vec<&Value> = shown.iter().map(|one| &one.json).collect();
     Ok(Json(json!({ "queries": queries, "next": next })).into_response())
 }
 
-pub(super) const NO_PROVIDER: &str = "only data providers can answer queries";
+pub(super) const NOT_A_PROVIDER: &str = "only data providers can answer queries";
 
 /// Resends the open query `id` to the calling provider. Returns false if there is no such query. `resend` is the ID of the
 /// resend order, which identifies the new copy.
 pub(super) async fn resend_query(api: &Api, caller: &Caller, id: &str, resend: &str) -> Result<bool, Problem> {
     let books = api.hub.books();
-    let Some(source) = books.roll.of_partner(&caller.partner) else { return Ok(false) };
+    let Some(source) = books.providers.of_partner(&caller.partner) else { return Ok(false) };
     let outcome = outstanding::resend(&books, &api.hub.agreements, source.code(), id, query_transport(api, source)).await?;
     let event = match outcome {
         ResendOutcome::None => return Ok(false),

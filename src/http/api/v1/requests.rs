@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{
     Api, Caller, body, format_time, page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
-    queries::NO_PROVIDER,
+    queries::NOT_A_PROVIDER,
     strict,
 };
 use errors::Fault;
@@ -42,7 +42,7 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
             Ok((StatusCode::ACCEPTED, Json(json!({ "request_no": request_no, "state": "OPEN", "queries": queries })))
                 .into_response())
         }
-        Ok(RequestOutcome::Known { request_no }) => {
+        Ok(RequestOutcome::Duplicate { request_no }) => {
             Ok((StatusCode::ACCEPTED, Json(json!({ "request_no": request_no, "state": "KNOWN" }))).into_response())
         }
         Ok(RequestOutcome::Refused { fault, .. }) if fault.code == OTHER_REQUEST => {
@@ -170,12 +170,12 @@ pub async fn appeal(
 /// Handles `POST /v1/answers`: accepts a provider's answer to a query.
 pub async fn answer(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
     let books = api.hub.books();
-    let source = books.roll.of_partner(&caller.partner).ok_or_else(|| Problem::from(NOT_ALLOWED).detail(NO_PROVIDER))?;
+    let source = books.providers.of_partner(&caller.partner).ok_or_else(|| Problem::from(NOT_ALLOWED).detail(NOT_A_PROVIDER))?;
     let value = strict(&bytes)?;
     let state = match answer::accept_answer(&books, source.code(), &value).await? {
         AnswerOutcome::New { .. } => "ANSWERED",
         AnswerOutcome::Corrected { .. } => "CORRECTED",
-        AnswerOutcome::Known => "KNOWN",
+        AnswerOutcome::Duplicate => "KNOWN",
         AnswerOutcome::Refused(fault) => {
             let expected = fault.expected.map(|expected| format!("; expected {expected}")).unwrap_or_default();
             let detail = format!("{}: {}{expected}", fault.code, fault.message);

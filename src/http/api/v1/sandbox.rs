@@ -33,7 +33,7 @@ struct Trigger {
     manner: Option<String>,
 }
 
-fn wrong(pointer: &'static str) -> impl Fn(Fault) -> Problem {
+fn invalid_at(pointer: &'static str) -> impl Fn(Fault) -> Problem {
     move |fault| {
         let expected = fault.expected.map(|expected| format!(": {expected}")).unwrap_or_default();
         Problem::from(INVALID).at(pointer).detail(format!("{}: {}{expected}", fault.code, fault.message))
@@ -56,10 +56,10 @@ pub async fn trigger(
     let name = request.id("tr");
     let response: Value = match trigger {
         Trigger { event: Some(dataset), outcome: None, forward: None, bank: None, manner: None } => {
-            sandbox::trigger_event(&api.hub, &caller.partner, &dataset, &name).await.map_err(wrong("/event"))?
+            sandbox::trigger_event(&api.hub, &caller.partner, &dataset, &name).await.map_err(invalid_at("/event"))?
         }
         Trigger { event: None, outcome: Some(outcome), forward: None, bank: None, manner: None } => {
-            let queries = sandbox::verify(&api.hub, &outcome, &name, &caller.partner).await.map_err(wrong("/outcome"))?;
+            let queries = sandbox::verify(&api.hub, &outcome, &name, &caller.partner).await.map_err(invalid_at("/outcome"))?;
             json!({ "request_no": name, "queries": queries })
         }
         Trigger { event: None, outcome: None, forward: Some(by), bank: None, manner: None } => {
@@ -69,7 +69,7 @@ pub async fn trigger(
             json!({ "now": clock::rfc3339(clock::now()) })
         }
         Trigger { event: None, outcome: None, forward: None, bank: Some(bank), manner: Some(manner) } => {
-            sandbox.behave(&bank, &manner).map_err(wrong("/bank"))?;
+            sandbox.behave(&bank, &manner).map_err(invalid_at("/bank"))?;
             json!({ "bank": bank, "manner": manner })
         }
         _ => return Err(Problem::from(INVALID).detail("give one of `event`, `outcome`, `forward`, or `bank` with `manner`")),

@@ -55,7 +55,7 @@ fn normalize_request(request: &mut Map<String, Value>) {
         drop_nulls(material);
         // A time that is already in China time is kept as written, because the event ID is derived from it.
         let other_zone = material.get("received_at").and_then(Value::as_str).filter(|time| !time.ends_with("+08:00"));
-        if let Some(at) = other_zone.and_then(page::moment) {
+        if let Some(at) = other_zone.and_then(page::parse_time) {
             material.insert("received_at".to_owned(), json!(clock::rfc3339_of(at)));
         }
     }
@@ -65,7 +65,7 @@ fn normalize_request(request: &mut Map<String, Value>) {
 fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<Event, Problem> {
     let invalid = |pointer: &str, expected: &str| Problem::from(INVALID).at(pointer).detail(expected.to_owned());
     let text = |record: &Map<String, Value>, name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let declared_at = record.remove("at").and_then(|at| page::moment(at.as_str()?));
+    let declared_at = record.remove("at").and_then(|at| page::parse_time(at.as_str()?));
     // A future timestamp would make all later versions of the request look stale.
     let declared_at = declared_at.filter(|at| *at <= clock::millis() + MAX_CLOCK_AHEAD_MS);
     let at = declared_at.ok_or_else(|| invalid("/at", "a time in the past, with its zone: 2017-07-03T09:00:00+08:00"))?;

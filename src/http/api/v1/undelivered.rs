@@ -14,7 +14,7 @@ use dispatcher::{mailbox::original_delivery_id, webhook::response::REFUSED};
 use model::event::{DeliveryId, Occurrence, SubscriptionId};
 
 /// Number of dead letters read per query when searching for a delivery ID.
-const STEP: i64 = 10_000;
+const SEARCH_PAGE_SIZE: i64 = 10_000;
 const SELECT_DEAD_LETTERS: &str =
     "SELECT id, occurrence, at, code, dataset, state FROM dead WHERE stage = 'deliver' AND subscription = $1";
 
@@ -90,8 +90,8 @@ async fn find(api: &Api, caller: &Caller, id: &str, state: &str) -> Result<Optio
     let (sql, mut after) =
         (format!("{SELECT_DEAD_LETTERS} AND state = '{state}' AND id > $2 ORDER BY id LIMIT $3"), String::new());
     loop {
-        let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), after.into(), STEP.into()]).await?;
-        let next = rows.last().filter(|_| rows.len() as i64 == STEP).map(|last| last.text(0));
+        let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), after.into(), SEARCH_PAGE_SIZE.into()]).await?;
+        let next = rows.last().filter(|_| rows.len() as i64 == SEARCH_PAGE_SIZE).map(|last| last.text(0));
         match (rows.into_iter().find(|row| delivery(caller, row.str(1)) == id), next) {
             (None, Some(next)) => after = next,
             (found, _) => return Ok(found),

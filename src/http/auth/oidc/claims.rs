@@ -39,7 +39,7 @@ impl ClaimMapping {
     ///
     /// # Errors
     /// A claim is missing, or maps to no role or division. A missing claim never grants a permission.
-    pub fn guest(&self, claims: &Value) -> Result<OidcUser, Fault> {
+    pub fn to_user(&self, claims: &Value) -> Result<OidcUser, Fault> {
         let reject = |claim: &str, message: &str, expected: &str| {
             let fault = Fault::new(NO_ACCOUNT, message).at_pointer(format!("/{claim}")).expected(expected);
             Err(fault.hint("the provider's claims must match the hub's `[oidc]` settings"))
@@ -124,18 +124,18 @@ pub(super) fn scope_of(digits: &str) -> Option<String> {
 /// because what remains of `CIVIL\张伟` is the same for all colleagues and identifies nobody in the audit log.
 fn normalize_account_name(given: &str) -> String {
     /// Maximum length of an account name.
-    const MOST: usize = 32;
+    const MAX_CHARS: usize = 32;
     let given = given.trim().to_lowercase();
     if !given.is_ascii() {
         return String::new();
     }
     let local = given.split('@').next().unwrap_or_default();
-    let given = if given.len() > MOST { local } else { given.as_str() };
+    let given = if given.len() > MAX_CHARS { local } else { given.as_str() };
     let plain = |ch: char| if ch.is_ascii_alphanumeric() || matches!(ch, '-' | '_') { ch } else { '.' };
     let sanitized = given.chars().map(plain).collect::<String>();
     let name = sanitized.trim_matches('.');
     let prefix = if name.starts_with(|first: char| first.is_ascii_digit()) { "u" } else { "" };
-    format!("{prefix}{name}").chars().take(MOST).collect()
+    format!("{prefix}{name}").chars().take(MAX_CHARS).collect()
 }
 
 /// Returns the hash of issuer and subject that binds an account to a person.
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn claims_make_an_account() {
-        let user = mapping().guest(&claims()).unwrap();
+        let user = mapping().to_user(&claims()).unwrap();
         assert_eq!(
             (user.name.as_str(), user.role, user.division.as_deref()),
             ("li.wei.example.cn", Role::Administrator, Some("220104"))
@@ -197,10 +197,10 @@ mod tests {
         let mut everybody = mapping();
         everybody.roles = vec![("*".to_owned(), Role::Viewer)];
         everybody.division.clear();
-        let user = everybody.guest(&claims()).unwrap();
+        let user = everybody.to_user(&claims()).unwrap();
         assert_eq!((user.role, user.division), (Role::Viewer, None), "the province is never implied");
         everybody.default_scope = scope_of("220000");
-        assert_eq!(everybody.guest(&claims()).unwrap().division.as_deref(), Some(""));
+        assert_eq!(everybody.to_user(&claims()).unwrap().division.as_deref(), Some(""));
         assert_ne!(origin("ab", "c"), origin("a", "bc"));
     }
 
@@ -232,7 +232,7 @@ mod tests {
             let mut claims = claims();
             claims["email"] = json!("zw@example.cn");
             claims[name] = value;
-            let user = mapping().guest(&claims).unwrap();
+            let user = mapping().to_user(&claims).unwrap();
             assert_eq!((user.name.as_str(), user.division.as_deref()), (account, Some("220104")), "{claims}");
         }
         let mut claims = claims();
@@ -249,7 +249,7 @@ mod tests {
         mapping.complete(&mut claims, &json!({ "sub": "another", "realm_access": { "roles": ["admins"] } }));
         assert!(!mapping.has_required_claims(&claims), "claims of another subject are ignored");
         mapping.complete(&mut claims, &json!({ "sub": "s", "preferred_username": "x", "realm_access": { "roles": ["admins"] } }));
-        let user = mapping.guest(&claims).unwrap();
+        let user = mapping.to_user(&claims).unwrap();
         assert_eq!((user.name.as_str(), user.role), ("li.wei", Role::Administrator), "the ID token's claims take precedence");
     }
 
@@ -270,12 +270,12 @@ mod tests {
         ] {
             let mut claims = claims();
             claims[name] = value.clone();
-            let fault = mapping().guest(&claims).unwrap_err();
+            let fault = mapping().to_user(&claims).unwrap_err();
             assert_eq!(fault.code, NO_ACCOUNT, "{name} {value}");
             assert!(!fault.to_string().contains("张伟"));
         }
         let mut province = claims();
         province["division"] = json!("220000");
-        assert_eq!(mapping().guest(&province).unwrap().division.as_deref(), Some(""));
+        assert_eq!(mapping().to_user(&province).unwrap().division.as_deref(), Some(""));
     }
 }

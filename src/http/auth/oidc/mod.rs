@@ -33,7 +33,7 @@ pub const TOKEN: Code = Code::new(8314);
 /// Error code: the user's claims do not map to an account.
 pub const NO_ACCOUNT: Code = Code::new(8315);
 /// Error code: the login was not started in this browser, timed out or was cancelled.
-pub const NOT_BEGUN: Code = Code::new(8316);
+pub const LOGIN_NOT_STARTED: Code = Code::new(8316);
 
 /// Path of the redirect URI.
 const REDIRECT_PATH: &str = "/console/login/oidc/back";
@@ -45,7 +45,7 @@ const CLIENT_CONFIG_ERRORS: [&str; 4] = ["invalid_scope", "invalid_request", "un
 
 /// The configured OIDC provider, with its client and claim mapping.
 pub struct Provider {
-    wire: ProviderClient,
+    http: ProviderClient,
     mapping: ClaimMapping,
     /// The configured scopes. If empty, they are chosen from the provider's metadata.
     scopes: Vec<String>,
@@ -74,9 +74,9 @@ pub fn faults(config: &Config) -> Vec<Fault> {
 ///
 /// # Errors
 /// The settings or the provider's responses are invalid.
-pub async fn answers(config: &Config) -> Result<(), Vec<Fault>> {
+pub async fn check_provider(config: &Config) -> Result<(), Vec<Fault>> {
     match provider(&config.oidc)? {
-        Some(provider) => provider.answers().await.map_err(|fault| vec![fault]),
+        Some(provider) => provider.check_reachable().await.map_err(|fault| vec![fault]),
         None => Ok(()),
     }
 }
@@ -91,7 +91,7 @@ pub fn random_token() -> String {
 /// The result of a completed login at the provider.
 pub struct CompletedLogin {
     /// The user's account attributes, or the reason why the claims give no account.
-    pub guest: Result<OidcUser, Fault>,
+    pub user: Result<OidcUser, Fault>,
     /// The user's identity hash, as in [`OidcUser::origin`]. It is set even if there is no account.
     pub origin: String,
     pub page: String,
@@ -102,8 +102,8 @@ pub struct CompletedLogin {
 
 impl Provider {
     /// Checks that the provider serves its metadata and keys.
-    pub async fn answers(&self) -> Result<(), Fault> {
-        self.wire.keys(false).await.map(|_| ())
+    pub async fn check_reachable(&self) -> Result<(), Fault> {
+        self.http.keys(false).await.map(|_| ())
     }
 
     /// Returns whether the redirect URI uses HTTPS.
@@ -113,7 +113,7 @@ impl Provider {
 
     /// Starts a login. Returns the provider's authorization URL and the encrypted state for the cookie.
     pub async fn begin(&self, keys: &Keys, page: &str) -> Result<(String, String), Fault> {
-        let metadata = self.wire.metadata().await?;
+        let metadata = self.http.metadata().await?;
         let login = LoginState {
             state: random_token(),
             nonce: random_token(),
@@ -128,11 +128,11 @@ impl Provider {
                 self.scopes.iter().filter(|scope| *scope != "openid").fold("openid".to_owned(), |all, scope| all + " " + scope)
             }
         };
-        let redirect_uri = self.back();
+        let redirect_uri = self.redirect_uri();
         let pairs: [(&str, &str); 8] = [
             ("response_type", "code"),
             ("scope", &scopes),
-            ("client_id", &self.wire.client),
+            ("client_id", &self.http.client),
             ("redirect_uri", &redirect_uri),
             ("state", &login.state),
             ("nonce", &login.nonce),
@@ -157,16 +157,17 @@ impl Provider {
         }
         let login = login.filter(|login| state_matches(login) && now - login.at <= LOGIN_TIMEOUT_SECONDS && !code.is_empty());
         let login = login.ok_or_else(|| {
-            Fault::new(NOT_BEGUN, "this login was not started in this browser, timed out, or was cancelled")
+            Fault::new(LOGIN_NOT_STARTED, "this login was not started in this browser, timed out, or was cancelled")
                 .hint("start the login again")
         })?;
-        let TokenResponse { id_token: token, access_token } = self.wire.exchange(code, &login.verifier, &self.back()).await?;
+        let TokenResponse { id_token: token, access_token } =
+            self.http.exchange(code, &login.verifier, &self.redirect_uri()).await?;
         let mut claims = self.open(&token).await?;
-        self.expected(now).login(&claims, &login.nonce).map_err(refused)?;
+        self.expected(now).login(&claims, &login.nonce).map_err(token_rejected)?;
         self.complete(&mut claims, &access_token).await?;
         let sid = claims["sid"].as_str().unwrap_or_default().to_owned();
-        let origin = claims::origin(&self.wire.issuer, claims["sub"].as_str().unwrap_or_default());
-        Ok(CompletedLogin { guest: self.mapping.guest(&claims), origin, page: login.page, token, sid })
+        let origin = claims::origin(&self.http.issuer, claims["sub"].as_str().unwrap_or_default());
+        Ok(CompletedLogin { user: self.mapping.to_user(&claims), origin, page: login.page, token, sid })
     }
 
     /// Fills in claims that the ID token lacks, from the userinfo endpoint and then from the access token if the provider
@@ -177,14 +178,14 @@ impl Provider {
             return Ok(());
         }
         let userinfo_result =
-            self.wire.userinfo(access_token).await.map(|extra| self.mapping.complete(claims, &extra.unwrap_or_default()));
+            self.http.userinfo(access_token).await.map(|extra| self.mapping.complete(claims, &extra.unwrap_or_default()));
         if !self.mapping.has_required_claims(claims)
             && let Ok(extra) = self.open(access_token).await
             && extra["iss"] == claims["iss"]
         {
             self.mapping.complete(claims, &extra);
         }
-        if !self.mapping.has_required_claims(claims) && self.mapping.guest(claims).is_err() {
+        if !self.mapping.has_required_claims(claims) && self.mapping.to_user(claims).is_err() {
             return userinfo_result;
         }
         if let Err(fault) = userinfo_result {
@@ -196,43 +197,43 @@ impl Provider {
     /// Verifies a back-channel logout token, and returns the session ID and identity hash that it names. Either may be empty.
     pub async fn verify_logout_token(&self, token: &str) -> Result<(String, String), Fault> {
         let claims = self.open(token).await?;
-        self.expected(clock::millis() / 1000).logout(&claims).map_err(refused)?;
+        self.expected(clock::millis() / 1000).logout(&claims).map_err(token_rejected)?;
         let text = |name: &str| claims[name].as_str().unwrap_or_default().to_owned();
         let (sid, subject) = (text("sid"), text("sub"));
-        let origin = if subject.is_empty() { String::new() } else { claims::origin(&self.wire.issuer, &subject) };
+        let origin = if subject.is_empty() { String::new() } else { claims::origin(&self.http.issuer, &subject) };
         Ok((sid, origin))
     }
 
     /// Returns the provider's logout URL for an ID token, if the provider has an end-session endpoint.
     pub async fn logout_url(&self, token: &str) -> Option<String> {
-        let end = self.wire.metadata().await.ok()?.end_session_endpoint.clone()?;
+        let end = self.http.metadata().await.ok()?.end_session_endpoint.clone()?;
         let after = format!("{}/console/login", self.console);
         let pairs: [(&str, &str); 3] =
-            [("id_token_hint", token), ("client_id", &self.wire.client), ("post_logout_redirect_uri", &after)];
+            [("id_token_hint", token), ("client_id", &self.http.client), ("post_logout_redirect_uri", &after)];
         Some(with_pairs(&end, &pairs))
     }
 
     /// Verifies a token's signature and returns its claims. On an unknown key or a bad signature, the keys are fetched again,
     /// because a rotated key may have no ID or reuse the old one.
     async fn open(&self, token: &str) -> Result<Value, Fault> {
-        match token::verify_token(token, &self.wire.keys(false).await?) {
+        match token::verify_token(token, &self.http.keys(false).await?) {
             Err(TokenError::UnknownKey | TokenError::Signature) => {
-                token::verify_token(token, &self.wire.keys(true).await?).map_err(refused)
+                token::verify_token(token, &self.http.keys(true).await?).map_err(token_rejected)
             }
-            opened => opened.map_err(refused),
+            opened => opened.map_err(token_rejected),
         }
     }
 
     fn expected(&self, now: i64) -> ClaimExpectations<'_> {
-        ClaimExpectations { issuer: &self.wire.issuer, client: &self.wire.client, now }
+        ClaimExpectations { issuer: &self.http.issuer, client: &self.http.client, now }
     }
 
-    fn back(&self) -> String {
+    fn redirect_uri(&self) -> String {
         format!("{}{REDIRECT_PATH}", self.console)
     }
 }
 
-fn refused(error: TokenError) -> Fault {
+fn token_rejected(error: TokenError) -> Fault {
     Fault::new(TOKEN, format!("the login was rejected: {error}"))
         .hint("start the login again. If it keeps failing, compare `[oidc]` with the provider's settings and check the clocks")
 }
@@ -264,7 +265,7 @@ mod tests {
             failed: tokio::sync::Mutex::default(),
         };
         let mapping = ClaimMapping { name: "name".to_owned(), role: "groups".to_owned(), ..ClaimMapping::default() };
-        let mut provider = Provider { wire: http, mapping, scopes: Vec::new(), console: String::new() };
+        let mut provider = Provider { http, mapping, scopes: Vec::new(), console: String::new() };
         for (with_role, groups, fails) in [("desk", Value::Null, true), ("desk", json!([]), false), ("*", Value::Null, false)] {
             provider.mapping.roles = vec![(with_role.to_owned(), Role::Viewer)];
             let mut claims = json!({ "sub": "s", "name": "li.wei", "groups": groups });

@@ -20,11 +20,11 @@ use errors::Fault;
 use model::agreements::network::Network;
 
 /// Total timeout of a request, which is short because a user is waiting.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the provider's metadata and keys are cached.
 const CACHE_TTL: Duration = Duration::from_secs(3600);
 /// Minimum interval between key refreshes. Anyone can trigger one by sending a token with an unknown key.
-const KEYS_EVERY: Duration = Duration::from_secs(5);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The provider's metadata (OpenID Connect Discovery).
 #[derive(Debug, Clone, Deserialize)]
@@ -112,7 +112,7 @@ impl ProviderClient {
     pub async fn keys(&self, refresh: bool) -> Result<Arc<Vec<Key>>, Fault> {
         let metadata = self.metadata().await?;
         let mut cached = self.keys.lock().await;
-        let max_age = if refresh { KEYS_EVERY } else { CACHE_TTL };
+        let max_age = if refresh { MIN_REFRESH_INTERVAL } else { CACHE_TTL };
         if let Some((_, keys)) = cached.as_ref().filter(|(at, _)| at.elapsed() < max_age) {
             return Ok(Arc::clone(keys));
         }
@@ -180,7 +180,7 @@ impl ProviderClient {
     /// request would queue for another attempt, and logins would wait behind them all.
     async fn public<T: DeserializeOwned>(&self, endpoint: &str, url: &str) -> Result<T, Fault> {
         let mut failed = self.failed.lock().await;
-        if let Some((_, fault)) = failed.as_ref().filter(|(at, _)| at.elapsed() < KEYS_EVERY) {
+        if let Some((_, fault)) = failed.as_ref().filter(|(at, _)| at.elapsed() < MIN_REFRESH_INTERVAL) {
             return Err(Fault::clone(fault));
         }
         let found = self.get(endpoint, url, HeaderMap::new()).await;
@@ -193,7 +193,7 @@ impl ProviderClient {
     }
 
     fn client(&self, url: &str) -> Result<Client, Fault> {
-        Client::new(url, &self.allow, Limits::within(LIMIT), self.ca.as_deref())
+        Client::new(url, &self.allow, Limits::within(TIMEOUT), self.ca.as_deref())
     }
 }
 
@@ -241,7 +241,7 @@ mod tests {
 
     /// Returns a client for a mock provider that advertises both authentication methods but accepts the secret only in the form,
     /// and serves userinfo only by GET.
-    async fn wire(secret: &str, keys: &str) -> ProviderClient {
+    async fn mock_client(secret: &str, keys: &str) -> ProviderClient {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let issuer = format!("http://{}", listener.local_addr().unwrap());
         let metadata_json = json!({ "issuer": issuer, "authorization_endpoint": issuer, "jwks_uri": format!("{issuer}{keys}"),
@@ -275,18 +275,18 @@ mod tests {
     /// Otherwise any unauthenticated token would trigger a request to the failing provider.
     #[tokio::test]
     async fn a_failed_provider_request_is_not_retried_at_once() {
-        let client = wire("", "").await;
+        let client = mock_client("", "").await;
         let failed_at = async || {
             assert!(client.keys(true).await.is_err(), "it has no such page");
             client.failed.lock().await.as_ref().unwrap().0
         };
         let (first, second) = (failed_at().await, failed_at().await);
-        assert!(second == first || second >= first + KEYS_EVERY);
+        assert!(second == first || second >= first + MIN_REFRESH_INTERVAL);
     }
 
     #[tokio::test]
     async fn uses_the_request_methods_that_the_provider_accepts() {
-        let (right, wrong) = (wire("a+b", "").await, wire("another", "").await);
+        let (right, wrong) = (mock_client("a+b", "").await, mock_client("another", "").await);
         assert_eq!(right.exchange("c", "v", "b").await.unwrap().id_token, "t");
         assert_eq!(right.userinfo("a").await.unwrap(), Some(json!(true)));
         let fault = wrong.exchange("c", "v", "b").await.map(|_| ()).unwrap_err();
@@ -315,7 +315,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_unparsable_key_is_skipped() {
-        assert_eq!(wire("", "/keys").await.keys(true).await.unwrap().len(), 1);
+        assert_eq!(mock_client("", "/keys").await.keys(true).await.unwrap().len(), 1);
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub fn provider(settings: &Oidc) -> Result<Option<Provider>, Vec<Fault>> {
         failed: tokio::sync::Mutex::default(),
     };
     Ok(Some(Provider {
-        wire: http,
+        http,
         mapping,
         scopes: settings.scopes.clone(),
         console: settings.console.trim_end_matches('/').to_owned(),
@@ -77,7 +77,7 @@ pub fn login_blocking_errors(settings: &Oidc) -> Vec<Fault> {
     let needs_groups = provider.mapping.roles.iter().all(|(group, _)| group != "*");
     let rules = [
         (!multi_host::is_origin(&settings.console), "console", "https://hub.example.cn, without `/console` or another path"),
-        (provider.wire.ca.as_deref().is_some_and(has_no_certificate), "ca_file", "certificates in PEM, not DER"),
+        (provider.http.ca.as_deref().is_some_and(has_no_certificate), "ca_file", "certificates in PEM, not DER"),
         (needs_groups && settings.role_claim.is_empty(), "role_claim", "the claim with the groups of `oidc.roles`"),
     ];
     rules.into_iter().filter(|(is_wrong, ..)| *is_wrong).map(|(_, key, expected)| bad(key, expected)).collect()
@@ -139,7 +139,7 @@ mod tests {
         assert!(provider(&Config::load(None, None).unwrap().oidc).unwrap().is_none());
         let good = provider(&settings()).unwrap().unwrap();
         assert_eq!(good.mapping.roles, [("cn=admins,ou=x".to_owned(), Role::Administrator), ("*".to_owned(), Role::Viewer)]);
-        assert_eq!(good.back(), "https://hub.example/console/login/oidc/back");
+        assert_eq!(good.redirect_uri(), "https://hub.example/console/login/oidc/back");
         let loopback = provider(&Oidc { console: "http://127.0.0.1:8080".into(), ..settings() }).unwrap().unwrap();
         assert_eq!((good.redirect_uses_tls(), loopback.redirect_uses_tls()), (true, false));
         let bad = Oidc {

@@ -14,7 +14,7 @@ use subtle::ConstantTimeEq;
 use crypto::signature::algorithm;
 
 /// Tolerated clock skew, in seconds.
-const SKEW: i64 = 60;
+const SKEW_SECS: i64 = 60;
 /// The event name that marks a back-channel logout token.
 const LOGOUT: &str = "http://schemas.openid.net/event/backchannel-logout";
 
@@ -149,7 +149,7 @@ impl ClaimExpectations<'_> {
         if nonce.is_empty() || !bool::from(given.as_bytes().ct_eq(nonce.as_bytes())) {
             return Err(TokenError::Nonce);
         }
-        if seconds(&claims["exp"]).is_some_and(|until| until > self.now - SKEW) { Ok(()) } else { Err(TokenError::Time) }
+        if seconds(&claims["exp"]).is_some_and(|until| until > self.now - SKEW_SECS) { Ok(()) } else { Err(TokenError::Time) }
     }
 
     /// Validates the claims as a logout token (OpenID Connect Back-Channel Logout). An ID token is never accepted.
@@ -159,7 +159,7 @@ impl ClaimExpectations<'_> {
             return Err(TokenError::NoLogout);
         }
         let issued_at = seconds(&claims["iat"]).unwrap_or_default();
-        if (self.now - 2 * SKEW..=self.now + 2 * SKEW).contains(&issued_at) { Ok(()) } else { Err(TokenError::Time) }
+        if (self.now - 2 * SKEW_SECS..=self.now + 2 * SKEW_SECS).contains(&issued_at) { Ok(()) } else { Err(TokenError::Time) }
     }
 
     fn common(&self, claims: &Value) -> Result<(), TokenError> {
@@ -175,7 +175,7 @@ impl ClaimExpectations<'_> {
         if !audience.contains(&self.client) || party != Some(self.client) {
             return Err(TokenError::Audience);
         }
-        let later = |claim: &str| seconds(&claims[claim]).is_some_and(|from| from > self.now + SKEW);
+        let later = |claim: &str| seconds(&claims[claim]).is_some_and(|from| from > self.now + SKEW_SECS);
         if later("nbf") || later("iat") { Err(TokenError::Time) } else { Ok(()) }
     }
 }

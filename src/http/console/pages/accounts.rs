@@ -22,7 +22,7 @@ use errors::Fault;
 use model::clock;
 
 /// Width of the QR code's quiet zone, in modules. Cameras need this margin to detect the code.
-const QUIET: usize = 4;
+const QUIET_ZONE: usize = 4;
 
 /// Handles `GET /console/accounts`: lists the accounts with the forms to manage them.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -150,7 +150,7 @@ fn qr_code(lang: Lang, name: &str, secret: &str) -> Option<Part> {
     let code = QrCode::new(account::authenticator(name, secret)).ok()?;
     let width = code.width();
     let dark = code.to_colors().into_iter().enumerate().filter(|(_, colour)| *colour == Color::Dark);
-    let path = dark.map(|(at, _)| format!("M{} {}h1v1h-1z", at % width + QUIET, at / width + QUIET)).collect();
+    let path = dark.map(|(at, _)| format!("M{} {}h1v1h-1z", at % width + QUIET_ZONE, at / width + QUIET_ZONE)).collect();
     let caption = lang.t("用验证器扫描", "Scan with an authenticator app").to_owned();
-    Some(Part::Picture { caption, size: width + 2 * QUIET, path })
+    Some(Part::Picture { caption, size: width + 2 * QUIET_ZONE, path })
 }

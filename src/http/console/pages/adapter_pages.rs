@@ -35,13 +35,13 @@ use runtime::monitor::throughput::SystemStats;
 pub(in super::super) struct AdapterDocs {
     coverage: Arc<BTreeMap<String, (usize, usize)>>,
     /// The known columns, by system and source object.
-    known: Arc<BTreeMap<String, BTreeMap<String, KnownColumns>>>,
+    known_columns: Arc<BTreeMap<String, BTreeMap<String, KnownColumns>>>,
     pages: Arc<BTreeMap<String, String>>,
 }
 
 /// Returns the cached adapter data. The first call reads all mapping scripts and samples on a blocking thread.
-async fn texts(console: &Arc<Console>) -> AdapterDocs {
-    if let Some(cached) = console.texts.get() {
+async fn adapter_docs(console: &Arc<Console>) -> AdapterDocs {
+    if let Some(cached) = console.adapter_docs.get() {
         return cached.clone();
     }
     let hub = Arc::clone(&console.hub);
@@ -51,10 +51,10 @@ async fn texts(console: &Arc<Console>) -> AdapterDocs {
         let coverage = coverage.map(|one| (one.system.clone(), (one.percent(), one.fields.len() - one.covered()))).collect();
         let pages = docs::pages(&specs, &hub.registry, &hub.agreements).into_iter().collect();
         let known = specs.iter().map(|spec| (spec.slug.to_string(), infer::known(spec))).collect();
-        AdapterDocs { coverage: Arc::new(coverage), known: Arc::new(known), pages: Arc::new(pages) }
+        AdapterDocs { coverage: Arc::new(coverage), known_columns: Arc::new(known), pages: Arc::new(pages) }
     });
     let computed = computed.await.unwrap_or_default();
-    console.texts.get_or_init(|| computed).clone()
+    console.adapter_docs.get_or_init(|| computed).clone()
 }
 
 /// Handles `GET /console/adapters`: lists the source systems.
@@ -63,16 +63,16 @@ pub(in super::super) async fn adapters(State(console): State<Arc<Console>>, view
 }
 
 async fn systems(console: &Arc<Console>, lang: Lang) -> Result<Page, Fault> {
-    let (docs, none) = (texts(console).await, SystemStats::default());
+    let (docs, none) = (adapter_docs(console).await, SystemStats::default());
     let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
-    let drifts = infer::source_drift(&console.hub.store, &console.hub.adapters, &docs.known).await?;
+    let drifts = infer::source_drift(&console.hub.store, &console.hub.adapters, &docs.known_columns).await?;
     let row = |spec: &Arc<AdapterSpec>| {
         let slug = spec.slug.as_str();
         let (percent, unmapped) = docs.coverage.get(slug).copied().unwrap_or_default();
-        let stats = snapshot.screen.systems.iter().find(|stats| stats.system == slug).unwrap_or(&none);
+        let stats = snapshot.throughput.systems.iter().find(|stats| stats.system == slug).unwrap_or(&none);
         let drift = drifts.get(slug).map_or(0, Vec::len);
         vec![
-            Cell::health(lang, health::system(lang, spec, stats, snapshot.turns.get(slug)).health),
+            Cell::health(lang, health::system(lang, spec, stats, snapshot.polls.get(slug)).health),
             Cell::link(name(lang, &spec.name, slug), format!("/console/adapters/{slug}")),
             kind(lang, spec.kind).into(),
             view::duration_cell(lang, i64::try_from(spec.every.as_secs()).unwrap_or(i64::MAX)),
@@ -102,16 +102,16 @@ pub(in super::super) async fn adapter(State(console): State<Arc<Console>>, viewe
 }
 
 async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> Result<Page, Fault> {
-    let (docs, slug, lang) = (texts(console).await, spec.slug.as_str(), viewer.lang);
+    let (docs, slug, lang) = (adapter_docs(console).await, spec.slug.as_str(), viewer.lang);
     let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
-    let stats = snapshot.screen.systems.iter().find(|stats| stats.system == slug).cloned().unwrap_or_default();
-    let status = health::system(lang, spec, &stats, snapshot.turns.get(slug));
+    let stats = snapshot.throughput.systems.iter().find(|stats| stats.system == slug).cloned().unwrap_or_default();
+    let status = health::system(lang, spec, &stats, snapshot.polls.get(slug));
     let mut page = Page::new(&name(lang, &spec.name, slug));
     page.counted = format_timestamp(snapshot.at);
     if status.health < Health::Idle {
-        page = page.note("bad", status.why.as_str());
+        page = page.note("bad", status.reason.as_str());
     }
-    let read = snapshot.read.get(slug).map_or_else(|| "–".to_owned(), |at| format_timestamp(*at));
+    let read = snapshot.last_read_at.get(slug).map_or_else(|| "–".to_owned(), |at| format_timestamp(*at));
     page = page.pairs(
         lang.t("现状", "Now"),
         [
@@ -126,8 +126,10 @@ async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> 
     let is_read = !matches!(spec.kind, SourceKind::HttpPush);
     let forms = controls::forms(&console.hub.store, viewer, PauseTarget::Adapter, slug, is_read).await?;
     page = forms.into_iter().fold(page, Page::with);
-    let drifts =
-        infer::source_drift(&console.hub.store, &console.hub.adapters, &docs.known).await?.remove(slug).unwrap_or_default();
+    let drifts = infer::source_drift(&console.hub.store, &console.hub.adapters, &docs.known_columns)
+        .await?
+        .remove(slug)
+        .unwrap_or_default();
     let row = |(object, drift): &(String, Drift)| {
         let text =
             |side: &Option<String>, present: &str, none: &str| if side.is_some() { present.to_owned() } else { none.to_owned() };
@@ -151,7 +153,7 @@ async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> 
 
 /// Handles `GET /console/catalogue`: shows the data catalogue.
 pub(in super::super) async fn catalogue(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
-    let found = texts(&console).await.pages.get("README.md").cloned();
+    let found = adapter_docs(&console).await.pages.get("README.md").cloned();
     let page = found.map(|text| {
         let parts = lineage::localize_parts(&console, viewer.lang, markdown::page(&text).parts);
         parts.into_iter().fold(Page::new(viewer.lang.t("数据目录", "Catalogue")), Page::with)

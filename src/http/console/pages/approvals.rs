@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     super::{
-        Console, FOUR_EYES, NOT_THERE,
+        Console, FOUR_EYES, NOT_FOUND,
         access::{CHAIN, not_found},
         error_text,
         form::SubmittedForm,
@@ -37,26 +37,26 @@ pub(super) enum ApprovalKind {
     /// Replay of dead letters.
     Replay,
     /// Unmasking the data of many persons.
-    Sight,
+    Unmask,
 }
 
 impl ApprovalKind {
     fn as_str(self) -> &'static str {
         match self {
             Self::Replay => "replay",
-            Self::Sight => "sight",
+            Self::Unmask => "sight",
         }
     }
 
     fn parse(text: &str) -> Self {
-        if text == "sight" { Self::Sight } else { Self::Replay }
+        if text == "sight" { Self::Unmask } else { Self::Replay }
     }
 
     /// Returns the permission needed to request or approve this action.
-    fn right(self) -> Permission {
+    fn permission(self) -> Permission {
         match self {
             Self::Replay => Permission::Replay,
-            Self::Sight => Permission::Unmask,
+            Self::Unmask => Permission::Unmask,
         }
     }
 }
@@ -66,10 +66,10 @@ pub(super) struct ApprovalRequest {
     pub id: String,
     pub kind: ApprovalKind,
     pub filter: Filter,
-    pub letters: i64,
+    pub count: i64,
     pub reason: String,
-    pub asked_by: String,
-    pub asked_at: i64,
+    pub requested_by: String,
+    pub requested_at: i64,
     pub decided_by: String,
     decided_at: i64,
 }
@@ -84,10 +84,10 @@ fn read(viewer: &Viewer, row: &db::Row) -> Option<ApprovalRequest> {
         id: row.text(0),
         kind: ApprovalKind::parse(&row.text(1)),
         filter,
-        letters: row.int(3),
+        count: row.int(3),
         reason: row.text(4),
-        asked_by: row.text(5),
-        asked_at: row.int(6),
+        requested_by: row.text(5),
+        requested_at: row.int(6),
         decided_by: row.text(7),
         decided_at: row.int(8),
     })
@@ -100,7 +100,7 @@ pub(super) async fn create_request(
     (kind, filter, count): (ApprovalKind, &Filter, i64),
     reason: &str,
 ) -> Result<(), Fault> {
-    let _guard = console.writing.lock().await;
+    let _guard = console.ledger_lock.lock().await;
     insert_request(&console.hub.store, &viewer.name, (kind, filter, count), reason).await.map_err(|error| error.fault())
 }
 
@@ -123,21 +123,21 @@ async fn insert_request(
 }
 
 /// Maximum number of pending requests listed.
-const MOST_WAITING: usize = 200;
+const MAX_PENDING: usize = 200;
 
 /// Loads the oldest pending requests that the viewer made or may decide, paging past all others.
 async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, db::Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM console_request WHERE state = 'open' AND (asked_at, id) > ($1, $2) ORDER BY asked_at, id LIMIT $3"
     );
-    let mut pages = Pages::new(store, &sql, &[], vec![(6, Arg::Int(i64::MIN)), (0, Arg::from(""))], MOST_WAITING as i64);
+    let mut pages = Pages::new(store, &sql, &[], vec![(6, Arg::Int(i64::MIN)), (0, Arg::from(""))], MAX_PENDING as i64);
     let mut open = Vec::new();
-    while open.len() < MOST_WAITING {
+    while open.len() < MAX_PENDING {
         let Some(rows) = pages.read().await? else { break };
         let visible = rows.iter().filter_map(|row| read(viewer, row));
-        open.extend(visible.filter(|request| viewer.may(request.kind.right()) || request.asked_by == viewer.name));
+        open.extend(visible.filter(|request| viewer.may(request.kind.permission()) || request.requested_by == viewer.name));
     }
-    open.truncate(MOST_WAITING);
+    open.truncate(MAX_PENDING);
     Ok(open)
 }
 
@@ -145,7 +145,7 @@ async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, 
 pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) -> Result<Page, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let open = oldest(store, viewer).await.map_err(|error| error.fault())?;
-    if open.len() == MOST_WAITING {
+    if open.len() == MAX_PENDING {
         let text = lang.t(
             "待审批的申请较多：较早的办结后，才会列出较新的。",
             "Many requests are pending. Newer ones are listed once older ones are decided.",
@@ -153,8 +153,9 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
         page = page.note("", text);
     }
     for request in open {
-        page = page.note("", format!("{} · {} · {}", request.asked_by, format_timestamp(request.asked_at), request.reason));
-        if viewer.may(request.kind.right()) {
+        page =
+            page.note("", format!("{} · {} · {}", request.requested_by, format_timestamp(request.requested_at), request.reason));
+        if viewer.may(request.kind.permission()) {
             let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
             let buttons = vec![button("approve", lang.t("批准", "Approve")), button("refuse", lang.t("驳回", "Refuse"))];
             let (action, inputs) = ("/console/requests".to_owned(), vec![Input::hidden("id", request.id.as_str())]);
@@ -175,9 +176,9 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
         let Some(request) = read(viewer, &row) else { continue };
         let until = format_timestamp(request.decided_at + UNMASK_APPROVAL_MILLIS);
         let text = match lang {
-            Lang::Zh => format!("{} 已批准：查看 {} 条完整信息，{until} 前有效", request.decided_by, thousands(request.letters)),
+            Lang::Zh => format!("{} 已批准：查看 {} 条完整信息，{until} 前有效", request.decided_by, thousands(request.count)),
             Lang::En => {
-                format!("{} approved unmasking {} records, valid until {until}", request.decided_by, thousands(request.letters))
+                format!("{} approved unmasking {} records, valid until {until}", request.decided_by, thousands(request.count))
             }
         };
         let action = format!("/console/sights/{}", request.id);
@@ -196,10 +197,15 @@ async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>
     let rows = store.read(&sql, &[viewer.name.as_str().into(), (clock::millis() - 7 * clock::DAY_MS).into()]).await?;
     let note = |request: ApprovalRequest| match viewer.lang {
         Lang::Zh => {
-            format!("{} 已驳回您于 {} 提出的申请：{}", request.decided_by, format_timestamp(request.asked_at), request.reason)
+            format!("{} 已驳回您于 {} 提出的申请：{}", request.decided_by, format_timestamp(request.requested_at), request.reason)
         }
         Lang::En => {
-            format!("{} rejected your request of {}: {}", request.decided_by, format_timestamp(request.asked_at), request.reason)
+            format!(
+                "{} rejected your request of {}: {}",
+                request.decided_by,
+                format_timestamp(request.requested_at),
+                request.reason
+            )
         }
     };
     Ok(rows.iter().filter_map(|row| read(viewer, row)).map(note).collect())
@@ -215,12 +221,12 @@ fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
         filter.division.map(|digits| division_name(&digits)),
     ];
     let scope = scope.into_iter().flatten().collect::<Vec<_>>().join(" · ");
-    let count = thousands(request.letters);
+    let count = thousands(request.count);
     match (lang, request.kind) {
         (Lang::Zh, ApprovalKind::Replay) => format!("待批准：重新推送 {count} 条（{scope}）"),
         (Lang::En, ApprovalKind::Replay) => format!("Awaiting approval: replay {count} dead letters ({scope})"),
-        (Lang::Zh, ApprovalKind::Sight) => format!("待批准：查看 {count} 条完整信息（{scope}）"),
-        (Lang::En, ApprovalKind::Sight) => format!("Awaiting approval: unmask {count} records ({scope})"),
+        (Lang::Zh, ApprovalKind::Unmask) => format!("待批准：查看 {count} 条完整信息（{scope}）"),
+        (Lang::En, ApprovalKind::Unmask) => format!("Awaiting approval: unmask {count} records ({scope})"),
     }
 }
 
@@ -245,22 +251,22 @@ async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<(), F
     let sql = format!("SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'open', FALSE)");
     let rows = store.read(&sql, &[id.into()]).await.map_err(failed)?;
     let request = rows.first().and_then(|row| read(&form.viewer, row)).ok_or_else(not_waiting)?;
-    form.viewer.need(request.kind.right())?;
+    form.viewer.need(request.kind.permission())?;
     let approve = form.fields.get("answer") == "approve";
-    if approve && request.asked_by == me {
+    if approve && request.requested_by == me {
         return Err(Fault::new(FOUR_EYES, "you cannot approve your own request").hint("ask another user who has this permission"));
     }
     let is_replay = approve && request.kind == ApprovalKind::Replay;
-    let dead_letters = if is_replay { replayable_as_shown(console, &request.filter, request.letters).await? } else { Vec::new() };
+    let dead_letters = if is_replay { replayable_as_shown(console, &request.filter, request.count).await? } else { Vec::new() };
     let state = if approve { "approved" } else { "refused" };
     let second = if approve { format!("; approved by {me}") } else { String::new() };
-    let reason = format!("{}: {}{second}", request.asked_by, request.reason);
+    let reason = format!("{}: {}{second}", request.requested_by, request.reason);
     close(store, &console.hub.keys, [id, state, me], &dead_letters, &reason).await
 }
 
 /// Returns the error for a request that is already decided or belongs to another division, without revealing which.
 fn not_waiting() -> Fault {
-    Fault::new(NOT_THERE, "no such request is pending, and it may already have been decided")
+    Fault::new(NOT_FOUND, "no such request is pending, and it may already have been decided")
 }
 
 /// Records a decision, writes it to the audit log and starts the replay of `dead_letters`, all in one transaction. The request
@@ -354,12 +360,12 @@ mod tests {
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO console_request (id, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
                    SELECT value ->> 0, $2, 1, '', 'li', 0, 'open', '', 0 FROM {rows}";
-        for (division, count) in [("220102", MOST_WAITING), ("220104", 1)] {
+        for (division, count) in [("220102", MAX_PENDING), ("220104", 1)] {
             let filter = serde_json::to_string(&Filter { division: Some(division.to_owned()), ..Filter::default() }).unwrap();
             store.write(sql, &[Arg::rows((0..count).map(|one| format!("{division}-{one}"))), filter.into()]).await.unwrap();
         }
         let (parts, ()) = axum::http::Request::new(()).into_parts();
-        for (division, listed) in [("220104", 1), ("", MOST_WAITING)] {
+        for (division, listed) in [("220104", 1), ("", MAX_PENDING)] {
             let viewer = Viewer { name: "li".to_owned(), division: division.to_owned(), ..Viewer::anonymous(&parts) };
             assert_eq!(oldest(&store, &viewer).await.unwrap().len(), listed, "{division}");
         }

@@ -72,7 +72,7 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
     let access_rows = accesses.iter().map(|row| {
         let mut cells = access_row(lang, row.at, &row.body, &console.proof(lang, &row.proof));
-        cells.insert(1, about(lang, row, viewer.wish.of(0).file));
+        cells.insert(1, about(lang, row, viewer.table_params.of(0).is_export));
         cells
     });
     let mut heads = access_headings(lang);
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn aborted_verification_shows_its_error() {
-        let fault = Fault::new(crate::NOT_THERE, "no answer");
+        let fault = Fault::new(crate::NOT_FOUND, "no answer");
         for lang in [Lang::Zh, Lang::En] {
             let (style, text) = outcome(lang, Some(LedgerCheckState::Failed(1, Box::new(fault.clone()))));
             assert!(style == "bad" && text.contains(&fault.code.to_string()), "{text}");

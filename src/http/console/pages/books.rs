@@ -37,8 +37,9 @@ pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer:
 /// Adds the table of deliveries that count as delivered but have not been fetched yet.
 fn waiting(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
     let row = |partner: &Partner| {
-        let pickup = snapshot.fetch.get(&partner.slug).filter(|pickup| pickup.waiting > 0)?;
-        let state = if pickup.ever { lang.t("待领取", "waits") } else { lang.t("从未领取", "never fetched anything") };
+        let pickup = snapshot.pickups.get(&partner.slug).filter(|pickup| pickup.waiting > 0)?;
+        let state =
+            if pickup.has_fetched { lang.t("待领取", "waits") } else { lang.t("从未领取", "never fetched anything") };
         let name = Cell::link(lang.t(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug));
         let age = duration_cell(lang, (clock::millis() - pickup.since).max(0) / 1000);
         Some(vec![name, state.into(), Cell::count(pickup.waiting), age])
@@ -60,7 +61,7 @@ async fn day(console: &Console, lang: Lang, requested: &str) -> Result<Page, db:
     let form = Form::get(lang.t("选择日期", "Choose a day"), "/console/books", vec![input], lang.t("查看", "Show"));
     let page = Page::new(&format!("{} {date}", lang.t("数据对账", "Reconciliation"))).with(form);
     let page = systems(console, lang, page, &date).await?;
-    let page = queries(store, &console.hub.books().roll, lang, page, &date).await?;
+    let page = queries(store, &console.hub.books().providers, lang, page, &date).await?;
     settlements(store, lang, page, &date).await
 }
 

@@ -33,7 +33,7 @@ use telemetry::log::redact_numbers;
 /// Maximum number of records that one person may unmask at once without approval.
 const MAX_WITHOUT_APPROVAL: i64 = 10;
 /// Maximum number of records unmasked per request.
-const MOST: i64 = 500;
+const MAX_RECORDS: i64 = 500;
 const ALL: &str = "state IN ('parked', 'rejected', 'replaying', 'underway', 'replayed', 'discarded')";
 
 /// Builds the form that requests unmasking of the dead letters that match `filter`.
@@ -41,7 +41,7 @@ pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inp
     let count = count_matching(console, filter).await?;
     inputs.push(Input::reason(lang));
     let number = thousands(count);
-    let these = if count == MOST { lang.t("最早的", "the oldest") } else { lang.t("这", "these") };
+    let these = if count == MAX_RECORDS { lang.t("最早的", "the oldest") } else { lang.t("这", "these") };
     let caption = match (lang, count > MAX_WITHOUT_APPROVAL) {
         (Lang::Zh, false) => format!("查看这 {number} 条的完整信息"),
         (Lang::En, false) => format!("Unmask these {number}"),
@@ -54,7 +54,7 @@ pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inp
 }
 
 async fn count_matching(console: &Console, filter: &Filter) -> Result<i64, Fault> {
-    Ok(dead_letters::count(&console.hub.store, filter, ALL).await.map_err(|error| error.fault())?.min(MOST))
+    Ok(dead_letters::count(&console.hub.store, filter, ALL).await.map_err(|error| error.fault())?.min(MAX_RECORDS))
 }
 
 /// Handles `POST /console/sights`: unmasks a few dead letters, or files an approval request.
@@ -73,7 +73,7 @@ async fn begin(console: &Console, form: &SubmittedForm) -> Result<Option<Page>, 
     let filter = filter(&form.viewer, &form.fields)?;
     let count = count_matching(console, &filter).await?;
     if count > MAX_WITHOUT_APPROVAL {
-        approvals::create_request(console, &form.viewer, (ApprovalKind::Sight, &filter, count), &reason).await?;
+        approvals::create_request(console, &form.viewer, (ApprovalKind::Unmask, &filter, count), &reason).await?;
         return Ok(None);
     }
     let dead_letters = oldest(&console.hub.store, filter, MAX_WITHOUT_APPROVAL, i64::MAX).await?;
@@ -90,7 +90,7 @@ pub(in super::super) async fn show_approved(
         form.viewer.need(Permission::Unmask)?;
         let request = approvals::approved(&console, &form.viewer, &id).await?;
         // Dead letters that arrived after the request are not covered by the approval.
-        let dead_letters = oldest(&console.hub.store, request.filter, request.letters, request.asked_at).await?;
+        let dead_letters = oldest(&console.hub.store, request.filter, request.count, request.requested_at).await?;
         plain(&console, &form.viewer, &dead_letters, &format!("{}; approved by {}", request.reason, request.decided_by)).await
     };
     show(&form.viewer, page.await)
@@ -100,7 +100,7 @@ pub(in super::super) async fn show_approved(
 /// these are replayed or discarded.
 async fn oldest(store: &Store, filter: Filter, limit: i64, until: i64) -> Result<Vec<Summary>, Fault> {
     let mut dead_letters =
-        dead_letters::list(store, &Filter { limit: limit.min(MOST), ..filter }).await.map_err(|error| error.fault())?;
+        dead_letters::list(store, &Filter { limit: limit.min(MAX_RECORDS), ..filter }).await.map_err(|error| error.fault())?;
     dead_letters.retain(|dead_letter| dead_letter.at <= until);
     Ok(dead_letters)
 }

@@ -31,7 +31,7 @@ use model::{china::text::mask, event::PersonKey};
 
 /// Limits of one listing. It stops after about `MAX_DECISIONS` decisions province-wide, since each needs a division lookup, or
 /// after `PAGES` ledger pages of `LINES` rows.
-const MOST: usize = 250;
+const MAX_DECISIONS: usize = 250;
 const PAGES: usize = 40;
 const LINES: i64 = 500;
 
@@ -60,7 +60,7 @@ async fn decisions(store: &Store, mut before: i64) -> Result<(Vec<LedgerRow>, Op
         let page = ledger::page::before(store, "operator", before, LINES).await?;
         before = page.last().map_or(1, |oldest| oldest.seq);
         found.extend(page.into_iter().filter(|line| line.system == SYSTEM));
-        if before <= 1 || found.len() >= MOST {
+        if before <= 1 || found.len() >= MAX_DECISIONS {
             break;
         }
     }
@@ -264,7 +264,7 @@ async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<V
         (index.person(&change.person_key).await.map_err(failed)?, index.person(&change.other_key).await.map_err(failed)?);
     let (Some(one), Some(other)) = (one, other) else { return Err(not_found()) };
     let row = |key: &PersonKey, records: Vec<&SourceRecord>| {
-        let mut names: Vec<String> = records.iter().filter_map(|record| record.said.get("name").map(mask)).collect();
+        let mut names: Vec<String> = records.iter().filter_map(|record| record.attributes.get("name").map(mask)).collect();
         names.sort();
         names.dedup();
         let names = if names.is_empty() { lang.t("无姓名", "no name").to_owned() } else { names.join("、") };
@@ -295,7 +295,7 @@ async fn undo_change(console: &Console, form: &SubmittedForm, id: &str) -> Resul
     let service = console.stewardship()?;
     let change = service.index.change(id).await?;
     check(console, &form.viewer, &[change.person_key.as_str(), change.other_key.as_str()]).await?;
-    let _guard = console.writing.lock().await;
+    let _guard = console.ledger_lock.lock().await;
     Ok(service.undo(id, &reason).await?.change)
 }
 

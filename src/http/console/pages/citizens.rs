@@ -12,7 +12,7 @@ use axum::{
 };
 
 use super::super::{
-    Console, NOT_THERE,
+    Console, NOT_FOUND,
     access::{DataAccess, divisions, has_recent_access, is_personal, not_found, personal_search_error},
     form::{Fields, SubmittedForm, X_LOOKALIKES, normalize_input},
     i18n::Lang,
@@ -32,11 +32,11 @@ use sections::{access_history, benefits, corrections, disclosures, records};
 const NOT_FOUND_MESSAGE: &str =
     "no matching person in your divisions: enter a full identity number, or a name and the number's last four characters";
 /// Maximum number of same-name persons listed. Each one causes an audit log entry.
-const NAMESAKES: usize = 20;
+const MAX_NAMESAKES: usize = 20;
 /// Number of trailing ID number characters required with a name.
 const ID_SUFFIX_LEN: usize = 4;
 /// Number of events per ledger query when looking up divisions.
-const EVENTS: usize = 1_000;
+const EVENTS_PER_QUERY: usize = 1_000;
 
 /// Splits a search term into a name and the end of an ID number. Accepts `王芳0053`, `王芳 005X`, and `王芳＋0053` as suggested in
 /// the page header.
@@ -107,13 +107,13 @@ async fn search_or_unmask(console: &Console, form: &SubmittedForm) -> Result<Pag
         Some((name, end)) => index.by_name(&name, &end).await.map_err(failed)?,
         None => index.by_number(who).await.map_err(failed)?.into_iter().collect(),
     };
-    let (mut visible, mut is_truncated) = (Vec::new(), i64::try_from(keys.len()) == Ok(StoreIndex::MOST_NAMESAKES));
+    let (mut visible, mut is_truncated) = (Vec::new(), i64::try_from(keys.len()) == Ok(StoreIndex::MAX_NAMESAKES));
     for key in keys {
         let all = keys_of(&console.hub.store, key.as_str()).await.map_err(failed)?;
         if !in_scope(console, viewer, &all).await.map_err(failed)? {
             continue;
         }
-        if visible.len() == NAMESAKES {
+        if visible.len() == MAX_NAMESAKES {
             is_truncated = true;
             break;
         }
@@ -128,7 +128,7 @@ async fn search_or_unmask(console: &Console, form: &SubmittedForm) -> Result<Pag
         [] => {
             let access = DataAccess { what: "citizen", about: "", system: identity::stewardship::SYSTEM, dataset: "person" };
             console.audit_access(viewer, &[access], reason).await?;
-            if is_truncated { search_page(viewer, "").map(with_notice) } else { Err(Fault::new(NOT_THERE, NOT_FOUND_MESSAGE)) }
+            if is_truncated { search_page(viewer, "").map(with_notice) } else { Err(Fault::new(NOT_FOUND, NOT_FOUND_MESSAGE)) }
         }
         [one] if !is_truncated => file(console, viewer, one.as_str(), Some(reason)).await,
         many => namesakes_page(console, viewer, many, reason).await.map(with_notice),
@@ -224,7 +224,7 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
 async fn has_a_record(store: &Store, keys: &str, is_visible: impl Fn(&str) -> bool) -> Result<bool, db::Error> {
     let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})";
     let rows = store.read(sql, &[keys.into()]).await?;
-    for page in rows.chunks(EVENTS) {
+    for page in rows.chunks(EVENTS_PER_QUERY) {
         let events: Vec<&str> = page.iter().map(|row| row.str(0)).collect();
         if divisions(store, &events).await?.values().any(|division| is_visible(division)) {
             return Ok(true);
@@ -243,10 +243,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let named = "INSERT INTO person_event (person_key, event_id) SELECT 'her', value ->> 0 FROM {rows}";
-        store.write(named, &[db::Arg::rows((0..=EVENTS).map(|event| format!("e{event:05}")))]).await.unwrap();
+        store.write(named, &[db::Arg::rows((0..=EVENTS_PER_QUERY).map(|event| format!("e{event:05}")))]).await.unwrap();
         let received = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
                         VALUES ('records.0', 1, 1, 'received', $1, '', '', '', $2, '')";
-        store.write(received, &[format!("e{EVENTS:05}").into(), r#"{"division":"220104"}"#.into()]).await.unwrap();
+        store.write(received, &[format!("e{EVENTS_PER_QUERY:05}").into(), r#"{"division":"220104"}"#.into()]).await.unwrap();
         let keys = keys_of(&store, "her").await.unwrap();
         for (county, expected) in [("220104", true), ("220105", false)] {
             assert_eq!(has_a_record(&store, &keys, |division| division == county).await.unwrap(), expected, "{county}");
@@ -264,7 +264,7 @@ mod tests {
             assert_eq!(found(term).as_deref(), Some("王芳|005X"), "{term}");
         }
         assert!(
-            view::chinese_message(Lang::Zh, &Fault::new(NOT_THERE, NOT_FOUND_MESSAGE))
+            view::chinese_message(Lang::Zh, &Fault::new(NOT_FOUND, NOT_FOUND_MESSAGE))
                 .is_some_and(|text| text.contains("只输入姓名"))
         );
         for term in ["王芳", "王＋0053", "0053", "HD2017062000000001", "王0053", "220171197001010053", "王芳00-3", ""] {

@@ -26,7 +26,7 @@ fn allowed(viewer: &Viewer) -> Result<(), Fault> {
     if viewer.division.is_empty() { Ok(()) } else { Err(Fault::new(FORBIDDEN, "this needs a province-wide account")) }
 }
 
-fn address(subject: PauseTarget, slug: &str) -> String {
+fn page_url(subject: PauseTarget, slug: &str) -> String {
     format!("/console/{}s/{slug}", subject.as_str())
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn forms(
         return Ok(Vec::new());
     }
     let lang = viewer.lang;
-    let form = |label: &str, inputs: Vec<Input>| Form::post(label, address(subject, slug), inputs, label);
+    let form = |label: &str, inputs: Vec<Input>| Form::post(label, page_url(subject, slug), inputs, label);
     let with_reason = |action: &str| vec![Input::hidden("deed", action), Input::reason(lang)];
     let (pause, resume) = match subject {
         PauseTarget::Adapter => (lang.t("暂停接收", "Pause"), lang.t("恢复接收", "Resume")),
@@ -97,7 +97,7 @@ pub(super) async fn control_receiver(
 /// and would still show the old state.
 async fn answer(console: &Console, form: &SubmittedForm, subject: PauseTarget, slug: &str, title: &str) -> Response {
     let result = run_command(&console.hub.store, &console.hub.keys, form, subject, slug).await;
-    let back = Part::Link { text: form.viewer.lang.t("返回", "Back").to_owned(), href: address(subject, slug) };
+    let back = Part::Link { text: form.viewer.lang.t("返回", "Back").to_owned(), href: page_url(subject, slug) };
     show(&form.viewer, result.map(|text| Page::new(title).note("", text).with(back)))
 }
 
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
     use crate::{NO_REASON, Role, form::Fields};
 
-    fn act(role: Role, division: &str, form: &str) -> SubmittedForm {
+    fn submitted(role: Role, division: &str, form: &str) -> SubmittedForm {
         let anonymous = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
         let viewer = Viewer { name: "li.wei".to_owned(), role, division: division.to_owned(), ..anonymous };
         SubmittedForm { viewer, fields: Fields::parse(form.as_bytes()) }
@@ -171,14 +171,14 @@ mod tests {
     async fn operator_pauses_resumes_and_polls_a_system() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let pause = act(Role::Operator, "", "deed=pause&reason=机房搬迁");
+        let pause = submitted(Role::Operator, "", "deed=pause&reason=机房搬迁");
         assert_eq!(offered(&store, &pause.viewer).await, ["暂停接收", "立即读取"]);
         run_command(&store, &keys, &pause, PauseTarget::Adapter, "funeral").await.unwrap();
         let state = control::load_state(&store).await.unwrap();
         assert_eq!(state.paused[&(PauseTarget::Adapter, "funeral".to_owned())].who, "li.wei");
         assert_eq!(offered(&store, &pause.viewer).await, ["恢复接收"]);
         for form in ["deed=resume&reason=搬迁完毕", "deed=read"] {
-            run_command(&store, &keys, &act(Role::Operator, "", form), PauseTarget::Adapter, "funeral").await.unwrap();
+            run_command(&store, &keys, &submitted(Role::Operator, "", form), PauseTarget::Adapter, "funeral").await.unwrap();
         }
         let (view, _watch) = control::ControlView::of(&store).await.unwrap();
         assert!(!view.is_paused(PauseTarget::Adapter, "funeral") && view.poll_requested_at("funeral") > 0);
@@ -189,7 +189,7 @@ mod tests {
     async fn failing_system_cannot_be_polled_manually() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let read = act(Role::Operator, "", "deed=read");
+        let read = submitted(Role::Operator, "", "deed=read");
         store.write("INSERT INTO source_turn (system, at, since, reason) VALUES ('funeral', 1, 1, '')", &[]).await.unwrap();
         for (reason, is_requested) in [("hh: CH-2078", false), ("", true)] {
             store.write("UPDATE source_turn SET reason = $1", &[reason.into()]).await.unwrap();
@@ -209,7 +209,7 @@ mod tests {
             (Role::Operator, "220104", "deed=pause&reason=恢复备份", FORBIDDEN),
             (Role::Operator, "", "deed=pause", NO_REASON),
         ] {
-            let rejected = act(role, division, form);
+            let rejected = submitted(role, division, form);
             assert_eq!(run_command(&store, &keys, &rejected, PauseTarget::Partner, "finance").await.unwrap_err().code, code);
             assert_eq!(offered(&store, &rejected.viewer).await.is_empty(), code == FORBIDDEN);
         }

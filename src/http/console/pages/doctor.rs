@@ -130,9 +130,9 @@ pub(in super::super) async fn examine(State(console): State<Arc<Console>>, form:
     if let Err(fault) = form.viewer.need(Permission::Inspect) {
         return view::fault(&form.viewer, &fault);
     }
-    let Ok(_guard) = console.examining.try_lock() else {
+    let Ok(_guard) = console.doctor_lock.try_lock() else {
         // A run is in progress. Wait for it and show its findings.
-        drop(console.examining.lock().await);
+        drop(console.doctor_lock.lock().await);
         return Redirect::to("/console/doctor").into_response();
     };
     let findings = doctor::examine_running(&console.hub.config, console.hub.file.as_deref()).await;
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
     use errors::Code;
 
-    fn told(category: Category, code: Code, message: &str) -> Vec<Cell> {
+    fn chinese_row(category: Category, code: Code, message: &str) -> Vec<Cell> {
         let named = |is_source, slug: &str, name: &str| SubjectName { is_source, slug: slug.to_owned(), name: name.to_owned() };
         let names = [named(true, "marriage", "婚姻登记"), named(true, "funeral", "殡葬"), named(false, "bank", "银行")];
         let finding = Finding { code, category, status: Status::Warn, message: message.to_owned(), hint: "do so".to_owned() };
@@ -155,7 +155,7 @@ mod tests {
     /// A Chinese row needs more than a title and the generic advice "平台运维人员处理".
     #[test]
     fn chinese_row_has_subject_and_remedy_and_folds_the_english() {
-        let row = told(Category::Agreements, Code::new(8286), "agreement `a` of `bank` for `marriage`");
+        let row = chinese_row(Category::Agreements, Code::new(8286), "agreement `a` of `bank` for `marriage`");
         assert!(row[2].text.starts_with("银行："), "{row:?}");
         assert!(row[3].text.starts_with("新增或续签协议后重新推送") && row[3].text.ends_with('。'), "{row:?}");
         assert_eq!((row[4].text.as_str(), row[4].look), ("agreement `a` of `bank` for `marriage`; do so", "folded"));
@@ -170,7 +170,7 @@ mod tests {
             (Category::Partners, "partner `bank-two`", "已暂停"),
             (Category::Disk, "`/srv/funeral/data`", "已暂停"),
         ] {
-            assert_eq!(told(category, Code::new(8274), message)[2].text, expected);
+            assert_eq!(chinese_row(category, Code::new(8274), message)[2].text, expected);
         }
     }
 }

@@ -28,8 +28,8 @@ use telemetry::log::redact_numbers;
 
 /// Maximum number of dead letters that one person may replay without a second approver.
 const FOUR_EYES_ABOVE: i64 = 100;
-const MOST_GROUPS: i64 = 200;
-const MOST_LETTERS: i64 = 1_000;
+const MAX_GROUPS: i64 = 200;
+const MAX_DEAD_LETTERS: i64 = 1_000;
 
 /// The query and form fields that identify a group of dead letters.
 const FIELDS: [&str; 7] = ["state", "system", "stage", "subscription", "dataset", "code", "division"];
@@ -49,11 +49,11 @@ pub(super) fn filter(viewer: &Viewer, fields: &Fields) -> Result<Filter, Fault> 
         stage: fields.non_empty("stage"),
         dataset: fields.non_empty("dataset"),
         division: Some(division).filter(|digits| !digits.is_empty()),
-        limit: MOST_LETTERS,
+        limit: MAX_DEAD_LETTERS,
     })
 }
 
-pub(super) fn address(group: &Group, division: Option<&str>) -> String {
+pub(super) fn group_url(group: &Group, division: Option<&str>) -> String {
     let values = [&group.state, &group.system, &group.stage, &group.subscription, &group.dataset, &group.code];
     let mut query = url::form_urlencoded::Serializer::new(String::new());
     query.extend_pairs(FIELDS.into_iter().zip(values.into_iter().map(String::as_str).chain(division)));
@@ -69,17 +69,17 @@ pub(in super::super) async fn groups(State(console): State<Arc<Console>>, viewer
 async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
     let (lang, filter) = (viewer.lang, filter(viewer, fields)?);
     let division = filter.division.as_deref();
-    let groups = dead_letters::groups(&console.hub.store, division.unwrap_or_default(), MOST_GROUPS)
+    let groups = dead_letters::groups(&console.hub.store, division.unwrap_or_default(), MAX_GROUPS)
         .await
         .map_err(|error| error.fault())?;
-    let is_truncated = i64::try_from(groups.len()) == Ok(MOST_GROUPS);
+    let is_truncated = i64::try_from(groups.len()) == Ok(MAX_GROUPS);
     let row = |group: &Group| {
         let owner = match group.subscription.is_empty() {
             true => console.system(lang, &group.system),
             false => console.receiver(lang, &group.subscription),
         };
         vec![
-            Cell::link(error_text::title(lang, &group.code), address(group, division)),
+            Cell::link(error_text::title(lang, &group.code), group_url(group, division)),
             owner.into(),
             console.content(lang, &group.system, &group.dataset).into(),
             localized_term(lang, &group.stage).into(),
@@ -87,7 +87,7 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
             Cell::count(group.letters),
             format_timestamp(group.first).into(),
             error_text::advice(lang, &group.code).into(),
-            Cell::link(group.code.as_str(), address(group, division)).with_style("code"),
+            Cell::link(group.code.as_str(), group_url(group, division)).with_style("code"),
         ]
     };
     let heads = lang.t(
@@ -128,10 +128,10 @@ fn is_listed(group: &Group, filter: &Filter) -> bool {
 /// Handles `GET /console/failures/group?…`: lists the dead letters of one group, with the replay form.
 pub(in super::super) async fn group(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
-    show(&viewer, letters(&console, &viewer, &fields).await)
+    show(&viewer, group_page(&console, &viewer, &fields).await)
 }
 
-async fn letters(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
+async fn group_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
     let (lang, filter, store) = (viewer.lang, filter(viewer, fields)?, &console.hub.store);
     let dead_letters = dead_letters::list(store, &filter).await.map_err(|error| error.fault())?;
     let replayable = dead_letters::count(store, &filter, replay::REPLAYABLE).await.map_err(|error| error.fault())?;
@@ -150,7 +150,7 @@ async fn letters(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<
     let caption = lang.t("异常数据（最早的在前）", "Dead letters, oldest first");
     let page = explained(lang, Page::new(lang.t("同类异常数据", "Failures of one kind")), fields.get("code"))
         .table(caption, &heads, dead_letters.iter().map(row).collect())
-        .note_limit_at(lang, MOST_LETTERS);
+        .note_limit_at(lang, MAX_DEAD_LETTERS);
     let hidden = || FIELDS.into_iter().map(|name| Input::hidden(name, fields.get(name))).collect::<Vec<Input>>();
     let page = if viewer.may(Permission::Unmask) && !dead_letters.is_empty() {
         page.with(bulk_unmask::form(console, lang, &filter, hidden()).await?)

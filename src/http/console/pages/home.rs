@@ -24,10 +24,10 @@ use supervision::{
     actions::AlertTask,
     list::{AlertFilter, AlertOrder, AlertTotals},
 };
-use todo::{MOST, SHOWN, disasters, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
+use todo::{MAX_LOADED, SHOWN, disasters, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
 
 /// Maximum number of health problems listed by name.
-const NAMED: usize = 6;
+const MAX_NAMED: usize = 6;
 const DAYS: i64 = 30;
 
 /// Handles `GET /console`: shows the user's work list.
@@ -50,17 +50,17 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let alerts = Alerts::read(console, &viewer.division).await?;
     let mut disputed = super::disputes::list_visible(console, viewer, "open").await?;
     let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-    let is_truncated = number(disputed.len()) == super::disputes::MOST;
+    let is_truncated = number(disputed.len()) == super::disputes::MAX_DISPUTES;
     // An answered dispute waits for its receivers, not for an officer.
     disputed.retain(|one| matches!(one.state.as_str(), "opened" | "sent"));
     let today = clock::iso_date(clock::today());
     let (mut todo, mut unloaded, mut unloaded_due) = (Vec::new(), 0, 0);
     if viewer.may(Permission::Decide) {
         todo.extend(reviews(console, viewer).await?);
-        if number(todo.len()) == MOST {
-            unloaded = (viewer.waits.reviews - MOST).max(0);
+        if number(todo.len()) == MAX_LOADED {
+            unloaded = (viewer.waits.reviews - MAX_LOADED).max(0);
             // The loaded tasks are the oldest, so they are the first to be due.
-            unloaded_due = (reviews_due(store, &viewer.division, &today).await? - MOST).max(0);
+            unloaded_due = (reviews_due(store, &viewer.division, &today).await? - MAX_LOADED).max(0);
         }
         if is_truncated {
             unloaded += (viewer.waits.disputes - number(disputed.len())).max(0);
@@ -112,7 +112,7 @@ impl Alerts {
     async fn read(console: &Console, division: &str) -> Result<Self, Error> {
         let (filter, store) = (AlertFilter { is_own_work: true, ..AlertFilter::open(division) }, &console.hub.store);
         Ok(Self {
-            soonest: filter.page(store, AlertOrder::LastDay, false, 0..SHOWN).await?,
+            soonest: filter.page(store, AlertOrder::DueDate, false, 0..SHOWN).await?,
             sums: console.sums(&filter).await?,
             due: filter.count_due(store, &clock::iso_date(clock::today())).await?,
         })
@@ -160,7 +160,7 @@ async fn summary_cards(
         ),
         work(
             lang.t("家庭经济状况核对", "Verification"),
-            pending.checks,
+            pending.verifications,
             "checks",
             vec![(red(banks), label(banks, "未答复单位", "have not answered"))],
         ),
@@ -184,12 +184,12 @@ fn health(console: &Console, lang: Lang, snapshot: &DashboardSnapshot, page: Pag
     let row = |one: &super::super::verdict::HealthProblem| {
         vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str())]
     };
-    let mut rows: Vec<Vec<Cell>> = summary.exceptions.iter().take(NAMED).map(row).collect();
-    if let Some(next) = summary.exceptions.get(NAMED) {
-        let more = format!("{} {}", lang.t("其余需要关注的：", "More problems:"), summary.exceptions.len() - NAMED);
+    let mut rows: Vec<Vec<Cell>> = summary.problems.iter().take(MAX_NAMED).map(row).collect();
+    if let Some(next) = summary.problems.get(MAX_NAMED) {
+        let more = format!("{} {}", lang.t("其余需要关注的：", "More problems:"), summary.problems.len() - MAX_NAMED);
         rows.push(vec![Cell::health(lang, next.health), Cell::link(more, "/console/monitor")]);
     }
-    rows.push(vec![Cell::health(lang, Health::Well), Cell::link(summary.sentence(lang), "/console/monitor")]);
+    rows.push(vec![Cell::health(lang, Health::Healthy), Cell::link(summary.sentence(lang), "/console/monitor")]);
     page.table(lang.t("数据接收与共享", "Data flow"), &[lang.t("状态", "state"), lang.t("名称", "name")], rows)
 }
 

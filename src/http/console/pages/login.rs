@@ -114,8 +114,8 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
 async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
     console.admit_login()?;
     let secret = fields.get("password");
-    let permit = console.trying.acquire().await;
-    let secret = if secret.chars().count() > password::LONGEST { "" } else { secret };
+    let permit = console.password_permits.acquire().await;
+    let secret = if secret.chars().count() > password::MAX_LENGTH { "" } else { secret };
     // Authenticator apps show the code in two groups, and a Chinese keyboard may type full-width digits.
     let code = compact_upper(fields.get("code"), 6);
     let name = normalize_input(fields.get("name"));
@@ -138,7 +138,8 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: S
     };
     // Continue despite an audit failure: the session is gone, the form cannot be resubmitted, and the provider's session must
     // still end.
-    if let Err(error) = login_log::record_session(&console.hub.store, &console.hub.keys, &form.viewer.name, login_log::LEFT).await
+    if let Err(error) =
+        login_log::record_session(&console.hub.store, &console.hub.keys, &form.viewer.name, login_log::LOGGED_OUT).await
     {
         tracing::error!(code = %error.code, "cannot write a logout to the audit log");
     }
@@ -155,7 +156,7 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: S
     let (viewer, lang) = (Viewer { name: String::new(), ..form.viewer }, form.viewer.lang);
     let text = lang.t("继续退出统一身份认证", "Also log out of the identity provider");
     let mut page = Page::new(lang.t("已退出", "Logged out")).with(Part::Link { text: text.to_owned(), href: onward.clone() });
-    page.onward = Some(onward);
+    page.forward_to = Some(onward);
     ([(header::SET_COOKIE, expired_cookie)], render(&viewer, &page, StatusCode::OK)).into_response()
 }
 

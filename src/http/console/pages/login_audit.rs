@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::super::{
     i18n::Lang,
-    login_log::{BARRED, BY_PROVIDER, ENTERED, LEFT, LOCKED, NOT_ACCEPTED, UNKNOWN, WRONG},
+    login_log::{BARRED, BY_PROVIDER, ENTERED, LOCKED, LOGGED_OUT, NOT_ACCEPTED, UNKNOWN, WRONG},
     view::Cell,
 };
 
@@ -15,7 +15,7 @@ pub(super) fn cells(lang: Lang, body: &str) -> [Cell; 2] {
     let label = match outcome {
         ENTERED => lang.t("登录成功", "logged in"),
         BY_PROVIDER => lang.t("登录成功（统一身份认证）", "logged in through the identity provider"),
-        LEFT => lang.t("退出", "logged out"),
+        LOGGED_OUT => lang.t("退出", "logged out"),
         WRONG => lang.t("失败：密码或验证码不正确", "refused: wrong password or code"),
         LOCKED => lang.t("失败：连续五次不正确，账号锁定", "refused for the fifth time: the account is locked"),
         BARRED => lang.t("失败：账号已锁定或已停用", "refused: the account is locked or disabled"),
@@ -30,7 +30,7 @@ pub(super) fn cells(lang: Lang, body: &str) -> [Cell; 2] {
     } else {
         ""
     };
-    let style = if matches!(outcome, ENTERED | BY_PROVIDER | LEFT) { "" } else { "bad" };
+    let style = if matches!(outcome, ENTERED | BY_PROVIDER | LOGGED_OUT) { "" } else { "bad" };
     let name = body["by"].as_str().filter(|name| !name.is_empty()).unwrap_or("–");
     [name.into(), Cell::from(format!("{label}{last}")).with_style(style)]
 }

@@ -39,9 +39,9 @@ const BLOCKS: [(u64, i32, i32, i32); 9] = [
     (2205, 5, 4, 2),
     (2206, 7, 6, 3),
 ];
-const STEP: (i32, i32) = (100, 60);
+const TILE_SIZE: (i32, i32) = (100, 60);
 /// Width and height of the county grid, in tiles.
-const SHEET: (i32, i32) = (11, 8);
+const GRID_SIZE: (i32, i32) = (11, 8);
 
 /// A county with its six-digit code and its position in the grid.
 struct County {
@@ -83,15 +83,15 @@ fn extra_tiles(is_wanted: impl Fn(&str) -> bool) -> Vec<County> {
     let county = |(index, (digits, name)): (i32, &(String, String))| County {
         digits: digits.clone(),
         name: name.clone(),
-        x: index % SHEET.0,
-        y: SHEET.1 + 1 + index / SHEET.0,
+        x: index % GRID_SIZE.0,
+        y: GRID_SIZE.1 + 1 + index / GRID_SIZE.0,
     };
     (0..).zip(wanted).map(county).collect()
 }
 
 /// Builds the tile map and the table rows for the counties that the viewer may see.
 pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, Vec<Vec<Cell>>) {
-    let (lang, dead_letters) = (viewer.lang, &snapshot.screen.letters.divisions);
+    let (lang, dead_letters) = (viewer.lang, &snapshot.throughput.letters.divisions);
     let (mut tiles, mut rows) = (Vec::new(), Vec::new());
     let has_open_work = |digits: &str| snapshot.open.alerts_of(digits) + sum_in_division(dead_letters, digits) > 0;
     let others = extra_tiles(|digits| viewer.division.starts_with(digits) || viewer.sees(digits) && has_open_work(digits));
@@ -104,16 +104,23 @@ pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, 
         let (open, failures) = (snapshot.open.alerts_of(scope), sum_in_division(dead_letters, scope));
         let number = open + failures;
         let href = format!("/console/{}?division={scope}", if open > 0 { "alerts" } else { "failures" });
-        tiles.push(Tile { x: x * STEP.0, y: y * STEP.1, name: short(name, digits), number, level: level(number), href });
+        tiles.push(Tile {
+            x: x * TILE_SIZE.0,
+            y: y * TILE_SIZE.1,
+            name: short(name, digits),
+            number,
+            level: level(number),
+            href,
+        });
         rows.push(vec![
-            if *y < SHEET.1 { name.as_str().into() } else { format!("{name} {digits}").into() },
+            if *y < GRID_SIZE.1 { name.as_str().into() } else { format!("{name} {digits}").into() },
             Cell::count(open).to(format!("/console/alerts?division={scope}")),
             Cell::count(failures).to(format!("/console/failures?division={scope}")),
         ]);
     }
     let caption = lang.t("各县区待处理事项（监管预警与交换异常）", "Open alerts and failures by county").to_owned();
-    let grid_rows = others.last().map_or(SHEET.1, |last| last.y + 1);
-    (Part::Map { caption, width: SHEET.0 * STEP.0, height: grid_rows * STEP.1, tiles }, rows)
+    let grid_rows = others.last().map_or(GRID_SIZE.1, |last| last.y + 1);
+    (Part::Map { caption, width: GRID_SIZE.0 * TILE_SIZE.0, height: grid_rows * TILE_SIZE.1, tiles }, rows)
 }
 
 /// Returns a label that fits on a tile: the name, an abbreviation, or the code.

@@ -72,11 +72,11 @@ fn compose(
     (page.counted, page.renews, page.again) = (format_timestamp(snapshot.at), true, auto_refresh.then_some(REFRESH_SECONDS));
     page = page
         .with(hourly_chart(lang.t("近 24 小时接收数据（条）", "Records received, last 24 hours"), hours, |hour| {
-            hour.came
+            hour.received
         }))
         .width("half")
         .with(hourly_chart(lang.t("近 24 小时推送数据（条）", "Deliveries sent, last 24 hours"), hours, |hour| {
-            hour.went
+            hour.delivered
         }))
         .width("half");
     page = oldest(console, lang, page, snapshot);
@@ -125,7 +125,7 @@ fn size(bytes: i64) -> String {
 /// Builds a bar chart with one bar per hour. The last hour is incomplete.
 fn hourly_chart(caption: &str, hours: &[HourlyTraffic], of: fn(&HourlyTraffic) -> i64) -> Part {
     let highest = hours.iter().map(of).max().unwrap_or_default().max(1);
-    let clock = |hour: &HourlyTraffic| format_timestamp(hour.begins).get(5..16).unwrap_or_default().to_owned();
+    let clock = |hour: &HourlyTraffic| format_timestamp(hour.start).get(5..16).unwrap_or_default().to_owned();
     let bar = |hour: &HourlyTraffic| Bar { name: clock(hour), value: thousands(of(hour)), share: of(hour) * 100 / highest };
     let caption = match hours.iter().map(of).sum::<i64>() {
         0 => caption.to_owned(),
@@ -137,7 +137,7 @@ fn hourly_chart(caption: &str, hours: &[HourlyTraffic], of: fn(&HourlyTraffic) -
 
 /// Adds the table of non-empty queues, longest wait first.
 fn oldest(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
-    let mut queues: Vec<&QueueStats> = snapshot.screen.queues.iter().filter(|line| line.messages > 0).collect();
+    let mut queues: Vec<&QueueStats> = snapshot.throughput.queues.iter().filter(|line| line.messages > 0).collect();
     queues.sort_by_key(|line| std::cmp::Reverse(line.oldest_seconds));
     let row = |line: &&QueueStats| {
         vec![
@@ -155,7 +155,7 @@ fn oldest(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapsho
 }
 
 fn sums(lang: Lang, viewer: &Viewer, snapshot: &DashboardSnapshot) -> Part {
-    let report = &snapshot.screen;
+    let report = &snapshot.throughput;
     let sum = |of: fn(&SystemStats) -> i64| report.systems.iter().map(of).sum::<i64>();
     let rate: f64 = report.systems.iter().map(|line| line.rate).sum();
     let waiting: i64 = report.queues.iter().map(|line| line.messages).sum();
@@ -192,10 +192,10 @@ pub(super) fn name(lang: Lang, name: &str, slug: &str) -> String {
 
 fn system(lang: Lang, spec: &AdapterSpec, snapshot: &DashboardSnapshot) -> Card {
     let (slug, none) = (spec.slug.as_str(), SystemStats::default());
-    let line = snapshot.screen.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
-    let health = health::system(lang, spec, line, snapshot.turns.get(slug)).health;
+    let line = snapshot.throughput.systems.iter().find(|line| line.system == slug).unwrap_or(&none);
+    let health = health::system(lang, spec, line, snapshot.polls.get(slug)).health;
     let share = line.dead * 1000 / line.received.max(1);
-    let read = snapshot.read.get(slug).map(|at| format_duration(lang, (clock::millis() - at).max(0) / 1000));
+    let read = snapshot.last_read_at.get(slug).map(|at| format_duration(lang, (clock::millis() - at).max(0) / 1000));
     // Push sources have no read position, so there is no last read time.
     let figures = match (lang, read) {
         _ if line.received == 0 => lang.t("尚无记录", "no records yet").to_owned(),
@@ -213,7 +213,7 @@ fn system(lang: Lang, spec: &AdapterSpec, snapshot: &DashboardSnapshot) -> Card 
 
 fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapshot) -> Card {
     let health = health::receiver(lang, partner, snapshot).health;
-    let pickup = snapshot.fetch.get(&partner.slug).filter(|pickup| pickup.waiting > 0);
+    let pickup = snapshot.pickups.get(&partner.slug).filter(|pickup| pickup.waiting > 0);
     let figures = match (lang, snapshot.queue(&partner.slug), pickup) {
         (_, _, Some(pickup)) => pickup.text(lang),
         (Lang::Zh, Some(line), _) => {

@@ -15,7 +15,7 @@ use super::{
         form::Fields,
         guard::{cookie, secure},
         login_log,
-        provisioning::{revoke_identity, welcome},
+        provisioning::{provision, revoke_identity},
         session::{self, Viewer},
         view::fault,
     },
@@ -40,7 +40,7 @@ pub(in super::super) async fn begin(State(console): State<Arc<Console>>, request
         Ok((location, state)) => {
             let cookie = format!(
                 "{COOKIE}={state}; Path=/console/login/oidc; HttpOnly; SameSite=Lax; Max-Age={LOGIN_TIMEOUT_SECONDS}{}",
-                state_cookie_secure(&parts.headers, is_back_by_tls(&console))
+                state_cookie_secure(&parts.headers, redirect_uses_tls(&console))
             );
             (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, location)]).into_response()
         }
@@ -49,7 +49,7 @@ pub(in super::super) async fn begin(State(console): State<Arc<Console>>, request
 }
 
 /// Returns whether the configured redirect URL uses HTTPS. The browser returns to that URL, whatever a proxy does to `Host`.
-fn is_back_by_tls(console: &Console) -> bool {
+fn redirect_uses_tls(console: &Console) -> bool {
     console.provider.as_ref().is_some_and(Provider::redirect_uses_tls)
 }
 
@@ -72,7 +72,7 @@ fn failed(parts: &Parts, error: &Fault) -> Response {
 pub(in super::super) async fn finish(State(console): State<Arc<Console>>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let mut response = match enter(&console, &parts.headers, parts.uri.query().unwrap_or_default()).await {
-        Ok((token, page)) => session_redirect(secure(&parts.headers, is_back_by_tls(&console)), &token, &page),
+        Ok((token, page)) => session_redirect(secure(&parts.headers, redirect_uses_tls(&console)), &token, &page),
         Err(error) => failed(&parts, &error),
     };
     // The state cookie is single-use, so clear it whatever the outcome.
@@ -94,11 +94,11 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
         login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;
     }
     let login = login?;
-    if login.guest.is_err() {
+    if login.user.is_err() {
         revoke_identity(store, keys, &login.origin).await?;
     }
-    let guest = login.guest?;
-    let name = welcome(store, keys, &guest).await?;
+    let guest = login.user?;
+    let name = provision(store, keys, &guest).await?;
     let token =
         session::begin(store, &name, (&login.sid, keys.seal(login.token.as_bytes()))).await.map_err(|error| error.fault())?;
     login_log::record_session(store, keys, &name, login_log::BY_PROVIDER).await?;

@@ -40,7 +40,7 @@ async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
             Cell::health(lang, health::receiver(lang, partner, &snapshot).health),
             Cell::link(lang.t(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)),
             endpoint(lang, partner.endpoint()).into(),
-            pickup_text(lang, partner, snapshot.fetch.get(&partner.slug)).into(),
+            pickup_text(lang, partner, snapshot.pickups.get(&partner.slug)).into(),
             Cell::number(limit(lang, partner.rate_per_second.map(u32::from))),
             Cell::number(partner.requests_per_second),
             Cell::number(keys.get(&partner.slug).copied().unwrap_or_default()),

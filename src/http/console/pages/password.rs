@@ -17,7 +17,7 @@ use model::china::text::compact_upper;
 
 /// Handles `GET /console/password`: shows the password change form.
 pub(in super::super) async fn page(viewer: Viewer) -> Response {
-    let mut page = sheet(viewer.lang);
+    let mut page = password_form(viewer.lang);
     if viewer.must_change_password() {
         let text = viewer.lang.t(
             "建立或重置账号的人也知道现在的密码，修改后才能使用其他页面。请等验证器显示下一个验证码。",
@@ -29,7 +29,7 @@ pub(in super::super) async fn page(viewer: Viewer) -> Response {
     show(&viewer, Ok(page))
 }
 
-fn sheet(lang: Lang) -> Page {
+fn password_form(lang: Lang) -> Page {
     let inputs = vec![
         Input::secret("old", lang.t("原密码", "Old password"), "current-password"),
         Input::line("code", lang.t("验证码", "Code"), ""),
@@ -60,8 +60,8 @@ async fn apply_change(console: &Console, form: &SubmittedForm) -> Result<(), Fau
     if new != fields.get("again") {
         return Err(Fault::new(BAD_ACCOUNT, "the two new passwords differ"));
     }
-    let old = if old.chars().count() > password::LONGEST { "" } else { old };
-    let _permit = console.trying.acquire().await;
+    let old = if old.chars().count() > password::MAX_LENGTH { "" } else { old };
+    let _permit = console.password_permits.acquire().await;
     let code = compact_upper(fields.get("code"), 6);
     account::change_password(&console.hub.store, &console.hub.keys, (&viewer.name, &viewer.session), [old, &code, new]).await
 }

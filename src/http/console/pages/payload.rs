@@ -16,7 +16,7 @@ use model::{
 use versions::{copies::DeliveryTable, facts::past, latest};
 
 /// Maximum number of dead letters per record whose bodies are shown.
-const MOST: i64 = 20;
+const MAX_DEAD_LETTERS: i64 = 20;
 
 /// Whether a payload is the source's data or a receiver's copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,13 +37,15 @@ pub(super) struct Payload {
     bytes: Vec<u8>,
     is_event: bool,
     /// False if this is only the subset stored for supervision rules. The source may then have sent more fields.
-    pub whole: bool,
+    pub is_complete: bool,
 }
 
 impl Payload {
     pub fn title(&self, console: &Console, lang: Lang) -> String {
         match (&self.side, self.delivered) {
-            (PayloadSide::Before, _) if self.whole => lang.t("来源系统报送的内容", "Before: as the source sent it").to_owned(),
+            (PayloadSide::Before, _) if self.is_complete => {
+                lang.t("来源系统报送的内容", "Before: as the source sent it").to_owned()
+            }
             (PayloadSide::Before, _) => lang.t("为监管规则保留的字段", "Before: fields kept for the rules").to_owned(),
             (PayloadSide::After(receiver), true) => {
                 format!("{} {}", lang.t("已推送给", "After: delivered to"), console.receiver(lang, receiver))
@@ -84,11 +86,16 @@ impl Payload {
 }
 
 /// Loads all payloads held for an event, with the source's data first.
-pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[TraceStep]) -> Result<Vec<Payload>, Error> {
+pub(super) async fn load_payloads(
+    console: &Console,
+    event: &str,
+    object: &str,
+    steps: &[TraceStep],
+) -> Result<Vec<Payload>, Error> {
     let (store, keys) = (&console.hub.store, &console.hub.keys);
     let mut payloads = Vec::new();
     let sql = "SELECT id, stage, subscription, code, body FROM dead WHERE event_id = $1 ORDER BY place LIMIT $2";
-    for row in store.read(sql, &[event.into(), MOST.into()]).await? {
+    for row in store.read(sql, &[event.into(), MAX_DEAD_LETTERS.into()]).await? {
         let Some(bytes) = keys.open(&row.text(4)) else { continue };
         payloads.extend(dead_letter_payloads(console, &row, bytes));
     }
@@ -105,7 +112,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
         delivered: false,
         bytes: latest.to_bytes(),
         is_event: true,
-        whole: true,
+        is_complete: true,
     }));
     let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
     for row in store.read(sql, &[object.as_str().into(), event.into()]).await? {
@@ -116,7 +123,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
             delivered: false,
             bytes,
             is_event: false,
-            whole: false,
+            is_complete: false,
         }));
     }
     payloads.extend(delivered(console, steps).await?);
@@ -128,11 +135,11 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
 /// Returns the notice to show if a record has more dead letters than [`load_payloads`] loads.
 pub(super) fn left_out(lang: Lang, steps: &[TraceStep]) -> Option<String> {
     let all = i64::try_from(steps.iter().filter(|step| step.proof.starts_with("dead ")).count()).unwrap_or(i64::MAX);
-    (all > MOST).then(|| match lang {
-        Lang::Zh => format!("这条记录有 {all} 条异常数据，本页只显示最早 {MOST} 条的内容，其余见“交换异常”。"),
+    (all > MAX_DEAD_LETTERS).then(|| match lang {
+        Lang::Zh => format!("这条记录有 {all} 条异常数据，本页只显示最早 {MAX_DEAD_LETTERS} 条的内容，其余见“交换异常”。"),
         Lang::En => {
             format!(
-                "The first {MOST} of its {all} dead letters are shown with their bodies. The failures page lists all of them."
+                "The first {MAX_DEAD_LETTERS} of its {all} dead letters are shown with their bodies. The failures page lists all of them."
             )
         }
     })
@@ -160,11 +167,13 @@ fn dead_letter_payloads(console: &Console, row: &Row, bytes: Vec<u8>) -> Vec<Pay
         delivered: false,
         bytes: copy.event.to_bytes(),
         is_event: true,
-        whole: true,
+        is_complete: true,
     });
     let after: Vec<Payload> = after.collect();
     let side = if stage == "deliver" { PayloadSide::After(subscription) } else { PayloadSide::Before };
-    std::iter::once(Payload { side, step: step.clone(), delivered: false, bytes, is_event, whole: true }).chain(after).collect()
+    std::iter::once(Payload { side, step: step.clone(), delivered: false, bytes, is_event, is_complete: true })
+        .chain(after)
+        .collect()
 }
 
 /// Loads the delivered copies that are still stored.
@@ -176,7 +185,7 @@ async fn delivered(console: &Console, steps: &[TraceStep]) -> Result<Vec<Payload
     let payload = |step: &TraceStep| {
         let side = PayloadSide::After(step.detail["subscription"].as_str()?.to_owned());
         let bytes = copies.remove(step.detail["delivery"].as_str()?)?;
-        Some(Payload { side, step: step.proof.clone(), delivered: true, bytes, is_event: true, whole: true })
+        Some(Payload { side, step: step.proof.clone(), delivered: true, bytes, is_event: true, is_complete: true })
     };
     Ok(steps.iter().filter_map(payload).collect())
 }

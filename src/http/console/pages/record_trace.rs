@@ -26,7 +26,7 @@ use super::{
         view::{self, Cell, Form, Health, Input, Page, Part, division_name, format_timestamp, show},
     },
     decisions,
-    payload::{Payload, held, left_out},
+    payload::{Payload, left_out, load_payloads},
 };
 use auth::role::Permission;
 use db::Store;
@@ -91,7 +91,7 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
     let (lang, store, event) = (viewer.lang, &console.hub.store, stored_id(event));
     let (steps, division) = Box::pin(load_visible_trace(store, viewer, event)).await.map_err(failed)?.ok_or_else(not_found)?;
     let first = steps.first().ok_or_else(not_found)?;
-    let payloads = held(console, event, object, &steps).await.map_err(failed)?;
+    let payloads = load_payloads(console, event, object, &steps).await.map_err(failed)?;
     if let Some(reason) = reason {
         // Audit the original event of a duplicate too, because only the original is linked to the person's file. Skip this
         // for dead letters, whose content is not trusted.
@@ -117,7 +117,7 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
         steps.iter().map(|step| step_of(console, lang, step, &payloads, (reason.is_some(), is_unfetched(step)))).collect();
     page = page.with(Part::Steps { caption: lang.t("流转记录", "Trace").to_owned(), steps: shown });
     page = page.with_some(left_out(lang, &steps).map(|text| Part::Note { look: "", text }));
-    let declared = console.stated_names(&first.system, &first.dataset);
+    let declared = console.declared_names(&first.system, &first.dataset);
     let sent = steps.iter().any(|step| step.what == "delivered");
     page = compare(console, lang, page, schema, &declared, &payloads, (reason.is_some(), sent));
     if reason.is_none() && viewer.may(Permission::Unmask) {
@@ -179,10 +179,10 @@ fn step_of(
         "rejected" | "refused" => Health::Bad,
         "parked" | "flagged" | "disputed" | "replaying" | "underway" => Health::Warn,
         "superseded" | "duplicate" | "discarded" | "seen" | AWAITING_PICKUP => Health::Idle,
-        _ => Health::Well,
+        _ => Health::Healthy,
     };
     let step_payloads = payloads.iter().filter(|payload| payload.step == step.proof);
-    let declared = console.stated_names(&step.system, &step.dataset);
+    let declared = console.declared_names(&step.system, &step.dataset);
     let bodies = step_payloads.map(|payload| (payload.title(console, lang), payload.text(plain, &declared))).collect();
     view::Step {
         at: format_timestamp(step.at),

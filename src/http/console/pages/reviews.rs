@@ -26,11 +26,11 @@ use auth::role::Permission;
 use comparison::{cards, comparison_label, renumbered};
 use errors::Fault;
 use identity::index::{
-    person::shown,
+    person::display_values,
     review::{Answer, ObsoleteReason, ReviewSides, ReviewTask},
 };
 
-const MOST: i64 = 1_000;
+const MAX_TASKS: i64 = 1_000;
 
 /// Handles `GET /console/reviews`: lists the open review tasks.
 pub(in super::super) async fn reviews(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -41,7 +41,7 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     viewer.need(Permission::Decide)?;
     let lang = viewer.lang;
     let index = &console.stewardship()?.index;
-    let items = index.reviews_in(&viewer.division, MOST).await.map_err(|error| error.fault())?;
+    let items = index.reviews_in(&viewer.division, MAX_TASKS).await.map_err(|error| error.fault())?;
     let names = index.masked_names(items.iter().flat_map(|item| [item.person_key.as_str(), item.other_key.as_str()])).await;
     let names = names.map_err(|error| error.fault())?;
     let row = |item: &ReviewTask| {
@@ -66,7 +66,7 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     let none = lang.t("没有待核实的人员。", "There are no open review tasks.");
     let caption = lang.t("疑似重复人员（涉及救助和发放多的在前）", "Open tasks, highest impact first");
     let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
-    Ok(page.table_or(caption, &heads, items.iter().map(row).collect(), none).note_limit_at(lang, MOST))
+    Ok(page.table_or(caption, &heads, items.iter().map(row).collect(), none).note_limit_at(lang, MAX_TASKS))
 }
 
 /// Converts a match weight in bits to high, medium or low. The matcher links automatically from about 20 bits.
@@ -135,7 +135,7 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
     let ended =
         outcome::outcome_cell(&console.hub.store, lang, [item.id.as_str(), item.event_id.as_str(), item.decision.as_str()]).await;
     let obsolete = console.stewardship()?.obsolete_reason(id).await;
-    let page = page_with_lapse_warning(lang, obsolete)
+    let page = page_with_obsolete_warning(lang, obsolete)
         .with(summary(lang, item, ended.map_err(|error| error.fault())?))
         .with(Part::Sides(cards(lang, item.is_about_one(), &compared)))
         .table(
@@ -143,11 +143,13 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
             &[lang.t("字段", "field"), lang.t("比较", "comparison")],
             compared.iter().map(|one| vec![field(lang, one.field).into(), comparison_label(lang, one).into()]).collect(),
         );
-    if item.state != "open" && !sides.number_may_go {
+    if item.state != "open" && !sides.can_assign_number {
         return Ok(page);
     }
     let page = match &sides.renumbered {
-        Some(assertion) if !item.is_about_one() => page.with(renumbered(lang, &shown(&assertion.said, reason.is_some()))),
+        Some(assertion) if !item.is_about_one() => {
+            page.with(renumbered(lang, &display_values(&assertion.attributes, reason.is_some())))
+        }
         _ => page,
     };
     let page = page.with(decision(lang, &sides, obsolete));
@@ -163,7 +165,7 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
 }
 
 /// Starts a review page, with a warning if the source has since reverted or deleted the record.
-fn page_with_lapse_warning(lang: Lang, obsolete: Option<ObsoleteReason>) -> Page {
+fn page_with_obsolete_warning(lang: Lang, obsolete: Option<ObsoleteReason>) -> Page {
     let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
     let (zh, en) = match obsolete {
         None => return page,
@@ -223,7 +225,7 @@ fn decision(lang: Lang, sides: &ReviewSides, obsolete: Option<ObsoleteReason>) -
         false => {
             let both =
                 [button("accept", lang.t("同一人", "Same person")), button("reject", lang.t("非同一人", "Different persons"))];
-            both.into_iter().chain(sides.number_may_go.then_some(assign_number)).chain([later]).collect()
+            both.into_iter().chain(sides.can_assign_number.then_some(assign_number)).chain([later]).collect()
         }
     };
     if obsolete == Some(ObsoleteReason::ChangedBack) {
@@ -252,9 +254,9 @@ mod tests {
             (Lang::Zh, ObsoleteReason::ChangedBack, "改回原证件号"),
             (Lang::En, ObsoleteReason::ChangedBack, "back to its earlier number"),
         ] {
-            let page = page_with_lapse_warning(lang, Some(obsolete));
+            let page = page_with_obsolete_warning(lang, Some(obsolete));
             assert!(matches!(&page.parts[..], [Part::Note { text, .. }] if text.contains(expected)), "{expected}");
         }
-        assert!(page_with_lapse_warning(Lang::Zh, None).parts.is_empty());
+        assert!(page_with_obsolete_warning(Lang::Zh, None).parts.is_empty());
     }
 }

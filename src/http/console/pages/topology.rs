@@ -38,10 +38,10 @@ pub(in super::super) async fn topology(
     let auto_refresh = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("again").is_some();
     let page = console.dashboard_snapshot().await.map(|snapshot| {
         let lang = viewer.lang;
-        let mut page = Page::new(lang.t("数据流向", "Topology")).with(plan(&console, lang, &snapshot));
+        let mut page = Page::new(lang.t("数据流向", "Topology")).with(diagram(&console, lang, &snapshot));
         (page.counted, page.renews, page.again) = (format_timestamp(snapshot.at), true, auto_refresh.then_some(REFRESH_SECONDS));
         let heads = lang.t("队列|每秒进入|每秒处理|排队|最久等待", "queue|in per second|out per second|messages|oldest");
-        let rows = snapshot.screen.queues.iter().map(|line| queue(&console, lang, line)).collect();
+        let rows = snapshot.throughput.queues.iter().map(|line| queue(&console, lang, line)).collect();
         page.table(lang.t("队列", "Queues"), &heads.split('|').collect::<Vec<_>>(), rows)
     });
     show(&viewer, page.map_err(|error| error.fault()))
@@ -58,19 +58,20 @@ fn queue(console: &Console, lang: Lang, line: &QueueStats) -> Vec<Cell> {
     ]
 }
 
-fn plan(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part {
+fn diagram(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part {
     let (mut nodes, mut edges) = (Vec::new(), Vec::new());
     let systems = &console.hub.adapters;
     let partners = console.hub.agreements.partners();
-    let partitions: Vec<&QueueStats> = snapshot.screen.queues.iter().filter(|line| line.queue.starts_with("records.")).collect();
+    let partitions: Vec<&QueueStats> =
+        snapshot.throughput.queues.iter().filter(|line| line.queue.starts_with("records.")).collect();
     let rows = i32::try_from(systems.len().max(partners.len()).max(partitions.len())).unwrap_or(i32::MAX / ROW);
     let height = TOP + rows * ROW;
     // Every system feeds every partition, and every partition feeds every receiver, so the lines are bundled in the middle.
     let (left, right, middle) = (COLUMNS[1].0 - 40, COLUMNS[1].0 + COLUMNS[1].1 + 40, TOP + (height - TOP) / 2);
     for (row, spec) in (0..).zip(systems) {
-        let line = snapshot.screen.systems.iter().find(|line| line.system == spec.slug.as_str());
+        let line = snapshot.throughput.systems.iter().find(|line| line.system == spec.slug.as_str());
         let line = line.cloned().unwrap_or_default();
-        let status = health::system(lang, spec, &line, snapshot.turns.get(spec.slug.as_str()));
+        let status = health::system(lang, spec, &line, snapshot.polls.get(spec.slug.as_str()));
         let y = TOP + row * ROW;
         edges.push(edge((COLUMNS[0].0 + COLUMNS[0].1, y + 12), (left, middle), line.rate));
         let href = format!("/console/adapters/{}", spec.slug);

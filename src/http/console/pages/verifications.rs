@@ -20,7 +20,7 @@ use model::{
 use verification::{NOT_SENT, Subject};
 
 /// Maximum number of rows that are searched and sorted.
-const MOST: usize = 2_000;
+const MAX_ROWS: usize = 2_000;
 const PENDING_STATES: &str = "('CREATED', 'SENT', 'ACKED')";
 /// SQL condition that selects each provider's latest round of queries. After an appeal only that round counts, as in the
 /// request status.
@@ -45,9 +45,9 @@ struct ProviderStatus {
     /// Number of waiting queries that the hub has tried to send.
     tried: i64,
     /// Number of unanswered queries that are still in the provider's mailbox.
-    lying: i64,
+    unfetched: i64,
     /// Whether the queries are in a mailbox that the provider has no credentials for.
-    is_cut_off: bool,
+    lacks_access: bool,
     due_at: i64,
     fault: String,
 }
@@ -56,7 +56,7 @@ impl ProviderStatus {
     fn cell(&self, lang: Lang) -> Cell {
         let (health, text) = match self {
             Self { all: 0, .. } => (Health::Idle, lang.t("未查询", "not queried")),
-            Self { is_cut_off: true, .. } => (Health::Away, lang.t("尚未接入", "not connected yet")),
+            Self { lacks_access: true, .. } => (Health::NotConnected, lang.t("尚未接入", "not connected yet")),
             Self { tried: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("已逾期", "late")),
             Self { waiting: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("未发出", "not sent")),
             Self { waiting: 1.., tried: 0, .. } => (Health::Warn, lang.t("未发出", "not sent")),
@@ -64,8 +64,8 @@ impl ProviderStatus {
             Self { all, answered, fault, .. } if answered == all && !fault.is_empty() => {
                 (Health::Warn, lang.t("更正被拒绝", "correction refused"))
             }
-            Self { all, answered, .. } if answered == all => (Health::Well, lang.t("已答复", "answered")),
-            _ => (Health::Away, lang.t("未能答复", "no answer")),
+            Self { all, answered, .. } if answered == all => (Health::Healthy, lang.t("已答复", "answered")),
+            _ => (Health::NotConnected, lang.t("未能答复", "no answer")),
         };
         Cell { text: text.to_owned(), ..Cell::health(lang, health) }
     }
@@ -81,7 +81,7 @@ async fn provider_statuses(store: &Store, request: &str) -> Result<BTreeMap<Stri
     for row in store.read(&sql, &[request.into()]).await? {
         let one = all.entry(row.text(0)).or_default();
         one.all += 1;
-        one.lying += row.int(5);
+        one.unfetched += row.int(5);
         match row.text(1).as_str() {
             "ANSWERED" if row.str(3).is_empty() => one.answered += 1,
             "ANSWERED" => {
@@ -162,10 +162,10 @@ fn state(lang: Lang, state: &str) -> &'static str {
 
 async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let params = viewer.wish.of(0);
-    let count = count_requests(store, &viewer.division, params.horizon()).await?;
+    let params = viewer.table_params.of(0);
+    let count = count_requests(store, &viewer.division, params.count_limit()).await?;
     let is_arranged = params.column.is_some() || !params.find.is_empty();
-    let row_range = if is_arranged { 0..count.min(MOST) } else { params.row_range(count) };
+    let row_range = if is_arranged { 0..count.min(MAX_ROWS) } else { params.row_range(count) };
     let rows = households(store, &viewer.division, row_range).await?;
     let row = |row: &db::Row| {
         vec![
@@ -189,15 +189,15 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     };
     let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of households"));
     let search_hint = lang.t("筛选和排序限前 2,000 条", "search and sorting cover the first 2,000 rows");
-    if is_arranged && count > MOST {
+    if is_arranged && count > MAX_ROWS {
         page = page.note("", search_hint);
     }
     let heads: Vec<&str> = heads.split('|').collect();
     let page = page.table_or(lang.t("每户一行", "One row per household"), &heads, rows.iter().map(row).collect(), none);
-    Ok(if is_arranged || params.file {
+    Ok(if is_arranged || params.is_export {
         page
     } else {
-        page.queried_in_database(Some(count), &[], search_hint).or_more(count == params.horizon())
+        page.queried_in_database(Some(count), &[], search_hint).or_more(count == params.count_limit())
     })
 }
 

@@ -55,9 +55,9 @@ impl Cell {
         let style = match health {
             Health::Bad => "state fail",
             Health::Warn => "state warn",
-            Health::Away => "state away",
+            Health::NotConnected => "state away",
             Health::Idle => "state idle",
-            Health::Well => "state ok",
+            Health::Healthy => "state ok",
         };
         Self::from(health.word(lang)).with_style(style).rank(health as i64)
     }

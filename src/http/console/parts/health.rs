@@ -9,11 +9,11 @@ pub(in super::super) enum Health {
     Bad,
     Warn,
     /// Not connected yet, such as a receiver that has never fetched its deliveries.
-    Away,
+    NotConnected,
     /// No activity, and none is expected.
     #[default]
     Idle,
-    Well,
+    Healthy,
 }
 
 impl Health {
@@ -21,16 +21,16 @@ impl Health {
         match self {
             Self::Bad => "fail",
             Self::Warn => "warn",
-            Self::Away => "away",
+            Self::NotConnected => "away",
             Self::Idle => "idle",
-            Self::Well => "ok",
+            Self::Healthy => "ok",
         }
     }
 
     /// Converts the status of a doctor finding into a health level.
     pub fn from_status(status: Status) -> Self {
         match status {
-            Status::Ok => Self::Well,
+            Status::Ok => Self::Healthy,
             Status::Warn => Self::Warn,
             Status::Fail => Self::Bad,
         }
@@ -40,9 +40,9 @@ impl Health {
         match self {
             Self::Bad => lang.t("故障", "fault"),
             Self::Warn => lang.t("注意", "warning"),
-            Self::Away => lang.t("未接入", "not connected"),
+            Self::NotConnected => lang.t("未接入", "not connected"),
             Self::Idle => lang.t("空闲", "idle"),
-            Self::Well => lang.t("正常", "well"),
+            Self::Healthy => lang.t("正常", "well"),
         }
     }
 }

@@ -14,7 +14,7 @@ pub(in super::super) struct Page {
     pub renews: bool,
     pub again: Option<u32>,
     /// The URL to which the page forwards automatically.
-    pub onward: Option<String>,
+    pub forward_to: Option<String>,
     /// The width (`half`, `wide` or `narrow`) of parts that share a row, by part index.
     widths: BTreeMap<usize, &'static str>,
     /// The anchor names that tabs link to, by part index.
@@ -29,7 +29,7 @@ impl Page {
             counted: String::new(),
             renews: false,
             again: None,
-            onward: None,
+            forward_to: None,
             widths: BTreeMap::new(),
             anchors: BTreeMap::new(),
         }
@@ -88,7 +88,7 @@ impl Page {
     /// describes what can be searched.
     pub fn queried_in_database(mut self, rows: Option<usize>, unsortable: &'static [usize], search_hint: &'static str) -> Self {
         if let Some(Part::Table(table)) = self.parts.last_mut() {
-            (table.of, table.found, table.still, table.finds) = (rows, true, unsortable, search_hint);
+            (table.of, table.is_filtered, table.unsortable, table.finds) = (rows, true, unsortable, search_hint);
         }
         self
     }

@@ -18,9 +18,9 @@ pub(in super::super) struct Table {
     /// Whether counting stopped early, so that the total is a lower bound.
     pub has_more: bool,
     /// Whether the search filter was already applied to the rows.
-    pub found: bool,
+    pub is_filtered: bool,
     /// Indexes of the columns that cannot be sorted.
-    pub still: &'static [usize],
+    pub unsortable: &'static [usize],
     /// A description of what can be searched, if not all columns can.
     pub finds: &'static str,
 }

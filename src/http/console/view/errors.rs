@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 
 use super::super::{
-    BAD_ACCOUNT, COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, LOGIN, NOT_THERE, TOO_MANY, WRONG_ACCOUNT, i18n::Lang, oidc,
+    BAD_ACCOUNT, COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, LOGIN, NOT_FOUND, TOO_MANY, WRONG_ACCOUNT, i18n::Lang, oidc,
 };
 use errors::Fault;
 use identity::index::{self, manual};
@@ -12,7 +12,7 @@ use identity::index::{self, manual};
 /// the generic text.
 pub(in super::super) fn chinese_message(lang: Lang, fault: &Fault) -> Option<&'static str> {
     let text = match fault.code {
-        BAD_ACCOUNT | FORBIDDEN | NOT_THERE | WRONG_ACCOUNT | db::WRITE_CONFLICT if specific_message(fault).is_some() => {
+        BAD_ACCOUNT | FORBIDDEN | NOT_FOUND | WRONG_ACCOUNT | db::WRITE_CONFLICT if specific_message(fault).is_some() => {
             specific_message(fault)?
         }
         disputes::NO_FIELD => "该字段没有推送给任何对接单位，请选择已推送的字段",
@@ -22,15 +22,15 @@ pub(in super::super) fn chinese_message(lang: Lang, fault: &Fault) -> Option<&'s
         FORBIDDEN => "您的角色无权进行此操作",
         FOREIGN_FORM => "表单不是来自本次会话的页面，请重新打开页面后再提交",
         TOO_MANY => "请求过于频繁，请稍候几秒再试",
-        NOT_THERE => "在您可查看的行政区划内没有这一项",
+        NOT_FOUND => "在您可查看的行政区划内没有这一项",
         super::super::NO_REASON => "请填写理由，至少四个字，理由将记入审计日志",
         COUNT_CHANGED => "数量已变化，未作任何操作，请重新核对",
         FOUR_EYES => "申请人不能审批自己的申请",
-        super::super::PERSONAL_WORD => "此处不能按身份证号或手机号查找，请使用业务编号，或到“服务对象档案”查询",
+        super::super::PERSONAL_SEARCH => "此处不能按身份证号或手机号查找，请使用业务编号，或到“服务对象档案”查询",
         oidc::NO_PROVIDER => "统一身份认证服务暂不可用，请使用本系统账号登录，或稍后再试",
         oidc::TOKEN => "统一身份认证的登录凭证未被接受，请重新登录",
         oidc::NO_ACCOUNT => "您的统一身份账号在此没有对应的角色或行政区划，请联系管理员",
-        oidc::NOT_BEGUN => "登录已超时或不是从本浏览器发起，请重新登录",
+        oidc::LOGIN_NOT_STARTED => "登录已超时或不是从本浏览器发起，请重新登录",
         supervision::actions::ALERT_CONFLICT => "这条预警刚被接办、转办或已结束，本次未作任何操作，请重新打开页面查看",
         disaster::ILLEGAL_ACT => "这份报告已由他人处理或已重新填报，未作任何操作，请重新打开页面核对",
         disaster::NOT_ABOVE => "这份报告现在不由本单位审核",
@@ -89,10 +89,10 @@ fn specific_message(fault: &Fault) -> Option<&'static str> {
 
 pub(super) fn status(fault: &Fault) -> StatusCode {
     match fault.code {
-        LOGIN | oidc::TOKEN | oidc::NOT_BEGUN => StatusCode::UNAUTHORIZED,
+        LOGIN | oidc::TOKEN | oidc::LOGIN_NOT_STARTED => StatusCode::UNAUTHORIZED,
         FORBIDDEN | FOREIGN_FORM | FOUR_EYES | oidc::NO_ACCOUNT => StatusCode::FORBIDDEN,
         TOO_MANY => StatusCode::TOO_MANY_REQUESTS,
-        NOT_THERE | index::review::NO_REVIEW | manual::NO_PERSON | manual::NO_CHANGE => StatusCode::NOT_FOUND,
+        NOT_FOUND | index::review::NO_REVIEW | manual::NO_PERSON | manual::NO_CHANGE => StatusCode::NOT_FOUND,
         COUNT_CHANGED
         | index::review::DECIDED
         | index::review::CHANGED_BACK

@@ -74,7 +74,7 @@ fn waits(viewer: &Viewer, path: &str) -> String {
     let count = match path {
         "/console/alerts" => viewer.waits.alerts,
         "/console/reviews" => viewer.waits.reviews,
-        "/console/checks" => viewer.waits.checks,
+        "/console/checks" => viewer.waits.verifications,
         "/console/disputes" => viewer.waits.disputes,
         _ => 0,
     };

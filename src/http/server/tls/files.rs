@@ -63,7 +63,7 @@ fn certificates(file: &Path) -> Result<(Vec<CertificateDer<'static>>, Option<Fau
 #[derive(Clone)]
 struct ServerIdentity {
     chain: Vec<CertificateDer<'static>>,
-    shown: Arc<dyn ResolvesServerCert>,
+    resolver: Arc<dyn ResolvesServerCert>,
     damaged: Option<Fault>,
 }
 
@@ -72,7 +72,7 @@ impl ServerIdentity {
         let (chain, damaged) = certificates(&files.certificate)?;
         let pair = CertifiedKey::from_der(chain.clone(), secret_key(&files.key)?, &aws_lc_rs::default_provider());
         let resolver = Arc::new(SingleCertAndKey::from(pair.map_err(|error| key_pair_error(files, &error))?));
-        Ok(Self { chain, shown: resolver, damaged })
+        Ok(Self { chain, resolver, damaged })
     }
 
     fn validity(&self) -> Option<Validity> {
@@ -122,8 +122,8 @@ impl ClientCas {
 #[derive(Clone)]
 pub(super) struct LoadedTls {
     pub config: Arc<ServerConfig>,
-    own: ServerIdentity,
-    authorities: ClientCas,
+    identity: ServerIdentity,
+    client_cas: ClientCas,
 }
 
 impl LoadedTls {
@@ -132,31 +132,31 @@ impl LoadedTls {
         let builder =
             builder.with_safe_default_protocol_versions().map_err(|_| Fault::new(BAD_FILES, "cannot initialise TLS"))?;
         let builder = builder.with_client_cert_verifier(Arc::clone(&client_cas.verifier));
-        let mut config = builder.with_cert_resolver(Arc::clone(&identity.shown));
+        let mut config = builder.with_cert_resolver(Arc::clone(&identity.resolver));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Self { config: Arc::new(config), own: identity, authorities: client_cas })
+        Ok(Self { config: Arc::new(config), identity, client_cas })
     }
 
     pub fn validity(&self) -> Option<Validity> {
-        self.own.validity()
+        self.identity.validity()
     }
 
     /// Returns a problem that may keep partners from connecting even though the hub can listen, such as an expired
     /// certificate.
     pub fn flaw(&self, files: &Tls) -> Option<Fault> {
-        self.own.flaw(files).or_else(|| self.authorities.damaged.clone())
+        self.identity.flaw(files).or_else(|| self.client_cas.damaged.clone())
     }
 
     /// Reloads the files, and returns the resulting configuration and the errors of rejected files. The certificate and the
     /// CAs are evaluated separately, because a certificate issued in advance may wait for weeks while a CA needs removing.
-    pub fn renewed(&self, files: &Tls) -> (Self, Vec<Fault>) {
+    pub fn reload(&self, files: &Tls) -> (Self, Vec<Fault>) {
         let mut faults = Vec::new();
-        let identity = prefer_usable(&self.own, ServerIdentity::read(files), |identity| identity.flaw(files), &mut faults);
+        let identity = prefer_usable(&self.identity, ServerIdentity::read(files), |identity| identity.flaw(files), &mut faults);
         let client_cas =
-            prefer_usable(&self.authorities, ClientCas::read(&files.client_ca), |one| one.damaged.clone(), &mut faults);
-        if identity.chain == self.own.chain && client_cas.listed == self.authorities.listed {
+            prefer_usable(&self.client_cas, ClientCas::read(&files.client_ca), |one| one.damaged.clone(), &mut faults);
+        if identity.chain == self.identity.chain && client_cas.listed == self.client_cas.listed {
             // Nothing changed, so keep the same configuration and its resumable sessions.
-            return (Self { config: Arc::clone(&self.config), own: identity, authorities: client_cas }, faults);
+            return (Self { config: Arc::clone(&self.config), identity, client_cas }, faults);
         }
         Self::of(identity, client_cas).map_or_else(|fault| (self.clone(), vec![fault]), |new| (new, faults))
     }
@@ -200,7 +200,7 @@ mod tests {
         /// Returns a configuration without a certificate.
         pub fn bare() -> Self {
             let resolver = Arc::new(ResolvesServerCertUsingSni::new());
-            Self::of(ServerIdentity { chain: Vec::new(), shown: resolver, damaged: None }, ClientCas::none()).unwrap()
+            Self::of(ServerIdentity { chain: Vec::new(), resolver, damaged: None }, ClientCas::none()).unwrap()
         }
     }
 

@@ -27,27 +27,27 @@ impl<'a> Batch<'a> {
             self.engine.set_holder(&statement.record, holder);
         }
         let linked = self.engine.link(&statement.record);
-        let created = linked.way == MatchMethod::New;
+        let created = linked.method == MatchMethod::New;
         self.engine.moves.extend(left.map(|(record, from)| Moved { record, from, to: linked.person }));
         // The person that the record left may already have the key derived from this record.
         self.add_new_persons(assertion, created && left.is_none());
         self.apply_moves(assertion);
-        let evidence = match (linked.way, linked.score) {
+        let evidence = match (linked.method, linked.score) {
             (MatchMethod::Number, _) => Evidence::Number,
             (MatchMethod::Evidence, Some(score)) => {
-                Evidence::Match { tenths: tenths(score.bits), model: self.lore.weights.version.clone() }
+                Evidence::Match { tenths: tenths(score.bits), model: self.context.weights.version.clone() }
             }
             _ => Evidence::New,
         };
         let mut remarks = self.collect_reviews(assertion, statement);
-        if let Some(sharer) = assertion.beside.filter(|sharer| self.root(*sharer) != self.root(linked.person)) {
+        if let Some(sharer) = assertion.reference_owner.filter(|sharer| self.root(*sharer) != self.root(linked.person)) {
             remarks.push(OTHER_REFERENCE_NAME);
             let (reason, statement) = (OTHER_REFERENCE_NAME, Arc::clone(statement));
-            self.asks.push(PendingReview {
+            self.pending_reviews.push(PendingReview {
                 reason,
                 person: sharer,
                 other: linked.person,
-                asked: assertion,
+                assertion,
                 statement,
                 score: None,
                 is_second_thought: false,
@@ -58,7 +58,7 @@ impl<'a> Batch<'a> {
             self.assign_if_unheld(assertion, statement, linked.person);
         }
         // Without a reference, file the record under its event ID only if no ID number will find the person again.
-        let is_filed = assertion.has_reference || left.is_some() || linked.way != MatchMethod::Number;
+        let is_filed = assertion.has_reference || left.is_some() || linked.method != MatchMethod::Number;
         if is_filed {
             self.link(assertion, statement, linked.person, (evidence.clone(), &remarks, left.is_some()));
         }
@@ -71,13 +71,15 @@ impl<'a> Batch<'a> {
     /// Turns the engine's pending questions into review tasks. Returns the remarks that apply to this record.
     pub(super) fn collect_reviews(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>) -> Vec<&'static str> {
         let mut remarks = Vec::new();
-        for Question { reason, is_second_thought, person, other, score } in std::mem::take(&mut self.engine.questions) {
+        for Question { reason, from_reconsideration: is_second_thought, person, other, score } in
+            std::mem::take(&mut self.engine.questions)
+        {
             let reason = remark::of(reason);
             if !is_second_thought && !remarks.contains(&reason) {
                 remarks.push(reason);
             }
             let (statement, score) = (Arc::clone(statement), Some(score));
-            self.asks.push(PendingReview { reason, person, other, asked: assertion, statement, score, is_second_thought });
+            self.pending_reviews.push(PendingReview { reason, person, other, assertion, statement, score, is_second_thought });
         }
         remarks
     }
@@ -85,16 +87,16 @@ impl<'a> Batch<'a> {
     /// Adds state and a key for each person that the engine has just created: first the record's own person, then those of
     /// moved records.
     fn add_new_persons(&mut self, assertion: Assertion<'_>, created: bool) {
-        let first = self.seats.len();
+        let first = self.states.len();
         // One record can displace others repeatedly. The person and link counts make each derived key unique.
         let before = || format!("{}/{}", self.last, self.links.len());
-        while self.engine.len() > self.seats.len() {
-            let after = (self.seats.len() - first).to_string();
-            let key = match created && self.seats.len() == first {
-                true => self.lore.person_key(&[assertion.id]),
-                false => self.lore.person_key(&[assertion.id, "moved", &before(), &after]),
+        while self.engine.len() > self.states.len() {
+            let after = (self.states.len() - first).to_string();
+            let key = match created && self.states.len() == first {
+                true => self.context.person_key(&[assertion.id]),
+                false => self.context.person_key(&[assertion.id, "moved", &before(), &after]),
             };
-            self.seats.push(PersonState::new(key));
+            self.states.push(PersonState::new(key));
         }
     }
 }

@@ -8,7 +8,7 @@ impl Batch<'_> {
     /// Records the names that appear in the member lists of the batch's events.
     pub(in crate::index) fn record_member_names<'s>(&mut self, normalised: impl Iterator<Item = &'s NormalisedQuery>) {
         let listed = normalised.filter(|normalised| normalised.is_in_list);
-        self.listed.extend(listed.filter_map(|normalised| Some((normalised.event.clone(), normalised.said.name.clone()?))));
+        self.listed.extend(listed.filter_map(|normalised| Some((normalised.event.clone(), normalised.attributes.name.clone()?))));
     }
 
     /// Returns whether this member is a different person from the previous occupant of the list position, however similar
@@ -42,5 +42,5 @@ impl Batch<'_> {
 
 /// Returns the name of the previous occupant of the list position, if it differs from the member's name.
 fn other_name(query: &NormalisedQuery, previous: &LinkedRecord) -> Option<String> {
-    previous.statement.as_ref()?.said.name.clone().filter(|name| query.said.name.as_ref() != Some(name))
+    previous.statement.as_ref()?.attributes.name.clone().filter(|name| query.attributes.name.as_ref() != Some(name))
 }

@@ -23,19 +23,19 @@ impl<'a> Batch<'a> {
             if from == to {
                 continue;
             }
-            let members = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+            let members = 0..PersonNo::try_from(self.states.len()).unwrap_or_default();
             let members: Vec<PersonNo> = members.filter(|member| self.engine.root(*member) == from).collect();
             for member in members {
                 let is_moved = |sourced: &mut SourcedStatement| sourced.statement.record.id == moved.record;
-                let sourced: Vec<SourcedStatement> = self.seats[member as usize].heard.extract_if(.., is_moved).collect();
+                let sourced: Vec<SourcedStatement> = self.states[member as usize].statements.extract_if(.., is_moved).collect();
                 let Some(statement) = sourced.first().map(|sourced| Arc::clone(&sourced.statement)) else { continue };
-                self.seats[to as usize].heard.extend(sourced);
+                self.states[to as usize].statements.extend(sourced);
                 self.move_links(&statement, from, to);
                 let engine = &self.engine;
                 let is_known = |known: &&mut Move<'_>| known.statement.id == statement.id && engine.root(known.to) == from;
                 match self.moves.iter_mut().find(is_known) {
                     Some(known) => known.to = to,
-                    None => self.moves.push(Move { statement, from: member, to, asked: assertion }),
+                    None => self.moves.push(Move { statement, from: member, to, assertion }),
                 }
             }
             self.touched.extend([from, to]);
@@ -53,7 +53,7 @@ impl<'a> Batch<'a> {
                 id.as_str()
             })
             .collect();
-        self.links.iter_mut().filter(|link| records.contains(link.asked.id)).for_each(|link| link.person = to);
+        self.links.iter_mut().filter(|link| records.contains(link.assertion.id)).for_each(|link| link.person = to);
     }
 
     /// Applies the merges that the engine has made since the last call to the person states.
@@ -62,19 +62,20 @@ impl<'a> Batch<'a> {
             return;
         }
         let applied: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
-        let persons = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+        let persons = 0..PersonNo::try_from(self.states.len()).unwrap_or_default();
         let merged: Vec<PersonNo> =
             persons.filter(|person| self.engine.root(*person) != *person && !applied.contains(person)).collect();
         for retired in merged {
             let survivor = self.engine.root(retired);
-            let retired_state = &mut self.seats[retired as usize];
-            let (numbers, statements) = (std::mem::take(&mut retired_state.numbers), std::mem::take(&mut retired_state.heard));
-            let (kept, awarded) = (std::mem::take(&mut retired_state.kept), std::mem::take(&mut retired_state.awarded));
-            let state = &mut self.seats[survivor as usize];
-            state.kept.extend(kept);
+            let retired_state = &mut self.states[retired as usize];
+            let (numbers, statements) =
+                (std::mem::take(&mut retired_state.numbers), std::mem::take(&mut retired_state.statements));
+            let (kept, awarded) = (std::mem::take(&mut retired_state.retained), std::mem::take(&mut retired_state.awarded));
+            let state = &mut self.states[survivor as usize];
+            state.retained.extend(kept);
             state.numbers.extend(numbers);
             state.awarded.extend(awarded);
-            state.heard.extend(statements);
+            state.statements.extend(statements);
             self.touched.insert(survivor);
             self.merges.push((retired, assertion));
             // The holder of an ID number and a person doubted for giving it may now be the same person.

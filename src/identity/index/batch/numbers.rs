@@ -21,7 +21,7 @@ impl<'a> Batch<'a> {
         let Some(number) = number.cloned() else { return };
         let person = self.root(person);
         self.by_number.insert(number.hash.clone(), person);
-        self.seats[person as usize].numbers.push(number.hash.clone());
+        self.states[person as usize].numbers.push(number.hash.clone());
         self.numbers.push((person, number, assertion));
         self.touched.insert(person);
     }
@@ -30,7 +30,7 @@ impl<'a> Batch<'a> {
     /// to the claimant.
     pub(super) fn dispute(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>, claimant: PersonNo) -> bool {
         self.apply_merges(assertion);
-        let (claimant, rules) = (self.root(claimant), &self.lore.rules);
+        let (claimant, rules) = (self.root(claimant), &self.context.rules);
         let holder = self.holder(statement).filter(|holder| *holder != claimant);
         let Some((number, holder)) = statement.number.as_ref().zip(holder) else { return false };
         let (hash, holder_state) = (&number.hash, self.person(holder));
@@ -47,7 +47,7 @@ impl<'a> Batch<'a> {
             holder,
             claimant,
             bare: bare.to_engine_person(),
-            word: best_record,
+            holder_record: best_record,
             sources,
         }) {
             return false;
@@ -55,27 +55,27 @@ impl<'a> Batch<'a> {
         for sourced in bare.giving(hash) {
             self.set_number_doubted(holder, &sourced.statement, true);
         }
-        self.seats[holder as usize] = bare;
+        self.states[holder as usize] = bare;
         self.transfer_number(hash, holder, claimant);
         // The review task is now about the former holder.
-        self.ask_about_number(assertion, statement, [holder, claimant]);
+        self.raise_number_review(assertion, statement, [holder, claimant]);
         true
     }
 
     /// Raises a review task that asks whether the person giving an ID number is its holder under another name.
-    pub(super) fn ask_about_number(
+    pub(super) fn raise_number_review(
         &mut self,
         assertion: Assertion<'a>,
         statement: &Arc<Statement>,
         [person, other]: [PersonNo; 2],
     ) {
         let [claimant, holder] = [person, other].map(|person| &*self.engine.person(self.root(person)).profile);
-        let (statement, score) = (Arc::clone(statement), Some(self.engine.judge.score(claimant, holder, true)));
-        self.asks.push(PendingReview {
+        let (statement, score) = (Arc::clone(statement), Some(self.engine.scorer.score(claimant, holder, true)));
+        self.pending_reviews.push(PendingReview {
             reason: OTHER_NAME,
             person,
             other,
-            asked: assertion,
+            assertion,
             statement,
             score,
             is_second_thought: false,
@@ -84,21 +84,21 @@ impl<'a> Batch<'a> {
 
     fn transfer_number(&mut self, hash: &str, from: PersonNo, to: PersonNo) {
         self.by_number.insert(hash.to_owned(), to);
-        self.handed.push((hash.to_owned(), [from, to]));
+        self.transfers.push((hash.to_owned(), [from, to]));
         self.touched.extend([from, to]);
-        self.seats[to as usize].numbers.push(hash.to_owned());
+        self.states[to as usize].numbers.push(hash.to_owned());
         self.clear_number_doubts(to);
-        let state = &mut self.seats[to as usize];
-        state.rebuild_profile(&self.lore.rules);
+        let state = &mut self.states[to as usize];
+        state.rebuild_profile(&self.context.rules);
         self.engine.replace_person(to, state.to_engine_person());
     }
 
     /// Clears the doubt on statements whose ID number now belongs to their person.
     pub(super) fn clear_number_doubts(&mut self, person: PersonNo) {
-        let state = &mut self.seats[person as usize];
+        let state = &mut self.states[person as usize];
         let is_own = |sourced: &SourcedStatement| state.numbers.iter().any(|number| sourced.statement.gives(number));
         let mut cleared = Vec::new();
-        for sourced in state.heard.iter_mut().filter(|sourced| sourced.doubted && is_own(sourced)) {
+        for sourced in state.statements.iter_mut().filter(|sourced| sourced.doubted && is_own(sourced)) {
             sourced.doubted = false;
             cleared.push(Arc::clone(&sourced.statement));
         }
@@ -108,7 +108,7 @@ impl<'a> Batch<'a> {
     /// Sets or clears the "number belongs to someone else" remark on the person's records that make this statement.
     fn set_number_doubted(&mut self, person: PersonNo, statement: &Statement, is_doubted: bool) {
         let person = self.root(person);
-        self.recast.push((person, statement.id.clone(), is_doubted));
+        self.doubt_changes.push((person, statement.id.clone(), is_doubted));
         let records = self.by_reference.values_mut().filter(|known| known.has_statement(statement));
         for known in records.filter(|known| self.engine.root(known.person) == person) {
             let others = known.remarks.split_whitespace().filter(|remark| *remark != OTHER_NAME);
@@ -128,6 +128,6 @@ impl<'a> Batch<'a> {
     pub(in crate::index) fn has_own_number(&self, person: PersonNo) -> bool {
         let (state, person) = (self.person(person), self.root(person));
         let is_mistaken = |sourced: &SourcedStatement| self.engine.has_another_number(&sourced.statement.record, person);
-        !state.numbers.is_empty() && state.heard.iter().filter(|sourced| sourced.doubted).all(is_mistaken)
+        !state.numbers.is_empty() && state.statements.iter().filter(|sourced| sourced.doubted).all(is_mistaken)
     }
 }

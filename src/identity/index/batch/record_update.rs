@@ -29,11 +29,12 @@ impl<'a> Batch<'a> {
         known: &LinkedRecord,
     ) -> Decision {
         let Some(previous) = &known.statement else { return self.keep_link(assertion, statement, known) };
-        let (person, statement) = (self.root(known.person), self.lore.followed_by(&previous.said, &assertion));
+        let (person, statement) = (self.root(known.person), self.context.followed_by(&previous.attributes, &assertion));
         if self.is_child_in_parent_record(assertion, previous, &statement) {
             return self.raise_review(assertion, &statement, (OTHER_REFERENCE_NAME, person, person));
         }
-        let mut tied = if statement.said.covers(&previous.said) { Vec::new() } else { self.records_to_pin(person, previous) };
+        let mut tied =
+            if statement.attributes.covers(&previous.attributes) { Vec::new() } else { self.records_to_pin(person, previous) };
         let stays =
             tied.contains(&previous.record.id) || self.matching_statements(person, previous).any(|sourced| sourced.pinned);
         let links = self.links.len();
@@ -56,13 +57,13 @@ impl<'a> Batch<'a> {
 
     /// Removes a record's previous statement from its person.
     fn remove_old_statement(&mut self, person: PersonNo, previous: &Statement, assertion: Assertion<'_>, known: &LinkedRecord) {
-        let state = &mut self.seats[person as usize];
+        let state = &mut self.states[person as usize];
         state.remove_statement(&previous.id, assertion.system.as_str(), known.remarks.contains(OTHER_NAME));
         // The engine must not reconsider the outdated statement. It reconsiders nothing when a person has this many movable
         // records.
-        let is_fixed = previous.record.id == 0 || self.engine.person(person).loose.len() > MAX_EAGER_STATEMENTS;
-        if state.heard.len() <= MAX_EAGER_STATEMENTS || !is_fixed {
-            state.rebuild_profile(&self.lore.rules);
+        let is_fixed = previous.record.id == 0 || self.engine.person(person).movable.len() > MAX_EAGER_STATEMENTS;
+        if state.statements.len() <= MAX_EAGER_STATEMENTS || !is_fixed {
+            state.rebuild_profile(&self.context.rules);
             self.engine.replace_person(person, state.to_engine_person());
         }
     }
@@ -70,8 +71,9 @@ impl<'a> Batch<'a> {
     /// Returns whether a record repeats its ID number with a birth date a generation apart, as when a ward enters a baby in
     /// the mother's file. Accepting the update would link the baby's other records to the mother.
     fn is_child_in_parent_record(&self, assertion: Assertion<'_>, previous: &Statement, current: &Statement) -> bool {
-        let is_odd_now = previous.number.is_some() && current.number.is_none() && assertion.said.number == previous.said.number;
-        let (scorer, previous, current) = (&self.engine.judge, &*previous.record, &*current.record);
+        let is_odd_now =
+            previous.number.is_some() && current.number.is_none() && assertion.attributes.number == previous.attributes.number;
+        let (scorer, previous, current) = (&self.engine.scorer, &*previous.record, &*current.record);
         is_odd_now && scorer.are_a_generation_apart(&scorer.score(previous, current, true), previous, current)
     }
 
@@ -92,19 +94,19 @@ impl<'a> Batch<'a> {
     fn records_to_pin(&self, person: PersonNo, previous: &Statement) -> Vec<u64> {
         let is_shared = previous.record.id != 0
             && self.matching_statements(person, previous).map(|sourced| sourced.records).sum::<i64>() > 1
-            && self.engine.judge.score(&*previous.record, &*previous.record, true).at_home;
+            && self.engine.scorer.score(&*previous.record, &*previous.record, true).same_home;
         self.engine.records_linked_by_home(person).chain(is_shared.then_some(previous.record.id)).collect()
     }
 
     fn matching_statements(&self, person: PersonNo, statement: &Statement) -> impl Iterator<Item = &SourcedStatement> {
-        self.person(person).heard.iter().filter(move |sourced| sourced.statement.id == statement.id)
+        self.person(person).statements.iter().filter(move |sourced| sourced.statement.id == statement.id)
     }
 
     fn pin(&mut self, person: PersonNo, records: &[u64]) {
         if records.is_empty() {
             return;
         }
-        let sourced = self.seats[person as usize].heard.iter_mut();
+        let sourced = self.states[person as usize].statements.iter_mut();
         for sourced in sourced.filter(|sourced| records.contains(&sourced.statement.record.id)) {
             sourced.pinned = true;
             self.engine.pinned.insert(sourced.statement.record.id);
@@ -116,7 +118,7 @@ impl<'a> Batch<'a> {
     /// Returns whether the engine may move an updated record away from its person. A different name, or an ID number that may
     /// be a typo or someone else's, needs a review instead.
     fn may_leave(&self, statement: &Statement, person: PersonNo) -> bool {
-        let agrees = |person: PersonNo| self.engine.belief(&statement.record, person) != NumberTrust::Clash;
+        let agrees = |person: PersonNo| self.engine.number_trust(&statement.record, person) != NumberTrust::Clash;
         let is_own = || self.engine.has_another_number(&statement.record, person) && self.holder(statement).is_none_or(agrees);
         agrees(person) && (statement.number.is_none() || is_own())
     }
@@ -129,15 +131,15 @@ impl<'a> Batch<'a> {
         statement: &Arc<Statement>,
         (person, number_changed): (PersonNo, bool),
     ) -> Decision {
-        let agrees = self.engine.belief(&statement.record, person) != NumberTrust::Clash;
+        let agrees = self.engine.number_trust(&statement.record, person) != NumberTrust::Clash;
         // The record may have given someone else's ID number under an unreadable name.
         let has_number =
-            !self.seats[person as usize].numbers.is_empty() || self.engine.has_another_number(&statement.record, person);
+            !self.states[person as usize].numbers.is_empty() || self.engine.has_another_number(&statement.record, person);
         let number = statement.number.as_ref().filter(|_| number_changed);
         let doubt = match (number, self.holder(statement)) {
             (Some(_), Some(holder)) if holder != person => {
-                if self.engine.belief(&statement.record, holder) == NumberTrust::Clash {
-                    let is_strong = statement.record.strong(self.engine.judge.number).is_some();
+                if self.engine.number_trust(&statement.record, holder) == NumberTrust::Clash {
+                    let is_strong = statement.record.strong(self.engine.scorer.number).is_some();
                     return match (agrees, has_number) {
                         (true, false) if is_strong => self.claim(assertion, statement, [person, holder]),
                         // The holder may have got the number by the same mistake, such as a shifted column. First ask which
@@ -151,9 +153,8 @@ impl<'a> Batch<'a> {
                 if has_number {
                     // Never ask the same question twice. A number that a reviewer rejected must not resolve the record to the
                     // namesake.
-                    let is_mistake = self
-                        .renumbering_review_id(assertion.standard, assertion.id)
-                        .is_some_and(|id| self.rejected.contains(&id));
+                    let is_mistake =
+                        self.renumbering_review_id(assertion.query, assertion.id).is_some_and(|id| self.rejected.contains(&id));
                     return self.raise_review(
                         assertion,
                         statement,
@@ -188,7 +189,7 @@ impl<'a> Batch<'a> {
     pub(in crate::index) fn renumbering_review_id(&self, query: &NormalisedQuery, record: &str) -> Option<String> {
         let (number, state) = (query.evidence()?, self.person(self.by_reference.get(record)?.person));
         let is_new_number = !state.numbers.contains(&number.hash);
-        is_new_number.then(|| review_id(self.lore, &[TWO_NUMBERS, record, state.key.as_str(), number.hash.as_str()]))
+        is_new_number.then(|| review_id(self.context, &[TWO_NUMBERS, record, state.key.as_str(), number.hash.as_str()]))
     }
 
     /// Returns whether the stored version of the record has a different ID number.
@@ -211,7 +212,7 @@ impl<'a> Batch<'a> {
             self.assign_if_unheld(assertion, statement, person);
             person
         } else {
-            self.engine.add_update(&statement.without_number(&self.lore.rules), person)
+            self.engine.add_update(&statement.without_number(&self.context.rules), person)
         };
         let by_number = assertion.evidence().is_some() && doubts.is_empty();
         let evidence = if by_number { Evidence::Number } else { Evidence::Reference };
@@ -226,7 +227,7 @@ impl<'a> Batch<'a> {
         let mut decision = self.accept(assertion, statement, (person, &[OTHER_NAME]));
         self.reclaimed.extend(new_number.map(|number| (decision.person, number.hash.clone())));
         self.collect_reviews(assertion, statement);
-        self.ask_about_number(assertion, statement, [person, holder]);
+        self.raise_number_review(assertion, statement, [person, holder]);
         if self.dispute(assertion, statement, person) {
             decision.remarks.clear();
         }
@@ -242,11 +243,11 @@ impl<'a> Batch<'a> {
         (reason, person, other): (&'static str, PersonNo, PersonNo),
     ) -> Decision {
         let statement = Arc::clone(statement);
-        self.asks.push(PendingReview {
+        self.pending_reviews.push(PendingReview {
             reason,
             person,
             other,
-            asked: assertion,
+            assertion,
             statement,
             score: None,
             is_second_thought: false,

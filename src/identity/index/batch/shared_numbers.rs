@@ -31,19 +31,19 @@ impl Batch<'_> {
         };
         let mut unowned: Vec<_> =
             statements.filter_map(|statement| self.unowned_number(statement, is_anothers(statement))).collect();
-        let sourced = self.seats.iter().flat_map(|seat| &seat.heard);
+        let sourced = self.states.iter().flat_map(|seat| &seat.statements);
         unowned.extend(sourced.filter_map(|sourced| self.unowned_number(&sourced.statement, sourced.doubted)));
-        self.givers.known = unowned.into_iter().map(|(hash, term)| (hash, (term, BTreeSet::new()))).collect();
-        self.givers.known.keys().cloned().collect()
+        self.surnames.known = unowned.into_iter().map(|(hash, term)| (hash, (term, BTreeSet::new()))).collect();
+        self.surnames.known.keys().cloned().collect()
     }
 
     /// Adds a surname to a tracked ID number, and marks the number as shared at the threshold. Returns whether the surname
     /// was newly counted.
     pub(in crate::index) fn add_surname(&mut self, hash: &str, name: &str) -> bool {
-        let Some((term, names)) = self.givers.known.get_mut(hash) else { return false };
+        let Some((term, names)) = self.surnames.known.get_mut(hash) else { return false };
         let counts = names.len() < SHARED_NUMBER_SURNAMES && names.insert(name.to_owned());
         if names.len() == SHARED_NUMBER_SURNAMES {
-            self.engine.judge.common.insert(*term);
+            self.engine.scorer.common.insert(*term);
         }
         counts
     }
@@ -51,11 +51,11 @@ impl Batch<'_> {
     /// Counts the surname of a record being filed, if its ID number is not its own.
     pub(super) fn count_surname(&mut self, statement: &Statement, is_doubted: bool) {
         let Some((hash, term)) = self.unowned_number(statement, is_doubted) else { return };
-        let Some(first) = surname(&self.lore.rules, &statement.record) else { return };
-        let name = hexed(&self.lore.keys.hash(b"surname", &[&hash, &first.to_string()])[..8]);
-        self.givers.known.entry(hash.clone()).or_insert_with(|| (term, BTreeSet::new()));
+        let Some(first) = surname(&self.context.rules, &statement.record) else { return };
+        let name = hexed(&self.context.keys.hash(b"surname", &[&hash, &first.to_string()])[..8]);
+        self.surnames.known.entry(hash.clone()).or_insert_with(|| (term, BTreeSet::new()));
         if self.add_surname(&hash, &name) {
-            self.givers.new.insert((hash, name));
+            self.surnames.new.insert((hash, name));
         }
     }
 
@@ -65,7 +65,7 @@ impl Batch<'_> {
         if statement.number.is_some() && !is_doubted {
             return None;
         }
-        let number = whole_number(&statement.record, self.engine.judge.number?).filter(|number| !number.is_borrowed())?;
-        Some((self.lore.keys.number_hash(number.text()), number.term()))
+        let number = whole_number(&statement.record, self.engine.scorer.number?).filter(|number| !number.is_borrowed())?;
+        Some((self.context.keys.number_hash(number.text()), number.term()))
     }
 }

@@ -29,7 +29,7 @@ const SELECT_PERSON_STATES: &str = "WITH known AS (SELECT p.seq, p.person_key FR
         JOIN person_identifier i ON i.person_key = known.person_key AND i.active = 1";
 
 /// Adds the state of `persons` to `states`, reading uncached persons from the database and caching them.
-pub(super) async fn seat(
+pub(super) async fn load_states(
     tx: &mut Tx,
     (context, index): (&MatchContext, &MemoryIndex),
     mut persons: BTreeSet<u32>,
@@ -51,11 +51,7 @@ pub(super) async fn seat(
 }
 
 /// Reads the state of persons from the database, by sequence number.
-pub(in crate::index) async fn read(
-    tx: &mut Tx,
-    context: &MatchContext,
-    persons: &[u32],
-) -> Result<Vec<Arc<PersonState>>, Error> {
+pub(in crate::index) async fn read(tx: &mut Tx, context: &MatchContext, persons: &[u32]) -> Result<Vec<Arc<PersonState>>, Error> {
     let mut states = Vec::with_capacity(persons.len());
     for page in persons.chunks(PAGE) {
         states.extend(states_from_rows(&tx.read(SELECT_PERSON_STATES, &[Arg::rows(page)]).await?, context)?);
@@ -85,7 +81,7 @@ fn states_from_rows(rows: &[Row], context: &MatchContext) -> Result<Vec<Arc<Pers
                 let source = row.str(3);
                 let (system, doubted) = source.rsplit_once(' ').unwrap_or((source, ""));
                 let (doubted, pinned) = (!doubted.is_empty(), row.int(6) != 0);
-                state.heard.push(SourcedStatement {
+                state.statements.push(SourcedStatement {
                     statement,
                     system: system.into(),
                     at: row.int(5),
@@ -99,10 +95,10 @@ fn states_from_rows(rows: &[Row], context: &MatchContext) -> Result<Vec<Arc<Pers
                 // A record nearly always gives the number, so it rarely needs decrypting.
                 if !state.gives_strong(&hash) {
                     let held = context.held_number_statement(&hash, row.str(2), row.str(3) == Class::Old.as_str())?;
-                    if held.said.number.as_deref().is_some_and(is_dummy) {
+                    if held.attributes.number.as_deref().is_some_and(is_dummy) {
                         continue;
                     }
-                    state.kept.push(held);
+                    state.retained.push(held);
                 }
                 if row.int(6) != 0 {
                     state.awarded.push(hash.clone());

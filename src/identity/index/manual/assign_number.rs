@@ -17,7 +17,7 @@ use model::event::PersonKey;
 const AWARD: &str = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
 const AWARDED: &str =
     "SELECT number_hash FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1 AND awarded = 1, FALSE)";
-const STILL: &str =
+const KEEP_AWARDED: &str =
     "UPDATE person_identifier SET awarded = 1 WHERE number_hash = $1 AND active = 1 AND COALESCE(person_key = $2, FALSE)";
 
 impl StoreIndex {
@@ -27,7 +27,7 @@ impl StoreIndex {
         let awarded = tx.read(AWARDED, &[kept.as_str().into()]).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[kept, new]).await?;
         for number in awarded {
-            tx.execute(STILL, &[number.text(0).into(), new.as_str().into()]).await.map_err(|error| error.fault())?;
+            tx.execute(KEEP_AWARDED, &[number.text(0).into(), new.as_str().into()]).await.map_err(|error| error.fault())?;
         }
         Ok(())
     }
@@ -43,11 +43,11 @@ impl StoreIndex {
         let failed = |error: Error| error.fault();
         let ((from, from_seq), (to, to_seq)) = (self.lock_person(tx, from).await?, self.lock_person(tx, to).await?);
         let statement =
-            self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+            self.context.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
         let number = &statement.number.as_ref().ok_or_else(cannot_assign)?.hash;
-        let states = load::read(tx, &self.lore, &[seq_index(from_seq), seq_index(to_seq)]).await.map_err(failed)?;
+        let states = load::read(tx, &self.context, &[seq_index(from_seq), seq_index(to_seq)]).await.map_err(failed)?;
         let has = |key: &PersonKey| states.iter().any(|state| state.key == *key && state.numbers.contains(number));
-        let claims = states.iter().any(|state| state.key == to && may_get(state, number));
+        let claims = states.iter().any(|state| state.key == to && may_be_assigned(state, number));
         let is_free = self.load_number_holder(tx, number).await.map_err(failed)?.is_none();
         if !(claims && (is_free || has(&from))) {
             return Err(cannot_assign());
@@ -70,17 +70,18 @@ impl StoreIndex {
         [from, to]: [&PersonKey; 2],
     ) -> Result<bool, Error> {
         let Some(statement) = first(&self.store, SELECT_STATEMENT, &item.said_id).await? else { return Ok(false) };
-        let Some(number) = self.lore.open(&item.said_id, statement.str(0))?.number else { return Ok(false) };
+        let Some(number) = self.context.open(&item.said_id, statement.str(0))?.number else { return Ok(false) };
         let Some(from) = first(&self.store, CURRENT, from.as_str()).await? else { return Ok(false) };
         let Some(to) = first(&self.store, CURRENT, to.as_str()).await? else { return Ok(false) };
         let holder = first(&self.store, HOLDER, &number.hash).await?;
-        let state = load::read_one(&self.store, &self.lore, seq_index(to.int(1))).await?;
-        Ok(holder.is_none_or(|holder| holder.int(0) == from.int(1)) && state.is_some_and(|state| may_get(&state, &number.hash)))
+        let state = load::read_one(&self.store, &self.context, seq_index(to.int(1))).await?;
+        Ok(holder.is_none_or(|holder| holder.int(0) == from.int(1))
+            && state.is_some_and(|state| may_be_assigned(&state, &number.hash)))
     }
 }
 
 /// Returns whether a person gives this ID number and holds none yet. Giving someone a second number is a separate decision.
-fn may_get(state: &PersonState, number: &str) -> bool {
+fn may_be_assigned(state: &PersonState, number: &str) -> bool {
     state.numbers.is_empty() && state.best_statement_with(number).is_some()
 }
 

@@ -64,7 +64,7 @@ const ABOUT: &str = "(SELECT i.id FROM identity_event i WHERE i.person_key IN (S
 const BY_HAND: &str = "e.undone = '' AND e.undoes = '' AND (e.id LIKE 'split:%' OR e.kind = 'person.merged' \
      AND EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = e.other_key AND r.reason = 'hand'))";
 /// Selects the records moved by the first merge of two keys at or after a given time.
-const JOINED: &str = "SELECT m.id FROM identity_moved m WHERE m.kind = 'record' AND m.change = (SELECT e.id FROM identity_event e \
+const SELECT_JOINED_RECORDS: &str = "SELECT m.id FROM identity_moved m WHERE m.kind = 'record' AND m.change = (SELECT e.id FROM identity_event e \
      WHERE e.other_key = $2 AND COALESCE(e.person_key = $1 AND e.kind = 'person.merged' AND e.at >= $3, FALSE) ORDER BY e.at LIMIT 1)";
 
 impl StoreIndex {
@@ -97,7 +97,7 @@ impl StoreIndex {
     /// The database failed.
     pub async fn joined_records(&self, change: &Change) -> Result<BTreeSet<String>, Error> {
         let args = [Arg::from(change.person_key.as_str()), Arg::from(change.other_key.as_str()), Arg::Int(change.at)];
-        Ok(self.store.read(JOINED, &args).await?.iter().map(|row| row.text(0)).collect())
+        Ok(self.store.read(SELECT_JOINED_RECORDS, &args).await?.iter().map(|row| row.text(0)).collect())
     }
 
     /// Returns the later manual decisions that depend on a change and must be undone first, newest first.

@@ -34,7 +34,7 @@ impl StoreIndex {
 
     async fn load_person_by(&self, tx: &mut Tx, sql: &'static str, id: &str) -> Result<Option<Arc<PersonState>>, Error> {
         let persons: Vec<u32> = tx.read(sql, &[id.into()]).await?.iter().map(|row| seq_index(row.int(0))).collect();
-        Ok(load::read(tx, &self.lore, &persons).await?.pop())
+        Ok(load::read(tx, &self.context, &persons).await?.pop())
     }
 
     /// Returns the persons without an ID number who were reviewed for giving this number of `holder`, oldest first.
@@ -71,7 +71,7 @@ impl StoreIndex {
     /// Chooses the claimant who gets a released ID number: the first who fits it and gives no other. Returns `None` if
     /// claimants with different names fit, because a child may have arrived before its mother.
     fn choose_claimant(&self, number: &str, waiting: &[(&PersonKey, Arc<PersonState>)]) -> Option<PersonKey> {
-        let mut engine = self.lore.engine();
+        let mut engine = self.context.engine();
         let mut fitting = Vec::new();
         for (_, state) in waiting {
             let person = engine.add_stored_person(state.to_engine_person());
@@ -79,7 +79,10 @@ impl StoreIndex {
             fitting.extend(statement.map(|statement| (&state.key, person, statement)));
         }
         let (&(key, first, _), others) = fitting.split_first()?;
-        others.iter().all(|(.., statement)| engine.belief(&statement.record, first) == NumberTrust::Sure).then(|| key.clone())
+        others
+            .iter()
+            .all(|(.., statement)| engine.number_trust(&statement.record, first) == NumberTrust::Sure)
+            .then(|| key.clone())
     }
 
     /// Opens a review task for a person who has no ID number and gives one that another person holds, unless that task is
@@ -101,20 +104,20 @@ impl StoreIndex {
 
     /// Builds the review task row for a claim, exactly as a batch would. `record` is a row of [`RECORD_BY_STATEMENT`].
     pub(super) fn claim_row(&self, [claimant, holder]: [&PersonState; 2], number: &str, record: &Row) -> Value {
-        let engine = self.lore.engine();
-        let score = engine.judge.score(&*claimant.profile, &*holder.profile, true);
-        let id = write::review_id(&self.lore, &[OTHER_NAME, claimant.key.as_str(), holder.key.as_str(), number]);
+        let engine = self.context.engine();
+        let score = engine.scorer.score(&*claimant.profile, &*holder.profile, true);
+        let id = write::review_id(&self.context, &[OTHER_NAME, claimant.key.as_str(), holder.key.as_str(), number]);
         let question = write::NewReviewTask {
             id: &id,
             reason: OTHER_NAME,
             persons: [claimant.key.as_str(), holder.key.as_str()],
             evidence: Evidence::Number,
-            weighed: Some((&engine.judge, &score)),
+            scored: Some((&engine.scorer, &score)),
             system: record.str(1),
             event: record.str(2),
             record: record.str(0),
             statement: record.str(3),
         };
-        question.row(&self.lore)
+        question.row(&self.context)
     }
 }

@@ -25,7 +25,7 @@ const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id = $
 pub(super) const SELECT_STATEMENT: &str = "SELECT sealed FROM statement WHERE said_id = $1";
 const RECORDS: &str = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FROM source_record s \
      JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
-const SIDES: &str = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
+const UPDATE_REVIEW_PERSONS: &str = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
 const RELEASE: &str = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
 /// Reopens the task of a correction that made a split but no merge, provided its record still has the reviewed statement.
 const REOPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0, person_key = $5, other_key = $5 \
@@ -34,19 +34,19 @@ const REOPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note
      AND s.said_id = review_item.said_id AND s.person_key = $5) RETURNING reference_id, said_id";
 /// Closes the task that a correction raised because someone of another name holds the new number. While it is open, the death
 /// of one person counts for the other.
-const UNCLAIM: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $5 \
+const CLOSE_CLAIM_REVIEW: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $5 \
      WHERE person_key = $1 AND reference_id = $2 AND said_id = $3 AND reason = $4 AND closed_at = 0 RETURNING other_key";
 
 /// A source record with its current statement.
 struct RecordWithStatement {
     id: String,
-    word: Statement,
+    statement: Statement,
     is_doubted: bool,
 }
 
 impl RecordWithStatement {
     fn number(&self) -> Option<&str> {
-        self.word.number.as_ref().filter(|_| !self.is_doubted).map(|number| number.hash.as_str())
+        self.statement.number.as_ref().filter(|_| !self.is_doubted).map(|number| number.hash.as_str())
     }
 }
 
@@ -60,7 +60,7 @@ impl StoreIndex {
     pub(in crate::index) async fn correct(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<(), Fault> {
         let old = PersonKey::from(read_one_text(tx, OWNER, &item.reference_id).await?);
         let statement =
-            self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+            self.context.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
         let number = statement.number.as_ref().map(|number| number.hash.as_str());
         let all = self.load_record_statements(tx, &old).await.map_err(failed)?;
         let reviewed = all
@@ -80,11 +80,11 @@ impl StoreIndex {
         item.other_key = read_one_text(tx, OWNER, &item.reference_id).await?.into();
         item.person_key = holder.unwrap_or_else(|| item.other_key.clone());
         let sides = [item.id.as_str(), item.person_key.as_str(), item.other_key.as_str()];
-        tx.execute(SIDES, &sides.map(Arg::from)).await.map_err(failed)?;
+        tx.execute(UPDATE_REVIEW_PERSONS, &sides.map(Arg::from)).await.map_err(failed)?;
         let parts = item.parted.iter().flat_map(|split_result| [&split_result.person_key, &split_result.split_key]);
         let mut persons: Vec<PersonKey> = parts.filter(|key| **key != item.other_key).cloned().collect();
         // A mark left by an earlier correction or an undone merge is not a reviewer's statement that the persons differ.
-        let reasons = self.reasons_apart(tx, &item.person_key, &item.other_key).await?;
+        let reasons = self.cannot_link_reasons(tx, &item.person_key, &item.other_key).await?;
         let despite = despite || reasons.iter().all(|reason| reason == CORRECTED || reason == UNDONE);
         let owner = self.accept(tx, item, despite).await?;
         persons.push(owner.clone());
@@ -103,8 +103,8 @@ impl StoreIndex {
     /// Returns whether a record is still stored with the ID number that the review task would replace with `new`.
     fn awaits_correction(&self, record: &RecordWithStatement, item: &ReviewTask, new: Option<&str>) -> bool {
         match new {
-            Some(new) => item.is_renumbering() && !record.word.gives(new),
-            None => cleared_numbers::cleared_review_id(&self.lore, &record.id, &record.word).as_ref() == Some(&item.id),
+            Some(new) => item.is_renumbering() && !record.statement.gives(new),
+            None => cleared_numbers::cleared_review_id(&self.context, &record.id, &record.statement).as_ref() == Some(&item.id),
         }
     }
 
@@ -123,13 +123,13 @@ impl StoreIndex {
             revert_statement(tx, row.str(0), row.str(1), split.at).await.map_err(failed)?;
             self.rebuild_one(tx, person).await?;
             let statement =
-                self.lore.open(row.str(1), &read_one_text(tx, SELECT_STATEMENT, row.str(1)).await?).map_err(failed)?;
+                self.context.open(row.str(1), &read_one_text(tx, SELECT_STATEMENT, row.str(1)).await?).map_err(failed)?;
             if let Some(number) = &statement.number {
                 self.release(tx, std::slice::from_ref(person), &number.hash).await.map_err(failed)?;
             }
             let claim =
                 [person.as_str().into(), row.text(0).into(), row.text(1).into(), OTHER_NAME.into(), Arg::Int(clock::millis())];
-            let holders = tx.read(UNCLAIM, &claim).await.map_err(failed)?;
+            let holders = tx.read(CLOSE_CLAIM_REVIEW, &claim).await.map_err(failed)?;
             let persons: db::Rows = holders.iter().map(|holder| holder.str(0)).chain([person.as_str()]).collect();
             versions::facts::mark_due(tx, persons).await.map_err(failed)?;
         }
@@ -140,7 +140,7 @@ impl StoreIndex {
         let to_record = |row: &db::Row| {
             Ok(RecordWithStatement {
                 id: row.text(0),
-                word: self.lore.open(row.str(1), row.str(2))?,
+                statement: self.context.open(row.str(1), row.str(2))?,
                 is_doubted: row.str(3).contains(OTHER_NAME),
             })
         };
@@ -152,18 +152,18 @@ impl StoreIndex {
     async fn fitting_holder(&self, tx: &mut Tx, statement: &Statement) -> Result<Option<PersonKey>, Error> {
         let Some(number) = statement.number.as_ref().map(|number| number.hash.as_str()) else { return Ok(None) };
         let Some(holder) = self.load_number_holder(tx, number).await? else { return Ok(None) };
-        if self.belief_in(statement, &holder) != NumberTrust::Clash {
+        if self.number_trust_for(statement, &holder) != NumberTrust::Clash {
             return Ok(Some(holder.key.clone()));
         }
         let mut waiting = self.claimants(tx, &holder.key, number).await?;
-        waiting.retain(|state| state.gives_only(number) && self.belief_in(statement, state) == NumberTrust::Sure);
+        waiting.retain(|state| state.gives_only(number) && self.number_trust_for(statement, state) == NumberTrust::Sure);
         Ok(waiting.first().filter(|_| waiting.len() == 1).map(|state| state.key.clone()))
     }
 
-    fn belief_in(&self, statement: &Statement, state: &PersonState) -> NumberTrust {
-        let mut engine = self.lore.engine();
+    fn number_trust_for(&self, statement: &Statement, state: &PersonState) -> NumberTrust {
+        let mut engine = self.context.engine();
         let person = engine.add_stored_person(state.to_engine_person());
-        engine.belief(&statement.record, person)
+        engine.number_trust(&statement.record, person)
     }
 
     /// Returns the IDs of the records to split off: the corrected record, and the records without an ID number that were
@@ -174,12 +174,12 @@ impl StoreIndex {
         reviewed: &RecordWithStatement,
         statement: &Statement,
     ) -> Vec<String> {
-        let engine = self.lore.engine();
+        let engine = self.context.engine();
         let staying: Vec<&Record> =
-            all.iter().filter(|one| one.id != reviewed.id && one.number().is_some()).map(|one| &*one.word.record).collect();
+            all.iter().filter(|one| one.id != reviewed.id && one.number().is_some()).map(|one| &*one.statement.record).collect();
         let follows = |one: &RecordWithStatement| {
             one.number().is_none()
-                && engine.moves_with_correction(&one.word.record, [&reviewed.word.record, &statement.record], &staying)
+                && engine.moves_with_correction(&one.statement.record, [&reviewed.statement.record, &statement.record], &staying)
         };
         all.iter().filter(|one| one.id == reviewed.id || follows(one)).map(|one| one.id.clone()).collect()
     }
@@ -188,7 +188,7 @@ impl StoreIndex {
     /// that person, and a namesake would be merged with them.
     async fn release(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Error> {
         for person in persons {
-            if !self.load_record_statements(tx, person).await?.iter().any(|one| one.word.gives(number)) {
+            if !self.load_record_statements(tx, person).await?.iter().any(|one| one.statement.gives(number)) {
                 tx.execute(RELEASE, &[number.into(), person.as_str().into()]).await?;
             }
         }

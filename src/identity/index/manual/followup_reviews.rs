@@ -30,7 +30,7 @@ const SELECT_REVIEWED: &str = "SELECT COALESCE(d.new_key, q.person_key), 'first'
      UNION SELECT COALESCE(d.new_key, q.other_key), 'second', q.decision FROM review_item q \
      LEFT JOIN person_redirect d ON d.old_key = q.other_key \
      WHERE q.person_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2";
-const JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = $5 \
+const CLOSE_AS_JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = $5 \
      WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
      AND closed_at = 0 AND opened_at >= $4";
 
@@ -46,7 +46,7 @@ impl StoreIndex {
         for person in persons {
             let (person, _) = self.lock_person(tx, person).await?;
             for state in self.disputants(tx, &person).await.map_err(|error| error.fault())? {
-                for number in doubted(&state, judged) {
+                for number in doubted_numbers(&state, judged) {
                     unresolved.entry(number).or_default().insert(state.seq, Arc::clone(&state));
                 }
             }
@@ -91,7 +91,7 @@ impl StoreIndex {
                 (self.claim_row([claimant.as_ref(), other], number, record), decision_lock::next_timestamp(tx).await?);
             // Include the time in the ID, because the same two may have been reviewed and merged before the split.
             row["id"] =
-                write::review_id(&self.lore, &[claimant.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
+                write::review_id(&self.context, &[claimant.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
             // Clear the score. A scored task about a person who has a number would be closed by the next record.
             if !claimant.numbers.is_empty() {
                 row["t"] = "0".into();
@@ -106,8 +106,8 @@ impl StoreIndex {
 }
 
 /// Returns the hashes of the resident ID numbers that a person gives but does not hold.
-fn doubted(state: &PersonState, judged: Option<&str>) -> Vec<String> {
-    let sourced = state.heard.iter().filter(|sourced| sourced.doubted);
+fn doubted_numbers(state: &PersonState, judged: Option<&str>) -> Vec<String> {
+    let sourced = state.statements.iter().filter(|sourced| sourced.doubted);
     let sourced = sourced.filter(|sourced| state.numbers.is_empty() || judged == Some(sourced.statement.id.as_str()));
     let numbers = sourced.filter_map(|sourced| sourced.statement.number.as_ref());
     let numbers = numbers.filter(|number| number.class != Class::Document && !state.numbers.contains(&number.hash));
@@ -138,5 +138,5 @@ async fn has_blocking_review(tx: &mut Tx, claimant: &PersonState) -> Result<bool
 pub(super) async fn close_followup_reviews(tx: &mut Tx, [one, other]: [&PersonKey; 2], since: i64) -> Result<(), Error> {
     let now = decision_lock::next_timestamp(tx).await?;
     let args = [one.as_str().into(), other.as_str().into(), OTHER_NAME.into(), since.into(), now.into()];
-    tx.execute(JOINED, &args).await.map(|_| ())
+    tx.execute(CLOSE_AS_JOINED, &args).await.map(|_| ())
 }

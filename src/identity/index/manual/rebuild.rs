@@ -9,7 +9,7 @@ use crate::index::{
     person_state::{PersonState, SourcedStatement},
     remark::OTHER_NAME,
     standard::Number,
-    write, zeros,
+    write, zero_numbers,
 };
 use db::{Arg, Error, Rows, Tx};
 use errors::Fault;
@@ -61,13 +61,13 @@ impl StoreIndex {
             doubted.extend((!theirs).then_some((record.person, claim.number.hash.as_str())));
         }
         for (person, state) in states.iter_mut().enumerate() {
-            for sourced in &mut state.heard {
+            for sourced in &mut state.statements {
                 sourced.doubted =
                     sourced.statement.number.as_ref().is_some_and(|number| doubted.contains(&(person, &number.hash)));
             }
         }
         write::execute_json_rows(tx, REMARK, remarks, "r", &[]).await?;
-        self.put(tx, &states).await
+        self.save_states(tx, &states).await
     }
 
     /// Loads the records of each person, with the ID numbers that they claim.
@@ -84,7 +84,7 @@ impl StoreIndex {
             let Some(person) = persons.iter().position(|known| known.as_str() == key) else { continue };
             states[person].seq = row.int(1);
             let Some(sealed) = row.optional_text(8) else { continue };
-            let statement = self.lore.open(&row.text(7), &sealed)?.into();
+            let statement = self.context.open(&row.text(7), &sealed)?.into();
             let sourced = SourcedStatement {
                 statement,
                 system: row.text(3).into(),
@@ -95,7 +95,7 @@ impl StoreIndex {
             };
             let claim = sourced.statement.number.clone().map(|number| Claim { number, event: row.text(6) });
             records.push(ClaimingRecord { person, reference: row.text(2), remarks: row.text(5), claim });
-            states[person].heard.push(sourced);
+            states[person].statements.push(sourced);
         }
         Ok((states, records))
     }
@@ -125,7 +125,7 @@ impl StoreIndex {
                 Some(holder) if holder == claimant || !persons.iter().any(|key| key.as_str() == holder) => continue,
                 Some(_) => moved.push((hash, claimant)),
                 None => {
-                    let sealed = self.lore.keys.seal(match_context::NUMBER, &claim.number.text)?;
+                    let sealed = self.context.keys.seal(match_context::NUMBER, &claim.number.text)?;
                     added
                         .push(json!({"h": hash, "k": claimant, "n": sealed, "c": claim.number.class.as_str(), "e": claim.event}));
                 }
@@ -137,8 +137,8 @@ impl StoreIndex {
         Ok(owners)
     }
 
-    async fn put(&self, tx: &mut Tx, states: &[PersonState]) -> Result<(), Error> {
-        write::execute_rows(tx, write::CHANGE_PERSONS, write::golden_rows(states.iter(), &self.lore)?, &[]).await?;
-        write::execute_rows(tx, zeros::CLAIM, zeros::claims(states.iter(), &self.lore), &[]).await
+    async fn save_states(&self, tx: &mut Tx, states: &[PersonState]) -> Result<(), Error> {
+        write::execute_rows(tx, write::CHANGE_PERSONS, write::golden_rows(states.iter(), &self.context)?, &[]).await?;
+        write::execute_rows(tx, zero_numbers::CLAIM, zero_numbers::claims(states.iter(), &self.context), &[]).await
     }
 }

@@ -12,13 +12,13 @@ use errors::Fault;
 use model::{clock, event::PersonKey};
 
 /// Selects a person, and the persons without an ID number who were reviewed for giving one of that person's numbers.
-const SIDES: &str = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
+const SELECT_DISPUTANTS: &str = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
      LEFT JOIN person_redirect d ON d.old_key = q.person_key \
      WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
      AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1))";
 /// Closes the open review tasks about the number between two persons. Postponed tasks are left to the reviewer who postponed
 /// them.
-const PARTED: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $4 \
+const CLOSE_AS_PARTED: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $4 \
      WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
      AND closed_at = 0 AND postponed_at = 0";
 
@@ -52,21 +52,21 @@ impl StoreIndex {
     }
 
     pub(super) async fn disputants(&self, tx: &mut Tx, holder: &PersonKey) -> Result<Vec<Arc<PersonState>>, Error> {
-        let rows = tx.read(SIDES, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
-        load::read(tx, &self.lore, &rows.iter().map(|row| seq_index(row.int(0))).collect::<Vec<_>>()).await
+        let rows = tx.read(SELECT_DISPUTANTS, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
+        load::read(tx, &self.context, &rows.iter().map(|row| seq_index(row.int(0))).collect::<Vec<_>>()).await
     }
 
     fn is_better(&self, (number, statement): (&str, &Statement), states: [&PersonState; 2], are_different: bool) -> bool {
-        let mut engine = self.lore.engine();
+        let mut engine = self.context.engine();
         let [holder, claimant] = states.map(|state| engine.add_stored_person(state.to_engine_person()));
         if are_different {
             engine.mark_different(holder, claimant);
         }
         let (bare, sources) = (
-            states[0].without(number, &self.lore.rules).to_engine_person(),
+            states[0].without(number, &self.context.rules).to_engine_person(),
             states[1].sources(number).cmp(&states[0].sources(number)),
         );
-        engine.settle(Dispute { number: &statement.record, holder, claimant, bare, word: None, sources })
+        engine.settle(Dispute { number: &statement.record, holder, claimant, bare, holder_record: None, sources })
     }
 }
 
@@ -74,7 +74,7 @@ impl StoreIndex {
 /// the task is open, the rules apply the death of one person to the other.
 pub(super) async fn close_number_review(tx: &mut Tx, pair: [&PersonKey; 2]) -> Result<(), Error> {
     let args = [pair[0].as_str().into(), pair[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
-    tx.execute(PARTED, &args).await?;
+    tx.execute(CLOSE_AS_PARTED, &args).await?;
     let persons: db::Rows = pair.into_iter().collect();
     versions::facts::mark_due(tx, persons).await
 }

@@ -45,7 +45,7 @@ impl StoreIndex {
         let mut all = Vec::new();
         for row in tx.read(RECORDS, &[key.as_str().into()]).await? {
             let attributes = match row.optional_text(4) {
-                Some(sealed) => self.lore.unseal(&sealed)?,
+                Some(sealed) => self.context.unseal(&sealed)?,
                 None => RawAttributes::default(),
             };
             all.push((SplitRecord::of(&row), comparable(attributes)));

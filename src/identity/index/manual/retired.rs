@@ -21,7 +21,7 @@ pub(super) struct RetiredKey {
     /// The time of the merge that retired it.
     at: i64,
     /// IDs of the records that the key had at that merge.
-    noted: BTreeSet<String>,
+    logged_records: BTreeSet<String>,
     /// At least one of the person's records has this key as its first key. False for a key that a split created.
     is_first: bool,
 }
@@ -30,7 +30,7 @@ impl RetiredKey {
     /// Returns whether a record belongs to this key. First keys take priority over the merge log, which also lists strangers'
     /// records that a split had left with the key.
     fn has(&self, record: &SplitRecord) -> bool {
-        if self.is_first { record.first_key == self.key } else { self.noted.contains(&record.id) }
+        if self.is_first { record.first_key == self.key } else { self.logged_records.contains(&record.id) }
     }
 
     /// Returns whether this key has records in `part` and none in `rest`.
@@ -44,7 +44,7 @@ pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Retire
     let (mut all, logged) = (Vec::new(), tx.read(RECORDS_AT_MERGE, &[key.as_str().into()]).await?);
     for row in tx.read(REDIRECTS, &[key.as_str().into()]).await? {
         let logged_records = logged.iter().filter(|record| record.str(0) == row.str(0)).map(|record| record.text(1)).collect();
-        all.push(RetiredKey { key: row.text(0), at: row.int(1), noted: logged_records, is_first: row.int(2) > 0 });
+        all.push(RetiredKey { key: row.text(0), at: row.int(1), logged_records, is_first: row.int(2) > 0 });
     }
     Ok(all)
 }
@@ -63,7 +63,7 @@ pub(super) fn key_to_revive(
     other: &[SplitRecord],
     redirects: &[RetiredKey],
 ) -> (Option<String>, Option<String>) {
-    let (first, second) = (own_key(one, other, redirects), own_key(other, one, redirects));
+    let (first, second) = (retired_key_of(one, other, redirects), retired_key_of(other, one, redirects));
     let key = |old: &RetiredKey| old.key.clone();
     if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
 }
@@ -73,10 +73,11 @@ pub(super) fn key_to_revive(
 ///
 /// A record linked after the merge has the surviving key as its first key, whichever person it is about. So does a record
 /// linked during an earlier merge of the two, which only the merge log reveals.
-fn own_key<'r>(part: &[SplitRecord], rest: &[SplitRecord], redirects: &'r [RetiredKey]) -> Option<&'r RetiredKey> {
+fn retired_key_of<'r>(part: &[SplitRecord], rest: &[SplitRecord], redirects: &'r [RetiredKey]) -> Option<&'r RetiredKey> {
     let candidates: Vec<&RetiredKey> = redirects.iter().filter(|old| old.is_of(part, rest)).collect();
-    let came_with_keys =
-        |record: &SplitRecord| candidates.iter().any(|old| old.key == record.first_key || old.noted.contains(&record.id));
+    let came_with_keys = |record: &SplitRecord| {
+        candidates.iter().any(|old| old.key == record.first_key || old.logged_records.contains(&record.id))
+    };
     candidates.iter().find(|old| part.iter().all(|record| came_with_keys(record) || record.linked_at > old.at)).copied()
 }
 
@@ -85,25 +86,30 @@ mod tests {
     use super::*;
 
     /// Builds a record whose ID is its first key and link time, such as `A5`.
-    fn filed((key, linked_at): (&str, i64)) -> SplitRecord {
+    fn split_record((key, linked_at): (&str, i64)) -> SplitRecord {
         SplitRecord { id: format!("{key}{linked_at}"), name: String::new(), first_key: key.to_owned(), linked_at, is_new: false }
     }
 
     fn retired(key: &str, at: i64, logged: &[&str]) -> RetiredKey {
-        RetiredKey { key: key.to_owned(), at, noted: logged.iter().copied().map(str::to_owned).collect(), is_first: true }
+        RetiredKey {
+            key: key.to_owned(),
+            at,
+            logged_records: logged.iter().copied().map(str::to_owned).collect(),
+            is_first: true,
+        }
     }
 
     /// B must get its key back even if the split also names a record that was linked after the merge.
     #[test]
     fn records_linked_after_the_merge_do_not_block_reviving_a_key() {
         let redirects = [retired("B", 10, &[]), retired("C", 20, &[])];
-        let rest = [("A", 1), ("C", 3)].map(filed);
+        let rest = [("A", 1), ("C", 3)].map(split_record);
         for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
-            assert_eq!(key_to_revive(&[("B", 2), other].map(filed), &rest, &redirects).0.as_deref(), key, "{other:?}");
+            assert_eq!(key_to_revive(&[("B", 2), other].map(split_record), &rest, &redirects).0.as_deref(), key, "{other:?}");
         }
-        assert_eq!(key_to_revive(&[filed(("A", 25))], &rest, &redirects), (None, None));
+        assert_eq!(key_to_revive(&[split_record(("A", 25))], &rest, &redirects), (None, None));
         // A's first record is left out, like a settlement that moves along. C must not get A's key, whichever side is named.
-        let (hers, his) = ([("B", 2), ("A", 15)].map(filed), [filed(("C", 3))]);
+        let (hers, his) = ([("B", 2), ("A", 15)].map(split_record), [split_record(("C", 3))]);
         assert_eq!(key_to_revive(&hers, &his, &redirects), (None, Some("C".to_owned())));
         assert_eq!(key_to_revive(&his, &hers, &redirects), (Some("C".to_owned()), None));
     }
@@ -112,7 +118,7 @@ mod tests {
     #[test]
     fn key_is_revived_after_its_second_merge() {
         let redirects = [retired("B", 20, &["B2", "A15"])];
-        let all = [("A", 1), ("A", 15), ("B", 2)].map(filed);
+        let all = [("A", 1), ("A", 15), ("B", 2)].map(split_record);
         // The same holds if that record was A's and the first split was a mistake.
         for index in [1, 2] {
             let (rest, part) = all.split_at(index);
@@ -124,7 +130,7 @@ mod tests {
     #[test]
     fn key_created_by_a_split_follows_its_logged_records() {
         let redirects = [RetiredKey { is_first: false, ..retired("N", 20, &["A2", "A3"]) }];
-        let all = [("A", 1), ("A", 2), ("A", 3)].map(filed);
+        let all = [("A", 1), ("A", 2), ("A", 3)].map(split_record);
         for (index, key) in [(1, Some("N")), (2, None)] {
             let (rest, part) = all.split_at(index);
             assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), key, "{index}");

@@ -15,7 +15,7 @@ const CURRENT: &str = "UPDATE review_item SET \
      other_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = other_key), other_key) \
      WHERE id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
 /// Marks the tasks that the merge closed automatically as rejected, because the undo answers them.
-const JOINED: &str = "UPDATE review_item SET decision = 'rejected' WHERE decision = 'joined' AND closed_at = $2 \
+const REJECT_AUTO_CLOSED: &str = "UPDATE review_item SET decision = 'rejected' WHERE decision = 'joined' AND closed_at = $2 \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
 /// Reopens those tasks instead if the merge was a review answer. Nobody decided the other tasks that it closed.
 const REOPEN_AUTO_CLOSED: &str = "UPDATE review_item SET state = 'open', decision = '', closed_at = 0 \
@@ -23,7 +23,7 @@ const REOPEN_AUTO_CLOSED: &str = "UPDATE review_item SET state = 'open', decisio
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
 /// Reopens the tasks that were answered with the merge. An answer that assigned an ID number to one of two persons merged
 /// nobody and stays.
-const OPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
+const REOPEN_ANSWERED: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
      WHERE (decision = 'accepted' OR decision = 'corrected' AND reason <> 'number-held-by-other-name') \
      AND person_key <> other_key \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record') RETURNING reference_id, said_id";
@@ -35,14 +35,14 @@ const DELETE_HISTORY: &str = "DELETE FROM said WHERE reference_id = $1 AND said_
      AND EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.at < $3)";
 
 /// Moves open tasks to the person who now owns their record. Both sides move if the record contradicts its own person.
-const RAISED: &str = "UPDATE review_item SET person_key = CASE WHEN person_key = $1 THEN $2 ELSE person_key END, \
+const MOVE_WITH_RECORDS: &str = "UPDATE review_item SET person_key = CASE WHEN person_key = $1 THEN $2 ELSE person_key END, \
      other_key = CASE WHEN other_key = $1 THEN $2 ELSE other_key END \
      WHERE id IN (SELECT id FROM review_item WHERE person_key = $1 UNION SELECT id FROM review_item WHERE other_key = $1) \
      AND closed_at = 0 AND $2 NOT IN (person_key, other_key) \
      AND reference_id IN (SELECT s.reference_id FROM source_record s WHERE s.person_key = $2)";
 
 /// Selects the opposite person of each task that a merge took from a key and that a reviewer answered without merging.
-const DENIED: &str = "SELECT CASE WHEN m.kind = 'person' THEN q.other_key ELSE q.person_key END FROM identity_moved m \
+const SELECT_REJECTED: &str = "SELECT CASE WHEN m.kind = 'person' THEN q.other_key ELSE q.person_key END FROM identity_moved m \
      CROSS JOIN review_item q WHERE m.change = $1 AND m.kind IN ('person', 'other') AND q.id = m.id \
      AND q.decision IN ('rejected', 'corrected')";
 
@@ -58,13 +58,13 @@ impl StoreIndex {
         kept: &PersonKey,
         revived: &PersonKey,
     ) -> Result<(), Fault> {
-        let rows = tx.read(DENIED, &[merge.into()]).await.map_err(|error| error.fault())?;
+        let rows = tx.read(SELECT_REJECTED, &[merge.into()]).await.map_err(|error| error.fault())?;
         for row in rows {
             let (other, _) = self.lock_person(tx, &PersonKey::from(row.text(0))).await?;
             if other == *kept || other == *revived {
                 continue;
             }
-            if self.reasons_apart(tx, kept, &other).await?.iter().any(|reason| reason == "review") {
+            if self.cannot_link_reasons(tx, kept, &other).await?.iter().any(|reason| reason == "review") {
                 self.mark_different(tx, revived, &other, "review").await?;
             }
         }
@@ -95,7 +95,7 @@ pub(super) async fn restore_review_sides(tx: &mut Tx, merge: &str, kept: &str, r
 /// Moves open review tasks along with the records that raised them. Otherwise accepting a task would merge a person it was
 /// never about.
 pub(super) async fn move_with_records(tx: &mut Tx, kept: &str, new: &str) -> Result<(), Error> {
-    tx.execute(RAISED, &[kept.into(), new.into()]).await.map(|_| ())
+    tx.execute(MOVE_WITH_RECORDS, &[kept.into(), new.into()]).await.map(|_| ())
 }
 
 /// Reopens the review tasks that a reviewer answered with this merge.
@@ -106,11 +106,11 @@ pub(super) async fn reopen_answered(tx: &mut Tx, change: &Change) -> Result<(), 
     tx.execute(OTHER, &back).await?;
     tx.execute(CURRENT, &back[..1]).await?;
     let when = [id, at];
-    let answered = tx.read(OPEN, &when[..1]).await?;
+    let answered = tx.read(REOPEN_ANSWERED, &when[..1]).await?;
     if !answered.is_empty() {
         tx.execute(REOPEN_AUTO_CLOSED, &when).await?;
     }
-    tx.execute(JOINED, &when).await?;
+    tx.execute(REJECT_AUTO_CLOSED, &when).await?;
     for row in answered {
         revert_statement(tx, row.str(0), row.str(1), change.at).await?;
     }

@@ -14,7 +14,7 @@ use super::{
 use crate::index::{
     StoreIndex, decision_lock,
     golden::{self, GoldenRecord},
-    reassign::{announce, follow, record_new_households},
+    reassign::{announce, reassign, record_new_households},
     write,
 };
 use db::{Arg, Error, Tx};
@@ -73,7 +73,7 @@ impl StoreIndex {
     ) -> Result<SplitResult, Fault> {
         let (key, _) = self.lock_person(tx, key).await?;
         let failed = |error: Error| error.fault();
-        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
+        Box::pin(self.backfill_merge_log(tx, &key)).await.map_err(failed)?;
         let record = records_of(tx, &key).await.map_err(failed)?;
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = partition_records(record, records)?;
@@ -125,10 +125,10 @@ impl StoreIndex {
         self.move_records(tx, plan.moved, plan.new).await?;
         self.redirect_retired_keys(tx, plan).await?;
         let (kept, new) = (plan.key.as_str(), plan.new.as_str());
-        let [reassigned, _] = follow(tx, &self.lore.keys, kept, new).await?;
+        let [reassigned, _] = reassign(tx, &self.context.keys, kept, new).await?;
         tx.execute(BUMP_RETIRED_KEYS, &[kept.into(), new.into()]).await?;
         let change = announce(tx, "split", [kept, new], &decision.event, &reassigned.all).await?;
-        record_new_households(tx, &change, &reassigned.founded).await?;
+        record_new_households(tx, &change, &reassigned.new_households).await?;
         Ok(change)
     }
 
@@ -141,8 +141,8 @@ impl StoreIndex {
     async fn add(&self, tx: &mut Tx, from: &PersonKey, moved: &[SplitRecord]) -> Result<PersonKey, Error> {
         let now = clock::millis();
         let first = moved.first().map_or("", |record| &record.id);
-        let key = self.lore.person_key(&[first, "split", from.as_str(), &now.to_string()]);
-        let profile = golden::seal(&self.lore.keys, &GoldenRecord::default())?;
+        let key = self.context.person_key(&[first, "split", from.as_str(), &now.to_string()]);
+        let profile = golden::seal(&self.context.keys, &GoldenRecord::default())?;
         tx.execute(ADD, &[key.as_str().into(), profile.into(), now.into()]).await?;
         Ok(key)
     }

@@ -9,7 +9,7 @@ use super::{
     DecisionContext, MARKED_DIFFERENT, NOTHING_LEFT,
     change::{COLUMNS, Change, NO_CHANGE, later_decisions, no_change},
     followup_reviews::close_followup_reviews,
-    merged_numbers::{brought, restore_numbers},
+    merged_numbers::{moved_by_merge, restore_numbers},
     pair,
     retired::redirects,
     review_tasks,
@@ -116,8 +116,8 @@ impl StoreIndex {
 
     async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, decision: &DecisionContext) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
-        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
-        let mut numbers = brought(tx, &change.id, &key).await.map_err(failed)?;
+        Box::pin(self.backfill_merge_log(tx, &key)).await.map_err(failed)?;
+        let mut numbers = moved_by_merge(tx, &change.id, &key).await.map_err(failed)?;
         let (moved, stay) = self.sides(tx, change, &key, &mut numbers).await.map_err(failed)?;
         if moved.is_empty() || stay.is_empty() {
             let fault = Fault::new(NOTHING_LEFT, "the records of one of the two persons have since moved elsewhere");
@@ -146,7 +146,7 @@ impl StoreIndex {
 
     /// Returns whether the two persons are marked as different only because their merge was undone.
     pub(in crate::index) async fn is_undone(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
-        let reasons = self.reasons_apart(tx, one, other).await?;
+        let reasons = self.cannot_link_reasons(tx, one, other).await?;
         Ok(!reasons.is_empty() && reasons.iter().all(|reason| reason == UNDONE))
     }
 }

@@ -17,7 +17,7 @@ const FILED: &str = "SELECT value ->> 0, value ->> 1, \
         COALESCE((SELECT CASE WHEN e.records = '' THEN 'left' ELSE 'there' END FROM person_event e \
             WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1), '') FROM {rows}";
 /// Selects the other person of every merge and split of the given keys.
-const NEXT: &str = "SELECT i.other_key FROM identity_event i WHERE i.person_key IN (SELECT value ->> 0 FROM {rows}) \
+const SELECT_RELATED_KEYS: &str = "SELECT i.other_key FROM identity_event i WHERE i.person_key IN (SELECT value ->> 0 FROM {rows}) \
      UNION SELECT i.person_key FROM identity_event i WHERE i.other_key IN (SELECT value ->> 0 FROM {rows})";
 /// Selects the events whose current key was once retired and came back without the event. A receiver that learns of that
 /// merge only now would move the event to a namesake, and no split would move it back.
@@ -114,7 +114,7 @@ async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<
 async fn owner(store: &Store, key: &str, event: &str) -> Result<Option<String>, Error> {
     let (mut related, mut new) = (BTreeSet::from([key.to_owned()]), vec![key.to_owned()]);
     while !new.is_empty() {
-        let rows = store.read(NEXT, &[Arg::rows(&new)]).await?;
+        let rows = store.read(SELECT_RELATED_KEYS, &[Arg::rows(&new)]).await?;
         new = rows.iter().map(|row| row.text(0)).filter(|key| related.insert(key.clone())).collect();
     }
     let mentions = Arg::rows(related.iter().map(|key| (key.as_str(), event)));

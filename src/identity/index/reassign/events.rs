@@ -104,7 +104,7 @@ pub(super) async fn reassign_events<'a>(
     for (event, side) in on_one_side(mentioned.iter().copied()) {
         let direction = &mut result[1 - side];
         direction.all.push(event.to_owned());
-        direction.came.extend(reassigned.contains(&(event, 1 - side)).then(|| event.to_owned()));
+        direction.moved.extend(reassigned.contains(&(event, 1 - side)).then(|| event.to_owned()));
     }
     let reassignment =
         |event, side: usize| Reassignment { to: pair.now[1 - side], has_left: !mentioned.contains(&(event, side)) };
@@ -146,7 +146,7 @@ async fn infer(tx: &mut Tx, pair: &PersonPair<'_>, events: &[Row], records: &[Ro
         on_one_side(versions.iter().chain(&holders).filter_map(|row| Some((row.str(0), *by_update.get(row.str(1))?))));
     let (ties, merge) = (tx.read(TIES, &pair.keys()).await?, decision_lock::last_merge(tx, pair.now[1]).await?);
     // Facts stored while the persons were separate have the right key, even a payment to one person under the other's case.
-    let since = if merge.turn == 0 { merge.at } else { i64::MAX };
+    let since = if merge.revision == 0 { merge.at } else { i64::MAX };
     let tied = on_one_side(spread(sides_by_object(pair, [events, records, &updates, &versions]), &ties).into_iter());
     let moving = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
     let by_tie: BTreeMap<&str, usize> = moving.map(|tie| (tie.str(0), 1)).collect();

@@ -21,8 +21,8 @@ const HEAD: &str = "UPDATE household SET head_key = $2 WHERE household_key = $1"
 const INSERT_HOUSEHOLD: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
      SELECT $2, division, $3, $4 FROM household WHERE household_key = $1";
 const MOVE: &str = "UPDATE household_source SET household_key = $2 FROM {rows} WHERE source_id = value ->> 0";
-const NOTE: &str = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'household', value ->> 0 FROM {rows}";
-const NOTED: &str = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'household'";
+const LOG_NEW_HOUSEHOLDS: &str = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'household', value ->> 0 FROM {rows}";
+const SELECT_NEW_HOUSEHOLDS: &str = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'household'";
 /// Merges household `$1` into `$2`. The head and division come from the latest description, then all descriptions move.
 const REJOIN: [&str; 2] = [
     "UPDATE household SET head_key = n.head_key, division = n.division FROM household n \
@@ -59,13 +59,13 @@ pub(super) async fn reassign_memberships(
 
 /// Records which households [`reassign_memberships`] created for a split, so that an undo can merge them back.
 pub(in crate::index) async fn record_new_households(tx: &mut Tx, split: &str, created: &[String]) -> Result<(), Error> {
-    write::execute_rows(tx, NOTE, created.iter().collect(), &[split.into()]).await
+    write::execute_rows(tx, LOG_NEW_HOUSEHOLDS, created.iter().collect(), &[split.into()]).await
 }
 
 /// Merges back the households that a split created. A description keeps its household permanently, so no later record would
 /// do this.
 pub(in crate::index) async fn rejoin(tx: &mut Tx, split: &str) -> Result<(), Error> {
-    for row in tx.read(NOTED, &[split.into()]).await? {
+    for row in tx.read(SELECT_NEW_HOUSEHOLDS, &[split.into()]).await? {
         let Some((new, old)) = row.str(0).split_once(' ') else { continue };
         decision_lock::lock_households(tx).await?;
         // The source system may have corrected the members of its description since the split.

@@ -62,21 +62,21 @@ type Reassignments<'a> = BTreeMap<(String, usize), Reassignment<'a>>;
 pub(super) struct ReassignedEvents {
     pub all: Vec<String>,
     /// The subset that has just moved from the first person.
-    pub came: Vec<String>,
+    pub moved: Vec<String>,
     /// The households created by the move, in the format that [`record_new_households`] takes.
-    pub founded: Vec<String>,
+    pub new_households: Vec<String>,
 }
 
 /// Gives each of two persons the events, facts and households of their records. Returns the result for both directions: from
 /// `kept` to `new`, and back.
-pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[ReassignedEvents; 2], Error> {
+pub(super) async fn reassign(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[ReassignedEvents; 2], Error> {
     // Lock in the same order as a router: first the facts, then their links, alerts and events.
     versions::facts::lock_for_persons(tx, [kept, new].into_iter().collect()).await?;
     let pair = PersonPair::of(tx, [kept, new]).await?;
     let (reassignments, mut reassigned) = events::reassign_events(tx, &pair).await?;
     if !reassignments.is_empty() {
         facts::reassign_facts(tx, keys, &pair, &reassignments).await?;
-        reassigned[0].founded = households::reassign_memberships(tx, keys, &pair, &reassignments).await?;
+        reassigned[0].new_households = households::reassign_memberships(tx, keys, &pair, &reassignments).await?;
     }
     Ok(reassigned)
 }
@@ -88,10 +88,10 @@ pub(super) async fn reassign_and_announce(
     [old, new]: [&str; 2],
     event_id: &str,
 ) -> Result<(), Error> {
-    let [forth, back] = follow(tx, keys, old, new).await?;
-    announce(tx, "moved", [old, new], event_id, &forth.came).await?;
-    if !back.came.is_empty() {
-        announce(tx, "moved", [new, old], event_id, &back.came).await?;
+    let [forth, back] = reassign(tx, keys, old, new).await?;
+    announce(tx, "moved", [old, new], event_id, &forth.moved).await?;
+    if !back.moved.is_empty() {
+        announce(tx, "moved", [new, old], event_id, &back.moved).await?;
     }
     Ok(())
 }
@@ -109,6 +109,6 @@ pub(super) async fn announce(
     tx.execute(ANNOUNCE, &[id.as_str().into(), old.into(), new.into(), event_id.into(), at.into()]).await?;
     // The empty ID marks that a list exists. Earlier hub versions wrote no list.
     write::execute_rows(tx, LIST, events.iter().map(String::as_str).chain([""]).collect(), &[id.as_str().into()]).await?;
-    late::look_again(tx, &id, old, at).await?;
+    late::note_split(tx, &id, old, at).await?;
     Ok(id)
 }

@@ -143,7 +143,7 @@ impl StoreIndex {
         let mut waiting = Vec::new();
         for row in tx.read(&sql, &[key.as_str().into()]).await.map_err(|error| error.fault())? {
             let Some(one) = Some(ReviewTask::of(&row)).filter(ReviewTask::is_renumbering) else { continue };
-            let statement = self.lore.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
+            let statement = self.context.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
             waiting.extend(statement.number.map(|number| (number.hash, one)));
         }
         let Some(index) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };

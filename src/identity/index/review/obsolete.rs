@@ -59,7 +59,7 @@ pub struct OpenReview {
     pub event_id: String,
     /// Whether a known record raised the task by changing or dropping its ID number.
     pub is_renumbering: bool,
-    ground: ReviewSubject,
+    subject: ReviewSubject,
 }
 
 /// The part of its record that a review task is about. ID numbers are normalised.
@@ -79,14 +79,14 @@ enum ReviewSubject {
 impl OpenReview {
     /// Returns whether the record's latest version must be read. If not, only its deletion matters.
     pub fn is_about_a_value(&self) -> bool {
-        !matches!(self.ground, ReviewSubject::Record)
+        !matches!(self.subject, ReviewSubject::Record)
     }
 
     /// Returns whether a later version of the record makes the task obsolete. A version without any ID number does not
     /// contradict the new number.
     pub fn obsolete_reason(&self, record: &Value) -> Option<ObsoleteReason> {
-        let gives = |number: &str| has(record, &|text| standard(text) == number);
-        match &self.ground {
+        let gives = |number: &str| has(record, &|text| normalise_number(text) == number);
+        match &self.subject {
             ReviewSubject::Record => None,
             ReviewSubject::Text(value) => {
                 (!has(record, &|text| text.trim() == value.as_str())).then_some(ObsoleteReason::Withdrawn)
@@ -102,7 +102,7 @@ impl OpenReview {
     }
 }
 
-fn standard(number: &str) -> String {
+fn normalise_number(number: &str) -> String {
     classify(number, None, None).0
 }
 
@@ -123,27 +123,29 @@ impl StoreIndex {
     pub async fn related_open_reviews(&self, id: &str) -> Result<Vec<OpenReview>, Error> {
         let mut all = Vec::new();
         for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
-            let (stored, pending) = (self.lore.open(row.str(7), row.str(2))?, self.lore.unseal(row.str(3))?);
+            let (stored, pending) = (self.context.open(row.str(7), row.str(2))?, self.context.unseal(row.str(3))?);
             let is_renumbering = matches!(row.str(4), TWO_NUMBERS | NUMBER_EMPTIED) && row.str(5) == "[]";
-            let earlier = stored.said.number.as_deref().filter(|_| is_renumbering).map(standard);
+            let earlier = stored.attributes.number.as_deref().filter(|_| is_renumbering).map(normalise_number);
             let subject = match row.str(4) {
                 _ if row.str(5) != "[]" => None,
-                OTHER_REFERENCE_NAME if pending.name == stored.said.name && pending.birth_date != stored.said.birth_date => {
+                OTHER_REFERENCE_NAME
+                    if pending.name == stored.attributes.name && pending.birth_date != stored.attributes.birth_date =>
+                {
                     pending.birth_date.map(ReviewSubject::Text)
                 }
                 OTHER_REFERENCE_NAME => pending.name.map(ReviewSubject::Text),
                 NUMBER_EMPTIED => {
                     let is_current =
-                        cleared_numbers::cleared_review_id(&self.lore, row.str(6), &stored).as_deref() == Some(row.str(0));
+                        cleared_numbers::cleared_review_id(&self.context, row.str(6), &stored).as_deref() == Some(row.str(0));
                     Some(ReviewSubject::Emptied(earlier.filter(|_| is_current)))
                 }
-                _ => pending.number.map(|new| ReviewSubject::Number { new: standard(&new), earlier }),
+                _ => pending.number.map(|new| ReviewSubject::Number { new: normalise_number(&new), earlier }),
             };
             all.push(OpenReview {
                 id: row.text(0),
                 event_id: row.text(1),
                 is_renumbering,
-                ground: subject.unwrap_or(ReviewSubject::Record),
+                subject: subject.unwrap_or(ReviewSubject::Record),
             });
         }
         Ok(all)
@@ -162,8 +164,7 @@ mod tests {
         let [earlier, new, third] = ["220171201001010108", "220171201001010124", "220171201001010140"];
         let reason_for = |subject, values: [&str; 2]| {
             let record = json!({"members": [{"name": values[0], "id_number": values[1]}]});
-            OpenReview { id: String::new(), event_id: String::new(), is_renumbering: false, ground: subject }
-                .obsolete_reason(&record)
+            OpenReview { id: String::new(), event_id: String::new(), is_renumbering: false, subject }.obsolete_reason(&record)
         };
         let number = || ReviewSubject::Number { new: new.to_owned(), earlier: Some(earlier.to_owned()) };
         let found = [new, "", earlier, third].map(|given| reason_for(number(), ["王芳", given]));

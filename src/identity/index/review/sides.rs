@@ -3,7 +3,7 @@
 use super::{Answer, COLUMNS, ReviewTask, STAKE, no_review, stamp};
 use crate::index::{
     StoreIndex,
-    person::{SourceRecord, shown},
+    person::{SourceRecord, display_values},
     remark::OTHER_NAME,
     standard::RawAttributes,
 };
@@ -19,7 +19,7 @@ pub struct ReviewSides {
     /// The pending version of a record that changed its ID number.
     pub renumbered: Option<SourceRecord>,
     /// Whether an answer can assign the ID number to the first person, or give it back afterwards.
-    pub number_may_go: bool,
+    pub can_assign_number: bool,
     /// Fingerprint of the two persons and their records as shown, for detecting concurrent changes.
     pub stamp: String,
 }
@@ -63,7 +63,8 @@ impl ReviewSides {
 
 /// Returns the distinct values of a field in one side's records, sorted.
 fn values(side: &[SourceRecord], field: &str, plain: bool) -> Vec<String> {
-    let mut values: Vec<String> = side.iter().filter_map(|record| shown(&record.said, plain).remove(field)).collect();
+    let mut values: Vec<String> =
+        side.iter().filter_map(|record| display_values(&record.attributes, plain).remove(field)).collect();
     values.sort();
     values.dedup();
     values
@@ -89,11 +90,11 @@ impl StoreIndex {
             true => self.pending_record(&item).await.map_err(|error| error.fault())?.pop(),
             false => None,
         };
-        let can_assign_number = Box::pin(self.number_may_go(&item)).await.map_err(|error| error.fault())?;
-        Ok(ReviewSides { item, person, other, renumbered, number_may_go: can_assign_number, stamp })
+        let can_assign_number = Box::pin(self.is_number_assignable(&item)).await.map_err(|error| error.fault())?;
+        Ok(ReviewSides { item, person, other, renumbered, can_assign_number, stamp })
     }
 
-    async fn number_may_go(&self, item: &ReviewTask) -> Result<bool, Error> {
+    async fn is_number_assignable(&self, item: &ReviewTask) -> Result<bool, Error> {
         let pair = match item.other_answer() {
             Some(Answer::Reject) => [&item.person_key, &item.other_key],
             None if item.state != "open" || !item.is_claim() => return Ok(false),
@@ -109,7 +110,7 @@ impl StoreIndex {
         let rows = self.store.read(sql, &[item.said_id.as_str().into(), item.reference_id.as_str().into()]).await?;
         let mut records = Vec::new();
         for row in rows {
-            let attributes = self.lore.unseal(&row.text(0))?;
+            let attributes = self.context.unseal(&row.text(0))?;
             let record = SourceRecord::unlinked(item.reference_id.clone(), row.text(1), row.text(2), attributes);
             records.push(SourceRecord { evidence: row.text(3), linked_at: item.opened_at, ..record });
         }
@@ -145,7 +146,7 @@ mod tests {
                 person: side("周桂兰"),
                 other: side("周大海"),
                 renumbered: None,
-                number_may_go: false,
+                can_assign_number: false,
                 stamp: String::new(),
             }
             .compare(false);

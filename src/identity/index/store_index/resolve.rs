@@ -27,9 +27,9 @@ use crate::index::{
 use db::Error;
 
 /// Maximum attempts for a batch that hits write conflicts. Each conflict means that another process made progress.
-const TRIES: u32 = 20;
+const MAX_ATTEMPTS: u32 = 20;
 /// Maximum backoff between two attempts.
-const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
 impl StoreIndex {
     /// Makes one attempt to decide and write a batch, holding the decision lock.
@@ -43,31 +43,31 @@ impl StoreIndex {
         let mut tx = self.store.begin().await?;
         let revision = decision_lock::lock(&mut tx).await?;
         let clock = self.timings.lap(Phase::Wait, clock);
-        if prepare::forget_if_ahead(&self.lore, &mut memory, revision) {
+        if prepare::forget_if_ahead(&self.context, &mut memory, revision) {
             // The next attempt rebuilds the in-memory index without holding the decision lock.
-            return Err(Error::Taken("the database is behind the in-memory person index".to_owned()));
+            return Err(Error::Conflict("the database is behind the in-memory person index".to_owned()));
         }
-        prepare::catch_up(&mut tx, &self.lore, &mut memory, revision).await?;
-        let reloaded = match stored.turn == revision {
+        prepare::catch_up(&mut tx, &self.context, &mut memory, revision).await?;
+        let reloaded = match stored.revision == revision {
             true => None,
             false => {
                 let normalised: Vec<&NormalisedQuery> = normalised.iter().map(|(normalised, _)| *normalised).collect();
-                Some(StoredRecords::read_again(&mut tx, &self.lore, &normalised).await?)
+                Some(StoredRecords::read_again(&mut tx, &self.context, &normalised).await?)
             }
         };
-        let mut batch = load::load(&mut tx, (&self.lore, &*memory), normalised, reloaded.as_ref().unwrap_or(stored)).await?;
+        let mut batch = load::load(&mut tx, (&self.context, &*memory), normalised, reloaded.as_ref().unwrap_or(stored)).await?;
         let clock = self.timings.lap(Phase::Load, clock);
         let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let clock = self.timings.lap(Phase::Decide, clock);
         if !batch.is_empty() {
-            write::write(&mut tx, &mut batch, &self.lore).await?;
+            write::write(&mut tx, &mut batch, &self.context).await?;
             let clock = self.timings.lap(Phase::Write, clock);
             tx.commit().await?;
             let clock = self.timings.lap(Phase::Commit, clock);
-            memory.apply_batch(&batch, &self.lore.rules, revision + 1);
+            memory.apply_batch(&batch, &self.context.rules, revision + 1);
             self.bytes.store(memory.bytes(), Ordering::Relaxed);
-            self.timings.lap(Phase::Follow, clock);
-            let (merged, reviews) = (batch.merges.len(), batch.asks.len());
+            self.timings.lap(Phase::UpdateIndex, clock);
+            let (merged, reviews) = (batch.merges.len(), batch.pending_reviews.len());
             if merged + reviews > 0 {
                 tracing::debug!(merged, reviews, "identity: merged persons or raised review tasks");
             }
@@ -83,11 +83,11 @@ impl StoreIndex {
             return Ok(Some(Vec::new()));
         }
         let mut tx = self.store.begin().await?;
-        let memory = prepare::of_holders(&mut tx, &self.lore, normalised).await?;
-        let stored = StoredRecords::read_again(&mut tx, &self.lore, normalised).await?;
+        let memory = prepare::of_holders(&mut tx, &self.context, normalised).await?;
+        let stored = StoredRecords::read_again(&mut tx, &self.context, normalised).await?;
         let normalised: Vec<(&NormalisedQuery, Arc<Statement>)> =
-            normalised.iter().map(|normalised| (*normalised, self.lore.of(normalised))).collect();
-        let mut batch = load::load(&mut tx, (&self.lore, &memory), &normalised, &stored).await?;
+            normalised.iter().map(|normalised| (*normalised, self.context.statement_of(normalised))).collect();
+        let mut batch = load::load(&mut tx, (&self.context, &memory), &normalised, &stored).await?;
         let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let are_known = batch.merges.is_empty() && decisions.iter().all(|(decision, _)| !batch.person(decision.person).is_new);
         // Moves are not stored either, so each query keeps the person that it was first given.
@@ -104,19 +104,19 @@ impl StoreIndex {
         }
         let clock = self.timings.clock();
         let normalised: Vec<(&NormalisedQuery, Arc<Statement>)> =
-            normalised.iter().map(|normalised| (*normalised, self.lore.of(normalised))).collect();
-        self.timings.lap(Phase::Standard, clock);
-        for attempt_no in 1..=TRIES {
+            normalised.iter().map(|normalised| (*normalised, self.context.statement_of(normalised))).collect();
+        self.timings.lap(Phase::Normalise, clock);
+        for attempt_no in 1..=MAX_ATTEMPTS {
             match self.attempt(&normalised, stored).await {
-                Err(Error::Taken(_)) if attempt_no < TRIES => {}
+                Err(Error::Conflict(_)) if attempt_no < MAX_ATTEMPTS => {}
                 result => return result,
             }
-            let pause = LONGEST_PAUSE.min(Duration::from_millis(2 << attempt_no.min(8)));
+            let pause = MAX_BACKOFF.min(Duration::from_millis(2 << attempt_no.min(8)));
             // Add jitter, so that two routers that collided do not collide again.
             let share: f64 = rand::random_range(0.5..1.0);
             tokio::time::sleep(pause.mul_f64(share)).await;
         }
-        Err(Error::Taken(format!("the batch hit write conflicts on its persons {TRIES} times")))
+        Err(Error::Conflict(format!("the batch hit write conflicts on its persons {MAX_ATTEMPTS} times")))
     }
 }
 
@@ -124,17 +124,17 @@ impl StoreIndex {
 impl PersonIndex for StoreIndex {
     async fn resolve(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
         let partial = self.resolve_unchanged(batch).await?;
-        let rest = self.decide(&partial.open(), &partial.files).await?;
+        let rest = self.decide(&partial.unresolved(), &partial.stored).await?;
         Ok(partial.into_resolutions(rest))
     }
 
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
         let mut partial = self.resolve_unchanged(batch).await?;
-        let matched = self.look_up(&partial.open()).await?;
+        let matched = self.look_up(&partial.unresolved()).await?;
         partial.resolve_replayed(&self.store, matched.unwrap_or_default()).await?;
-        let rest = match self.look_up(&partial.open()).await? {
+        let rest = match self.look_up(&partial.unresolved()).await? {
             Some(rest) => rest,
-            None => self.decide(&partial.open(), &partial.files).await?,
+            None => self.decide(&partial.unresolved(), &partial.stored).await?,
         };
         Ok(partial.into_resolutions(rest))
     }
@@ -144,15 +144,15 @@ impl PersonIndex for StoreIndex {
     }
 
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {
-        household::observe(&self.store, &self.lore.keys, families).await
+        household::observe(&self.store, &self.context.keys, families).await
     }
 
     async fn recall_households(&self, families: &[FamilyRef]) -> Result<Vec<Option<String>>, Error> {
-        household::look_up_keys(&self.store, &self.lore.keys, families).await
+        household::look_up_keys(&self.store, &self.context.keys, families).await
     }
 
     async fn delete_families(&self, families: &[FamilyRef]) -> Result<(), Error> {
-        household::delete(&self.store, &self.lore.keys, families).await
+        household::delete(&self.store, &self.context.keys, families).await
     }
 }
 

@@ -54,7 +54,7 @@ struct Pairs {
     /// Position of the last mismatch.
     last: usize,
     /// Number of mismatches before the first dot, in names that have one.
-    own: usize,
+    before_dot: usize,
 }
 
 /// Returns the similarity level of two names. Returns `None` if too little of one is known, or their scripts cannot be
@@ -71,7 +71,7 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
     if one.former == other.term || other.former == one.term {
         return Some(HOMOPHONE);
     }
-    let level = match (one.is_in_letters(), other.is_in_letters()) {
+    let level = match (one.is_latin(), other.is_latin()) {
         (false, false) if one.is_surname() && other.is_surname() => (one.sounds != other.sounds).then_some(NONE),
         (false, false) => in_characters(one, other),
         (true, true) => Some(in_letters(one, other)),
@@ -120,7 +120,7 @@ fn of_one_length(one: &Name, other: &Name) -> Option<Level> {
         1 => ONE_CHARACTER,
         // Brothers share everything after the dot, so that part's length does not excuse mismatches in a short name before
         // it.
-        _ if pairs.own > 1 && one.own_length().max(other.own_length()) < LONG => by_surname(one, other),
+        _ if pairs.before_dot > 1 && one.length_before_dot().max(other.length_before_dot()) < LONG => by_surname(one, other),
         others if length >= LONG && others <= length / CHARS_PER_TYPO => ONE_CHARACTER,
         _ => by_surname(one, other),
     })
@@ -146,7 +146,7 @@ fn pairs(one: &Name, other: &Name) -> Pairs {
             _ if look_alike(*left, *right) => &mut pairs.look_alikes,
             _ => {
                 pairs.last = index;
-                pairs.own += usize::from(index < one.own_length().max(other.own_length()));
+                pairs.before_dot += usize::from(index < one.length_before_dot().max(other.length_before_dot()));
                 &mut pairs.others
             }
         };

@@ -14,7 +14,7 @@ const START: Level = 4;
 const NONE: Level = 5;
 
 /// Maximum length in bytes for which the edit distance table is computed.
-const LONGEST: usize = 64;
+const MAX_LENGTH: usize = 64;
 
 pub(super) fn texts(one: &Text, other: &Text) -> Level {
     if one.term == other.term {
@@ -27,7 +27,7 @@ pub(super) fn texts(one: &Text, other: &Text) -> Level {
     if edits(left, right, allowed).is_some() {
         return CLOSE;
     }
-    match alike(&one.plain, &other.plain) {
+    match jaro_winkler(&one.plain, &other.plain) {
         0.82.. => NEAR,
         _ if left.starts_with(right) || right.starts_with(left) => START,
         _ => NONE,
@@ -35,17 +35,17 @@ pub(super) fn texts(one: &Text, other: &Text) -> Level {
 }
 
 /// Returns the Jaro-Winkler similarity. ASCII strings are compared as bytes.
-fn alike(one: &str, other: &str) -> f64 {
+fn jaro_winkler(one: &str, other: &str) -> f64 {
     if one.is_ascii() && other.is_ascii() {
-        strsim::generic_jaro_winkler(&Letters(one.as_bytes()), &Letters(other.as_bytes()))
+        strsim::generic_jaro_winkler(&AsciiBytes(one.as_bytes()), &AsciiBytes(other.as_bytes()))
     } else {
         strsim::jaro_winkler(one, other)
     }
 }
 
-struct Letters<'a>(&'a [u8]);
+struct AsciiBytes<'a>(&'a [u8]);
 
-impl<'a> IntoIterator for &Letters<'a> {
+impl<'a> IntoIterator for &AsciiBytes<'a> {
     type Item = u8;
     type IntoIter = std::iter::Copied<std::slice::Iter<'a, u8>>;
 
@@ -79,7 +79,7 @@ pub(super) fn edits(one: &[u8], other: &[u8], limit: usize) -> Option<usize> {
         (0, length) => (length <= limit).then_some(length),
         (1, 1) => Some(1),
         (2, 2) if one[0] == other[1] && one[1] == other[0] => Some(1),
-        _ if limit < 2 || one.len() > LONGEST => None,
+        _ if limit < 2 || one.len() > MAX_LENGTH => None,
         _ => by_table(one, other),
     }
 }
@@ -91,7 +91,7 @@ const BAND: usize = 2;
 /// around the diagonal.
 fn by_table(one: &[u8], other: &[u8]) -> Option<usize> {
     const FAR: u8 = BAND as u8 + 1;
-    let mut rows = [[FAR; LONGEST + BAND + 2]; 3];
+    let mut rows = [[FAR; MAX_LENGTH + BAND + 2]; 3];
     for (distance, cell) in (0..=FAR).zip(&mut rows[0]) {
         *cell = distance;
     }

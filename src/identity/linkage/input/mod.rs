@@ -26,7 +26,7 @@ pub const DUPLICATE_ID: Code = Code::new(5404);
 /// Maximum number of bad lines that are reported in detail. The rest are only counted.
 const MAX_REPORTED_ERRORS: usize = 20;
 /// Maximum length of a line, in bytes.
-const LONGEST_LINE: u64 = 1 << 20;
+const MAX_LINE_BYTES: u64 = 1 << 20;
 /// Number of lines sampled to choose the built-in rules for an input.
 const SAMPLE: usize = 50;
 /// Aliases of the field `record_id`.
@@ -62,7 +62,7 @@ impl FieldMapping {
         let mut names = Self { slots: FxHashMap::default(), kinds, given: Vec::new() };
         names.add(Slot::System, ["system"].into_iter());
         for (index, field) in rules.fields.iter().enumerate() {
-            names.add(Slot::Field(index), std::iter::once(&field.name).chain(&field.called).map(String::as_str));
+            names.add(Slot::Field(index), std::iter::once(&field.name).chain(&field.aliases).map(String::as_str));
         }
         names.add(Slot::Id, std::iter::once("record_id").chain(IDS));
         for pair in mapping.unwrap_or_default().split(',').filter(|pair| !pair.trim().is_empty()) {
@@ -119,11 +119,11 @@ impl FieldMapping {
         let (mut input, mut line) = (Input::default(), Vec::new());
         for number in 1.. {
             line.clear();
-            let length = reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line).map_err(|error| unreadable(&error))?;
+            let length = reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).map_err(|error| unreadable(&error))?;
             if length == 0 {
                 break;
             }
-            let is_truncated = length as u64 == LONGEST_LINE && line.last() != Some(&b'\n');
+            let is_truncated = length as u64 == MAX_LINE_BYTES && line.last() != Some(&b'\n');
             if is_truncated {
                 reader.skip_until(b'\n').map_err(|error| unreadable(&error))?;
             }
@@ -144,7 +144,7 @@ pub struct Input {
     /// The errors of the first skipped lines.
     pub faults: Vec<Fault>,
     /// Total number of skipped lines.
-    pub left_out: u64,
+    pub skipped: u64,
     /// Hashes of the record IDs seen so far.
     seen: FxHashSet<u64>,
 }
@@ -154,8 +154,8 @@ impl Input {
     pub fn add(&mut self, number: u64, raw: Result<RawRecord, Fault>) {
         match raw {
             Ok(raw) if self.seen.insert(hash(raw.id.as_str())) => self.raws.push(raw),
-            Ok(_) => self.leave_out(duplicate_id(number)),
-            Err(fault) => self.leave_out(fault),
+            Ok(_) => self.skip(duplicate_id(number)),
+            Err(fault) => self.skip(fault),
         }
     }
 
@@ -170,8 +170,8 @@ impl Input {
         }
     }
 
-    fn leave_out(&mut self, fault: Fault) {
-        self.left_out += 1;
+    fn skip(&mut self, fault: Fault) {
+        self.skipped += 1;
         if self.faults.len() < MAX_REPORTED_ERRORS {
             self.faults.push(fault);
         }
@@ -192,7 +192,7 @@ pub fn detect_rules(start: &[u8]) -> Result<Rules, Fault> {
         let fields = keys.iter().filter_map(|key| names.slot(key)).filter(|(slot, _)| matches!(slot, Slot::Field(_)));
         Ok(fields.count())
     };
-    let (people, latin) = (Rules::built_in()?, Rules::in_letters()?);
+    let (people, latin) = (Rules::built_in()?, Rules::built_in_latin()?);
     let is_chinese = |text: &str| text.chars().any(|c| matches!(c, '\u{3400}'..='\u{9fff}'));
     // Check the decoded strings too, because many programs escape non-ASCII characters in JSON.
     let mut texts = records.iter().flat_map(serde_json::Map::values).filter_map(serde_json::Value::as_str);
@@ -266,7 +266,7 @@ mod tests {
     fn bad_lines_do_not_stop_the_rest() {
         let names = FieldMapping::new(&Rules::built_in().unwrap(), None).unwrap();
         let input = names.read("\u{feff}{\"id\": 1}\n\n[1]\n{\"id\": 1}\n{\"id\": 2}".as_bytes()).unwrap();
-        assert_eq!((input.raws.len(), input.left_out), (2, 2));
+        assert_eq!((input.raws.len(), input.skipped), (2, 2));
         let faults: Vec<_> = input.faults.iter().map(|fault| (fault.code, fault.place.row)).collect();
         assert_eq!(faults, [(BAD_LINE, Some(3)), (DUPLICATE_ID, Some(4))]);
         assert_eq!(names.read(&b"nothing"[..]).unwrap_err().code, BAD_LINE);
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn detects_rules_from_the_field_names() {
         let latin = detect_rules(br#"{"rec_id": 1, "given_name": "ann", "surname": "lee", "dob": "19700203"}"#).unwrap();
-        assert_eq!(latin.version, Rules::in_letters().unwrap().version);
+        assert_eq!(latin.version, Rules::built_in_latin().unwrap().version);
         let people = detect_rules(r#"{"name": "王强", "phone": "14000001234"}"#.as_bytes()).unwrap();
         assert_eq!(people.version, Rules::built_in().unwrap().version);
         let escaped = detect_rules(br#"{"name": "\u738b\u5f3a", "phone": "14000001234"}"#).unwrap();

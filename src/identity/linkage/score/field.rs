@@ -3,17 +3,17 @@
 use super::{Scorer, is_partial_name};
 use crate::linkage::{
     compare::{self, Level, SWAPPED, TWO_EDITS},
-    guard::{ANOTHER, CONFLICT, DISTRICT, HOMOPHONE, LETTERS, NEAR, PLACE, VAGUE, YEAR},
     profile::HasFields,
     rules::Field,
     value::{Address, Kind, PartialDate, Value, date::MAX_LUNAR_OFFSET_DAYS},
+    veto::{ANOTHER, CONFLICT, DISTRICT, HOMOPHONE, LETTERS, NEAR, SAME_STREET, VAGUE, YEAR},
 };
 
 /// Fraction of the term frequency adjustment that applies when two values are similar but not equal.
 const SIMILAR: f32 = 0.5;
 
 /// Minimum weight in bits that the term frequency adjustment leaves to a similar pair of frequent values.
-const LEAST: f32 = 0.5;
+const MIN_BITS: f32 = 0.5;
 /// Extra weight in bits for an equal month in addition to the year. Slightly less than log2(12), because some dates are
 /// lunar.
 const MONTH: f32 = 3.0;
@@ -27,7 +27,7 @@ impl Scorer {
         one: &impl HasFields,
         other: &impl HasFields,
     ) -> Option<(Level, f32)> {
-        if field.kind == Kind::Name && self.rules.of_kind(Kind::Name) == Some(index) && self.are_marked_apart(one, other) {
+        if field.kind == Kind::Name && self.rules.of_kind(Kind::Name) == Some(index) && self.have_conflicting_marks(one, other) {
             let level = field.fold[usize::from(ANOTHER)];
             return Some((level, self.weights.bits[index][usize::from(level)]));
         }
@@ -124,7 +124,8 @@ impl Scorer {
         match level {
             0 => bits + (average / frequency(left, own[0] + own[1])).log2(),
             // Similarity is always positive evidence, however frequent the names are.
-            _ => (bits + SIMILAR * (average / frequency(left, own[0]).max(frequency(right, own[1]))).log2()).max(bits.min(LEAST)),
+            _ => (bits + SIMILAR * (average / frequency(left, own[0]).max(frequency(right, own[1]))).log2())
+                .max(bits.min(MIN_BITS)),
         }
     }
 }
@@ -148,7 +149,7 @@ fn hides_two_homes(field: usize, level: Level, pair: [&Value; 2], one: &impl Has
         one.each(field).any(predicate) && other.each(field).any(predicate)
     };
     [left, right].into_iter().any(|vague| match level {
-        PLACE => vague.site.door == 0 && both_have(&|home| home.site.place == vague.site.place && home.site.door != 0),
+        SAME_STREET => vague.site.door == 0 && both_have(&|home| home.site.place == vague.site.place && home.site.door != 0),
         DISTRICT => vague.district == 0 && both_have(&|home| home.district != 0),
         _ => false,
     })

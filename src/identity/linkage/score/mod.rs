@@ -4,12 +4,12 @@ use rustc_hash::FxHashSet;
 
 use super::{
     compare::{Level, compare, levels},
-    guard::{LOOK_ALIKE, ONE_CHARACTER},
     model::Weights,
     profile::HasFields,
     rules::{FieldScope, MAX_FIELDS, Rules},
     terms::TermFrequencies,
     value::{Kind, Value},
+    veto::{LOOK_ALIKE, ONE_CHARACTER},
 };
 use crate::index::number::Class;
 
@@ -40,18 +40,18 @@ pub struct Score {
     /// Their ID numbers contradict each other, whether strong or not.
     pub conflict: bool,
     /// The address or phone number supports the match.
-    pub at_home: bool,
+    pub same_home: bool,
     /// Only name and birth date support the match, and the name is inexact or the household fields disagree. This is typical
     /// of namesakes.
-    pub alone: bool,
+    pub weak_evidence: bool,
     /// As `weak_evidence`, and the name or sex also contradicts the match. Such pairs are almost always different persons.
-    pub idle: bool,
+    pub skip_review: bool,
     /// None of the required fields supports the match.
-    pub lacks_need: bool,
+    pub lacks_required: bool,
     /// One side has neither a name nor a comparable ID number, so it cannot be identified.
     pub nameless: bool,
     /// The term of a shared valid ID number that ends in 000, if it may link the pair.
-    pub uncut: Option<u64>,
+    pub zero_number: Option<u64>,
 }
 
 /// The scorer, which compares records and persons using the matching rules and weights.
@@ -97,8 +97,8 @@ impl Scorer {
             (score.levels[date], score.by_field[date]) = (None, 0.0);
         }
         self.sum(&mut score);
-        self.guard(&mut score, one, other);
-        score.uncut = self.uncut_of_both(&score, one, other);
+        self.apply_vetoes(&mut score, one, other);
+        score.zero_number = self.shared_zero_number(&score, one, other);
         score
     }
 
@@ -134,7 +134,7 @@ impl Scorer {
             }
         }
         for (field, bits) in self.rules.fields.iter().zip(score.by_field) {
-            if field.speaks_of == FieldScope::Person {
+            if field.scope == FieldScope::Person {
                 score.person += bits.max(0.0);
             }
         }

@@ -5,10 +5,10 @@ use crate::{
     index::number::Class,
     linkage::{
         compare::Level,
-        guard::{DROPPED, ELSEWHERE, YEAR},
         profile::HasFields,
         rules::FieldScope,
         value::{Kind, Value},
+        veto::{DROPPED, ELSEWHERE, YEAR},
     },
 };
 
@@ -21,9 +21,9 @@ pub enum NumberTrust {
     /// No other field contradicts it.
     Sure,
     /// The name differs slightly: either a typo, or the number is a sibling's.
-    Slip,
+    Typo,
     /// The name is only partly readable and no other field confirms the number, so it may be a twin's.
-    Unread,
+    Unreadable,
     /// The number belongs to someone else.
     Clash,
 }
@@ -36,7 +36,7 @@ impl Scorer {
         let (field, score) = (&self.rules.fields[index], self.score(one, other, true));
         let is = |levels: &[Level]| score.levels[index].is_some_and(|level| levels.contains(&level));
         let has_number = self.number.is_some_and(|number| score.levels[number] == Some(0));
-        !has_number && (is(&field.clash) || (is(&field.veto) && !self.have_one_birthday(&score)))
+        !has_number && (is(&field.clash) || (is(&field.veto) && !self.birth_date_supports_link(&score)))
     }
 
     /// Returns how far an equal ID number can be trusted, given the other fields.
@@ -44,7 +44,7 @@ impl Scorer {
         let mut trust = NumberTrust::Sure;
         let (mut against, mut is_uninformative) = (false, false);
         for (index, field) in self.rules.fields.iter().enumerate().filter(|(index, _)| Some(*index) != self.number) {
-            if field.speaks_of == FieldScope::Household && field.kind != Kind::Name && field.clash.is_empty() {
+            if field.scope == FieldScope::Household && field.kind != Kind::Name && field.clash.is_empty() {
                 continue;
             }
             if field.kind == Kind::Name && self.are_of_two_kinds(index, one, other) {
@@ -54,22 +54,22 @@ impl Scorer {
             }
             match self.field(index, field, one, other) {
                 Some((level, _)) if field.clash.contains(&level) && self.are_spellings(index, one, other) => {
-                    trust = NumberTrust::Slip
+                    trust = NumberTrust::Typo
                 }
                 Some((level, _)) if field.clash.contains(&level) => return NumberTrust::Clash,
-                Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => trust = NumberTrust::Slip,
+                Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => trust = NumberTrust::Typo,
                 Some((level, _)) if field.kind == Kind::Name => is_uninformative |= level == DROPPED,
-                Some((_, bits)) => against |= bits < 0.0 && field.speaks_of != FieldScope::Household,
+                Some((_, bits)) => against |= bits < 0.0 && field.scope != FieldScope::Household,
                 None => is_uninformative |= field.kind == Kind::Name,
             }
         }
         // If the birth date or sex differs too, and the name is different or uninformative, the number is wrong.
         match trust {
-            NumberTrust::Slip if against || self.state_two_birthdays(one, other) || self.share_a_made_up_number(one, other) => {
+            NumberTrust::Typo if against || self.state_two_birthdays(one, other) || self.share_a_made_up_number(one, other) => {
                 NumberTrust::Clash
             }
             NumberTrust::Sure if is_uninformative && against => NumberTrust::Clash,
-            NumberTrust::Sure if self.is_unread(one, other) => NumberTrust::Unread,
+            NumberTrust::Sure if self.is_name_unreadable(one, other) => NumberTrust::Unreadable,
             trust => trust,
         }
     }
@@ -112,7 +112,7 @@ impl Scorer {
     /// same passport number and state the same birth date, which that number does not encode.
     fn are_spellings(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let (Some(number), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
-        let is_in_letters = |value: &Value| matches!(value, Value::Name(name) if name.is_in_letters() && name.kin.is_own());
+        let is_in_letters = |value: &Value| matches!(value, Value::Name(name) if name.is_latin() && name.kin.is_own());
         let is_document = |value: &&Value| matches!(value, Value::Number(number) if number.class == Class::Document);
         one.each(name).any(is_in_letters)
             && other.each(name).any(is_in_letters)
@@ -139,7 +139,7 @@ impl Scorer {
                 (Value::Name(left), Value::Name(right)) => {
                     let is_described = left.kin.is_own() != right.kin.is_own();
                     let is_parent = is_described && left.sounds == right.sounds && has_certificate();
-                    !is_parent && (is_described || (left.is_in_letters() != right.is_in_letters() && is_foreign()))
+                    !is_parent && (is_described || (left.is_latin() != right.is_latin() && is_foreign()))
                 }
                 _ => false,
             })
@@ -182,10 +182,10 @@ mod tests {
         for number in EXAMPLE_NUMBERS {
             assert!(!check(&[of("王桂兰", number), of("王桂芝", number)], &["0", "1"]).engine.questions.is_empty());
         }
-        let mut scorer = check(&[], &[]).engine.judge;
+        let mut scorer = check(&[], &[]).engine.scorer;
         let texts = |name| of(name, "220171198203150243").map(|text| (!text.is_empty()).then(|| text.to_owned()));
         let [one, other] = ["王桂兰", "王桂芝"].map(|name| Record::of(&scorer.rules, &texts(name)));
-        assert_eq!(scorer.number_trust(&one, &other), NumberTrust::Slip);
+        assert_eq!(scorer.number_trust(&one, &other), NumberTrust::Typo);
         scorer.common.extend(one.strong(scorer.number));
         assert_eq!((scorer.number_trust(&one, &other), scorer.number_trust(&one, &one)), (NumberTrust::Clash, NumberTrust::Sure));
     }

@@ -173,7 +173,7 @@ impl Sums {
     }
 
     /// Returns the number of matching pairs behind the best supported field.
-    pub(super) fn most(&self) -> f64 {
+    pub(super) fn max_weight(&self) -> f64 {
         self.weights.iter().copied().fold(0.0, f64::max)
     }
 

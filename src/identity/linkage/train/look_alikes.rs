@@ -8,25 +8,25 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::super::{
     Record,
     compare::{GROUP, compare},
-    guard::ONE_CHARACTER,
     rules::Rules,
     value::{Kind, Name, Value},
+    veto::ONE_CHARACTER,
 };
 use crate::index::number::Class;
 
 /// Minimum number of persons whose names show a confusion. It rises by one per `BY_CHANCE` typos of any kind, because
 /// frequent characters coincide by chance.
-const LEAST: usize = 3;
+const MIN_PERSONS: usize = 3;
 const BY_CHANCE: usize = 200;
 /// Minimum number of typos per pair of twins whose names differ in the same two characters.
 const TYPOS_PER_TWIN_PAIR: usize = 20;
 /// A birthplace and birth date with more spellings than this belong to a placeholder number.
-const MOST_NAMES: usize = 64;
+const MAX_NAMES: usize = 64;
 
 /// Returns the learned look-alike pairs as sorted two-character strings.
 pub(super) fn look_alikes(rules: &Rules, records: &[Record]) -> Vec<String> {
     let (mut typos, mut twins) = (FxHashMap::<_, FxHashSet<&[u8]>>::default(), FxHashMap::<_, FxHashSet<&[u8]>>::default());
-    for born in born_together(rules, records).values().filter(|born| born.len() <= MOST_NAMES) {
+    for born in born_together(rules, records).values().filter(|born| born.len() <= MAX_NAMES) {
         for (index, (number, value, name)) in born.iter().enumerate() {
             for (others, other_value, other) in &born[..index] {
                 let is_unknown = || compare(Kind::Name, value, other_value) == Some(ONE_CHARACTER);
@@ -37,7 +37,7 @@ pub(super) fn look_alikes(rules: &Rules, records: &[Record]) -> Vec<String> {
             }
         }
     }
-    let min_persons = LEAST + typos.values().map(FxHashSet::len).sum::<usize>() / BY_CHANCE;
+    let min_persons = MIN_PERSONS + typos.values().map(FxHashSet::len).sum::<usize>() / BY_CHANCE;
     let is_typo = |pair: &[char; 2], seen: usize| {
         seen >= min_persons && seen >= TYPOS_PER_TWIN_PAIR * twins.get(pair).map_or(0, FxHashSet::len)
     };
@@ -59,7 +59,7 @@ fn born_together<'r>(rules: &Rules, records: &'r [Record]) -> FxHashMap<&'r [u8]
             && matches!(number.class, Class::Strong | Class::Old)
         {
             let (born, entry) = (groups.entry(&number.chars()[..GROUP]).or_default(), (number.chars(), value, &**name));
-            if born.len() <= MOST_NAMES && !born.contains(&entry) {
+            if born.len() <= MAX_NAMES && !born.contains(&entry) {
                 born.push(entry);
             }
         }

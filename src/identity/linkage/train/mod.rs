@@ -104,15 +104,14 @@ fn by_keys(rules: &Rules, sample: &Sample, probabilities: &mut Probabilities) ->
         let others: Vec<usize> = (0..rules.fields.len()).filter(|field| !key.uses(*field)).collect();
         // Skip household-only keys. Their pairs are mostly relatives, who are more alike than strangers and would bias the
         // sample.
-        let is_home =
-            !rules.fields.iter().enumerate().any(|(index, field)| key.uses(index) && field.speaks_of == FieldScope::Person);
+        let is_home = !rules.fields.iter().enumerate().any(|(index, field)| key.uses(index) && field.scope == FieldScope::Person);
         if patterns.total() < ENOUGH_PAIRS || others.is_empty() || is_home {
             continue;
         }
         let (m, matches) = maximise(probabilities, patterns, &others, 0.5);
         sums.add(&m, &others, matches);
     }
-    if sums.most() < ENOUGH_PAIRS {
+    if sums.max_weight() < ENOUGH_PAIRS {
         let fault = Fault::new(TOO_FEW_RECORDS, "the records contain too few matching pairs").expected("at least 20 pairs");
         return Err(fault.hint("train on a larger file, or check the blocking keys of the rules"));
     }

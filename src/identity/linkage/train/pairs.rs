@@ -21,7 +21,7 @@ const WORTH_DRAWING: usize = 1_000;
 /// Maximum number of pairs sampled per blocking key.
 const MAX_PAIRS_PER_KEY: usize = 200_000;
 /// A key value shared by more records than this is ignored, because it does not indicate one person.
-const LONGEST_LIST: usize = 40;
+const MAX_BLOCK_SIZE: usize = 40;
 
 /// A comparison pattern: one similarity level per field.
 pub(super) type Pattern = [Level; MAX_FIELDS];
@@ -41,7 +41,7 @@ impl Patterns {
         }
     }
 
-    fn see(&mut self, pattern: Pattern) {
+    fn add(&mut self, pattern: Pattern) {
         *self.0.entry(pattern).or_default() += 1.0;
     }
 
@@ -77,7 +77,7 @@ impl Sample {
         for lists in pairs.chunk_by(|one, other| one.0 == other.0) {
             let [one, other] = [lists[0].0 >> 32, lists[0].0 & 0xffff_ffff].map(|index| &records[index as usize]);
             let pattern = pattern(rules, one, other);
-            lists.iter().for_each(|(_, list)| by_key[*list as usize].see(pattern));
+            lists.iter().for_each(|(_, list)| by_key[*list as usize].add(pattern));
         }
         let anchored = by_key.pop().unwrap_or_default();
         #[allow(clippy::cast_precision_loss, reason = "a count of pairs, for a share")]
@@ -105,7 +105,7 @@ fn by_key(rules: &Rules, records: &[Record], number: Option<usize>) -> Vec<Vec<(
 fn append_pairs(found: &mut [(u64, u32)], list: u32, pairs: &mut Vec<(u64, u32)>) {
     found.sort_unstable_by_key(|(hash, _)| *hash);
     let enough = pairs.len() + MAX_PAIRS_PER_KEY;
-    for alike in found.chunk_by(|one, other| one.0 == other.0).filter(|alike| alike.len() <= LONGEST_LIST) {
+    for alike in found.chunk_by(|one, other| one.0 == other.0).filter(|alike| alike.len() <= MAX_BLOCK_SIZE) {
         for (at, (_, one)) in alike.iter().enumerate() {
             pairs.extend(
                 alike[..at].iter().map(|(_, other)| (u64::from(*one.min(other)) << 32 | u64::from(*one.max(other)), list)),
@@ -126,7 +126,7 @@ fn random(rules: &Rules, records: &[Record]) -> Patterns {
         let drawn: [usize; DRAWN] = std::array::from_fn(|at| index(draw * DRAWN + at));
         for (at, one) in drawn.iter().enumerate() {
             for other in drawn[..at].iter().filter(|other| *other != one) {
-                patterns.see(pattern(rules, &records[*one], &records[*other]));
+                patterns.add(pattern(rules, &records[*one], &records[*other]));
             }
         }
     }
@@ -139,7 +139,7 @@ fn every_pair(rules: &Rules, records: &[Record]) -> Patterns {
     let mut patterns = Patterns::default();
     for (at, one) in records.iter().enumerate() {
         for other in &records[..at] {
-            patterns.see(pattern(rules, one, other));
+            patterns.add(pattern(rules, one, other));
         }
     }
     #[allow(clippy::cast_precision_loss, reason = "counts of pairs, for a share")]

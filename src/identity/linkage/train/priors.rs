@@ -52,7 +52,7 @@ pub(super) fn blend_with_prior(chances: &mut Probabilities, rules: &Rules, built
     for (index, field) in rules.fields.iter().enumerate() {
         let (names, elsewhere) = (levels(field.kind), built_in.fields.get(&field.name));
         let usual: Option<Vec<f64>> = names.iter().map(|level| Some(elsewhere?.get(*level)?.u)).collect();
-        let usual = usual.unwrap_or_else(|| supposed(field, &chances.m[index][..names.len()]));
+        let usual = usual.unwrap_or_else(|| assumed_u(field, &chances.m[index][..names.len()]));
         for (learned, usual) in chances.u[index].iter_mut().zip(usual) {
             *learned = share * *learned + (1.0 - share) * usual;
         }
@@ -60,14 +60,14 @@ pub(super) fn blend_with_prior(chances: &mut Probabilities, rules: &Rules, built
 }
 
 /// Returns whether a field's value is nearly unique to a person.
-fn is_own(field: &Field) -> bool {
-    field.speaks_of == FieldScope::Person && field.kind != Kind::Category
+fn is_personal(field: &Field) -> bool {
+    field.scope == FieldScope::Person && field.kind != Kind::Category
 }
 
 /// Returns the assumed u of each level of a field, given its `m`.
-fn supposed(field: &Field, m: &[f64]) -> Vec<f64> {
+fn assumed_u(field: &Field, m: &[f64]) -> Vec<f64> {
     let equal = if matches!(field.kind, Kind::Date | Kind::Code | Kind::Number) { SAME_CODE } else { SAME_TEXT };
-    let u = |(level, chance): (usize, &f64)| match (is_own(field), level + 1 == m.len()) {
+    let u = |(level, chance): (usize, &f64)| match (is_personal(field), level + 1 == m.len()) {
         (true, true) => 1.0,
         (true, false) => (0..level).fold(equal, |better, _| better * WORSE),
         (false, true) => chance * OTHER_HOME,
@@ -87,7 +87,7 @@ mod tests {
 
     /// Returns the number of persons and of review questions.
     fn linked(lines: &[&str]) -> (usize, usize) {
-        let rules = Rules::in_letters().unwrap();
+        let rules = Rules::built_in_latin().unwrap();
         let raw = |(id, line): (usize, &&str)| {
             let text =
                 |field: &Field| line.split(',').nth(FIELDS.iter().position(|name| field.name == *name)?).map(str::to_owned);

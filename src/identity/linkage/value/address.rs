@@ -43,7 +43,7 @@ impl Address {
         for part in COUNTRY {
             rest = rest.strip_prefix(part).unwrap_or(rest);
         }
-        rest = divisions::behind_province(rest);
+        rest = divisions::strip_province(rest);
         rest.chars().nth(1)?;
         let (county, rest) = divisions::parse_leading_county(rest).map_or((None, rest), |(county, rest)| (Some(county), rest));
         let rest = if county.is_some() { Cow::Borrowed(rest) } else { add_county_suffix(rest) };
@@ -74,7 +74,7 @@ impl Address {
         let inside = inside.in_hamlet(site::hamlet(&parts, numbers));
         let site = Site::of(&parts, numbers);
         let (town, also) = match implied_town {
-            Some((town, village)) => (short(hash(divisions::behind_county(town))), Site::of(&[village], numbers)),
+            Some((town, village)) => (short(hash(divisions::strip_county(town))), Site::of(&[village], numbers)),
             None => (town, Site::alternative_site(&parts, numbers)),
         };
         // If one name of the home is masked, use the alternative as its only name.

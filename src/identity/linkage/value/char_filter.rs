@@ -16,17 +16,17 @@ impl CharFilter {
     }
 
     pub(super) fn add(&mut self, c: char) {
-        let (word, bit) = place(c);
+        let (word, bit) = bit_position(c);
         self.0[word] |= bit;
     }
 
     pub(super) fn may_contain(&self, c: char) -> bool {
-        let (word, bit) = place(c);
+        let (word, bit) = bit_position(c);
         self.0[word] & bit != 0
     }
 }
 
-fn place(c: char) -> (usize, u64) {
+fn bit_position(c: char) -> (usize, u64) {
     ((u32::from(c) / u64::BITS) as usize % WORDS, 1 << (u32::from(c) % u64::BITS))
 }
 

@@ -39,16 +39,16 @@ type PrefixIndex<T> = FxHashMap<[char; 2], Vec<T>>;
 struct DivisionTables {
     prefectures: PrefixIndex<&'static str>,
     /// The current prefectures. 德惠 was one for a few weeks and is now a county.
-    today: Vec<&'static str>,
+    current_prefectures: Vec<&'static str>,
     counties: PrefixIndex<&'static str>,
     /// All substrings of the names of industrial zones. A zone lies in one or several districts.
     zones: FxHashSet<&'static str>,
     /// The current prefecture of each county or zone.
-    around: FxHashMap<&'static str, &'static str>,
+    prefecture_by_county: FxHashMap<&'static str, &'static str>,
     /// The full names of the province, its prefectures and its counties, larger divisions first.
-    whole: PrefixIndex<&'static str>,
+    full_names: PrefixIndex<&'static str>,
     /// Towns and villages whose names start like one of those, such as 朝阳坡镇 and 二道白河镇.
-    alike: PrefixIndex<String>,
+    similar_names: PrefixIndex<String>,
 }
 
 fn division_tables() -> &'static DivisionTables {
@@ -64,11 +64,11 @@ fn division_tables() -> &'static DivisionTables {
                 tables.zones.extend(cuts().flat_map(|start| cuts().filter_map(move |end| name.get(start..end))));
             }
             if division.until.is_none() && division.level == 2 {
-                tables.today.push(name);
+                tables.current_prefectures.push(name);
             } else if division.until.is_none()
                 && let Some(prefecture) = all.iter().find(|other| other.code == division.parent)
             {
-                tables.around.insert(name, stem(prefecture.name));
+                tables.prefecture_by_county.insert(name, stem(prefecture.name));
             }
             match first_two(name) {
                 Some(start) if division.level == 2 => tables.prefectures.entry(start).or_default().push(name),
@@ -86,9 +86,9 @@ fn division_tables() -> &'static DivisionTables {
         for division in by_level {
             let Some(start) = first_two(division.name) else { continue };
             if division.level <= 3 {
-                tables.whole.entry(start).or_default().push(division.name);
-            } else if tables.whole.contains_key(&start) {
-                tables.alike.entry(start).or_default().push(spelling::standard(division.name));
+                tables.full_names.entry(start).or_default().push(division.name);
+            } else if tables.full_names.contains_key(&start) {
+                tables.similar_names.entry(start).or_default().push(spelling::standard(division.name));
             }
         }
         tables
@@ -124,7 +124,7 @@ pub(super) fn current_name(county: &str) -> &str {
 
 /// Returns whether an address part is a prefecture, such as 长春市 but not 通化县.
 pub(super) fn is_prefecture(part: &str) -> bool {
-    !part.ends_with(['县', '区']) && division_tables().today.contains(&stem(part))
+    !part.ends_with(['县', '区']) && division_tables().current_prefectures.contains(&stem(part))
 }
 
 /// Returns whether an address part is Jilin or one of its prefectures or counties, with the right suffix: 西安区 and 前郭县, but
@@ -132,7 +132,7 @@ pub(super) fn is_prefecture(part: &str) -> bool {
 pub(super) fn is_known(part: &str) -> bool {
     let is_same =
         |name: &&str| *name == part || (name.chars().next_back() == part.chars().next_back() && stem(name) == stem(part));
-    listed(&division_tables().whole, part).iter().any(is_same)
+    listed(&division_tables().full_names, part).iter().any(is_same)
 }
 
 /// Returns the last two characters of the name of a city outside Jilin. Only those are used, because the province may precede
@@ -140,7 +140,7 @@ pub(super) fn is_known(part: &str) -> bool {
 pub(super) fn city_outside_jilin(part: &str) -> Option<&str> {
     let name = part.strip_suffix('市').filter(|_| !is_known(part))?;
     let (at, _) = name.char_indices().nth_back(1)?;
-    name.get(at..).filter(|_| !division_tables().today.iter().any(|prefecture| name.contains(*prefecture)))
+    name.get(at..).filter(|_| !division_tables().current_prefectures.iter().any(|prefecture| name.contains(*prefecture)))
 }
 
 /// Returns whether `rest` starts with a street or town suffix, which makes the preceding text that street's or town's name.
@@ -150,14 +150,14 @@ pub(super) fn is_street(rest: &str) -> bool {
 
 /// Returns whether a string starts with a town or village whose name only resembles a county's.
 fn is_alike(text: &str) -> bool {
-    listed(&division_tables().alike, text).iter().any(|name| text.starts_with(name.as_str()))
+    listed(&division_tables().similar_names, text).iter().any(|name| text.starts_with(name.as_str()))
 }
 
 /// If an address starts with a prefecture or county without its suffix, returns the full name and the rest. 吉林 is excluded,
 /// because it may be the city or the province.
 pub(super) fn bare(address: &str) -> Option<(&'static str, &str)> {
     let names =
-        listed(&division_tables().whole, address).iter().filter_map(|name| Some((*name, address.strip_prefix(stem(name))?)));
+        listed(&division_tables().full_names, address).iter().filter_map(|name| Some((*name, address.strip_prefix(stem(name))?)));
     let (name, rest) = names.min_by_key(|(_, rest)| rest.len())?;
     let has_kind = rest.starts_with("尔罗斯") || KINDS.iter().any(|kind| rest.starts_with(kind));
     (!has_kind && stem(name) != "吉林" && !is_street(rest) && !is_alike(address)).then_some((name, rest))
@@ -172,7 +172,7 @@ pub(super) fn is_zone(part: &str) -> bool {
 
 /// Returns the prefecture of a county or zone, given its stem.
 pub(super) fn prefecture_of(county: &str) -> Option<&'static str> {
-    division_tables().around.get(county).copied()
+    division_tables().prefecture_by_county.get(county).copied()
 }
 
 /// Returns the prefecture of a county, given its current or former full name. 朝阳县 is not in Jilin.
@@ -183,16 +183,16 @@ pub(super) fn prefecture_of_full_name(part: &str) -> Option<&'static str> {
 
 /// Strips a leading 吉林 if it means the province, that is, if a prefecture follows. 吉林长春路 is a street in Jilin City and stays
 /// unchanged.
-pub(super) fn behind_province(address: &str) -> &str {
+pub(super) fn strip_province(address: &str) -> &str {
     let is_prefecture_first = |rest: &&str| {
-        let after = division_tables().today.iter().find_map(|prefecture| rest.strip_prefix(*prefecture));
+        let after = division_tables().current_prefectures.iter().find_map(|prefecture| rest.strip_prefix(*prefecture));
         after.is_some_and(|after| !is_street(after))
     };
     address.strip_prefix("吉林").filter(is_prefecture_first).unwrap_or(address)
 }
 
 /// Strips a leading county from a town's name, turning 榆树五棵树 into 五棵树. 榆树沟 is a name of its own.
-pub(super) fn behind_county(town: &str) -> &str {
+pub(super) fn strip_county(town: &str) -> &str {
     let mut counties = listed(&division_tables().counties, town).iter();
     counties.find_map(|county| town.strip_prefix(*county)).filter(|rest| rest.chars().nth(1).is_some()).unwrap_or(town)
 }

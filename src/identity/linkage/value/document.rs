@@ -14,9 +14,9 @@ pub(super) struct Document {
 }
 
 /// Maximum length of a number, in bytes.
-const LONGEST: usize = 18;
+const MAX_BYTES: usize = 18;
 /// Punctuation that is ignored in and around a number. The last two characters are invisible.
-const SIGNS: &str = "-—_'’‘`\".。,()/:#№\u{200b}\u{feff}";
+const PUNCTUATION: &str = "-—_'’‘`\".。,()/:#№\u{200b}\u{feff}";
 /// Ignored characters around the number of a military card.
 const WORDS: &str = "第字号证證號";
 /// Labels that may precede or follow a number, in the order in which they combine. Arbitrary words are not accepted, because
@@ -43,11 +43,11 @@ const PASSPORT: usize = 9;
 
 /// Parses a document number as typed by a clerk. Returns `None` if it fits no known document format.
 pub(super) fn read(text: &str) -> Option<Document> {
-    let mut plain = String::with_capacity(LONGEST);
+    let mut plain = String::with_capacity(MAX_BYTES);
     for c in unlabelled(text).chars().map(half_width).flat_map(char::to_uppercase) {
         match c {
-            _ if c.is_whitespace() || SIGNS.contains(c) || WORDS.contains(c) => {}
-            _ if c.is_alphanumeric() && plain.len() + c.len_utf8() <= LONGEST => plain.push(c),
+            _ if c.is_whitespace() || PUNCTUATION.contains(c) || WORDS.contains(c) => {}
+            _ if c.is_alphanumeric() && plain.len() + c.len_utf8() <= MAX_BYTES => plain.push(c),
             _ => return None,
         }
     }

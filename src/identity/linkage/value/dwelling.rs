@@ -44,7 +44,7 @@ pub struct Dwelling {
     counts: [u16; 2],
     /// [`NAMED`], [`SHARED`], [`WIDE`] and [`HAMLET`], packed because one more byte would grow every value of every record by
     /// eight.
-    marks: u8,
+    flags: u8,
     /// Whether the first number is a village group (true) or a house (false). `None` if the words do not say.
     of_group: Option<bool>,
     /// The room in a large building, or the house in a village group.
@@ -84,7 +84,7 @@ impl Dwelling {
         let (counts, marks) = if are_named { (named, NAMED) } else { (in_order, 0) };
         let is_wide = numbers.is_empty() && LARGE.iter().any(|end| part.ends_with(*end));
         let marks = if is_wide { marks | WIDE } else { marks };
-        Self { stages, counts, marks, of_group, room: room.map_or(0, count) }
+        Self { stages, counts, flags: marks, of_group, room: room.map_or(0, count) }
     }
 
     /// Parses the numbers of an address in a village group. The house may be a block of flats, as in 1组团3栋2单元501.
@@ -112,7 +112,7 @@ impl Dwelling {
         // The house number in a village group is not a room: 3组12号敬老院.
         let is_whole_house = self.of_group == Some(true) && self.counts[1] == 0 && !address.contains('室');
         if (self.room == 0 || is_whole_house) && (is_collective() || is_office()) {
-            self.marks |= SHARED;
+            self.flags |= SHARED;
         }
         self
     }
@@ -120,17 +120,17 @@ impl Dwelling {
     /// Adds the hash of the address's `hamlet`.
     pub(super) fn in_hamlet(self, hamlet: Option<u64>) -> Self {
         let mark = hamlet.map_or(0, |hamlet| (hamlet % 31 + 1) as u8) << HAMLET.trailing_zeros();
-        Self { marks: self.marks | mark, ..self }
+        Self { flags: self.flags | mark, ..self }
     }
 
     /// Returns whether the address is a whole care home, office or collective household.
     pub fn is_collective(self) -> bool {
-        self.marks & SHARED != 0
+        self.flags & SHARED != 0
     }
 
     /// Returns whether the address is a whole street, state farm or forestry bureau.
     pub fn is_wide(self) -> bool {
-        self.marks & WIDE != 0
+        self.flags & WIDE != 0
     }
 
     /// Returns whether the words mark the first number as a house number.
@@ -143,14 +143,14 @@ impl Dwelling {
         let (left, right) = (self.counts, other.counts);
         // The 3 in 12号3-501 may be a building or a unit.
         let is_among = |few: [u16; 2], all: [u16; 2]| few.iter().all(|count| *count == 0 || all.contains(count));
-        let by_counts = if (self.marks & other.marks & NAMED) != 0 || !(left.contains(&0) || right.contains(&0)) {
+        let by_counts = if (self.flags & other.flags & NAMED) != 0 || !(left.contains(&0) || right.contains(&0)) {
             differ(left[0], right[0]) || differ(left[1], right[1])
         } else {
             !is_among(left, right) && !is_among(right, left)
         };
         let by_stages = self.stages.into_iter().zip(other.stages).any(|(left, right)| differ(left.into(), right.into()));
         let by_kind = self.of_group.zip(other.of_group).is_some_and(|(left, right)| left != right);
-        let by_hamlet = differ((self.marks & HAMLET).into(), (other.marks & HAMLET).into());
+        let by_hamlet = differ((self.flags & HAMLET).into(), (other.flags & HAMLET).into());
         by_counts || by_stages || by_kind || by_hamlet || differ(self.room, other.room)
     }
 }

@@ -229,7 +229,7 @@ mod tests {
         for sex in ["U", "ｕ", "UNK", "unknown", "0", "9", "09", "未知", "未说明"] {
             check(&[of("女"), of(sex)], &["0", "0"]);
         }
-        let rules = Rules::in_letters().unwrap();
+        let rules = Rules::built_in_latin().unwrap();
         let read = |name: &str| rules.fields.iter().find(|field| field.name == name).unwrap().read("U");
         assert!(read("sex").is_none() && read("state").is_some());
     }

@@ -33,9 +33,9 @@ pub struct Number {
     pub form: u16,
     /// The trailing zeros were masked as a possible spreadsheet truncation, although the number passes the checksum with
     /// them.
-    may_be_uncut: bool,
+    zeros_may_be_genuine: bool,
     /// The number is padded with zeros after the birth date, and its county may be the office's.
-    is_filled: bool,
+    is_padded: bool,
 }
 
 impl Number {
@@ -72,13 +72,13 @@ impl Number {
     /// number.
     pub fn shown_birth(&self) -> Option<Date> {
         let is_shown = || self.form == 0 && self.length == 18 && self.chars[..14].iter().all(u8::is_ascii_digit);
-        self.birth.or_else(|| if !self.is_filled && is_shown() { date(&self.chars) } else { None })
+        self.birth.or_else(|| if !self.is_padded && is_shown() { date(&self.chars) } else { None })
     }
 
     /// Returns whether this is a resident ID number with masked digits. A zero-padded number does not count, because it may
     /// stand for no number.
     pub fn is_masked(&self) -> bool {
-        self.form == 0 && self.length == 18 && !self.is_filled && self.chars().contains(&HIDDEN)
+        self.form == 0 && self.length == 18 && !self.is_padded && self.chars().contains(&HIDDEN)
     }
 
     /// Returns whether this is a passport, permit or foreigner's card, whose holder's Latin name need not be pinyin.
@@ -103,13 +103,20 @@ impl Number {
     /// applies to an upgraded 15-digit number that ends in 000.
     pub fn with_genuine_zeros(&self) -> Option<Self> {
         let applies = match self.class {
-            Class::Bad => self.may_be_uncut,
+            Class::Bad => self.zeros_may_be_genuine,
             Class::Old => self.chars().ends_with(b"000"),
             _ => false,
         };
         let chars = applies.then(|| self.chars.map(|c| if c == HIDDEN { b'0' } else { c }))?;
-        let genuine =
-            Self { chars, length: 18, class: Class::Strong, birth: date(&chars), form: 0, may_be_uncut: false, is_filled: false };
+        let genuine = Self {
+            chars,
+            length: 18,
+            class: Class::Strong,
+            birth: date(&chars),
+            form: 0,
+            zeros_may_be_genuine: false,
+            is_padded: false,
+        };
         (!genuine.is_dummy()).then_some(genuine)
     }
 

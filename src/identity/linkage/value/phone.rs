@@ -6,7 +6,7 @@ use super::{dwelling::differ, half_width};
 
 /// Placeholders typed when a form requires a number. The first was the carrier's top-up line. The last two are what a 32-bit
 /// column makes of every mobile number.
-const FILLERS: [u64; 4] = [13_800_138_000, 13_900_139_000, i32::MAX as u64, u32::MAX as u64];
+const PLACEHOLDERS: [u64; 4] = [13_800_138_000, 13_900_139_000, i32::MAX as u64, u32::MAX as u64];
 /// Maximum number of digits, including the country code.
 const LONGEST: usize = 15;
 /// Patterns that a source uses to mask digits.
@@ -20,7 +20,7 @@ pub struct Phone {
     pub first: u64,
     second: Option<u64>,
     /// The Jilin area code and the extension of each number. 0 if not given.
-    around: [[u16; 2]; 2],
+    area_and_extension: [[u16; 2]; 2],
 }
 
 impl Phone {
@@ -29,18 +29,26 @@ impl Phone {
     pub fn read(text: &str) -> Option<Self> {
         // Fast path: most values are only digits.
         if text.bytes().all(|c| c.is_ascii_digit()) {
-            return Self::dialled(text, 0).map(|(first, around)| Self { first, second: None, around: [around, [0; 2]] });
+            return Self::dialled(text, 0).map(|(first, around)| Self {
+                first,
+                second: None,
+                area_and_extension: [around, [0; 2]],
+            });
         }
-        let pieces = between_days(text).flat_map(|text| text.split(['/', ',', ';', '、', '，', '；', '／', '|']));
+        let pieces = split_around_dates(text).flat_map(|text| text.split(['/', ',', ';', '、', '，', '；', '／', '|']));
         let mut numbers = pieces.flat_map(split_numbers).filter_map(Self::digits);
         let first = numbers.next()?;
         let second = numbers.find(|number| *number != first);
-        Some(Self { first: first.0, second: second.map(|it| it.0), around: [first.1, second.map_or([0; 2], |it| it.1)] })
+        Some(Self {
+            first: first.0,
+            second: second.map(|it| it.0),
+            area_and_extension: [first.1, second.map_or([0; 2], |it| it.1)],
+        })
     }
 
     /// Creates a value with a single number.
     pub fn of(first: u64) -> Self {
-        Self { first, second: None, around: [[0; 2]; 2] }
+        Self { first, second: None, area_and_extension: [[0; 2]; 2] }
     }
 
     /// Returns the numbers without Jilin area codes and extensions.
@@ -50,8 +58,8 @@ impl Phone {
 
     /// Returns all pairs of a number from each side, except pairs with conflicting area codes or extensions.
     pub fn pairs(self, other: Self) -> impl Iterator<Item = (u64, u64)> {
-        self.numbers().zip(self.around).flat_map(move |(left, own)| {
-            let theirs = other.numbers().zip(other.around);
+        self.numbers().zip(self.area_and_extension).flat_map(move |(left, own)| {
+            let theirs = other.numbers().zip(other.area_and_extension);
             theirs
                 .filter(move |(_, around)| !differ(own[0], around[0]) && !differ(own[1], around[1]))
                 .map(move |(right, _)| (left, right))
@@ -79,7 +87,7 @@ impl Phone {
             whole => whole,
         };
         let alike = digits.iter().skip(1).all(|digit| digit == &digits[1.min(digits.len() - 1)]);
-        if !(7..=12).contains(&digits.len()) || alike || is_filler(digits) || is_day(digits) {
+        if !(7..=12).contains(&digits.len()) || alike || is_placeholder(digits) || is_day(digits) {
             return None;
         }
         // Within Jilin the area code is often omitted. Five digits after it are a hotline.
@@ -94,13 +102,13 @@ impl Phone {
 }
 
 /// Splits a string around dates with separators (2023.1.5, 2023/01, 2023年1月5日), whose digits are not part of a number.
-fn between_days(text: &str) -> impl Iterator<Item = &str> {
+fn split_around_dates(text: &str) -> impl Iterator<Item = &str> {
     let mut left = Some(text);
     std::iter::from_fn(move || {
         let text = left.take()?;
         let mut years = text.match_indices("20").map(|(at, _)| text.split_at(at));
         let found = years.find_map(|(before, rest)| {
-            let after = behind_day(rest).filter(|_| !before.ends_with(|c: char| c.is_ascii_digit()))?;
+            let after = strip_date(rest).filter(|_| !before.ends_with(|c: char| c.is_ascii_digit()))?;
             Some((before, after))
         });
         left = found.map(|(_, after)| after);
@@ -109,21 +117,21 @@ fn between_days(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// If the string starts with a year, a month and an optional day, returns the rest.
-fn behind_day(text: &str) -> Option<&str> {
-    let month = behind_part(text, 4..=4, 2039)?.strip_prefix(['.', '-', '/', '年'])?;
-    let rest = behind_part(month, 1..=2, 12)?;
-    Some(rest.strip_prefix(['.', '-', '/', '月']).and_then(|day| behind_part(day, 1..=2, 31)).unwrap_or(rest))
+fn strip_date(text: &str) -> Option<&str> {
+    let month = strip_date_part(text, 4..=4, 2039)?.strip_prefix(['.', '-', '/', '年'])?;
+    let rest = strip_date_part(month, 1..=2, 12)?;
+    Some(rest.strip_prefix(['.', '-', '/', '月']).and_then(|day| strip_date_part(day, 1..=2, 31)).unwrap_or(rest))
 }
 
 /// If the string starts with a number from 1 to `max` of the given length, returns the rest.
-fn behind_part(text: &str, digits: RangeInclusive<usize>, max: u16) -> Option<&str> {
+fn strip_date_part(text: &str, digits: RangeInclusive<usize>, max: u16) -> Option<&str> {
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let part = &text[..text.len() - rest.len()];
     (digits.contains(&part.len()) && part.parse::<u16>().is_ok_and(|part| (1..=max).contains(&part))).then_some(rest)
 }
 
 /// Splits a string at its first extension marker.
-fn at_sign(text: &str) -> Option<(&str, &str)> {
+fn split_at_extension(text: &str) -> Option<(&str, &str)> {
     EXTENSION.iter().filter_map(|sign| text.find(*sign)).min().map(|at| text.split_at(at))
 }
 
@@ -134,7 +142,7 @@ fn split_extension(text: &str) -> (&str, u16) {
         let last = dialled.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
         matches!(last.len(), 7 | 8) && !last.starts_with(['0', '1']) && rest.len() <= 4
     };
-    let Some((dialled, rest)) = at_sign(text).or_else(|| text.rsplit_once('-').filter(is_after_local)) else {
+    let Some((dialled, rest)) = split_at_extension(text).or_else(|| text.rsplit_once('-').filter(is_after_local)) else {
         return (text, 0);
     };
     let digits: String = rest.chars().map(half_width).filter(char::is_ascii_digit).collect();
@@ -145,7 +153,7 @@ fn split_extension(text: &str) -> (&str, u16) {
 /// spaces too.
 fn split_numbers(text: &str) -> impl Iterator<Item = &str> {
     // Digits after an extension marker are not a second number.
-    let dialled = at_sign(text).map_or(text, |(dialled, _)| dialled);
+    let dialled = split_at_extension(text).map_or(text, |(dialled, _)| dialled);
     let mut runs = dialled.split(|c: char| !half_width(c).is_ascii_digit()).filter(|run| run.chars().count() >= 7);
     let pieces = match (runs.next(), runs.next()) {
         (Some(first), Some(second)) => [first, second].map(|run| Some(with_area(dialled, run))),
@@ -203,11 +211,11 @@ pub fn are_near(mut one: u64, mut other: u64) -> bool {
 /// - It starts with 1 like a mobile number and ends in eight equal, ascending or descending digits. Landlines of hotels and
 ///   offices may end like that.
 /// - It starts with 123, as no mobile number does, or is a company's 400 or 800 number.
-fn is_filler(digits: &[u8]) -> bool {
+fn is_placeholder(digits: &[u8]) -> bool {
     let end = &digits[digits.len().saturating_sub(8)..];
     let steps = |step: u8| end.windows(2).all(|pair| (pair[0] + step) % 10 == pair[1]);
     let is_impersonal = matches!((digits, digits.len()), ([1, 2, 3, ..], 11) | ([4 | 8, 0, 0, ..], 10));
-    is_impersonal || FILLERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
+    is_impersonal || PLACEHOLDERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
 }
 
 #[cfg(test)]

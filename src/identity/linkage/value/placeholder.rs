@@ -4,7 +4,7 @@
 //! number. For (新生儿)王丽 and (王丽)之子, that would wrongly be the mother.
 
 use super::{escaped::spaced, kin};
-use model::china::unnamed::{Unnamed, nameless, unnamed};
+use model::china::placeholder_name::{Unnamed, nameless, unnamed};
 
 const OPENING: [char; 3] = ['(', '（', '['];
 const CLOSING: [char; 3] = [')', '）', ']'];

@@ -18,15 +18,18 @@ const FORMER: [&str; 2] = ["曾用名", "原名"];
 /// Strips any label, bed or serial number, title and remark from a normalised name. At least two characters remain.
 pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let is_name = |rest: &&[char]| rest.len() >= 2;
-    let is_denied = OF_ANOTHER.iter().any(|words| before(chars, words).filter(is_name).is_some());
-    let bare =
-        REMARKS.split(' ').find_map(|remark| before(chars, remark)).filter(|_| !is_denied).or_else(|| strip_and_others(chars));
+    let is_denied = OF_ANOTHER.iter().any(|words| strip_word_suffix(chars, words).filter(is_name).is_some());
+    let bare = REMARKS
+        .split(' ')
+        .find_map(|remark| strip_word_suffix(chars, remark))
+        .filter(|_| !is_denied)
+        .or_else(|| strip_and_others(chars));
     let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
-    let bed = || ["床", "·"].iter().find_map(|sign| behind(&chars[digits..], sign)).filter(|_| digits > 0);
-    let label = || LABELS.split(' ').find_map(|label| behind(chars, label));
+    let bed = || ["床", "·"].iter().find_map(|sign| strip_word_prefix(&chars[digits..], sign)).filter(|_| digits > 0);
+    let label = || LABELS.split(' ').find_map(|label| strip_word_prefix(chars, label));
     // Before a single word, a title may be part of the name.
-    let title = || TITLES.iter().find_map(|title| behind(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
+    let title = || TITLES.iter().find_map(|title| strip_word_prefix(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
     // 患者妈妈 is the relative of an unnamed person, so the label stays.
     let is_named = |rest: &&[char]| kin::read(chars.to_vec()).0.len() > chars.len() - rest.len();
     bed().or_else(label).or_else(title).filter(is_named).map(trimmed).filter(is_name).unwrap_or(chars)
@@ -34,14 +37,15 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
 
 /// Strips "and N others", turning 王丽等3人 into 王丽.
 fn strip_and_others(chars: &[char]) -> Option<&[char]> {
-    let counted = before(chars, "人")?;
+    let counted = strip_word_suffix(chars, "人")?;
     let digits = counted.iter().rev().take_while(|c| c.is_ascii_digit() || DIGITS.contains(c)).count();
-    before(&counted[..counted.len() - digits], "等").filter(|_| digits > 0)
+    strip_word_suffix(&counted[..counted.len() - digits], "等").filter(|_| digits > 0)
 }
 
 /// Adds the missing brackets around a former name, giving 李婷(曾用名李淑兰).
 pub(super) fn with_former_in_brackets(mut chars: Vec<char>) -> Vec<char> {
-    let is_former = |at: &usize| FORMER.iter().any(|word| behind(&chars[*at..], word).is_some_and(|name| name.len() >= 2));
+    let is_former =
+        |at: &usize| FORMER.iter().any(|word| strip_word_prefix(&chars[*at..], word).is_some_and(|name| name.len() >= 2));
     if let Some(at) = (2..chars.len()).find(is_former).filter(|_| !chars.contains(&'(')) {
         chars.insert(at, '(');
         chars.push(')');
@@ -52,14 +56,17 @@ pub(super) fn with_former_in_brackets(mut chars: Vec<char>) -> Vec<char> {
 /// Extracts the former name from a name such as 李婷(曾用名李淑兰).
 pub(super) fn former(chars: &[char]) -> Option<&[char]> {
     let mut remarks = chars.split(|c| *c == '(').skip(1).filter_map(|rest| rest.split(|c| *c == ')').next());
-    remarks.find_map(|remark| FORMER.iter().find_map(|word| behind(remark, word))).map(trimmed).filter(|name| name.len() >= 2)
+    remarks
+        .find_map(|remark| FORMER.iter().find_map(|word| strip_word_prefix(remark, word)))
+        .map(trimmed)
+        .filter(|name| name.len() >= 2)
 }
 
-pub(super) fn behind<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
+pub(super) fn strip_word_prefix<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
     word.chars().try_fold(chars, |rest, c| rest.strip_prefix(&[c]))
 }
 
-pub(super) fn before<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
+pub(super) fn strip_word_suffix<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
     word.chars().rev().try_fold(chars, |rest, c| rest.strip_suffix(&[c]))
 }
 

@@ -105,7 +105,7 @@ pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     let has_one_subdistrict = last.ends_with(['村', '屯', '委']) || last.ends_with("社区");
     let subdistrict = || before.iter().rev().find_map(|part| part.strip_suffix("街道")).filter(|_| has_one_subdistrict);
     let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡'])).map(|town| town.trim_end_matches(['镇', '乡']));
-    town.or_else(subdistrict).map_or(0, |town| short(hash(divisions::behind_county(town))))
+    town.or_else(subdistrict).map_or(0, |town| short(hash(divisions::strip_county(town))))
 }
 
 /// Returns one hash of a village and its hamlet, whether the hamlet precedes or follows the group: 双井村王家屯3组, 双井村3组王家屯.

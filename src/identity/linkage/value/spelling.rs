@@ -101,7 +101,7 @@ fn plain(text: &str) -> (String, CharFilter) {
         if after_separator && c.is_ascii_digit() {
             if is_short(&out) {
                 out.push('号');
-            } else if is_behind_room(&out, &text[at..]) {
+            } else if follows_room(&out, &text[at..]) {
                 out.push('室');
             }
         }
@@ -121,7 +121,7 @@ fn plain(text: &str) -> (String, CharFilter) {
 }
 
 /// Returns whether six or more digits follow a room number that lacks its 室 but follows a unit: 2单元501, 3-2-501.
-fn is_behind_room(before: &str, rest: &str) -> bool {
+fn follows_room(before: &str, rest: &str) -> bool {
     let is_digit = |c: char| c.is_ascii_digit();
     let house = before.trim_end_matches(is_digit);
     let stairway = house.strip_suffix('号').and_then(|it| it.strip_suffix(is_digit));

@@ -18,7 +18,7 @@ use model::{
     clock,
     event::{Event, System},
 };
-use sources::{Batch, Position, load::book};
+use sources::{Batch, Position, load::key_store};
 
 impl Ingestor {
     pub(super) async fn commit(
@@ -32,8 +32,8 @@ impl Ingestor {
             save_position(&mut tx, &self.spec.slug, object, (previous, &batch.next)).await?;
         }
         if let (Some(load), Some((object, _))) = (&batch.load, from) {
-            let key_store = book::Book { system: &self.spec.slug, object, load, keys: &self.shared.keys };
-            key_store.note(&mut tx, &mapped.notes, batch.bad.len()).await?;
+            let key_store = key_store::KeyStore { system: &self.spec.slug, object, load, keys: &self.shared.keys };
+            key_store.record_batch(&mut tx, &mapped.batch_keys, batch.bad.len()).await?;
         }
         // Rows can repeat in three cases: a push is retried after a lost response, a polled page has too many rows to
         // remember, or a parent is read again for a child change that it already included.
@@ -50,10 +50,10 @@ impl Ingestor {
             count_occurrences(&mapped.events)
         };
         // A rejected row that is read again from the same origin has the same dead letter, and counts once.
-        let rejected_rows = dead_letters::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
+        let rejected_rows = dead_letters::file(&mut tx, &self.shared.keys, &mapped.dead_letters).await?.new;
         self.count(&mut tx, &mapped.bookdate, records, rejected_rows).await?;
         self.columns.persist(&mut tx, &self.spec.slug).await?;
-        let mut entries: Vec<Entry> = mapped.letters.iter().map(rejection_entry).collect();
+        let mut entries: Vec<Entry> = mapped.dead_letters.iter().map(rejection_entry).collect();
         if let Some((_, previous)) = from
             && self.spec.kind == SourceKind::File
             && (previous.0["digest"] != batch.next.0["digest"] || previous.0["stage"] != "open")
@@ -150,7 +150,7 @@ async fn save_position(
                ON CONFLICT (system, object) DO UPDATE SET position = excluded.position, updated_at = excluded.updated_at \
                WHERE position.position = $5";
     if tx.execute(sql, &args).await? == 0 {
-        return Err(Error::Taken(format!("the position of `{object}` was moved by another reader")));
+        return Err(Error::Conflict(format!("the position of `{object}` was moved by another reader")));
     }
     Ok(())
 }

@@ -2,11 +2,11 @@
 
 use super::PollFailure;
 use crate::{
-    again::{
-        audit,
-        order::{self, Asked},
-    },
     ingest::AdapterContext,
+    reread::{
+        audit,
+        job::{self, RereadRequest},
+    },
     spec::AdapterSpec,
 };
 use sources::{Batch, Source};
@@ -20,17 +20,17 @@ pub(super) async fn persist_flags(
     batch: &Batch,
 ) -> Result<(), PollFailure> {
     if batch.requests_full_reread() {
-        order::rewind(&shared.store, spec.slug.as_str(), object).await?;
+        job::rewind(&shared.store, spec.slug.as_str(), object).await?;
     }
-    if batch.again.is_some() {
-        let since = batch.again.clone().filter(|_| !batch.requests_full_reread());
-        let request = Asked { object: Some(object.to_owned()), since, ..Asked::default() };
-        let result = order::ask(&shared.store, &shared.keys, spec, &request, "the hub").await;
+    if batch.reread_from.is_some() {
+        let since = batch.reread_from.clone().filter(|_| !batch.requests_full_reread());
+        let request = RereadRequest { object: Some(object.to_owned()), since, ..RereadRequest::default() };
+        let result = job::request_reread(&shared.store, &shared.keys, spec, &request, "the hub").await;
         result.map_err(|fault| PollFailure::Store(fault.to_string()))?;
         source.ordered();
     }
     if batch.is_below_total {
-        audit::note_below_total(&shared.store, spec.slug.as_str(), object).await?;
+        audit::record_below_total(&shared.store, spec.slug.as_str(), object).await?;
     }
     Ok(())
 }

@@ -34,16 +34,16 @@ pub(super) struct FileCounter {
 #[derive(Debug, Default)]
 pub struct FileNameCache {
     file: String,
-    place: Option<(i64, i64)>,
+    day_and_number: Option<(i64, i64)>,
 }
 
 /// A file name pattern, stored as the lowercase literals around `{day}` and `{number}`.
 #[derive(Debug, Clone)]
 struct NamePattern {
-    before: String,
-    behind_day: String,
+    prefix: String,
+    after_day: String,
     /// The literal after the number, or `None` if the pattern has no number.
-    behind_number: Option<String>,
+    after_number: Option<String>,
 }
 
 impl NamePattern {
@@ -54,18 +54,18 @@ impl NamePattern {
         let (after_day, after_number) = rest.split_once(NUMBER).map_or((rest, None), |(day, number)| (day, Some(number)));
         let is_plain = |part: &&str| !part.contains(['{', '}', '*', '?', '/', '\\']);
         [prefix, after_day, after_number.unwrap_or_default()].iter().all(is_plain).then(|| Self {
-            before: prefix.to_owned(),
-            behind_day: after_day.to_owned(),
-            behind_number: after_number.map(str::to_owned),
+            prefix: prefix.to_owned(),
+            after_day: after_day.to_owned(),
+            after_number: after_number.map(str::to_owned),
         })
     }
 
     /// Returns the start of the file's day in Unix milliseconds and the file's number, if the name matches this pattern.
     fn day_and_number(&self, file: &str) -> Option<(i64, i64)> {
-        let (day, rest) = file.strip_prefix(self.before.as_str())?.split_at_checked(8)?;
+        let (day, rest) = file.strip_prefix(self.prefix.as_str())?.split_at_checked(8)?;
         let day = clock::beginning_of(&format!("{}-{}-{}", day.get(..4)?, day.get(4..6)?, day.get(6..)?))?;
-        let rest = rest.strip_prefix(self.behind_day.as_str())?;
-        let Some(end) = &self.behind_number else { return rest.is_empty().then_some((day, 0)) };
+        let rest = rest.strip_prefix(self.after_day.as_str())?;
+        let Some(end) = &self.after_number else { return rest.is_empty().then_some((day, 0)) };
         let number = i64::from(rest.strip_suffix(end.as_str())?.parse::<u32>().ok()?);
         (number < clock::DAY_MS).then_some((day, number))
     }
@@ -129,7 +129,7 @@ pub(super) fn read(reader: &mut TomlReader<'_>, root: &Table<'_>, kind: Option<S
         report("from", "`from` is not a valid date", "`yyyy-mm-dd`, a day for which no hub has read a file yet");
     }
     let names: Option<Vec<NamePattern>> = texts?.iter().map(String::as_str).map(NamePattern::parse).collect();
-    let names = names.filter(|names| names.iter().any(|name| name.behind_number.is_some()));
+    let names = names.filter(|names| names.iter().any(|name| name.after_number.is_some()));
     if names.is_none() {
         let expected = "complete file names without `*` or `?`, each with `{day}`, and at least one with `{number}` after it";
         report("names", "`names` does not give the positions of the day and the number", expected);
@@ -146,9 +146,9 @@ impl AdapterSpec {
     pub fn apply_counter(&self, last: &mut FileNameCache, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
         let Some(counter) = &self.counter else { return Ok(outputs) };
         if last.file != row.file {
-            *last = FileNameCache { file: row.file.clone(), place: counter.day_and_number(&row.file) };
+            *last = FileNameCache { file: row.file.clone(), day_and_number: counter.day_and_number(&row.file) };
         }
-        counter.apply_timestamps(last.place, row, outputs)
+        counter.apply_timestamps(last.day_and_number, row, outputs)
     }
 
     /// Like [`Self::apply_counter`], for a golden sample whose name is the object name followed by a numbered file name. Other
@@ -188,7 +188,7 @@ from = "2017-07-03"
     }
 
     /// Returns the milliseconds that the counter adds to a record of `day` in `file`.
-    fn later(spec: &AdapterSpec, last: &mut FileNameCache, file: &str, day: &str) -> Result<i64, Code> {
+    fn counter_offset(spec: &AdapterSpec, last: &mut FileNameCache, file: &str, day: &str) -> Result<i64, Code> {
         let (data, meta) = (json!({}).into(), json!({}).into());
         let row = Row { object: "D".to_owned(), origin: "a#1".to_owned(), file: file.to_owned(), number: 1, data, meta };
         let sequence = clock::beginning_of(day).unwrap();
@@ -235,11 +235,11 @@ from = "2017-07-03"
             ("d_20170704_1.csv", "2017-07-03", Err(NOT_COUNTED)),
             ("d_20170703_1.csv", "2017-07-02", Err(NOT_COUNTED)),
         ] {
-            assert_eq!(later(&spec, &mut last, file, day), expected, "{file}");
+            assert_eq!(counter_offset(&spec, &mut last, file, day), expected, "{file}");
         }
         assert_eq!(spec.objects[0].options[COUNTED_FROM].as_str(), Some("20170703"));
         let without = load(TOML.split("[counter]").next().unwrap()).unwrap();
-        assert_eq!(later(&without, &mut last, "d_20170703_2.csv", "2017-07-03"), Ok(0));
+        assert_eq!(counter_offset(&without, &mut last, "d_20170703_2.csv", "2017-07-03"), Ok(0));
     }
 
     #[test]

@@ -16,21 +16,21 @@ use errors::Fault;
 use settings::resources;
 
 /// Stack size in bytes of the loader threads. It matches the main thread, because the VRL compiler is recursive.
-const STACK: usize = 8 << 20;
+const STACK_BYTES: usize = 8 << 20;
 /// Maximum number of adapters loaded in parallel.
-const CORES: usize = 4;
+const MAX_THREADS: usize = 4;
 
 /// The adapters that loaded, and the errors of those that did not.
 type LoadedAdapters = (Vec<AdapterSpec>, Vec<Fault>);
 
 /// Loads every folder below `dir` that has an `adapter.toml`, in the order of their names.
 pub fn load_all(dir: &Path) -> LoadedAdapters {
-    load_directory(dir, CompileMode::AtOnce)
+    load_directory(dir, CompileMode::Eager)
 }
 
 /// Like [`load_all`], but does not compile the mapping scripts. For callers that only list adapters.
 pub fn list_all(dir: &Path) -> LoadedAdapters {
-    load_directory(dir, CompileMode::WhenNeeded)
+    load_directory(dir, CompileMode::Lazy)
 }
 
 /// Loads only the named systems. If no names are given or one fails to load, loads all adapters so that an error can list the
@@ -69,9 +69,9 @@ fn load_in_parallel(folders: &[PathBuf], mode: CompileMode) -> LoadedAdapters {
         }
     };
     thread::scope(|scope| {
-        for _ in 1..resources::cores(CORES).min(folders.len()) {
+        for _ in 1..resources::cores(MAX_THREADS).min(folders.len()) {
             // If spawning fails, the current thread does all the work.
-            let _ = thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work);
+            let _ = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, work);
         }
         work();
     });

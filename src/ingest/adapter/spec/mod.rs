@@ -131,7 +131,7 @@ pub struct AdapterSpec {
     /// Source fields that are deliberately not mapped, with the reason.
     pub ignore: BTreeMap<String, String>,
     /// A fingerprint of the adapter's files, used to detect changes.
-    pub print: u64,
+    pub fingerprint: u64,
 }
 
 /// Computes a fingerprint of the `.toml` and `.vrl` files in an adapter folder.

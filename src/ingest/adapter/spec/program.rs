@@ -15,11 +15,11 @@ use mapping::{MapContext, MapRuntime, Mapped, Mapper, Row, required};
 #[derive(Debug, Clone, Copy)]
 pub enum CompileMode {
     /// At load time, so that a script error fails the adapter.
-    AtOnce,
+    Eager,
     /// At load time, unless the callback knows that the script compiles in this context. It is then compiled on first use.
     Unless(fn(&str, &MapContext) -> bool),
     /// On first use.
-    WhenNeeded,
+    Lazy,
 }
 
 /// A mapping script that is compiled at most once and shared by all its clones.
@@ -38,9 +38,9 @@ impl MappingScript {
     /// Creates the script and compiles it if `mode` requires that. `file` is the path shown to users.
     pub(super) fn new(text: String, file: String, context: MapContext, mode: CompileMode) -> Result<Self, Vec<Fault>> {
         let is_deferred = match mode {
-            CompileMode::AtOnce => false,
+            CompileMode::Eager => false,
             CompileMode::Unless(is_verified) => is_verified(&text, &context),
-            CompileMode::WhenNeeded => true,
+            CompileMode::Lazy => true,
         };
         let program = Self(Arc::new(ScriptState { text, file, context, mapper: OnceLock::new() }));
         if !is_deferred {
@@ -128,7 +128,7 @@ mod tests {
             (". = [%today, .op]", json!({})),
         ] {
             let program =
-                MappingScript::new(text.to_owned(), "pay.vrl".to_owned(), MapContext::default(), CompileMode::AtOnce).unwrap();
+                MappingScript::new(text.to_owned(), "pay.vrl".to_owned(), MapContext::default(), CompileMode::Eager).unwrap();
             assert_eq!(Value::Object(program.used_header_values(&row)), expected, "{text}");
         }
     }

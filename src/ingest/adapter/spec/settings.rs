@@ -20,7 +20,7 @@ const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(15 * 60);
 impl AdapterSpec {
     /// Loads and compiles the adapter in `dir`. Reports all errors of its files at once.
     pub fn load(dir: &Path) -> Result<Self, Vec<Fault>> {
-        Self::read(dir, CompileMode::AtOnce)
+        Self::read(dir, CompileMode::Eager)
     }
 
     pub(super) fn read(dir: &Path, mode: CompileMode) -> Result<Self, Vec<Fault>> {
@@ -76,7 +76,7 @@ fn build(reader: &mut TomlReader<'_>, dir: &Path, mode: CompileMode) -> Option<A
         objects,
         codes: context.codes,
         ignore: ignore.into_iter().collect(),
-        print: folder_fingerprint(dir),
+        fingerprint: folder_fingerprint(dir),
     })
 }
 

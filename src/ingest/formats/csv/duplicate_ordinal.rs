@@ -19,31 +19,31 @@ pub(super) struct DuplicateCounter {
     /// The number of distinct rows so far, by hash of the configured columns.
     counts: BTreeMap<RowHash, u32>,
     /// The ordinal of each row, by hash of the whole row. An exact repeat of a row gets the same ordinal.
-    places: BTreeMap<RowHash, u32>,
+    ordinals: BTreeMap<RowHash, u32>,
 }
 
 impl DuplicateCounter {
     pub fn new(columns: Vec<String>) -> Self {
-        Self { columns, counts: BTreeMap::new(), places: BTreeMap::new() }
+        Self { columns, counts: BTreeMap::new(), ordinals: BTreeMap::new() }
     }
 
     /// Returns the metadata for the next row. `twin` is the number of earlier distinct rows with the same values, and is
     /// omitted if 0.
-    pub fn facts(&mut self, data: &RowData) -> RowMetadata {
+    pub fn metadata(&mut self, data: &RowData) -> RowMetadata {
         let ordinal = if self.columns.is_empty() { 0 } else { self.ordinal_of(data) };
         if ordinal == 0 { empty_metadata() } else { json!({ "twin": ordinal }).into() }
     }
 
     fn ordinal_of(&mut self, data: &RowData) -> u32 {
         let row_hash = data.cells().map(|cells| hash_values(cells.texts().iter())).unwrap_or_default();
-        if let Some(ordinal) = self.places.get(&row_hash) {
+        if let Some(ordinal) = self.ordinals.get(&row_hash) {
             return *ordinal;
         }
         let key_hash = hash_values(self.columns.iter().map(|column| data.text(column)));
         let ordinal = self.counts.get(&key_hash).copied().unwrap_or_default();
-        let has_room = self.places.len() < MAX_TRACKED_ROWS;
+        let has_room = self.ordinals.len() < MAX_TRACKED_ROWS;
         if has_room {
-            self.places.insert(row_hash, ordinal);
+            self.ordinals.insert(row_hash, ordinal);
         }
         if has_room || ordinal > 0 {
             self.counts.insert(key_hash, ordinal.saturating_add(1));

@@ -77,7 +77,7 @@ struct Options {
 pub struct Csv {
     charset: Charset,
     /// Whether the declared encoding is UTF-16.
-    wide: bool,
+    is_utf16: bool,
     delimiter: u8,
     trailer: bool,
     /// Whether the row count printed by a database client serves as the trailer.
@@ -148,7 +148,7 @@ impl Csv {
         if faults.is_empty() {
             Ok(Self {
                 charset,
-                wide,
+                is_utf16: wide,
                 delimiter,
                 trailer,
                 counted,
@@ -166,7 +166,7 @@ impl Csv {
 
     /// Opens a record reader at the start of the file. A byte order mark overrides the declared charset.
     fn records<'a>(&self, input: impl Input + 'a) -> Result<Records<'a>, Vec<Fault>> {
-        let (input, marked) = bom::open(input, self.wide).map_err(|error| vec![read_failed_error(&error)])?;
+        let (input, marked) = bom::open(input, self.is_utf16).map_err(|error| vec![read_failed_error(&error)])?;
         let mut records = Records::new(input, self.limit, self.delimiter, marked.unwrap_or(self.charset), self.trailer);
         records.dialect.clone_from(&self.dialect);
         Ok(records)
@@ -198,7 +198,7 @@ impl Format for Csv {
                     headers += 1;
                     row_count.observe_decoration(&record, charset);
                 }
-                RecordKind::Other => return Err(vec![repeated_header::conflicting_header_error(record.number)]),
+                RecordKind::ConflictingHeader => return Err(vec![repeated_header::conflicting_header_error(record.number)]),
             }
             records.reuse(record);
         }

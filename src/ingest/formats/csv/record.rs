@@ -35,7 +35,7 @@ pub struct Record {
 pub struct Records<'a> {
     lines: Lines<'a>,
     /// Lines that were read ahead and pushed back.
-    back: VecDeque<Line>,
+    pushed_back: VecDeque<Line>,
     limit: usize,
     /// The configured delimiter, or the delimiter detected in the header.
     pub delimiter: u8,
@@ -51,7 +51,17 @@ pub struct Records<'a> {
 impl<'a> Records<'a> {
     pub fn new(input: impl Input + 'a, limit: usize, delimiter: u8, charset: Charset, expect_trailer: bool) -> Self {
         let lines = Lines::new(input, limit);
-        Self { lines, back: VecDeque::new(), limit, delimiter, charset, dialect: None, expect_trailer, width: 0, trailer: None }
+        Self {
+            lines,
+            pushed_back: VecDeque::new(),
+            limit,
+            delimiter,
+            charset,
+            dialect: None,
+            expect_trailer,
+            width: 0,
+            trailer: None,
+        }
     }
 
     /// The number of the last line read.
@@ -121,7 +131,7 @@ impl<'a> Records<'a> {
             }
         }
         for line in taken.into_iter().rev() {
-            self.back.push_front(line);
+            self.pushed_back.push_front(line);
         }
         Ok(Record { open_quote: true, ..single_line_record(first) })
     }
@@ -134,7 +144,7 @@ impl<'a> Records<'a> {
 
     #[inline]
     fn next_line(&mut self) -> io::Result<Option<Line>> {
-        while let Some(line) = self.back.pop_front() {
+        while let Some(line) = self.pushed_back.pop_front() {
             if !line.bytes.is_empty() || line.too_long {
                 return Ok(Some(line));
             }
@@ -147,7 +157,7 @@ impl<'a> Records<'a> {
     }
 
     fn raw_line(&mut self) -> io::Result<Option<Line>> {
-        match self.back.pop_front() {
+        match self.pushed_back.pop_front() {
             Some(line) => Ok(Some(line)),
             None if self.has_escapes() => {
                 let first = self.lines.read()?;
@@ -167,7 +177,7 @@ impl<'a> Records<'a> {
         let line = self.next_line()?;
         let end = line.is_none();
         // Push to the front, because later lines may already have been pushed back.
-        line.into_iter().for_each(|line| self.back.push_front(line));
+        line.into_iter().for_each(|line| self.pushed_back.push_front(line));
         Ok(end)
     }
 

@@ -19,7 +19,7 @@ pub enum RecordKind {
     /// A repeat of the header, or a non-data line of a database report.
     Header,
     /// A header with different column positions, so the rows below it would be misread.
-    Other,
+    ConflictingHeader,
 }
 
 /// Recognizes repeats of a file's header among its rows.
@@ -30,7 +30,7 @@ pub struct RepeatedHeaderDetector {
     wanted: Vec<String>,
     /// Fragments of the first wanted name, in half-width and full-width form. They let most rows be ruled out without
     /// splitting them into fields.
-    signs: Vec<[Vec<u8>; 2]>,
+    fragments: Vec<[Vec<u8>; 2]>,
     charset: Charset,
     delimiter: u8,
     report: bool,
@@ -51,7 +51,7 @@ impl RepeatedHeaderDetector {
         let fragments = pieces(&first).map(|piece| [bytes(piece), bytes(&to_full_width(piece))]).collect();
         let report = records.dialect.as_ref().is_some_and(|dialect| dialect.report);
         let header = header.iter().map(|name| normalize_name(name)).collect();
-        Self { header, wanted, signs: fragments, charset: records.charset, delimiter: records.delimiter, report }
+        Self { header, wanted, fragments, charset: records.charset, delimiter: records.delimiter, report }
     }
 
     pub fn classify(&self, record: &Record) -> RecordKind {
@@ -59,7 +59,7 @@ impl RepeatedHeaderDetector {
             return RecordKind::Header;
         }
         let has = |widths: &[Vec<u8>; 2]| widths.iter().any(|fragment| contains_fragment(&record.bytes, fragment));
-        if record.too_long || self.wanted.is_empty() || !self.signs.iter().all(has) {
+        if record.too_long || self.wanted.is_empty() || !self.fragments.iter().all(has) {
             return RecordKind::Row;
         }
         let bytes = record.bytes.strip_prefix(bom::UTF8).unwrap_or(&record.bytes);
@@ -82,7 +82,7 @@ impl RepeatedHeaderDetector {
             self.header.get(*at) != Some(name)
                 && header.any(|(index, known)| !known.is_empty() && (index == *at) != (known == name))
         };
-        if names.iter().any(has_moved) { RecordKind::Other } else { RecordKind::Header }
+        if names.iter().any(has_moved) { RecordKind::ConflictingHeader } else { RecordKind::Header }
     }
 
     fn is_frame(&self, record: &Record) -> bool {

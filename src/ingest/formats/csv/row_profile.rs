@@ -16,15 +16,15 @@ const SAMPLE_ROWS: usize = 64;
 #[derive(Debug, Default)]
 pub struct RowProfile {
     /// The most common field count.
-    usual: usize,
+    usual_width: usize,
     /// The combinations of character classes seen in the first field, one bit per combination.
-    begins: u16,
+    first_field_classes: u16,
     /// Whether the delimiter is a comma, which amounts may also use as a thousands separator.
     commas: bool,
     /// Whether the sample has rows of the expected width, and all longer rows may contain a split amount.
     splits: bool,
     /// The value classes seen in each column, in rows with the usual field count. See [`value_class`].
-    sorts: Vec<u8>,
+    column_classes: Vec<u8>,
 }
 
 impl RowProfile {
@@ -56,35 +56,35 @@ impl RowProfile {
         }
         let has_spare = longer.iter().any(|indexes| indexes.iter().all(|index| columns.contains(index)));
         profile.splits = !has_spare && counts.contains_key(&records.width);
-        profile.usual = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
-        profile.sorts = classes.remove(&profile.usual).unwrap_or_default();
+        profile.usual_width = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
+        profile.column_classes = classes.remove(&profile.usual_width).unwrap_or_default();
         Ok(profile)
     }
 
     /// Records the character classes of the first field of a complete row.
     pub fn observe_row(&mut self, fields: &PackedStrings) {
-        self.begins |= first_field_classes(fields);
+        self.first_field_classes |= first_field_classes(fields);
     }
 
     /// Returns whether the first field resembles that of a complete row. Always true if no complete row has been seen.
     pub fn begins_a_row(&self, fields: &PackedStrings) -> bool {
-        self.begins == 0 || self.begins & first_field_classes(fields) != 0
+        self.first_field_classes == 0 || self.first_field_classes & first_field_classes(fields) != 0
     }
 
     /// Returns whether rows usually include their empty trailing fields.
     pub fn is_full(&self, width: usize) -> bool {
-        self.usual >= width
+        self.usual_width >= width
     }
 
     /// Returns whether an extra or missing delimiter has shifted the fields of a row. This is the case if two or more fields
     /// have a class never seen in their column, and all fields from the first of them match the neighbouring column.
     pub fn has_shifted_fields(&self, fields: &PackedStrings, width: usize) -> bool {
         let step = match fields.len() {
-            count if count > self.usual => -1,
+            count if count > self.usual_width => -1,
             count if count < width => 1,
             _ => return false,
         };
-        let seen_classes = |at: Option<usize>| at.and_then(|at| self.sorts.get(at)).copied().unwrap_or_default();
+        let seen_classes = |at: Option<usize>| at.and_then(|at| self.column_classes.get(at)).copied().unwrap_or_default();
         let filled = fields.iter().map(value_class).enumerate().filter(|(_, class)| *class != 0);
         let rest: Vec<(usize, u8)> =
             filled.skip_while(|(at, class)| seen_classes(Some(*at)) == 0 || seen_classes(Some(*at)) & class != 0).collect();
@@ -96,7 +96,7 @@ impl RowProfile {
     pub fn has_empty_end(&self, fields: &PackedStrings, width: usize) -> bool {
         let empty = |text: Option<&str>| text.is_some_and(|text| text.trim().is_empty());
         fields.iter().skip(width).all(empty)
-            && (fields.len() == self.usual && !self.splits || !self.commas || split_amount_indexes(fields).is_empty())
+            && (fields.len() == self.usual_width && !self.splits || !self.commas || split_amount_indexes(fields).is_empty())
     }
 }
 

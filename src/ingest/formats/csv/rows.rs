@@ -14,9 +14,9 @@ use mapping::data::{Cells, ColumnNames};
 pub(super) struct Rows<'a> {
     splitter: Splitter<'a>,
     columns: ColumnNames,
-    joined: RepeatedHeaderDetector,
-    twins: DuplicateCounter,
-    passed_over: u64,
+    header_detector: RepeatedHeaderDetector,
+    duplicates: DuplicateCounter,
+    skipped: u64,
     ended: bool,
 }
 
@@ -27,14 +27,14 @@ impl<'a> Rows<'a> {
         header_detector: RepeatedHeaderDetector,
         duplicates: DuplicateCounter,
     ) -> Self {
-        Self { splitter, columns, joined: header_detector, twins: duplicates, passed_over: 0, ended: false }
+        Self { splitter, columns, header_detector, duplicates, skipped: 0, ended: false }
     }
 
     /// Returns the next record, skipping repeated headers.
     fn next_record(&mut self) -> std::io::Result<Option<Record>> {
         loop {
             match self.splitter.next()? {
-                Some(record) if self.joined.classify(&record) == RecordKind::Header => self.passed_over += 1,
+                Some(record) if self.header_detector.classify(&record) == RecordKind::Header => self.skipped += 1,
                 record => return Ok(record),
             }
         }
@@ -42,7 +42,7 @@ impl<'a> Rows<'a> {
 
     fn decode(&mut self, record: &Record) -> Result<DecodedRow, Fault> {
         let data = Cells::new(&self.columns, self.splitter.fields(record)?).into();
-        Ok(DecodedRow { number: record.number, meta: self.twins.facts(&data), data })
+        Ok(DecodedRow { number: record.number, meta: self.duplicates.metadata(&data), data })
     }
 
     #[cold]
@@ -74,6 +74,6 @@ impl RowReader for Rows<'_> {
     }
 
     fn passed_over(&self) -> u64 {
-        self.passed_over
+        self.skipped
     }
 }

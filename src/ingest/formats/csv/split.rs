@@ -15,19 +15,19 @@ use mapping::data::PackedStrings;
 pub struct Splitter<'a> {
     pub records: Records<'a>,
     /// A record that was read ahead and has not been returned yet.
-    ahead: Option<Record>,
-    habit: RowProfile,
+    peeked: Option<Record>,
+    profile: RowProfile,
 }
 
 impl<'a> Splitter<'a> {
     /// Creates a splitter. The `width` of `records` must already be set.
     pub fn new(records: Records<'a>, profile: RowProfile) -> Self {
-        Self { records, ahead: None, habit: profile }
+        Self { records, peeked: None, profile }
     }
 
     /// Returns the next record, starting with any record that was read ahead.
     pub fn next(&mut self) -> io::Result<Option<Record>> {
-        match self.ahead.take() {
+        match self.peeked.take() {
             Some(record) => Ok(Some(record)),
             None => self.records.next(),
         }
@@ -52,7 +52,7 @@ impl<'a> Splitter<'a> {
         let (text, width) = (self.records.charset.decode(&record.bytes)?, self.records.width);
         let mut fields = record::fields(without_cr(text), self.records.delimiter, width);
         if fields.len() == width {
-            self.habit.observe_row(&fields);
+            self.profile.observe_row(&fields);
         } else if self.is_intact(&fields, record.open_line)? {
             fields.resize(width);
         } else {
@@ -65,26 +65,26 @@ impl<'a> Splitter<'a> {
     /// add.
     fn is_intact(&mut self, fields: &PackedStrings, open_line: bool) -> Result<bool, Fault> {
         let width = self.records.width;
-        if self.habit.has_shifted_fields(fields, width) {
+        if self.profile.has_shifted_fields(fields, width) {
             return Ok(false);
         }
         if fields.len() > width {
-            return Ok(self.habit.has_empty_end(fields, width));
+            return Ok(self.profile.has_empty_end(fields, width));
         }
         // The transfer was probably interrupted, so the last field may be a truncated amount.
-        if open_line && self.habit.is_full(width) {
+        if open_line && self.profile.is_full(width) {
             return Ok(false);
         }
         // A single field is a remark below the table.
-        if (fields.len() == 1 && width > 2) || !self.habit.begins_a_row(fields) {
+        if (fields.len() == 1 && width > 2) || !self.profile.begins_a_row(fields) {
             return Ok(false);
         }
-        self.ahead = self.next().map_err(|error| read_failed_error(&error))?;
-        let Some(next) = self.ahead.as_ref().filter(|next| !next.too_long && !next.open_quote) else { return Ok(true) };
+        self.peeked = self.next().map_err(|error| read_failed_error(&error))?;
+        let Some(next) = self.peeked.as_ref().filter(|next| !next.too_long && !next.open_quote) else { return Ok(true) };
         let Ok(text) = self.records.charset.decode(&next.bytes) else { return Ok(true) };
         let next = record::fields(text.into_owned(), self.records.delimiter, width);
         // A line break inside a field splits one row in two.
-        Ok(fields.len() + next.len() != width + 1 || self.habit.begins_a_row(&next))
+        Ok(fields.len() + next.len() != width + 1 || self.profile.begins_a_row(&next))
     }
 }
 

@@ -30,7 +30,7 @@ struct LineLengthStats {
     short: bool,
     long: bool,
     /// Whether all detail lines had the layout's length and ended in CR LF. `None` before the first.
-    even: Option<bool>,
+    uniform: Option<bool>,
     /// The end offsets of the fields that had padding in the first detail lines. `touching` lists those that ran up to the
     /// next value.
     padded: BTreeSet<usize>,
@@ -40,7 +40,7 @@ struct LineLengthStats {
 impl LineLengthStats {
     fn is_unusual(&self, layout: &Layout, line: &[u8]) -> bool {
         // Such lines show that `record_length` includes the line terminator and no filler, so two more bytes are too many.
-        if self.even == Some(true) {
+        if self.uniform == Some(true) {
             return line.len() != layout.content_length();
         }
         self.exact && ((!self.short && layout.is_short(line)) || (!self.long && layout.is_long(line)))
@@ -49,7 +49,7 @@ impl LineLengthStats {
     /// Returns whether a value overflows its field by the line's surplus bytes, where earlier lines had padding.
     ///
     /// A surplus of one byte is no evidence, because any value that fills its field touches the next.
-    fn runs_over(&self, layout: &Layout, record: &RecordLayout, line: &[u8]) -> bool {
+    fn overflows_field(&self, layout: &Layout, record: &RecordLayout, line: &[u8]) -> bool {
         let surplus = line.len().saturating_sub(layout.content_length());
         surplus > 1
             && record.full_field_ends(line, surplus).any(|end| self.padded.contains(&end) && !self.touching.contains(&end))
@@ -65,7 +65,7 @@ impl LineLengthStats {
             }
             self.short |= layout.is_short(&line.bytes);
             self.long |= layout.is_long(&line.bytes);
-            self.even = Some(self.even != Some(false) && is_exact && line.ending == 2);
+            self.uniform = Some(self.uniform != Some(false) && is_exact && line.ending == 2);
         }
     }
 }
@@ -73,15 +73,15 @@ impl LineLengthStats {
 pub(super) struct Rows {
     lines: Lines<'static>,
     /// The next line, if it was read ahead.
-    ahead: Option<Line>,
+    peeked: Option<Line>,
     layout: Layout,
     /// The metadata of every row: the fields of the header record.
-    facts: RowMetadata,
+    metadata: RowMetadata,
     /// Whether earlier lines lacked their trailing blanks.
     shortened: bool,
     lengths: LineLengthStats,
     /// The number of the second line of the last record that contained a line break.
-    broken: u64,
+    split_line: u64,
     ended: bool,
 }
 
@@ -90,12 +90,12 @@ impl Rows {
         let lines = Lines::new(input, layout.max_line_length());
         Self {
             lines,
-            ahead: None,
+            peeked: None,
             layout,
-            facts: empty_metadata(),
+            metadata: empty_metadata(),
             shortened: false,
             lengths: LineLengthStats::default(),
-            broken: 0,
+            split_line: 0,
             ended: false,
         }
     }
@@ -103,15 +103,15 @@ impl Rows {
     /// Reads the next line. If it is unusually short and forms a whole record with the following line, marks both as one
     /// record split by a line break.
     fn line(&mut self) -> std::io::Result<Option<Line>> {
-        let line = if self.ahead.is_some() { self.ahead.take() } else { next_nonblank_line(&mut self.lines)? };
+        let line = if self.peeked.is_some() { self.peeked.take() } else { next_nonblank_line(&mut self.lines)? };
         if let Some(line) = &line
             && self.lengths.is_unusual(&self.layout, &line.bytes)
         {
-            self.ahead = next_nonblank_line(&mut self.lines)?;
-            if let Some(next) = &self.ahead
+            self.peeked = next_nonblank_line(&mut self.lines)?;
+            if let Some(next) = &self.peeked
                 && next.offset + next.bytes.len() as u64 == line.offset + self.layout.content_length() as u64
             {
-                self.broken = next.number;
+                self.split_line = next.number;
             }
         }
         Ok(line)
@@ -119,7 +119,7 @@ impl Rows {
 
     /// Decodes a detail line into a row. Returns `None` for a header or trailer.
     fn decode(&mut self, line: &Line) -> Result<Option<DecodedRow>, Vec<Fault>> {
-        if line.number <= self.broken {
+        if line.number <= self.split_line {
             let fault =
                 Fault::new(RECORD_LENGTH, "a field of the record contains a line break").expected("one line for each record");
             return Err(vec![fault.hint("ask the sender to remove the line break")]);
@@ -138,7 +138,7 @@ impl Rows {
                 format!("{} bytes before the line end, or fewer if only trailing blanks are missing", layout.content_length());
             return Err(vec![Fault::new(RECORD_LENGTH, message).expected(expected)]);
         };
-        let is_shifted = || layout.is_shifted(record, &line.bytes) || self.lengths.runs_over(layout, record, &line.bytes);
+        let is_shifted = || layout.is_shifted(record, &line.bytes) || self.lengths.overflows_field(layout, record, &line.bytes);
         if record.role == Role::Detail && self.lengths.is_unusual(layout, &line.bytes) && is_shifted() {
             let fault = Fault::new(RECORD_LENGTH, "a value of the wrong length has shifted the following fields")
                 .expected("widths in bytes");
@@ -150,11 +150,11 @@ impl Rows {
         let data = RowData::from(Cells::new(&record.names, texts));
         if record.role != Role::Detail {
             if record.role == Role::Header {
-                self.facts = json!({ "header": data }).into();
+                self.metadata = json!({ "header": data }).into();
             }
             return Ok(None);
         }
-        let mut meta = Arc::clone(&self.facts);
+        let mut meta = Arc::clone(&self.metadata);
         if !cut.is_empty() {
             Arc::make_mut(&mut meta)["_cut"] = cut.into();
         }

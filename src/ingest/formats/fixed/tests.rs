@@ -194,7 +194,7 @@ fn name_that_shifts_later_fields_rejects_its_record() {
 }
 
 /// Returns which lines are accepted under a twelve-byte layout without types: name, sex, ethnicity and grade.
-fn taken(options: &str, text: &str) -> Vec<bool> {
+fn accepted_lines(options: &str, text: &str) -> Vec<bool> {
     let fields = "{ name = 'XM', offset = 1, length = 6 }, { name = 'XB', offset = 7, length = 2 }, \
                   { name = 'MZ', offset = 9, length = 2 }, { name = 'DJ', offset = 11, length = 2 }";
     let fixed = Fixed::new(&format!("{options}\nrecord = [{{ fields = [{fields}] }}]").parse().unwrap()).unwrap();
@@ -212,14 +212,14 @@ fn varying_line_lengths_are_accepted() {
         ("", "张三  1 01\n李?   1 012"),
         ("encoding = 'UTF-8'", "张三1 0102 \n张三1 0102  "),
     ] {
-        assert_eq!(taken(options, &format!("Li    1 0102\n{rest}\n")), [true; 3], "{rest}");
+        assert_eq!(accepted_lines(options, &format!("Li    1 0102\n{rest}\n")), [true; 3], "{rest}");
     }
 }
 
 /// If `record_length` includes CR LF, a name that shifts its record by two bytes must still be detected.
 #[test]
 fn two_byte_shift_is_detected_when_record_length_includes_crlf() {
-    let lines = |lines: &[&str]| taken("record_length = 14", &(lines.join("\r\n") + "\r\n"));
+    let lines = |lines: &[&str]| accepted_lines("record_length = 14", &(lines.join("\r\n") + "\r\n"));
     let whole = "Li    1 0102";
     assert_eq!(lines(&[whole, "张三    1 0102", "阿不都热1 0102", whole]), [true, false, false, true]);
     assert_eq!(lines(&[whole, "王小明1 0102  ", "张三  1 0102  "]), [true; 3], "extra trailing blanks");
@@ -231,10 +231,10 @@ fn two_byte_shift_is_detected_when_record_length_includes_crlf() {
 fn overflowing_value_is_detected_whatever_follows_it() {
     for name in ["爱新觉罗", "阿不都12", "Abdullah"] {
         let long = format!("{name}男汉  ");
-        assert_eq!(taken("", &format!("Li    男汉  \n{long}\n{long}\n")), [true, false, false], "{name}");
+        assert_eq!(accepted_lines("", &format!("Li    男汉  \n{long}\n{long}\n")), [true, false, false], "{name}");
     }
-    assert_eq!(taken("", "王小明0102  \n李小红0201    \n"), [true; 2], "names usually fill their field in this file");
-    assert_eq!(taken("", "123456      \n1234570201    \n"), [true; 2], "a number always fills its field");
+    assert_eq!(accepted_lines("", "王小明0102  \n李小红0201    \n"), [true; 2], "names usually fill their field in this file");
+    assert_eq!(accepted_lines("", "123456      \n1234570201    \n"), [true; 2], "a number always fills its field");
 }
 
 /// The two halves must not be accepted as records without trailing blanks.
@@ -242,7 +242,11 @@ fn overflowing_value_is_detected_whatever_follows_it() {
 fn line_break_in_a_field_rejects_both_halves() {
     let whole = "Li    1 0102\r\n";
     for broken in ["Li\r\nNa1 0102\r\n", "Li\nNa 1 0102\r\n"] {
-        assert_eq!(taken("", &[whole, broken, whole].concat()), [true, false, false, true], "{broken}");
+        assert_eq!(accepted_lines("", &[whole, broken, whole].concat()), [true, false, false, true], "{broken}");
     }
-    assert_eq!(taken("", &[whole, "Li\r\nLi\r\nLi    01\r\n"].concat()), [true; 4], "short lines are normal in this file");
+    assert_eq!(
+        accepted_lines("", &[whole, "Li\r\nLi\r\nLi    01\r\n"].concat()),
+        [true; 4],
+        "short lines are normal in this file"
+    );
 }

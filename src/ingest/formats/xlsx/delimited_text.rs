@@ -29,7 +29,7 @@ pub fn tables(text: &str, limits: &Limits, plan: Option<&WorkbookOptions>) -> Re
     let read_error = |error: io::Error| read_failed_error(&error);
     let delimiter = if text.contains('\t') { b'\t' } else { b',' };
     let open = || Records::new(Cursor::new(text), ROW_BYTES, delimiter, Charset::Utf8, false);
-    let mut sheet = Sheet { table: Table::default(), delimiter, left: limits.cells, limits };
+    let mut sheet = Sheet { table: Table::default(), delimiter, cells_left: limits.cells, limits };
     let (mut records, mut search) = (open(), HeaderSearch::default());
     while records.width == 0
         && let Some(record) = records.next().map_err(read_error)?
@@ -61,7 +61,7 @@ struct Sheet<'a> {
     table: Table,
     delimiter: u8,
     /// The number of cells that the limit still allows.
-    left: u64,
+    cells_left: u64,
     limits: &'a Limits,
 }
 
@@ -69,8 +69,8 @@ impl Sheet<'_> {
     /// Adds a record as a row. A row with an error keeps its cells, because it may be a total or a remark.
     fn push(&mut self, record: &Record, fault: Option<Fault>) -> Result<(), Fault> {
         let fields = record::fields(String::from_utf8_lossy(&record.bytes).into_owned(), self.delimiter, 16);
-        let left = self.left.checked_sub(fields.len() as u64);
-        self.left = left.ok_or_else(|| limit_error("there are too many cells", self.limits.cells, "cells"))?;
+        let left = self.cells_left.checked_sub(fields.len() as u64);
+        self.cells_left = left.ok_or_else(|| limit_error("there are too many cells", self.limits.cells, "cells"))?;
         let row = u32::try_from(record.number).unwrap_or(u32::MAX) - 1;
         let cells = (0..).zip(fields.iter()).map(|(column, text)| (column, text.unwrap_or_default().trim().to_owned()));
         self.table.rows.push((row, cells.collect()));

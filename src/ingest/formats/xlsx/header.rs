@@ -24,7 +24,7 @@ pub struct HeaderSearch {
     /// The strings in the two previous rows, the upper one first.
     above: [HeaderColumns; 2],
     /// The names in the most header-like row so far, for the error message.
-    near: Vec<String>,
+    closest: Vec<String>,
 }
 
 impl HeaderSearch {
@@ -58,16 +58,16 @@ impl HeaderSearch {
         if has_all(plan, &both) {
             return require_unique(plan, number, both).map(Some);
         }
-        if count(plan, &both) > plan.columns.iter().filter(|wanted| self.near.contains(wanted)).count() {
-            self.near = both.into_iter().map(|(_, name)| name).collect();
+        if count(plan, &both) > plan.columns.iter().filter(|wanted| self.closest.contains(wanted)).count() {
+            self.closest = both.into_iter().map(|(_, name)| name).collect();
         }
         Ok(None)
     }
 
     /// Returns the errors for a sheet without a header, one per missing column.
     pub fn missing_column_errors(&self, plan: &WorkbookOptions) -> Vec<Fault> {
-        let missing = plan.columns.iter().filter(|wanted| !self.near.contains(wanted));
-        let near: Vec<&str> = self.near.iter().map(String::as_str).filter(|name| is_name(name)).collect();
+        let missing = plan.columns.iter().filter(|wanted| !self.closest.contains(wanted));
+        let near: Vec<&str> = self.closest.iter().map(String::as_str).filter(|name| is_name(name)).collect();
         let fault = |wanted: &String| {
             let nearest = options::unknown_name(HEADER, "column", wanted, &near).hint;
             let fault = Fault::new(HEADER, format!("no header row with a column `{wanted}` was found")).at_column(wanted.clone());

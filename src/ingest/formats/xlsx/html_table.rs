@@ -37,7 +37,7 @@ pub struct Table {
 
 impl Table {
     /// Returns whether this table is the header of `next`. Scrolling lists put their header in a separate table.
-    fn is_head_of(&self, next: &Self) -> bool {
+    fn is_header_of(&self, next: &Self) -> bool {
         let widths = [self, next].map(|table| table.rows.first().map(|(_, cells)| cells.len()));
         self.name.is_none() && self.rows.len() == 1 && widths[0] == widths[1] && widths[0] > Some(1)
     }
@@ -54,7 +54,7 @@ impl Table {
 pub fn tables(text: &str, limits: &Limits) -> Result<Vec<Table>, Fault> {
     let mut page = TableParser {
         limits,
-        left: limits.cells,
+        cells_left: limits.cells,
         in_book: false,
         ends_rows: false,
         sheet: None,
@@ -94,9 +94,9 @@ struct OpenTable {
     /// The exact number that Excel stores alongside the current cell's displayed text.
     stored: Option<f64>,
     /// For each column, the last row covered by a row span from above.
-    reached: HashMap<u32, u32>,
+    spanned_until: HashMap<u32, u32>,
     /// The first row that no row span covers.
-    free: u32,
+    first_free_row: u32,
     /// The mark of the cell being read.
     mark: Option<Mark>,
     /// Whether the enclosing table has a struck-out style. The next fields say the same of the row group, row and cell.
@@ -119,7 +119,7 @@ struct Strike {
 struct TableParser<'a> {
     limits: &'a Limits,
     /// The number of cells that the limit still allows.
-    left: u64,
+    cells_left: u64,
     /// Whether a SpreadsheetML workbook has started and not ended.
     in_book: bool,
     /// Whether the current table closes its rows, so that a last row without an end tag is truncated.
@@ -256,7 +256,7 @@ impl TableParser<'_> {
             }
         }
         match self.ended.last_mut() {
-            Some(head) if head.is_head_of(&table) => head.append(table),
+            Some(head) if head.is_header_of(&table) => head.append(table),
             _ => self.ended.push(table),
         }
         Ok(())
@@ -269,7 +269,7 @@ impl TableParser<'_> {
         let Some(open) = self.open.last_mut() else { return Ok(()) };
         // A row that is fully merged with the one above has no cells. It must still be counted, or the next row's cells would
         // be shifted.
-        let is_filled = open.column > 0 || open.in_row && open.row < open.free;
+        let is_filled = open.column > 0 || open.in_row && open.row < open.first_free_row;
         let next = open.row.saturating_add(is_filled.into());
         open.in_row = !tag.starts_with('/');
         (open.is_row_struck, open.is_row_hidden) = (self.styles.is_struck(tag), html_styles::is_hidden(tag));
@@ -305,13 +305,24 @@ impl TableParser<'_> {
 
     fn end_cell(&mut self) -> Result<(), Fault> {
         self.strike.take_if(|strike| strike.tables == Some(self.open.len()));
-        let Some(OpenTable { table, row, column, cell, stored, reached, free, mark, is_row_hidden, .. }) = self.open.last_mut()
+        let Some(OpenTable {
+            table,
+            row,
+            column,
+            cell,
+            stored,
+            spanned_until: reached,
+            first_free_row: free,
+            mark,
+            is_row_hidden,
+            ..
+        }) = self.open.last_mut()
         else {
             return Ok(());
         };
         let Some((text, rows, columns)) = cell.take() else { return Ok(()) };
-        self.left =
-            self.left.checked_sub(1).ok_or_else(|| limit_error("there are too many cells", self.limits.cells, "cells"))?;
+        self.cells_left =
+            self.cells_left.checked_sub(1).ok_or_else(|| limit_error("there are too many cells", self.limits.cells, "cells"))?;
         while reached.get(column).is_some_and(|last| last >= row) {
             *column += 1;
         }

@@ -20,6 +20,7 @@ use errors::{Code, Fault};
 mod cell;
 mod delimited_text;
 mod format;
+mod formula_trust;
 mod header;
 mod html_styles;
 mod html_table;
@@ -31,7 +32,6 @@ mod plan;
 pub mod preview;
 mod read;
 mod repack;
-mod results;
 mod scan;
 mod table;
 #[cfg(test)]

@@ -107,7 +107,7 @@ pub(super) struct WorkbookOptions {
     /// The columns that identify a row, if known.
     pub key: Vec<String>,
     /// Ignored columns. Unreadable cells in them count as empty.
-    pub unread: Vec<String>,
+    pub ignored: Vec<String>,
     pub text: Vec<String>,
     pub dates: Vec<String>,
     pub fill_merged: bool,
@@ -143,18 +143,7 @@ impl WorkbookOptions {
         let fill_merged = given.merged.as_deref() == Some("fill");
         let charset = given.encoding.and_then(|name| Charset::from_name(Some(&name)).map_err(|fault| faults.push(fault)).ok());
         if faults.is_empty() {
-            Ok(Self {
-                sheet,
-                columns,
-                required: given.required_columns,
-                key,
-                unread: ignored,
-                text,
-                dates,
-                fill_merged,
-                charset,
-                limits,
-            })
+            Ok(Self { sheet, columns, required: given.required_columns, key, ignored, text, dates, fill_merged, charset, limits })
         } else {
             Err(faults)
         }

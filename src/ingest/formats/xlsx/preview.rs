@@ -7,7 +7,7 @@ use calamine::{Cell, DataRef, Reader, Sheet, SheetType, SheetVisible, Xlsx};
 use super::{
     ColumnKind, Limits, Options, SheetSelector, WorkbookOptions, cell, header, read, scan::scan, text_formats, xls, xls_formats,
 };
-pub use super::{text_formats::has_markup_tables, xls::is_old as is_xls};
+pub use super::{text_formats::has_markup_tables, xls::is_xls};
 use errors::Fault;
 use model::china::text::nfkc;
 
@@ -30,7 +30,7 @@ pub type Sheets = Vec<Vec<Vec<String>>>;
 pub fn first_rows(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
     let limits = Limits::of(&Options::default());
     // `calamine` may panic on unexpected input.
-    if xls::is_old(bytes) {
+    if xls::is_xls(bytes) {
         return catch_unwind(|| old_sheets(&xls::stream(bytes, &limits)?, &limits, rows))
             .map_err(|_| xls::damaged_workbook_error())?;
     }
@@ -48,7 +48,7 @@ pub fn first_rows(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
 /// The same as [`first_rows`].
 pub fn unread_sheets(bytes: &[u8], objects: &[toml::Table]) -> Result<Vec<usize>, Fault> {
     // Skip HTML, in which most tables are only layout.
-    if !xls::is_old(bytes) && !bytes.starts_with(b"PK") {
+    if !xls::is_xls(bytes) && !bytes.starts_with(b"PK") {
         return Ok(Vec::new());
     }
     let tables = first_rows(bytes, PROBE_ROWS)?;
@@ -72,7 +72,7 @@ pub fn count_visible_sheets(bytes: &[u8]) -> Option<usize> {
 }
 
 fn metadata(bytes: &[u8]) -> Option<Vec<Sheet>> {
-    let sheets = catch_unwind(|| match xls::is_old(bytes) {
+    let sheets = catch_unwind(|| match xls::is_xls(bytes) {
         true => old_book(bytes).ok().map(|book| book.sheets_metadata().to_vec()),
         false => {
             let scanned = scan(bytes, &Limits::of(&Options::default())).ok()?;

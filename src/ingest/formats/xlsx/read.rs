@@ -11,9 +11,9 @@ use calamine::{Cell, CellErrorType, Data, DataRef, Reader, SheetType, SheetVisib
 use super::{
     BROKEN, SHEET, SheetSelector, WorkbookOptions,
     format::{CellFormats, SpecialFormat, apply_format},
+    formula_trust::FormulaTrust,
     marks::Mark,
     parts,
-    results::FormulaTrust,
     scan::{Scanned, scan},
     table::SheetReader,
     text_formats,
@@ -38,15 +38,15 @@ fn convert_library_error(error: &XlsxError) -> Fault {
 /// # Errors
 /// The workbook is rejected, or the receiver has gone.
 pub fn read(bytes: Vec<u8>, plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
-    if xls::is_old(&bytes) {
+    if xls::is_xls(&bytes) {
         return read_xls(&bytes, plan, out);
     }
     if let Some((kind, tables)) = text_formats::tables(&bytes, &plan.limits, Some(plan))? {
         let named =
             |fault: Fault| Fault { message: format!("the file is {kind} with a workbook extension: {}", fault.message), ..fault };
-        return read_web(&tables, plan, out).map_err(|stop| match stop {
+        return read_text_tables(&tables, plan, out).map_err(|stop| match stop {
             StopReason::Faults(faults) => StopReason::Faults(faults.into_iter().map(named).collect()),
-            StopReason::Unwanted => StopReason::Unwanted,
+            StopReason::ReceiverGone => StopReason::ReceiverGone,
         });
     }
     let Scanned { bytes, marks } = scan(&bytes, &plan.limits)?;
@@ -155,7 +155,7 @@ fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Re
 ///
 /// For HTML, all tables with the columns are read. For named sheets, the selected ones are read, or else the first that has
 /// the columns.
-fn read_web(tables: &[text_formats::Table], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
+fn read_text_tables(tables: &[text_formats::Table], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
     let names: Vec<&str> = tables.iter().map_while(|table| table.name.as_deref()).collect();
     let selected = if names.is_empty() { (0..tables.len()).collect() } else { selected_indexes(&names, &plan.sheet) };
     let (mut found, mut ordinal) = (SheetMatches::default(), 0);

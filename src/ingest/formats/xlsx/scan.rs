@@ -30,7 +30,7 @@ const MARKUP_BYTES: usize = 1 << 20;
 const OTHER_ELEMENTS: u64 = 200_000;
 /// The number of merged regions that is always allowed. A higher cell limit allows one per [`CELLS_PER_REGION`] cells.
 const MERGED: u64 = 20_000;
-const CELLS_A_REGION: u64 = 5;
+const CELLS_PER_REGION: u64 = 5;
 /// The declared shared string count that is always allowed. `calamine` reserves 24 bytes for each, but touches only those it
 /// fills.
 const DECLARED: u64 = 10_000_000;
@@ -66,7 +66,7 @@ pub fn scan<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Scanned<'a>, Fault> 
         let file_name = parts::file_name(&path);
         let marker = MarkCollector::new(&mut shared, &file_name, limits.cell_text(), marks.entry(file_name.clone()).or_default());
         let mut part =
-            Part { counts: &mut counts, limits, marker, is_xml, place: CellCursor::default(), depth: 0, is_workbook: false };
+            Part { counts: &mut counts, limits, marker, is_xml, cursor: CellCursor::default(), depth: 0, is_workbook: false };
         let result = part.read(&mut tokens);
         // A damaged archive also yields invalid XML. Its own error names the cause.
         tokens.finish()?;
@@ -118,7 +118,7 @@ struct Part<'a> {
     marker: MarkCollector<'a>,
     /// Whether invalid XML is an error. In other entries it only ends the scan.
     is_xml: bool,
-    place: CellCursor,
+    cursor: CellCursor,
     depth: usize,
     /// Whether the root element is `workbook`.
     is_workbook: bool,
@@ -176,7 +176,7 @@ impl Part<'_> {
         if self.depth > DEPTH && self.is_xml {
             return Err(limit_error("elements are nested too deeply", DEPTH as u64, "levels"));
         }
-        count_element(start, self.counts, &mut self.place, self.limits)?;
+        count_element(start, self.counts, &mut self.cursor, self.limits)?;
         if matches!(start.local_name().as_ref(), "sheet" | "Relationship") {
             self.counts.parts.record_element(start, self.is_workbook);
         }
@@ -186,9 +186,9 @@ impl Part<'_> {
 
     fn end(&mut self, name: &str, offset: u64) {
         self.depth = self.depth.saturating_sub(1);
-        self.marker.end(name, offset, self.place.last_cell());
+        self.marker.end(name, offset, self.cursor.last_cell());
         if name == "row" {
-            self.place = CellCursor { row: self.place.row.saturating_add(1), column: 0 };
+            self.cursor = CellCursor { row: self.cursor.row.saturating_add(1), column: 0 };
         }
     }
 }
@@ -225,7 +225,7 @@ fn count_element(element: &BytesStart<'_>, counts: &mut Counts, cursor: &mut Cel
         "si" => count_one(&mut counts.strings, limits.strings, "there are too many shared strings", "strings"),
         "mergeCell" => count_one(
             &mut counts.merged,
-            MERGED.max(limits.cells / CELLS_A_REGION),
+            MERGED.max(limits.cells / CELLS_PER_REGION),
             "there are too many merged regions",
             "regions",
         ),

@@ -32,9 +32,9 @@ struct Column {
 pub struct SheetReader<'a> {
     plan: &'a WorkbookOptions,
     /// The number of earlier sheets that are read as the same object.
-    place: u64,
+    sheet_ordinal: u64,
     /// The metadata of every row: the name of the sheet.
-    facts: RowMetadata,
+    metadata: RowMetadata,
     is_1904: bool,
     marks: &'a Marks,
     search: HeaderSearch,
@@ -62,8 +62,8 @@ impl<'a> SheetReader<'a> {
         merged.sort_by_key(|region| std::cmp::Reverse(region.start));
         Self {
             plan,
-            place: sheet_ordinal,
-            facts: json!({ "sheet": name }).into(),
+            sheet_ordinal,
+            metadata: json!({ "sheet": name }).into(),
             is_1904,
             marks,
             search: HeaderSearch::default(),
@@ -156,7 +156,7 @@ impl<'a> SheetReader<'a> {
             match cell::text(cell, column.kind, self.is_1904) {
                 Ok(Some(text)) => match mark.and_then(Mark::fault) {
                     None => values[index] = Some(text),
-                    Some(_) if self.plan.unread.contains(&column.name) => {}
+                    Some(_) if self.plan.ignored.contains(&column.name) => {}
                     // The value stays in the rejected row, so that the dead letter shows it.
                     Some(fault) => {
                         values[index] = Some(text);
@@ -164,7 +164,7 @@ impl<'a> SheetReader<'a> {
                     }
                 },
                 Ok(None) => {}
-                Err(_) if self.plan.unread.contains(&column.name) => {}
+                Err(_) if self.plan.ignored.contains(&column.name) => {}
                 Err(fault) => {
                     faults.push(fault.at_column(column.name.clone()));
                     unreadable.push(index);
@@ -181,7 +181,7 @@ impl<'a> SheetReader<'a> {
             marks::merge_struck_out(&mut faults, values.iter().flatten().count());
         }
         let data = self.data(&values, &unreadable);
-        let row = DecodedRow { number: self.place * SHEET_ROWS + row_number, data, meta: Arc::clone(&self.facts) };
+        let row = DecodedRow { number: self.sheet_ordinal * SHEET_ROWS + row_number, data, meta: Arc::clone(&self.metadata) };
         Some((row, faults.into_iter().map(|fault| fault.at_row(row_number)).collect()))
     }
 

@@ -9,7 +9,7 @@ use crate::{ROW_TOO_LONG, csv};
 use simulate::write::xlsx::{Cell, Sheet, bytes};
 
 mod damaged;
-mod offices;
+mod office_layouts;
 mod writers;
 
 const OPTIONS: &str = "columns = ['姓名', '身份证号', '日期']\ntext = ['身份证号']\ndates = ['日期']\nmerged = 'fill'\n";

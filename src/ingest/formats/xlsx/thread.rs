@@ -23,7 +23,7 @@ enum Message {
     Rows(Vec<Row>),
     /// The last row has been sent.
     End(RowCounts),
-    Refused(Vec<Fault>),
+    Rejected(Vec<Fault>),
 }
 
 /// Counts of a workbook's skipped and hidden rows.
@@ -38,7 +38,7 @@ pub struct RowCounts {
 /// The reason why the reading thread stops early: the workbook is rejected, or the receiver has gone.
 pub enum StopReason {
     Faults(Vec<Fault>),
-    Unwanted,
+    ReceiverGone,
 }
 
 impl From<Fault> for StopReason {
@@ -49,7 +49,7 @@ impl From<Fault> for StopReason {
 
 /// The row reader that receives rows from the reading thread.
 pub struct Rows {
-    from: Receiver<Message>,
+    receiver: Receiver<Message>,
     rows: IntoIter<Row>,
     last: u64,
     counts: RowCounts,
@@ -65,18 +65,18 @@ impl Rows {
             // Sending fails only if the receiver was dropped.
             let _ = match read(bytes, &plan, &mut out).and_then(|()| out.flush()) {
                 Ok(()) => sender.send(Message::End(out.counts)),
-                Err(StopReason::Faults(faults)) => sender.send(Message::Refused(faults)),
-                Err(StopReason::Unwanted) => Ok(()),
+                Err(StopReason::Faults(faults)) => sender.send(Message::Rejected(faults)),
+                Err(StopReason::ReceiverGone) => Ok(()),
             };
         };
         thread::Builder::new()
             .name("workbook".to_owned())
             .spawn(work)
             .map_err(|_| vec![resource_exhaustion::exhaustion_error()])?;
-        let mut rows = Self { from: receiver, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
-        match rows.from.recv() {
+        let mut rows = Self { receiver, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
+        match rows.receiver.recv() {
             Ok(Message::Ready) => Ok(rows),
-            Ok(Message::Refused(faults)) => Err(faults),
+            Ok(Message::Rejected(faults)) => Err(faults),
             Ok(Message::Rows(more)) => {
                 rows.rows = more.into_iter();
                 Ok(rows)
@@ -92,7 +92,7 @@ impl Rows {
         }
         let (mut count, mut bytes, mut cached) = (0, 0, Vec::new());
         loop {
-            match self.from.recv() {
+            match self.receiver.recv() {
                 Ok(Message::Rows(rows)) => {
                     count += rows.len() as u64;
                     bytes += rows.iter().map(weight).sum::<usize>();
@@ -106,7 +106,7 @@ impl Rows {
                     let replay = Self { rows: cached.into_iter(), counts, ended: true, ..self };
                     return Ok((count, (bytes <= MAX_CACHED_BYTES).then_some(replay)));
                 }
-                Ok(Message::Refused(faults)) => return Err(faults),
+                Ok(Message::Rejected(faults)) => return Err(faults),
                 Ok(Message::Ready) => {}
                 Err(_) => return Err(vec![reader_crashed_error()]),
             }
@@ -126,7 +126,7 @@ impl RowReader for Rows {
             if self.ended {
                 return None;
             }
-            let faults = match self.from.recv() {
+            let faults = match self.receiver.recv() {
                 Ok(Message::Rows(rows)) => {
                     self.rows = rows.into_iter();
                     continue;
@@ -136,7 +136,7 @@ impl RowReader for Rows {
                     (self.ended, self.counts) = (true, counts);
                     return None;
                 }
-                Ok(Message::Refused(faults)) => faults,
+                Ok(Message::Rejected(faults)) => faults,
                 Err(_) => vec![reader_crashed_error()],
             };
             // This is not reached after a successful verification.
@@ -166,7 +166,7 @@ fn reader_crashed_error() -> Fault {
 
 /// Buffers rows on the reading thread and sends them in chunks.
 pub struct RowSender<'a> {
-    to: &'a SyncSender<Message>,
+    sender: &'a SyncSender<Message>,
     rows: Vec<Row>,
     bytes: usize,
     pub counts: RowCounts,
@@ -174,11 +174,11 @@ pub struct RowSender<'a> {
 
 impl<'a> RowSender<'a> {
     fn new(sender: &'a SyncSender<Message>) -> Self {
-        Self { to: sender, rows: Vec::new(), bytes: 0, counts: RowCounts::default() }
+        Self { sender, rows: Vec::new(), bytes: 0, counts: RowCounts::default() }
     }
 
     pub fn ready(&self) -> Result<(), StopReason> {
-        self.to.send(Message::Ready).map_err(|_| StopReason::Unwanted)
+        self.sender.send(Message::Ready).map_err(|_| StopReason::ReceiverGone)
     }
 
     pub fn push(&mut self, row: Row) -> Result<(), StopReason> {
@@ -190,7 +190,7 @@ impl<'a> RowSender<'a> {
     fn flush(&mut self) -> Result<(), StopReason> {
         self.bytes = 0;
         let rows = std::mem::take(&mut self.rows);
-        if rows.is_empty() { Ok(()) } else { self.to.send(Message::Rows(rows)).map_err(|_| StopReason::Unwanted) }
+        if rows.is_empty() { Ok(()) } else { self.sender.send(Message::Rows(rows)).map_err(|_| StopReason::ReceiverGone) }
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
                 sender.send(Message::Rows(vec![Err(row)])).unwrap();
             }
             sender.send(Message::End(RowCounts::default())).unwrap();
-            let rows = Rows { from: receiver, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
+            let rows = Rows { receiver, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
             let (count, cached) = rows.count().unwrap();
             assert_eq!((count, cached.map(|cached| cached.rows.len())), (3, expected));
         }

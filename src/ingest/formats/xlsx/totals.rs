@@ -42,9 +42,9 @@ pub struct RowClassifier {
     /// The number of all records, and of those since the last subtotal.
     records: [u32; 2],
     /// Whether a record has contained a word for "total", so that such words are ordinary values in this sheet.
-    speaks_of_sums: bool,
+    total_words_are_values: bool,
     /// Undecided rows, which are classified once the next record or the end of the sheet is reached.
-    held: Vec<DecodedRow>,
+    undecided: Vec<DecodedRow>,
 }
 
 /// The classification of a row.
@@ -53,7 +53,7 @@ enum RowClass {
     Record,
     Total,
     /// Undecided. It depends on the rows that follow.
-    Open,
+    Undecided,
 }
 
 impl RowClassifier {
@@ -73,7 +73,7 @@ impl RowClassifier {
                 out.push(Err(rejected_row(&row, faults)))
             }
             RowClass::Record => {
-                self.speaks_of_sums |= sum;
+                self.total_words_are_values |= sum;
                 self.add(&texts);
                 self.resolve_undecided(false, out)?;
                 out.push(Ok(row))
@@ -84,9 +84,9 @@ impl RowClassifier {
                 out.counts.passed_over += 1;
                 Ok(())
             }
-            RowClass::Open => {
-                self.held.push(row);
-                if self.held.len() > MAX_UNDECIDED_ROWS { self.resolve_undecided(false, out) } else { Ok(()) }
+            RowClass::Undecided => {
+                self.undecided.push(row);
+                if self.undecided.len() > MAX_UNDECIDED_ROWS { self.resolve_undecided(false, out) } else { Ok(()) }
             }
         }
     }
@@ -128,7 +128,7 @@ impl RowClassifier {
         let is_keyed = !keys.is_empty() && whole_key && self.records[0] > 0 && !has_odd_key && !is_remark(&keys);
         // A record may also contain a word for "total", such as 累计结余 next to a name. If everyone gets the same amount, it
         // would match the mean of the rows above.
-        let is_value = sum && (self.speaks_of_sums || !ends_in_sum(texts)) && !has_bare_sum(texts);
+        let is_value = sum && (self.total_words_are_values || !ends_in_sum(texts)) && !has_bare_sum(texts);
         if is_value && is_keyed && !sparse && !has_total_label(&keys) && count_words(texts) > 1 {
             return RowClass::Record;
         }
@@ -142,16 +142,24 @@ impl RowClassifier {
         let is_signature =
             remark && texts.iter().flatten().all(|text| has_label(text)) && self.columns.iter().zip(texts).any(lacks);
         // A subtotal above its group, or after a group without a subtotal, matches none of the running sums.
-        if is_suspect || is_signature || sum && has_odd_key || has_bare_sum(&keys) { RowClass::Open } else { RowClass::Record }
+        if is_suspect || is_signature || sum && has_odd_key || has_bare_sum(&keys) {
+            RowClass::Undecided
+        } else {
+            RowClass::Record
+        }
     }
 
     /// Classifies a partly unreadable row by its words alone, such as a total with an uncomputed `=SUM`.
     fn classify_by_words(&self, texts: &Texts<'_>, sum: bool) -> RowClass {
         let is_below = self.records[0] > 0 && sum && (ends_in_sum(texts) || count_words(texts) == 1);
-        if !self.speaks_of_sums && (is_below || has_bare_sum(texts)) {
+        if !self.total_words_are_values && (is_below || has_bare_sum(texts)) {
             return RowClass::Total;
         }
-        if is_footer(texts) && !sum && self.classify(texts, sum) == RowClass::Open { RowClass::Open } else { RowClass::Record }
+        if is_footer(texts) && !sum && self.classify(texts, sum) == RowClass::Undecided {
+            RowClass::Undecided
+        } else {
+            RowClass::Record
+        }
     }
 
     /// Returns whether the row lacks half of the text values that all records have.
@@ -200,7 +208,7 @@ impl RowClassifier {
 
     /// Resolves the undecided rows: skips totals and, at the end, footers, and rejects the rest.
     fn resolve_undecided(&mut self, at_end: bool, out: &mut RowSender<'_>) -> Result<(), StopReason> {
-        for row in std::mem::take(&mut self.held) {
+        for row in std::mem::take(&mut self.undecided) {
             let texts = self.texts(&row);
             if has_total_label(&texts) || at_end && is_footer(&texts) {
                 out.counts.passed_over += 1;

@@ -29,7 +29,7 @@ const SHORT_STREAM: usize = 4096;
 pub type XlsBook = Xls<Cursor<Vec<u8>>>;
 
 /// Returns whether the bytes are a compound file, or Excel records without one.
-pub fn is_old(bytes: &[u8]) -> bool {
+pub fn is_xls(bytes: &[u8]) -> bool {
     bytes.starts_with(MAGIC) || xls_bare::is_bare(bytes)
 }
 

@@ -27,16 +27,16 @@ struct Frame {
 pub struct UsualFields {
     names: Option<ColumnNames>,
     /// The number of rows that had other fields. Learning stops when it saturates.
-    others: u8,
+    mismatches: u8,
 }
 
 impl UsualFields {
     /// Adopts the fields of a row that differed from the usual ones, if it is flat.
     fn learn(&mut self, order: Vec<String>, members: &Map<String, Value>, rules: &XmlRules) {
-        if self.others == u8::MAX {
+        if self.mismatches == u8::MAX {
             return;
         }
-        self.others += 1;
+        self.mismatches += 1;
         let flat = |name: &String| members.get(name).is_some_and(Value::is_string) && !rules.lists.contains(name);
         if order.len() == members.len() && order.iter().all(flat) {
             self.names = Some(order.into_iter().collect());
@@ -56,7 +56,7 @@ struct Flat {
 pub struct RowBuilder<'r> {
     rules: &'r XmlRules,
     /// Whether values are stored. Otherwise the row is only validated.
-    keeps: bool,
+    stores_values: bool,
     flat: Option<Flat>,
     /// Names of the fields so far.
     order: Vec<String>,
@@ -79,7 +79,7 @@ impl<'r> RowBuilder<'r> {
         });
         Self {
             rules,
-            keeps: stores_values,
+            stores_values,
             flat,
             order: Vec::new(),
             frames: Vec::new(),
@@ -111,11 +111,11 @@ impl<'r> RowBuilder<'r> {
             return self.reject(fault.expected(format!("at most {MAX_ROW_ELEMENTS}")));
         }
         let bare = start.attributes_raw().trim().is_empty();
-        if bare && (!self.keeps || self.try_flat_element(start)) {
+        if bare && (!self.stores_values || self.try_flat_element(start)) {
             return;
         }
         self.leave_fast_path(self.depth - 1);
-        let name = if self.keeps { start.local_name().as_ref().to_owned() } else { String::new() };
+        let name = if self.stores_values { start.local_name().as_ref().to_owned() } else { String::new() };
         let mut frame = Frame { name, ..Frame::default() };
         let read = attributes(start, |name, value| {
             let value = value?;
@@ -127,7 +127,7 @@ impl<'r> RowBuilder<'r> {
             }
             Ok(())
         });
-        if self.keeps {
+        if self.stores_values {
             self.frames.push(frame);
         }
         if let Err(fault) = read {
@@ -208,7 +208,7 @@ impl<'r> RowBuilder<'r> {
         if let Some(fault) = self.fault {
             return Err(fault);
         }
-        if !self.keeps {
+        if !self.stores_values {
             return Ok(Value::Null.into());
         }
         let is_complete = |flat: &Flat| flat.texts.len() == flat.names.len() && flat.text.trim().is_empty();

@@ -16,7 +16,7 @@ use errors::Fault;
 
 /// The largest file in bytes that is parsed in memory. [`CHUNK_ROWS`] rows are decoded from it at a time.
 const IN_MEMORY: u64 = 8 << 20;
-const PORTION: usize = 256;
+const CHUNK_ROWS: usize = 256;
 
 /// The decoder for the format `xml`. See [`XmlRules::new`] for its options.
 pub struct Xml {
@@ -90,7 +90,7 @@ impl Format for Xml {
         let whole =
             InMemoryDocument::new(&start, &rules).map_err(|stop| vec![parse_failure(Some(stop), None, &rules).at_row(1)])?;
         let whole = InMemoryDocument { text: whole.text.into_owned().into(), is_utf8_after_all: whole.is_utf8_after_all };
-        Ok(Box::new(ChunkedRows { walker, whole, at: 0, rows: VecDeque::new(), ended: false }))
+        Ok(Box::new(ChunkedRows { walker, document: whole, at: 0, rows: VecDeque::new(), ended: false }))
     }
 }
 
@@ -120,7 +120,7 @@ impl<R: Read + Send> RowReader for Rows<R> {
 /// The row reader for an in-memory document. It decodes rows in chunks, because the parser borrows the text.
 struct ChunkedRows {
     walker: Walker,
-    whole: InMemoryDocument<'static>,
+    document: InMemoryDocument<'static>,
     at: usize,
     rows: VecDeque<Result<DecodedRow, BadRow>>,
     ended: bool,
@@ -128,8 +128,8 @@ struct ChunkedRows {
 
 impl ChunkedRows {
     fn read(&mut self) {
-        let mut events = self.whole.events(self.at);
-        while self.rows.len() < PORTION {
+        let mut events = self.document.events(self.at);
+        while self.rows.len() < CHUNK_ROWS {
             match self.walker.step(&mut events) {
                 Ok(Some(row)) => self.rows.push_back(row),
                 Ok(None) => {

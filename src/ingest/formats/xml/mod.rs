@@ -91,11 +91,11 @@ pub struct XmlRules {
     path: Vec<String>,
     charset: Charset,
     /// Whether to ignore the charset in the XML declaration, for example because the text is already decoded.
-    declared_lies: bool,
+    ignore_declared: bool,
     /// Whether text is passed on without checking its characters.
     unchecked: bool,
     /// See [`Self::for_response`].
-    in_answer: bool,
+    is_response: bool,
     /// Child names that always become arrays, even with a single element.
     lists: Vec<String>,
     /// The row paths of all objects of the system. If `None`, any other list may belong to another object.
@@ -144,9 +144,9 @@ impl XmlRules {
             Ok(Self {
                 path,
                 charset,
-                declared_lies: ignore_declared,
+                ignore_declared,
                 unchecked: false,
-                in_answer: false,
+                is_response: false,
                 lists,
                 siblings,
                 key,
@@ -162,7 +162,7 @@ impl XmlRules {
     /// Adapts the rules to a document that is already UTF-8 regardless of its declaration, such as one embedded in another.
     #[must_use]
     pub fn already_decoded(mut self) -> Self {
-        (self.charset, self.declared_lies) = (Charset::Utf8, true);
+        (self.charset, self.ignore_declared) = (Charset::Utf8, true);
         self
     }
 
@@ -178,7 +178,7 @@ impl XmlRules {
     /// previous rows and errors are skipped.
     #[must_use]
     pub fn for_response(mut self) -> Self {
-        self.in_answer = true;
+        self.is_response = true;
         self
     }
 

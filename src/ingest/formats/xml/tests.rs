@@ -26,7 +26,7 @@ fn check(text: &str, expected: &[Read]) {
 }
 
 #[track_caller]
-fn refused(text: impl AsRef<[u8]>, code: Code) {
+fn assert_rejected(text: impl AsRef<[u8]>, code: Code) {
     assert_eq!(read(&xml(""), text.as_ref()), Err(code));
 }
 
@@ -112,20 +112,23 @@ fn malicious_row_does_not_affect_other_rows() {
 #[test]
 fn malicious_document_is_rejected() {
     let laughs = "<!DOCTYPE l [<!ENTITY a 'ha'><!ENTITY b '&a;&a;&a;'>]><list><item>&b;</item></list>";
-    refused(laughs, DTD);
-    refused("<!DOCTYPE l SYSTEM 'file:///etc/passwd'><list/>", DTD);
-    refused(format!("<list {}><item/></list>", (0..80_000).map(|n| format!("a{n}='1' ")).collect::<String>()), ATTRIBUTES);
-    refused(list(&format!("<item>{}</item>", "<a>".repeat(5000))), DEPTH);
-    refused(list(&format!("<item><a>{}</a></item>", "x".repeat(17 << 20))), TOO_LARGE);
-    refused(list(&format!("<item><{}/></item>", "x".repeat(9999))), TOO_LARGE);
+    assert_rejected(laughs, DTD);
+    assert_rejected("<!DOCTYPE l SYSTEM 'file:///etc/passwd'><list/>", DTD);
+    assert_rejected(
+        format!("<list {}><item/></list>", (0..80_000).map(|n| format!("a{n}='1' ")).collect::<String>()),
+        ATTRIBUTES,
+    );
+    assert_rejected(list(&format!("<item>{}</item>", "<a>".repeat(5000))), DEPTH);
+    assert_rejected(list(&format!("<item><a>{}</a></item>", "x".repeat(17 << 20))), TOO_LARGE);
+    assert_rejected(list(&format!("<item><{}/></item>", "x".repeat(9999))), TOO_LARGE);
     for broken in
         ["", "<list><item></list>", "<list/><list/>", "x<list/>", "<list><item>", "<list><item/></list", "<list><item a=/></lis>"]
     {
-        refused(broken, SYNTAX);
+        assert_rejected(broken, SYNTAX);
     }
-    refused("<list/><?xml version='1.0'?>", SYNTAX);
+    assert_rejected("<list/><?xml version='1.0'?>", SYNTAX);
     for wrong_path in ["<lists><item/></lists>", "<a><list><item/></list></a>"] {
-        refused(wrong_path, PATH);
+        assert_rejected(wrong_path, PATH);
     }
     assert_eq!(read(&xml("limit = 1000"), list(&"<item/>".repeat(1000)).as_bytes()), Err(TOO_LARGE));
 }
@@ -137,8 +140,8 @@ fn blanks_before_the_declaration_are_skipped() {
     check(&text, &[Ok(json!({}))]);
     check(&format!("\u{feff}{text}"), &[Ok(json!({}))]);
     assert_eq!(document(text.as_bytes(), &XmlRules::new(&"rows = 'list/item'".parse().unwrap()).unwrap()).unwrap().rows.len(), 1);
-    refused("\n<?xml version='1.0' encoding='KOI8-R'?><list/>", DECLARED);
-    refused("<list>\n<?xml version='1.0'?></list>", SYNTAX);
+    assert_rejected("\n<?xml version='1.0' encoding='KOI8-R'?><list/>", DECLARED);
+    assert_rejected("<list>\n<?xml version='1.0'?></list>", SYNTAX);
 }
 
 #[test]
@@ -155,9 +158,9 @@ fn declared_charset_must_match_the_configured_one() {
     assert_eq!(read(&xml(""), &gbk("UTF-8")), Err(ENCODING));
     let mislabelled = "<?xml version='1.0' encoding='GBK'?><list><item>王建国先生</item></list>";
     assert_eq!(read(&xml("encoding = 'GBK'"), mislabelled.as_bytes()), Err(ENCODING));
-    refused(gbk("GBK"), DECLARED);
-    refused(b"\xff\xfe<\0l\0", SYNTAX);
-    refused("<?xml version='1.0' encoding='KOI8-R'?><list/>", DECLARED);
+    assert_rejected(gbk("GBK"), DECLARED);
+    assert_rejected(b"\xff\xfe<\0l\0", SYNTAX);
+    assert_rejected("<?xml version='1.0' encoding='KOI8-R'?><list/>", DECLARED);
 }
 
 #[test]
@@ -353,9 +356,9 @@ fn as_file(options: &str, rows: &str) -> (usize, bool) {
 /// None of these may be read as an empty list.
 #[test]
 fn escaped_rows_and_numbered_row_names_are_reported() {
-    refused(list("<![CDATA[<item><no>1</no></item>]]>"), PATH);
-    refused(list("\n &lt;item no='1'/&gt;"), PATH);
-    refused(list("<body>&lt;item no='1'/&gt;</body>"), PATH);
+    assert_rejected(list("<![CDATA[<item><no>1</no></item>]]>"), PATH);
+    assert_rejected(list("\n &lt;item no='1'/&gt;"), PATH);
+    assert_rejected(list("<body>&lt;item no='1'/&gt;</body>"), PATH);
     check(&list("&lt; 18<item no='1'/><note>&lt;item/&gt;</note>"), &[Ok(json!({"@no": "1"}))]);
     assert_eq!(as_file("siblings = []", "<bak1 type='string'/><bak2 type='string'/>").0, 0);
     assert_eq!(as_file("siblings = []", "<item0><no>1</no></item0><item1><no>2</no></item1>").0, 1);

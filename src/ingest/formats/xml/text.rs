@@ -37,14 +37,14 @@ pub struct LimitedUtf8Reader<R> {
     ended: bool,
     /// The number of raw bytes read. `max_bytes` is their limit.
     bytes: u64,
-    most: u64,
+    max_bytes: u64,
     /// The number of bytes passed to the parser. `token_end` is the offset by which the current token must end.
-    given: u64,
+    consumed: u64,
     token_end: u64,
     /// The number of line breaks before the text in `out`.
     lines: u64,
-    tape: Vec<u8>,
-    watch: Utf8Detector,
+    raw_row: Vec<u8>,
+    detector: Utf8Detector,
     pub stop: Option<StopCause>,
 }
 
@@ -60,26 +60,26 @@ impl<R: Read> LimitedUtf8Reader<R> {
             at: 0,
             ended: false,
             bytes: 0,
-            most: max_bytes,
-            given: 0,
+            max_bytes,
+            consumed: 0,
             token_end: TOKEN_BYTES,
             lines: 0,
-            tape: Vec::new(),
-            watch: Utf8Detector::default(),
+            raw_row: Vec::new(),
+            detector: Utf8Detector::default(),
             stop: None,
         }
     }
 
     /// Starts a new token. Unless `keep` is set, the saved beginning of the row is cleared.
     pub fn token(&mut self, keep: bool) {
-        self.token_end = self.given + TOKEN_BYTES;
+        self.token_end = self.consumed + TOKEN_BYTES;
         if !keep {
-            self.tape.clear();
+            self.raw_row.clear();
         }
     }
 
     pub fn given(&self) -> u64 {
-        self.given
+        self.consumed
     }
 
     /// Returns the current 1-based line number.
@@ -89,12 +89,12 @@ impl<R: Read> LimitedUtf8Reader<R> {
 
     /// Returns the beginning of the current row as UTF-8.
     pub fn tape(&self) -> &[u8] {
-        &self.tape
+        &self.raw_row
     }
 
     /// Returns whether the whole document was UTF-8 with Chinese text, although GB 18030 is configured.
     pub fn is_utf8_after_all(&self) -> bool {
-        self.charset == Charset::Gb18030 && self.watch.verdict()
+        self.charset == Charset::Gb18030 && self.detector.verdict()
     }
 
     fn fail(&mut self, stop: StopCause) -> Error {
@@ -111,12 +111,12 @@ impl<R: Read> LimitedUtf8Reader<R> {
             }
         };
         self.bytes += count as u64;
-        if self.bytes > self.most {
+        if self.bytes > self.max_bytes {
             return Err(self.fail(StopCause::Document));
         }
         self.ended = count == 0;
         if self.charset == Charset::Gb18030 {
-            self.watch.observe(&self.raw[..count]);
+            self.detector.observe(&self.raw[..count]);
         }
         self.decode(count);
         Ok(())
@@ -143,7 +143,7 @@ impl<R: Read> BufRead for LimitedUtf8Reader<R> {
         while self.at == self.out.len() && !self.ended {
             self.refill()?;
         }
-        let left = usize::try_from(self.token_end - self.given).unwrap_or(usize::MAX);
+        let left = usize::try_from(self.token_end - self.consumed).unwrap_or(usize::MAX);
         if left == 0 && self.at < self.out.len() {
             return Err(self.fail(StopCause::Token));
         }
@@ -152,12 +152,12 @@ impl<R: Read> BufRead for LimitedUtf8Reader<R> {
     }
 
     fn consume(&mut self, count: usize) {
-        if self.tape.len() < RAW_ROW_BYTES {
-            let room = (RAW_ROW_BYTES - self.tape.len()).min(count);
-            self.tape.extend_from_slice(&self.out[self.at..self.at + room]);
+        if self.raw_row.len() < RAW_ROW_BYTES {
+            let room = (RAW_ROW_BYTES - self.raw_row.len()).min(count);
+            self.raw_row.extend_from_slice(&self.out[self.at..self.at + room]);
         }
         self.at += count;
-        self.given += count as u64;
+        self.consumed += count as u64;
     }
 }
 

@@ -89,7 +89,7 @@ impl Function for HubFunction {
                 let aborts_on_error = ctx
                     .get_external_context::<invisible_chars::ScriptText>()
                     .is_some_and(|calls| calls.aborts_on_error(ctx.span().start()));
-                Ok(UnaryCall { value: arguments.required("value"), call, insists: aborts_on_error }.into())
+                Ok(UnaryCall { value: arguments.required("value"), call, aborts_on_error }.into())
             }
             FunctionForm::Plain(plain) => Ok(PlainCall { value: arguments.required("value"), plain }.into()),
             FunctionForm::Lookup(_, compile) => compile(state, ctx, arguments),
@@ -102,14 +102,14 @@ pub(super) struct UnaryCall {
     pub(super) value: Box<dyn Expression>,
     pub(super) call: fn(&str) -> Result<String, InvalidValue>,
     /// Whether the call is written with `!`, so that a failure rejects the row.
-    pub(super) insists: bool,
+    pub(super) aborts_on_error: bool,
 }
 
 impl FunctionExpression for UnaryCall {
     fn resolve(&self, ctx: &mut Context) -> Resolved {
         let value = self.value.resolve(ctx)?;
         let mut result = with_text(&value, self.call).ok_or_else(|| not_text_error(&value))?;
-        if result.is_err() && self.insists && ctx.target().get_secret(invisible_chars::LENIENT).is_some() {
+        if result.is_err() && self.aborts_on_error && ctx.target().get_secret(invisible_chars::LENIENT).is_some() {
             result = with_text(&value, |text| (self.call)(&text.replace(invisible_chars::REMOVABLE_CHARS, ""))).unwrap_or(result);
         }
         result.map(Value::from).map_err(|invalid| invalid.to_string().into())

@@ -110,7 +110,7 @@ impl FunctionExpression for CodeCall {
     fn resolve(&self, ctx: &mut Context) -> Resolved {
         let value = self.value.resolve(ctx)?;
         let index = with_text(&value, |text| self.list.index_of(text)).ok_or_else(|| not_text_error(&value))?;
-        index.and_then(|index| self.codes.get(index)).cloned().ok_or_else(|| self.list.refusal().to_string().into())
+        index.and_then(|index| self.codes.get(index)).cloned().ok_or_else(|| self.list.not_found_error().to_string().into())
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {
         TypeDef::bytes().fallible()
@@ -163,7 +163,7 @@ const DIVISION: &[Parameter] = &[
 fn compile_division(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let foreign = arguments.optional_literal("foreign", state)? == Some(Value::Boolean(true));
     let call = if foreign { division::normalise_anywhere } else { division::normalise };
-    Ok(UnaryCall { value: arguments.required("value"), call, insists: false }.into())
+    Ok(UnaryCall { value: arguments.required("value"), call, aborts_on_error: false }.into())
 }
 
 const TOWNSHIP: &[Parameter] = &[

@@ -19,9 +19,9 @@ use errors::Code;
 use lookups::LOOKUPS;
 use model::{
     china::{
-        InvalidValue, bank, certificate, codes, date, division, mojibake, money, phone,
+        InvalidValue, bank, certificate, codes, date, division, mojibake, money, phone, placeholder_name,
         resident_id::{self, ResidentId},
-        text, unnamed, uscc,
+        text, uscc,
     },
     clock,
 };
@@ -172,12 +172,12 @@ const PLAIN: &[(&str, &str, InfallibleFunction)] = &[
     (
         "unnamed",
         "Whether it is empty or a placeholder for an unknown name: 无名氏, 弃婴, 不详.",
-        InfallibleFunction::Is(|x| unnamed::unnamed(x).is_some()),
+        InfallibleFunction::Is(|x| placeholder_name::unnamed(x).is_some()),
     ),
     (
         "nameless",
         "Like `unnamed`, but also matches phrases such as 走失老人 or 待确认. The list may grow, so no key may depend on it.",
-        InfallibleFunction::Is(|x| unnamed::nameless(x).is_some()),
+        InfallibleFunction::Is(|x| placeholder_name::nameless(x).is_some()),
     ),
 ];
 

@@ -127,15 +127,15 @@ impl FileSource {
             FilePosition { stamp: stamp.text(), stage: FileStage::Refused, faults: vec![crash_fault()], ..state.clone() };
         // Its first rows are counted. If it is submitted again, they need new origins.
         if (state.member, state.row) != (0, 0) {
-            self.seen.record_interrupted(&state).await.map_err(|error| database_error(&error))?;
+            self.history.record_interrupted(&state).await.map_err(|error| database_error(&error))?;
             state.turn += 1;
         }
-        Ok(Some(NextFile::Refused(state)))
+        Ok(Some(NextFile::Rejected(state)))
     }
 
     /// Begins the attempt that `key` identifies, and returns the stamp of its file. Returns none if the file is gone.
     pub(super) async fn begin_attempt(&mut self, file: &str, key: &str) -> Result<Option<FileStamp>, Error> {
-        let attempt = self.attempts_in.clone().map(|folder| Attempt::new(folder, &self.seen.object, key));
+        let attempt = self.attempts_in.clone().map(|folder| Attempt::new(folder, &self.history.object, key));
         let (folder, file) = (self.folder.clone(), file.to_owned());
         // The decoder reports a file that cannot be examined.
         let load = move || Ok((folder.stamp(&file).ok(), attempt.map(Attempt::load)));
@@ -185,7 +185,7 @@ impl FileSource {
     /// first and its crash count restarts.
     pub(super) async fn keep_as_suspect(&mut self, state: &FilePosition) -> Result<(), Error> {
         let folder = self.attempts_in.clone().filter(|_| state.faults.iter().any(|fault| fault.code == CRASHES));
-        let attempt = folder.map(|folder| Attempt::new(folder, &self.seen.object, &state.digest));
+        let attempt = folder.map(|folder| Attempt::new(folder, &self.history.object, &state.digest));
         // A record without a process counts as one crash.
         let reset = |attempt: &Attempt| {
             attempt.clear();

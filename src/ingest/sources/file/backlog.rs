@@ -5,19 +5,19 @@
 //! includes only repeat the same values.
 
 use super::{DropFolder, Error, FileSource, STEP_TIMEOUT, SftpFetcher, blocking, name};
-use crate::load::Loads;
+use crate::load::LoadConfig;
 
 /// The sort key of a file: its date, and whether it is a delta.
 type FileOrderKey = (String, bool);
 
-pub(super) fn order_key(loads: &Loads, file: &str) -> Option<FileOrderKey> {
+pub(super) fn order_key(loads: &LoadConfig, file: &str) -> Option<FileOrderKey> {
     Some((name::date_in_name(file)?, !loads.is_full(file)))
 }
 
 /// A waiting file that belongs to another object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct SiblingFile {
-    turn: FileOrderKey,
+    order_key: FileOrderKey,
     file: String,
     object: String,
 }
@@ -25,14 +25,14 @@ struct SiblingFile {
 /// The other objects that share keys with this one, and their earliest waiting file.
 #[derive(Default)]
 pub(super) struct SiblingObjects {
-    pub objects: Vec<(String, Loads, DropFolder)>,
+    pub objects: Vec<(String, LoadConfig, DropFolder)>,
     /// Their earliest file at the last scan. Own files that sort before it need no new scan, which avoids listing the folder
     /// for each of thousands of files.
     first: Option<SiblingFile>,
     /// The file that this object most recently yielded to.
     awaited: Option<SiblingFile>,
     /// The object that was yielded to, until the poller collects it.
-    pub gave_way: Option<String>,
+    pub yielded_to: Option<String>,
 }
 
 impl SiblingObjects {
@@ -48,7 +48,8 @@ impl SiblingObjects {
         self.first = blocking(&path, STEP_TIMEOUT, move || {
             let mut waiting = Vec::new();
             for (object, loads, folder) in &objects {
-                let other = |file: String| Some(SiblingFile { turn: order_key(loads, &file)?, file, object: object.clone() });
+                let other =
+                    |file: String| Some(SiblingFile { order_key: order_key(loads, &file)?, file, object: object.clone() });
                 waiting.extend(folder.matching_names()?.into_iter().filter_map(other));
             }
             Ok(waiting.into_iter().min())
@@ -58,7 +59,7 @@ impl SiblingObjects {
     }
 
     fn earlier_than(&self, key: &FileOrderKey) -> Option<SiblingFile> {
-        self.first.clone().filter(|first| first.turn < *key)
+        self.first.clone().filter(|first| first.order_key < *key)
     }
 }
 
@@ -71,11 +72,11 @@ impl FileSource {
         {
             names.sort_by_cached_key(|file| order_key(loads, file));
         }
-        if !names.is_empty() && !self.kin.objects.is_empty() {
-            self.kin.awaited = None;
-            self.kin.scan_earliest().await?;
+        if !names.is_empty() && !self.siblings.objects.is_empty() {
+            self.siblings.awaited = None;
+            self.siblings.scan_earliest().await?;
         }
-        self.tries.retain_waiting(&names);
+        self.retries.retain_waiting(&names);
         self.waiting = names.into();
         Ok(())
     }
@@ -84,16 +85,16 @@ impl FileSource {
     /// an unreadable or unsettled file blocks nothing.
     pub(super) async fn should_yield(&mut self, file: &str) -> Result<bool, Error> {
         let Some(key) = self.loads.as_ref().and_then(|loads| order_key(loads, file)) else { return Ok(false) };
-        if self.kin.earlier_than(&key).is_some() {
-            self.kin.scan_earliest().await?;
+        if self.siblings.earlier_than(&key).is_some() {
+            self.siblings.scan_earliest().await?;
         }
-        let Some(first) = self.kin.earlier_than(&key) else { return Ok(false) };
-        if self.kin.awaited.as_ref() == Some(&first) {
-            self.kin.first = None;
+        let Some(first) = self.siblings.earlier_than(&key) else { return Ok(false) };
+        if self.siblings.awaited.as_ref() == Some(&first) {
+            self.siblings.first = None;
             return Ok(false);
         }
-        self.kin.gave_way = Some(first.object.clone());
-        self.kin.awaited = Some(first);
+        self.siblings.yielded_to = Some(first.object.clone());
+        self.siblings.awaited = Some(first);
         Ok(true)
     }
 }

@@ -22,13 +22,13 @@ const MAX_FILES_PER_BATCH: usize = 64;
 #[async_trait]
 impl Source for FileSource {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
-        if *position != self.told {
+        if *position != self.last_position {
             // The last batch was not committed. Scan again so that its files are read again in order.
             self.waiting.clear();
-            self.alone = true;
+            self.single_file = true;
         }
-        self.tries.taken = None;
-        let single_file = std::mem::replace(&mut self.alone, true);
+        self.retries.current = None;
+        let single_file = std::mem::replace(&mut self.single_file, true);
         let read = match FilePosition::decode(position).filter(|state| state.stage == FileStage::Unconfirmed) {
             Some(state) => self.confirm_end(state).await,
             None => match self.read_file(position, max).await {
@@ -36,14 +36,14 @@ impl Source for FileSource {
                 read => read.map(|batch| self.defer_end(batch)),
             },
         };
-        let is_skipped = read.as_ref().is_err_and(|error| self.tries.should_skip(error));
-        self.tries.all_passed = is_skipped && self.waiting.is_empty();
+        let is_skipped = read.as_ref().is_err_and(|error| self.retries.should_skip(error));
+        self.retries.all_skipped = is_skipped && self.waiting.is_empty();
         if read.is_err() && !is_skipped {
             self.waiting.clear();
         }
         let batch = read?;
-        self.told = batch.next.clone();
-        self.alone = false;
+        self.last_position = batch.next.clone();
+        self.single_file = false;
         Ok(batch)
     }
 
@@ -62,12 +62,12 @@ impl Source for FileSource {
     /// Makes later objects wait on the same errors as this object's later files: an unavailable source, but not a broken file
     /// or a rejection by the server.
     fn keeps_turn(&self, error: &Error) -> bool {
-        matches!(error, Error::Unreachable(_)) && !self.tries.all_passed
+        matches!(error, Error::Unreachable(_)) && !self.retries.all_skipped
     }
 
     fn passed_over(&mut self) -> Option<Fault> {
         let is_stalled = std::mem::take(&mut self.has_stalled_writer);
-        if self.waiting.is_empty() && std::mem::take(&mut self.is_shut_out) {
+        if self.waiting.is_empty() && std::mem::take(&mut self.has_denied_file) {
             let fault = Fault::new(FOLDER, "the hub's user has no permission to read a file in the drop folder");
             return Some(fault.hint("correct the file's permissions and the sender's umask"));
         }
@@ -75,7 +75,7 @@ impl Source for FileSource {
     }
 
     fn gave_way(&mut self) -> Option<String> {
-        self.kin.gave_way.take()
+        self.siblings.yielded_to.take()
     }
 
     fn stop_with(&mut self, cancel: &CancellationToken) {
@@ -97,14 +97,14 @@ impl FileSource {
                 FileStage::Open => {
                     let read = self.continue_file(state.clone(), max).await;
                     let batch = self.skip_if_broken(&state.file, read).await?;
-                    return Ok(batch.unwrap_or_else(|| reader::changed_file_batch(&self.seen.object, state)));
+                    return Ok(batch.unwrap_or_else(|| reader::changed_file_batch(&self.history.object, state)));
                 }
                 // The file may have returned unchanged. Resume it, because its earlier rows are already counted.
                 FileStage::Gone => {
                     let opened = self.reopen_file(FilePosition { stage: FileStage::Open, ..state.clone() }).await;
                     match self.skip_if_broken(&state.file, opened).await? {
                         Some(NextFile::Open(open)) => return self.fill_batch(open, Batch::default(), max).await,
-                        Some(NextFile::Refused(state)) => return Ok(reader::rejected_file_batch(&self.seen.object, state)),
+                        Some(NextFile::Rejected(state)) => return Ok(reader::rejected_file_batch(&self.history.object, state)),
                         Some(NextFile::Nothing) | None => {}
                     }
                 }
@@ -116,7 +116,7 @@ impl FileSource {
                 self.waits.spent = Duration::ZERO;
                 Ok(Batch { next: position.clone(), ..Batch::default() })
             }
-            NextFile::Refused(state) => Ok(reader::rejected_file_batch(&self.seen.object, state)),
+            NextFile::Rejected(state) => Ok(reader::rejected_file_batch(&self.history.object, state)),
             NextFile::Open(open) => self.fill_batch(open, Batch::default(), max).await,
         }
     }
@@ -161,9 +161,9 @@ impl FileSource {
         }
         match self.reopen_file(state.clone()).await? {
             NextFile::Open(open) => self.fill_batch(open, Batch::default(), max).await,
-            NextFile::Refused(state) => Ok(reader::rejected_file_batch(&self.seen.object, state)),
+            NextFile::Rejected(state) => Ok(reader::rejected_file_batch(&self.history.object, state)),
             NextFile::Nothing if self.waits.stop.is_cancelled() => Ok(Batch { next: state.position(), ..Batch::default() }),
-            NextFile::Nothing => Ok(reader::changed_file_batch(&self.seen.object, state)),
+            NextFile::Nothing => Ok(reader::changed_file_batch(&self.history.object, state)),
         }
     }
 
@@ -179,12 +179,12 @@ impl FileSource {
 
     /// Appends rows of the open file to `batch`, up to `max` rows.
     pub(super) async fn fill_batch(&mut self, open: OpenFile, batch: Batch, max: usize) -> Result<Batch, Error> {
-        let (folder, object) = (self.folder.clone(), self.seen.object.clone());
+        let (folder, object) = (self.folder.clone(), self.history.object.clone());
         let file = open.state.file.clone();
         let (mut batch, open) =
             self.decode(&file, STEP_TIMEOUT, move || reader::fill(&folder, &object, open, batch, max)).await?;
         self.reset_crash_count();
-        self.tries.forget(&file);
+        self.retries.forget(&file);
         self.open = open.map(|open| OpenFile { state: FilePosition { behind: Vec::new(), ..open.state }, ..open });
         batch.load = FilePosition::decode(&batch.next).and_then(|state| self.load_of_file(&state));
         Ok(batch)

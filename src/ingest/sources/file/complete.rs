@@ -84,7 +84,7 @@ impl FileSource {
     pub(super) async fn confirm_end(&mut self, state: FilePosition) -> Result<Batch, Error> {
         let mut upload = UploadOutcome::Complete;
         if self.lacks_known_keys(&state).await? {
-            let (system, object) = (&self.seen.system, &self.seen.object);
+            let (system, object) = (&self.history.system, &self.history.object);
             tracing::info!(%system, %object, "the full load is checking that its file is complete before deleting");
             let checked = self.check_unchanged(&state).await;
             upload = self.skip_if_broken(&state.file, checked).await?.unwrap_or(UploadOutcome::Removed);
@@ -97,7 +97,7 @@ impl FileSource {
             UploadOutcome::Changed => {
                 Batch { next: FilePosition { stage: FileStage::Gone, ..state }.position(), more: true, ..Batch::default() }
             }
-            UploadOutcome::Removed => reader::changed_file_batch(&self.seen.object, state),
+            UploadOutcome::Removed => reader::changed_file_batch(&self.history.object, state),
             UploadOutcome::Undecided => Batch { next: state.position(), ..Batch::default() },
         })
     }
@@ -107,8 +107,8 @@ impl FileSource {
         let Some(load) = self.load_of_file(state) else { return Ok(false) };
         let sql = "SELECT MAX(id), COUNT(CASE WHEN load_id <> $3 THEN 1 END) \
                    FROM (SELECT id, load_id FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
-        let args: [Arg; 3] = [self.seen.system.as_str().into(), load.keys.into(), load.full.unwrap_or_default().into()];
-        let mut slices = Slices::new(&self.seen.store, sql, &args);
+        let args: [Arg; 3] = [self.history.system.as_str().into(), load.keys.into(), load.full.unwrap_or_default().into()];
+        let mut slices = Slices::new(&self.history.store, sql, &args);
         while let Some(row) = slices.read().await.map_err(|error| database_error(&error))? {
             if row.int(1) > 0 {
                 return Ok(true);

@@ -21,13 +21,13 @@ pub(super) struct NamedFile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DuplicateVerdict {
     /// A change. The file is read.
-    News,
+    Change,
     /// A duplicate. No other file of its series has been read since.
     Same,
     /// A stale duplicate. The files read since are newer, or it is an export that was not regenerated.
-    Old,
+    Stale,
     /// Ambiguous. An operator must decide.
-    Doubt,
+    Ambiguous,
 }
 
 /// The facts on which duplicate detection decides about a file whose content was read before.
@@ -70,13 +70,13 @@ impl DuplicateCase {
     pub fn verdict(&self) -> DuplicateVerdict {
         let (file, by_day) = (&self.file, name::compare_dates(&self.file.name, &self.last));
         // The name supplies the rows' timestamp, so reading them out of order overwrites nothing.
-        let unsure = if self.is_renamed { DuplicateVerdict::News } else { DuplicateVerdict::Doubt };
+        let unsure = if self.is_renamed { DuplicateVerdict::Change } else { DuplicateVerdict::Ambiguous };
         if self.is_renamed && self.is_only_series() {
-            return DuplicateVerdict::News;
+            return DuplicateVerdict::Change;
         }
         if self.is_replacing {
             // It may have been the last file of its name before its content was read under a later name.
-            return if by_day == Some(Ordering::Less) { unsure } else { DuplicateVerdict::News };
+            return if by_day == Some(Ordering::Less) { unsure } else { DuplicateVerdict::Change };
         }
         let between = self.since.iter().filter(|other| other.is_full != file.is_full || self.is_in_same_series(other));
         let others: Vec<_> = between.map(|other| (file.order_of(other, &self.today), other.is_full)).collect();
@@ -88,11 +88,11 @@ impl DuplicateCase {
         // repeated delta after full files.
         let is_stale = others.iter().all(|(_, is_full)| *is_full != file.is_full);
         if is_stale || all(Ordering::Greater) || others.contains(&(Some(Ordering::Greater), true)) {
-            return DuplicateVerdict::Old;
+            return DuplicateVerdict::Stale;
         }
         match by_day {
-            Some(Ordering::Less) => DuplicateVerdict::Old,
-            Some(Ordering::Greater) if all(Ordering::Less) => DuplicateVerdict::News,
+            Some(Ordering::Less) => DuplicateVerdict::Stale,
+            Some(Ordering::Greater) if all(Ordering::Less) => DuplicateVerdict::Change,
             _ => unsure,
         }
     }
@@ -126,7 +126,7 @@ pub(super) fn ambiguous_duplicate_error(system: &str) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::{
-        DuplicateVerdict::{Doubt, News, Old, Same},
+        DuplicateVerdict::{Ambiguous, Change, Same, Stale},
         *,
     };
 
@@ -151,39 +151,39 @@ mod tests {
     fn file_names_distinguish_changes_from_copies() {
         for (names, expected) in [
             ("l20170703,l20170704", Same),
-            ("l20170703,l20170704,l20170705", News),
-            ("l201707,l201708,l201709", News),
-            ("l20170703,l20170704_0900,l20170704_1500", News),
-            ("l20170703,l20170704-9,l20170704-10", News),
-            ("full20170703,full20170704,delta20170704,full20170705", News),
-            ("full20170703,delta20170704,full20170705", Old),
-            ("full20170703,delta,full20170705", Old),
-            ("full1,delta1,full2", Old),
-            ("delta1,full2,delta2", Old),
-            ("full20170703,full20170704,delta20170706,full20170705", Doubt),
-            ("full20170703,delta20170704,full20170704", Old),
-            ("l20170703,l20170704,l20170703 (1)", Old),
-            ("l20170703,l20170704,l20170703_20170706", Old),
-            ("l20170703,l20170705,l20170704", Old),
-            ("l20170703,l20170704_更正,l20170704", Old),
-            ("l20170705,l20170702,l20170703", Old),
-            ("full20170703,full20170704,full20170706,full20170705", Old),
-            ("l20170703,l20170704,l20170706,l20170705", Doubt),
-            ("l20170703,l20170703 (1),l20170703 (2)", Doubt),
-            ("full20170703,full20270704,full20170705", Doubt),
-            ("l20170703,l,l20170705", Doubt),
-            ("l1,l2,l3", Doubt),
+            ("l20170703,l20170704,l20170705", Change),
+            ("l201707,l201708,l201709", Change),
+            ("l20170703,l20170704_0900,l20170704_1500", Change),
+            ("l20170703,l20170704-9,l20170704-10", Change),
+            ("full20170703,full20170704,delta20170704,full20170705", Change),
+            ("full20170703,delta20170704,full20170705", Stale),
+            ("full20170703,delta,full20170705", Stale),
+            ("full1,delta1,full2", Stale),
+            ("delta1,full2,delta2", Stale),
+            ("full20170703,full20170704,delta20170706,full20170705", Ambiguous),
+            ("full20170703,delta20170704,full20170704", Stale),
+            ("l20170703,l20170704,l20170703 (1)", Stale),
+            ("l20170703,l20170704,l20170703_20170706", Stale),
+            ("l20170703,l20170705,l20170704", Stale),
+            ("l20170703,l20170704_更正,l20170704", Stale),
+            ("l20170705,l20170702,l20170703", Stale),
+            ("full20170703,full20170704,full20170706,full20170705", Stale),
+            ("l20170703,l20170704,l20170706,l20170705", Ambiguous),
+            ("l20170703,l20170703 (1),l20170703 (2)", Ambiguous),
+            ("full20170703,full20270704,full20170705", Ambiguous),
+            ("l20170703,l,l20170705", Ambiguous),
+            ("l1,l2,l3", Ambiguous),
             ("a,b,c", Same),
             // Each county has its own series.
             ("l_220102_20170703,l_220103_20170704,l_220102_20170705", Same),
             ("full_220102_20170703,full_220103_20170703,full_220102_20170704", Same),
             ("full_01_20170703,full_02_20170703,full_01_20170704", Same),
-            ("full_220102_20170703,full_220103_20170703,delta20170704,full_220102_20170705", Old),
-            ("full_220102_20170703,full_220102_20170704,full_220103_20170706,full_220102_20170705", News),
+            ("full_220102_20170703,full_220103_20170703,delta20170704,full_220102_20170705", Stale),
+            ("full_220102_20170703,full_220102_20170704,full_220103_20170706,full_220102_20170705", Change),
             ("20170703南关,20170704朝阳,20170705南关", Same),
-            ("20170703南关,20170704南关,20170706朝阳,20170705南关", News),
+            ("20170703南关,20170704南关,20170706朝阳,20170705南关", Change),
             ("l_01_20170703,l_03_20170703,l_02_20170704,l_01_20170704", Same),
-            ("l_01_20170703,l_01_20170704,l_02_20170706,l_01_20170705", News),
+            ("l_01_20170703,l_01_20170704,l_02_20170706,l_01_20170705", Change),
         ] {
             assert_eq!(case(names).verdict(), expected, "{names}");
         }
@@ -193,13 +193,13 @@ mod tests {
     #[test]
     fn new_date_makes_a_full_file_a_change_only_in_a_sole_series() {
         for (names, earlier, has_deltas, expected) in [
-            ("full201706,full201707", "full201705", false, News),
-            ("full201706,full201707", "full_old201705", false, News),
+            ("full201706,full201707", "full201705", false, Change),
+            ("full201706,full201707", "full_old201705", false, Change),
             ("full201706,full201707", "full201705", true, Same),
-            ("full20170703,delta20170704,full20170705", "full20170702", true, Old),
-            ("full20170703,delta20170704,full20170706,full20170705", "full20170702", true, Old),
-            ("full20170703,full20170704,delta20170704,full20170705", "full20170702", true, News),
-            ("full20170703,full20170704,delta20170706,full20170705", "full20170702", true, News),
+            ("full20170703,delta20170704,full20170705", "full20170702", true, Stale),
+            ("full20170703,delta20170704,full20170706,full20170705", "full20170702", true, Stale),
+            ("full20170703,full20170704,delta20170704,full20170705", "full20170702", true, Change),
+            ("full20170703,full20170704,delta20170706,full20170705", "full20170702", true, Change),
             ("full_220102_201706,full_220103_201706,full_220102_201707", "full_220102_201705", false, Same),
             ("full_220103_201706,full_220103_201707", "full_220102_201706", false, Same),
         ] {

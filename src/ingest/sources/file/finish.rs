@@ -15,20 +15,20 @@ impl FileSource {
         match state.stage {
             FileStage::Read => read.push(state),
             FileStage::Refused => self.quarantine(state).await?,
-            FileStage::Gone => self.seen.record_interrupted(&state).await.map_err(|error| database_error(&error))?,
+            FileStage::Gone => self.history.record_interrupted(&state).await.map_err(|error| database_error(&error))?,
             FileStage::Open | FileStage::Unconfirmed => {}
         }
         let (stamps, read): (Vec<FileStamp>, Vec<FilePosition>) = self.filter_still_present(read).await?.into_iter().unzip();
         if read.is_empty() {
             return Ok(());
         }
-        self.seen.warn_out_of_order(&read).await.map_err(|error| database_error(&error))?;
-        self.seen.add(&read).await.map_err(|error| database_error(&error))?;
+        self.history.warn_out_of_order(&read).await.map_err(|error| database_error(&error))?;
+        self.history.add(&read).await.map_err(|error| database_error(&error))?;
         let mut done = Vec::new();
         for (stamp, state) in stamps.into_iter().zip(read) {
             if !self.is_needed_by_others(&state.file, state.content()).await? {
                 self.record_unread_sheets(&state.file, &state.digest).await?;
-                done.push(FinishedFile { name: state.file, digest: state.digest, stamp, second: state.second });
+                done.push(FinishedFile { name: state.file, digest: state.digest, stamp, sidecar: state.second });
             }
         }
         self.move_to_subfolder(done, DONE).await
@@ -41,10 +41,10 @@ impl FileSource {
         let (folder, name) = (self.folder.clone(), file.clone());
         let text = serde_json::to_string_pretty(&faults).unwrap_or_default();
         blocking(self.folder.path(), STEP_TIMEOUT, move || folder.write_error_report(QUARANTINE, &name, &text)).await?;
-        self.move_to_subfolder(vec![FinishedFile { name: file, digest, stamp, second }], QUARANTINE).await?;
+        self.move_to_subfolder(vec![FinishedFile { name: file, digest, stamp, sidecar: second }], QUARANTINE).await?;
         // The file name is not logged, because it may be a person's name.
         let code = faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
-        tracing::warn!(system = %self.seen.system, object = %self.seen.object, %code, "a file was rejected and moved to `.quarantine/`");
+        tracing::warn!(system = %self.history.system, object = %self.history.object, %code, "a file was rejected and moved to `.quarantine/`");
         Ok(())
     }
 
@@ -73,7 +73,7 @@ impl FileSource {
     /// A fully read file is recognized by its content until it is recorded as read. After that, the same name and content
     /// count as a new delivery. A rejected file that was moved back by hand never matches, and is read again.
     async fn is_same_delivery(&mut self, state: &FilePosition) -> Result<bool, Error> {
-        let recorded = self.seen.repeat_count(&state.digest).await.map_err(|error| database_error(&error))?;
+        let recorded = self.history.repeat_count(&state.digest).await.map_err(|error| database_error(&error))?;
         if state.stage != FileStage::Read || recorded >= Some(state.turn) {
             return Ok(false);
         }
@@ -91,7 +91,7 @@ impl FileSource {
         let folder = self.folder.clone();
         let moved = blocking(self.folder.path(), STEP_TIMEOUT, move || folder.move_to_subfolder(&files, to)).await?;
         if to == DONE {
-            moved.into_iter().for_each(|moved| self.away.add(moved));
+            moved.into_iter().for_each(|moved| self.archive_watcher.add(moved));
         }
         Ok(())
     }

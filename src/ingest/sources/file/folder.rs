@@ -83,8 +83,8 @@ pub struct DropFolder {
     others: Option<Vec<String>>,
     settle: Duration,
     /// The extension of the sidecar files, if the format has them.
-    companion: Option<&'static str>,
-    looked: Arc<BTreeMap<String, ScannedFile>>,
+    sidecar_extension: Option<&'static str>,
+    scanned: Arc<BTreeMap<String, ScannedFile>>,
     /// Files whose metadata could not be read in the last scan. Clones share the set, because the clone used by a failed scan
     /// is discarded.
     failed: Arc<Mutex<BTreeSet<String>>>,
@@ -95,7 +95,7 @@ pub struct DropFolder {
 struct ScannedFile {
     stamp: FileStamp,
     /// The name and stamp of its sidecar file.
-    second: Option<(String, FileStamp)>,
+    sidecar: Option<(String, FileStamp)>,
     /// When the file was first seen in this state.
     since: Instant,
 }
@@ -103,12 +103,12 @@ struct ScannedFile {
 impl DropFolder {
     pub fn new(path: PathBuf, globs: Vec<String>, settle: Duration) -> Self {
         let (scanned, failed) = (Arc::default(), Arc::default());
-        Self { path, globs, others: None, settle, companion: None, looked: scanned, failed, scan_limit: SCAN_LIMIT }
+        Self { path, globs, others: None, settle, sidecar_extension: None, scanned, failed, scan_limit: SCAN_LIMIT }
     }
 
     /// Sets the extension of the sidecar file that accompanies each file.
     pub fn with_sidecar(mut self, extension: Option<&'static str>) -> Self {
-        self.companion = extension;
+        self.sidecar_extension = extension;
         self
     }
 
@@ -128,7 +128,7 @@ impl DropFolder {
     /// Returns how long a file from the last scan has been unchanged. Uses its mtime, or the observed time if the share's
     /// clock is ahead.
     pub(super) fn unchanged_for(&self, name: &str) -> Duration {
-        let Some(ScannedFile { stamp, since, .. }) = self.looked.get(name) else { return Duration::MAX };
+        let Some(ScannedFile { stamp, since, .. }) = self.scanned.get(name) else { return Duration::MAX };
         since.elapsed().max(stamp.age())
     }
 
@@ -147,7 +147,7 @@ impl DropFolder {
                 .map(|glob| format!("{}.{extension}", glob.rsplit_once('.').map_or(glob.as_str(), |(stem, _)| stem)))
                 .collect()
         };
-        [self.globs.clone(), self.companion.map(with).unwrap_or_default()].concat()
+        [self.globs.clone(), self.sidecar_extension.map(with).unwrap_or_default()].concat()
     }
 
     /// Makes this folder count the files that match neither its own globs nor `others`.
@@ -186,30 +186,30 @@ impl DropFolder {
 
     /// Returns whether a file and its sidecar are unchanged since the last scan.
     pub fn is_unchanged_since_scan(&self, name: &str, stamp: &FileStamp) -> bool {
-        self.looked.get(name).is_some_and(|scanned| {
+        self.scanned.get(name).is_some_and(|scanned| {
             let same =
                 |(sidecar, previous): &(String, FileStamp)| !self.stamp_if_there(sidecar).is_ok_and(|now| now != Some(*previous));
-            scanned.stamp == *stamp && scanned.second.as_ref().is_none_or(same)
+            scanned.stamp == *stamp && scanned.sidecar.as_ref().is_none_or(same)
         })
     }
 
     /// Returns the size and mtime of a file's sidecar at the last scan.
     pub fn scanned_sidecar(&self, name: &str) -> Option<SizeAndMtime> {
-        self.looked.get(name)?.second.as_ref().map(|(_, stamp)| stamp.written())
+        self.scanned.get(name)?.sidecar.as_ref().map(|(_, stamp)| stamp.written())
     }
 
     /// Returns an identifier made of the path and the last scanned stamp, without disk access. It distinguishes files that
     /// had the same name.
     pub fn file_identity(&self, name: &str) -> String {
-        let stamp = self.looked.get(name).map(|scanned| scanned.stamp.text()).unwrap_or_default();
+        let stamp = self.scanned.get(name).map(|scanned| scanned.stamp.text()).unwrap_or_default();
         format!("{}/{name}/{stamp}", self.path.display())
     }
 
     /// Returns the name of a file's sidecar, if it has one.
     pub fn sidecar_name(&self, name: &str) -> io::Result<Option<String>> {
-        match (self.companion, self.looked.get(name)) {
+        match (self.sidecar_extension, self.scanned.get(name)) {
             (None, _) => Ok(None),
-            (_, Some(scanned)) => Ok(scanned.second.as_ref().map(|(sidecar, _)| sidecar.clone())),
+            (_, Some(scanned)) => Ok(scanned.sidecar.as_ref().map(|(sidecar, _)| sidecar.clone())),
             (Some(extension), None) => find_sidecar(&self.path, name, extension),
         }
     }

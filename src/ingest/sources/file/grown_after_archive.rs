@@ -48,11 +48,11 @@ impl ArchiveWatcher {
             let is_grown = match fs::symlink_metadata(&moved.file) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 metadata => {
-                    metadata.is_ok_and(|now| written(&now) != moved.as_read || moved.second.as_ref().is_some_and(differs))
+                    metadata.is_ok_and(|now| written(&now) != moved.as_read || moved.sidecar.as_ref().is_some_and(differs))
                 }
             };
             // If a new file of the same name is waiting in the drop folder, it is read first.
-            if is_grown && archive.send_back(&moved.file.file_name().unwrap_or_default().to_string_lossy())? {
+            if is_grown && archive.move_back(&moved.file.file_name().unwrap_or_default().to_string_lossy())? {
                 restored += 1;
             } else {
                 watched.push((moved, since));
@@ -64,7 +64,7 @@ impl ArchiveWatcher {
 
     /// Registers a file that grew while no hub was running.
     pub fn add_grown(&mut self, file: PathBuf) {
-        self.add(MovedFile { file, as_read: SizeAndMtime::default(), second: None });
+        self.add(MovedFile { file, as_read: SizeAndMtime::default(), sidecar: None });
     }
 }
 
@@ -184,8 +184,12 @@ mod tests {
             let (dir, mut watcher) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
             let (folder, archive) = (tables(dir.path()), tables(dir.path()).child_folder(".done"));
             names.iter().for_each(|name| fs::write(dir.path().join(name), "x").unwrap());
-            let read =
-                FinishedFile { name: "a.dbf".into(), digest: String::new(), stamp: folder.stamp("a.dbf").unwrap(), second: None };
+            let read = FinishedFile {
+                name: "a.dbf".into(),
+                digest: String::new(),
+                stamp: folder.stamp("a.dbf").unwrap(),
+                sidecar: None,
+            };
             watcher.add(folder.move_to_subfolder(&[read], ".done").unwrap().remove(0));
             assert_eq!(watcher.restore_changed(&archive).unwrap(), 0);
             fs::write(archive.path().join(grown), "xx").unwrap();

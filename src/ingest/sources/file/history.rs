@@ -16,7 +16,7 @@ use model::clock;
 pub(super) struct DuplicateCheck {
     pub verdict: DuplicateVerdict,
     /// The repeat count under which the file is or would be read, 0 for the first delivery.
-    pub turn: u32,
+    pub repeat: u32,
 }
 
 fn intended_marker(digest: &str) -> String {
@@ -58,15 +58,15 @@ impl FileHistory {
     /// are not recorded yet.
     pub(super) async fn check_duplicate(&self, file: &str, digest: &str, before: &[String]) -> Result<DuplicateCheck, Error> {
         let Some(last) = self.previous_read(file, digest).await? else {
-            return Ok(DuplicateCheck { verdict: DuplicateVerdict::News, turn: 0 });
+            return Ok(DuplicateCheck { verdict: DuplicateVerdict::Change, repeat: 0 });
         };
         let is_replacing = self.last_of_name(file).await?.is_some_and(|other| content_of(&other) != content_of(digest));
         let case = DuplicateCase { is_replacing, ..self.build_case(file, digest, &last, before).await? };
-        let repeat = if case.is_renamed { 0 } else { last.turns.saturating_add(1) };
+        let repeat = if case.is_renamed { 0 } else { last.repeats.saturating_add(1) };
         let verdict = case.verdict();
         let is_intended =
-            verdict == DuplicateVerdict::Doubt && self.repeat_count(&intended_marker(digest)).await? >= Some(repeat);
-        Ok(DuplicateCheck { verdict: if is_intended { DuplicateVerdict::News } else { verdict }, turn: repeat })
+            verdict == DuplicateVerdict::Ambiguous && self.repeat_count(&intended_marker(digest)).await? >= Some(repeat);
+        Ok(DuplicateCheck { verdict: if is_intended { DuplicateVerdict::Change } else { verdict }, repeat })
     }
 
     /// Collects the facts for duplicate detection: the file, the `last` read of its content, and the files read before and
@@ -127,7 +127,9 @@ impl FileHistory {
     /// applies to one delivery.
     pub(super) async fn mark_as_intended(&self, file: &str, state: &FilePosition) -> Result<(), Error> {
         let digest = self.digest(file, state.content()).await?;
-        let DuplicateCheck { verdict: DuplicateVerdict::Doubt, turn } = self.check_duplicate(file, &digest, &[]).await? else {
+        let DuplicateCheck { verdict: DuplicateVerdict::Ambiguous, repeat: turn } =
+            self.check_duplicate(file, &digest, &[]).await?
+        else {
             return Ok(());
         };
         self.add(&[FilePosition { file: String::new(), digest: intended_marker(&digest), turn, ..state.clone() }]).await

@@ -18,7 +18,7 @@ use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 use tokio::{task::JoinError, time::error::Elapsed};
 
 use super::{Error, Position, UNREACHABLE};
-use crate::load::Loads;
+use crate::load::LoadConfig;
 use errors::{Code, Fault};
 use formats::{Format, RowReader, resource_exhaustion, sidecar::DiskErrorTracker};
 
@@ -38,10 +38,10 @@ mod next_file;
 mod out_of_order;
 pub mod probe;
 mod reader;
-pub mod remote;
 mod reread;
 mod retries;
 mod setup;
+pub mod sftp;
 pub mod sheets;
 mod state;
 pub mod threads;
@@ -58,8 +58,8 @@ use backlog::SiblingObjects;
 use budget::Reservation;
 use folder::{DropFolder, FileStamp};
 use grown_after_archive::ArchiveWatcher;
-use remote::SftpFetcher;
 use retries::FileRetries;
+use sftp::SftpFetcher;
 use state::{FileHistory, FilePosition};
 use truncated::UploadWaits;
 
@@ -82,15 +82,15 @@ const THREADS: usize = 4;
 /// The source that reads one object's files from a drop folder.
 struct FileSource {
     folder: DropFolder,
-    seen: FileHistory,
+    history: FileHistory,
     /// The file histories and globs of the system's other objects. A workbook with several sheets is read by several objects.
     others: Vec<(FileHistory, Vec<String>)>,
-    kin: SiblingObjects,
+    siblings: SiblingObjects,
     workbooks: Vec<sheets::WorkbookSelection>,
     format: Arc<dyn Format>,
     /// The options from which a child process builds the same decoder.
     options: toml::Table,
-    loads: Option<Loads>,
+    loads: Option<LoadConfig>,
     remote: Option<SftpFetcher>,
     open: Option<OpenFile>,
     /// The memory for the file that is open, or whose last batch is not stored yet.
@@ -100,18 +100,18 @@ struct FileSource {
     attempt: Option<Attempt>,
     /// Files that were ready at the last scan and have not been started.
     waiting: VecDeque<String>,
-    tries: FileRetries,
+    retries: FileRetries,
     /// The position returned with the last batch.
-    told: Position,
+    last_position: Position,
     /// Whether the next batch is limited to one file. Set after a failed batch, to isolate the bad file.
-    alone: bool,
+    single_file: bool,
     /// Whether a file was skipped because the hub has no permission to read it.
-    is_shut_out: bool,
+    has_denied_file: bool,
     /// Whether a file was skipped because a process kept it open for writing for the whole quiet period.
     has_stalled_writer: bool,
     /// The number of unmatched files last reported.
-    strays: usize,
-    away: ArchiveWatcher,
+    unmatched_files: usize,
+    archive_watcher: ArchiveWatcher,
     /// The time spent waiting for files that look truncated.
     waits: UploadWaits,
 }
@@ -126,7 +126,7 @@ struct OpenFile {
 
 enum NextFile {
     Nothing,
-    Refused(FilePosition),
+    Rejected(FilePosition),
     Open(OpenFile),
 }
 

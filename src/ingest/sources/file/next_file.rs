@@ -29,7 +29,7 @@ impl FileSource {
             let ready = self.ready_names().await?;
             // A file that always fails keeps the folder from becoming empty, and must not block the SFTP fetch.
             if let Some(remote) = &self.remote
-                && self.tries.have_failed(&ready)
+                && self.retries.have_failed(&ready)
             {
                 // A failing server must not block this file's retry either. Its error is reported once the folder is empty.
                 let _ = remote.fetch().await;
@@ -49,7 +49,7 @@ impl FileSource {
     /// same content as one in `batch`, which is not recorded yet.
     pub(super) async fn next_waiting(&mut self, batch: &[FilePosition]) -> Result<Option<NextFile>, Error> {
         while let Some(name) = self.waiting.pop_front() {
-            self.tries.taken = batch.is_empty().then(|| name.clone());
+            self.retries.current = batch.is_empty().then(|| name.clone());
             if !self.wait_if_truncated(&name).await? {
                 self.waiting.push_front(name);
                 return Ok(Some(NextFile::Nothing));
@@ -68,12 +68,12 @@ impl FileSource {
                 blocking_on_file(self.folder.path(), self.folder.file_identity(&name), VERIFY_TIMEOUT, identify).await?
             else {
                 // A file without read permission does not block the others.
-                self.is_shut_out = true;
+                self.has_denied_file = true;
                 continue;
             };
             // A file that has changed must settle again.
             let Some((stamp, content)) = found else { continue };
-            let digest = self.seen.digest(&name, &content).await.map_err(|error| database_error(&error))?;
+            let digest = self.history.digest(&name, &content).await.map_err(|error| database_error(&error))?;
             if batch.iter().any(|state| state.digest == digest) {
                 self.waiting.push_front(name);
                 return Ok(None);
@@ -94,7 +94,7 @@ impl FileSource {
                     return Ok(Some(NextFile::Nothing));
                 }
                 NextFile::Nothing => {}
-                NextFile::Refused(_) if !batch.is_empty() => {
+                NextFile::Rejected(_) if !batch.is_empty() => {
                     // A rejected file is reported in a batch of its own.
                     self.waiting.push_front(name);
                     return Ok(None);
@@ -108,20 +108,20 @@ impl FileSource {
     /// Opens a file that is a change, rejects an ambiguous one, and archives a duplicate.
     async fn open_or_skip(&mut self, state: FilePosition, stamp: FileStamp, batch: &[FilePosition]) -> Result<NextFile, Error> {
         let before: Vec<String> = batch.iter().map(|read| read.file.clone()).collect();
-        let DuplicateCheck { verdict, turn } =
-            self.seen.check_duplicate(&state.file, &state.digest, &before).await.map_err(|error| database_error(&error))?;
-        if verdict != DuplicateVerdict::News && self.is_needed_by_others(&state.file, state.content()).await? {
+        let DuplicateCheck { verdict, repeat: turn } =
+            self.history.check_duplicate(&state.file, &state.digest, &before).await.map_err(|error| database_error(&error))?;
+        if verdict != DuplicateVerdict::Change && self.is_needed_by_others(&state.file, state.content()).await? {
             return Ok(NextFile::Nothing);
         }
-        if matches!(verdict, DuplicateVerdict::Same | DuplicateVerdict::Old) {
+        if matches!(verdict, DuplicateVerdict::Same | DuplicateVerdict::Stale) {
             self.archive_duplicate(&state, stamp, verdict).await?;
             return Ok(NextFile::Nothing);
         }
-        let turn = turn.max(self.seen.first_unused_repeat(&state.digest).await.map_err(|error| database_error(&error))?);
-        if verdict == DuplicateVerdict::Doubt {
+        let turn = turn.max(self.history.first_unused_repeat(&state.digest).await.map_err(|error| database_error(&error))?);
+        if verdict == DuplicateVerdict::Ambiguous {
             // Use the repeat count that it would be read with, so that reading it later closes its dead letter.
-            let faults = vec![duplicate_content::ambiguous_duplicate_error(self.seen.system.as_str())];
-            return Ok(NextFile::Refused(FilePosition { turn, stage: FileStage::Refused, faults, ..state }));
+            let faults = vec![duplicate_content::ambiguous_duplicate_error(self.history.system.as_str())];
+            return Ok(NextFile::Rejected(FilePosition { turn, stage: FileStage::Refused, faults, ..state }));
         }
         self.verify(FilePosition { turn, ..state }, stamp).await
     }
@@ -133,22 +133,22 @@ impl FileSource {
         stamp: FileStamp,
         verdict: DuplicateVerdict,
     ) -> Result<(), Error> {
-        tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &state.digest[..16], "archiving a duplicate file");
+        tracing::info!(system = %self.history.system, object = %self.history.object, digest = &state.digest[..16], "archiving a duplicate file");
         if verdict == DuplicateVerdict::Same {
             let readers = self.histories_for(&state.file);
             for history in readers {
                 history.record_repeat(&state.file, state.content()).await.map_err(|error| database_error(&error))?;
             }
         }
-        let file = FinishedFile { name: state.file.clone(), digest: state.digest.clone(), stamp, second: state.second };
+        let file = FinishedFile { name: state.file.clone(), digest: state.digest.clone(), stamp, sidecar: state.second };
         self.move_to_subfolder(vec![file], DONE).await?;
-        self.seen.count_duplicate(state.content()).await.map_err(|error| database_error(&error))
+        self.history.count_duplicate(state.content()).await.map_err(|error| database_error(&error))
     }
 
     /// Returns the file histories of this object and of the other objects that read the file.
     pub(super) fn histories_for(&self, name: &str) -> Vec<FileHistory> {
         let others = self.others.iter().filter(|(_, globs)| globs.iter().any(|glob| glob::matches(glob, name)));
-        std::iter::once(&self.seen).chain(others.map(|(history, _)| history)).cloned().collect()
+        std::iter::once(&self.history).chain(others.map(|(history, _)| history)).cloned().collect()
     }
 
     /// Returns whether another object of the system still has to read the file.
@@ -170,7 +170,7 @@ impl FileSource {
                 pending.retain(|file| compare_counters(file, name).then(file.as_str().cmp(name)).is_lt() && reads(file.as_str()));
             }
             let check = history.check_duplicate(name, &digest, &pending).await.map_err(|error| database_error(&error))?;
-            if check.verdict == DuplicateVerdict::News {
+            if check.verdict == DuplicateVerdict::Change {
                 return Ok(true);
             }
         }
@@ -179,20 +179,20 @@ impl FileSource {
 
     /// Moves files that grew after they were archived back to the drop folder, to be read again.
     async fn restore_grown_files(&mut self) -> Result<(), Error> {
-        if !self.away.begun {
+        if !self.archive_watcher.begun {
             self.find_grown().await?;
-            self.away.begun = true;
+            self.archive_watcher.begun = true;
         }
         // Work on a copy, so that the files are still watched if this check fails.
-        let (archive, mut watcher) = (self.folder.child_folder(DONE), self.away.clone());
+        let (archive, mut watcher) = (self.folder.child_folder(DONE), self.archive_watcher.clone());
         let (watcher, restored) = blocking(self.folder.path(), STEP_TIMEOUT, move || {
             let restored = watcher.restore_changed(&archive)?;
             Ok((watcher, restored))
         })
         .await?;
-        self.away = watcher;
+        self.archive_watcher = watcher;
         if restored > 0 {
-            tracing::warn!(system = %self.seen.system, object = %self.seen.object, files = restored, "files grew after they were read and will be read again: raise `settle`");
+            tracing::warn!(system = %self.history.system, object = %self.history.object, files = restored, "files grew after they were read and will be read again: raise `settle`");
         }
         Ok(())
     }
@@ -211,8 +211,8 @@ impl FileSource {
             let identify = move || resource_exhaustion::ok_unless_exhausted(reader::stamp_and_digest(&folder, &file));
             let found = blocking_on_file(self.folder.path(), archive.file_identity(&name), VERIFY_TIMEOUT, identify).await?;
             let Some((_, digest)) = found else { continue };
-            match self.seen.repeat_count(&digest).await.map_err(|error| database_error(&error))? {
-                None => self.away.add_grown(archive.path().join(name)),
+            match self.history.repeat_count(&digest).await.map_err(|error| database_error(&error))? {
+                None => self.archive_watcher.add_grown(archive.path().join(name)),
                 Some(_) => {
                     let folder = archive.clone();
                     drop(
@@ -235,11 +235,11 @@ impl FileSource {
             })
             .await?;
             self.folder = folder;
-            if scan.strays > std::mem::replace(&mut self.strays, scan.strays) {
-                tracing::warn!(system = %self.seen.system, files = scan.strays, "files in the drop folder match no object");
+            if scan.unmatched > std::mem::replace(&mut self.unmatched_files, scan.unmatched) {
+                tracing::warn!(system = %self.history.system, files = scan.unmatched, "files in the drop folder match no object");
             }
             if !scan.open.is_empty() {
-                let (system, object, files) = (&self.seen.system, &self.seen.object, scan.open.len());
+                let (system, object, files) = (&self.history.system, &self.history.object, scan.open.len());
                 tracing::info!(%system, %object, files, "files are still open for writing and are left for a later poll");
             }
             let quiet = quiet_period(self.folder.settle());

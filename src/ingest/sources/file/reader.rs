@@ -41,7 +41,7 @@ pub(super) fn verify(folder: &DropFolder, format: &dyn Format, state: FilePositi
         Ok((records, rows)) => Ok(NextFile::Open(OpenFile { state: FilePosition { records, ..state }, stamp, rows, disk })),
         Err(faults) => {
             resource_exhaustion::fail_if_exhausted(&faults)?;
-            Ok(NextFile::Refused(FilePosition { stage: FileStage::Refused, faults, ..state }))
+            Ok(NextFile::Rejected(FilePosition { stage: FileStage::Refused, faults, ..state }))
         }
     }
 }
@@ -114,7 +114,7 @@ pub fn fill(
             }
             None => {
                 open.state.stage = FileStage::Read;
-                batch.passed_over += open.rows.passed_over();
+                batch.skipped_rows += open.rows.passed_over();
                 batch.seem_renamed += u64::from(open.rows.seems_renamed());
                 batch.next = open.state.position();
                 return Ok((batch, None));
@@ -200,9 +200,9 @@ mod tests {
     }
 
     /// A format that opens, and reports resource exhaustion at its first row.
-    struct Late;
+    struct ExhaustedAtFirstRow;
 
-    impl Format for Late {
+    impl Format for ExhaustedAtFirstRow {
         fn verify(&self, _: &mut dyn Input) -> Result<u64, Vec<Fault>> {
             Ok(1)
         }
@@ -212,27 +212,27 @@ mod tests {
         }
     }
 
-    impl RowReader for Late {
+    impl RowReader for ExhaustedAtFirstRow {
         fn next(&mut self) -> Option<Result<formats::DecodedRow, formats::BadRow>> {
             Some(Err(formats::BadRow::new(1, vec![resource_exhaustion::exhaustion_error()], &[])))
         }
     }
 
     /// A format that treats a failed read as the end of the file.
-    struct Ends;
-    struct Ending(Box<dyn Input>);
+    struct SwallowsErrors;
+    struct SwallowingReader(Box<dyn Input>);
 
-    impl Format for Ends {
+    impl Format for SwallowsErrors {
         fn verify(&self, _: &mut dyn Input) -> Result<u64, Vec<Fault>> {
             Ok(1)
         }
 
         fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
-            Ok(Box::new(Ending(input)))
+            Ok(Box::new(SwallowingReader(input)))
         }
     }
 
-    impl RowReader for Ending {
+    impl RowReader for SwallowingReader {
         fn next(&mut self) -> Option<Result<formats::DecodedRow, formats::BadRow>> {
             assert!(io::copy(&mut self.0, &mut io::sink()).is_err());
             None
@@ -250,7 +250,7 @@ mod tests {
         let state = FilePosition::at_start("mem".into(), String::new(), &stamp);
         let format = formats::open("ndjson", &toml::Table::new()).unwrap();
         assert!(verify(&folder, &*format, state.clone(), stamp).is_err());
-        let Ok(NextFile::Open(open)) = verify(&folder, &Ends, state, stamp) else { panic!("nothing was read yet") };
+        let Ok(NextFile::Open(open)) = verify(&folder, &SwallowsErrors, state, stamp) else { panic!("nothing was read yet") };
         assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
     }
 
@@ -282,17 +282,22 @@ mod tests {
         let error = verify(&folder, &too_many, state.clone(), stamp).err().unwrap();
         assert_eq!(resource_exhaustion::as_exhaustion_error(&error).unwrap().code, resource_exhaustion::RESOURCES_EXHAUSTED);
         assert!(resource_exhaustion::ok_unless_exhausted(resume(&folder, &too_many, state.clone())).is_err());
-        let open = resume(&folder, &Late, state.clone()).unwrap();
+        let open = resume(&folder, &ExhaustedAtFirstRow, state.clone()).unwrap();
         assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
         assert!(
-            resource_exhaustion::ok_unless_exhausted(resume(&folder, &Late, FilePosition { row: 1, ..state.clone() })).is_err()
+            resource_exhaustion::ok_unless_exhausted(resume(
+                &folder,
+                &ExhaustedAtFirstRow,
+                FilePosition { row: 1, ..state.clone() }
+            ))
+            .is_err()
         );
         let try_again = Failing(11);
         assert!(
-            matches!(verify(&folder, &try_again, state.clone(), stamp), Ok(NextFile::Refused(_))),
+            matches!(verify(&folder, &try_again, state.clone(), stamp), Ok(NextFile::Rejected(_))),
             "EAGAIN must not block other files"
         );
-        assert!(matches!(verify(&folder, &denied, state.clone(), stamp), Ok(NextFile::Refused(_))));
+        assert!(matches!(verify(&folder, &denied, state.clone(), stamp), Ok(NextFile::Rejected(_))));
         assert!(matches!(resource_exhaustion::ok_unless_exhausted(resume(&folder, &denied, state)), Ok(None)));
     }
 }

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     DONE, DropFolder, Error, FOLDER, FileSource, NextFile, Position, QUARANTINE, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking,
     blocking_on_file, database_error, reader,
-    remote::SftpFetcher,
     retries::is_folder_error,
+    sftp::SftpFetcher,
     state::{FilePosition, FileStage},
 };
 use crate::{Batch, Source};
@@ -52,26 +52,26 @@ pub struct FileRereader {
     files: FileSource,
     inbox: PathBuf,
     settle: Duration,
-    asked: crate::RereadScope,
+    scope: crate::RereadScope,
     /// The files still to be read, in reverse order.
-    left: Option<Vec<ArchivedFile>>,
+    remaining: Option<Vec<ArchivedFile>>,
     /// The latest read time (Unix milliseconds) of the system's files that are not part of this reread: those of other
     /// objects, those not requested, and those removed.
-    beside: i64,
+    latest_excluded_at: i64,
     /// The file that the last read was working on, or `None` if the drop folder itself failed.
-    taken: Option<ArchivedFile>,
+    current: Option<ArchivedFile>,
 }
 
 impl FileRereader {
     pub fn new(mut files: FileSource, scope: &crate::RereadScope) -> Self {
-        files.attempts_in.take_if(|_| scope.look);
+        files.attempts_in.take_if(|_| scope.dry_run);
         let (inbox, settle) = (files.folder.path().to_owned(), files.folder.settle());
-        Self { files, inbox, settle, asked: scope.clone(), left: None, beside: 0, taken: None }
+        Self { files, inbox, settle, scope: scope.clone(), remaining: None, latest_excluded_at: 0, current: None }
     }
 
     /// Returns the next file after `cursor`.
     fn next(&mut self, cursor: &RereadCursor) -> Option<ArchivedFile> {
-        let remaining = self.left.as_mut()?;
+        let remaining = self.remaining.as_mut()?;
         let is_done = |entry: &ArchivedFile| cursor.file.as_ref().is_some_and(|done| entry <= done);
         while remaining.last().is_some_and(is_done) {
             remaining.pop();
@@ -82,9 +82,9 @@ impl FileRereader {
 
     /// Downloads the files that are still on the SFTP server but no longer in the archive.
     async fn fetch(&mut self) -> Result<(), Error> {
-        let Some(remote) = self.files.remote.as_ref().filter(|_| !self.asked.look) else { return Ok(()) };
-        let globs = self.asked.file.clone().map_or_else(|| remote.globs.clone(), |file| vec![file]);
-        let missing = SftpFetcher { inbox: self.inbox.join(DONE), globs, again: true, ..remote.clone() };
+        let Some(remote) = self.files.remote.as_ref().filter(|_| !self.scope.dry_run) else { return Ok(()) };
+        let globs = self.scope.file.clone().map_or_else(|| remote.globs.clone(), |file| vec![file]);
+        let missing = SftpFetcher { inbox: self.inbox.join(DONE), globs, is_reread: true, ..remote.clone() };
         let archive = missing.inbox.clone();
         blocking(&self.inbox, STEP_TIMEOUT, move || permissions::reject_foreign_symlink(&archive)).await?;
         missing.fetch().await.map(drop)
@@ -92,7 +92,7 @@ impl FileRereader {
 
     /// Lists all archived and quarantined files, unordered, together with their read times from the database.
     async fn list_stored_files(&mut self) -> Result<(Vec<ArchivedFile>, ReadTimes), Error> {
-        let history = &self.files.seen;
+        let history = &self.files.history;
         let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
         let rows = history.store.read(sql, &[history.system.as_str().into(), history.object.as_str().into()]).await;
         let read_times = ReadTimes::from_rows(&rows.map_err(|error| database_error(&error))?);
@@ -114,7 +114,7 @@ impl FileRereader {
                 Box::pin(self.date_by_content(entry, &read_times)).await?;
             }
         }
-        let scope = &self.asked;
+        let scope = &self.scope;
         entries.retain(|entry| {
             let named = scope.file.as_ref().is_none_or(|file| matches(file, &entry.original_name()));
             named && scope.since.is_none_or(|since| entry.at >= since)
@@ -131,13 +131,13 @@ impl FileRereader {
         let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, move || reader::stamp_and_digest(&folder, &name)).await;
         // An unreadable file is reported later, when the reread reaches it.
         let Ok((_, content)) = found else { return Ok(()) };
-        let digest = self.files.seen.digest(&entry.name, &content).await.map_err(|error| database_error(&error))?;
+        let digest = self.files.history.digest(&entry.name, &content).await.map_err(|error| database_error(&error))?;
         entry.at = entry.at.max(read_times.time_by_digest(&digest).unwrap_or_default());
         Ok(())
     }
 
     async fn latest_excluded_read(&mut self, entries: &[ArchivedFile]) -> Result<i64, Error> {
-        let history = &self.files.seen;
+        let history = &self.files.history;
         let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
         let rows = history.store.read(sql, &[history.system.as_str().into()]).await.map_err(|error| database_error(&error))?;
         let listed: HashSet<String> = entries.iter().map(ArchivedFile::original_name).collect();
@@ -148,14 +148,14 @@ impl FileRereader {
     /// Reads a batch from the open file, or else from the next file.
     async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut cursor: RereadCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
-        if self.left.is_none() {
+        if self.remaining.is_none() {
             self.fetch().await?;
             let entries = self.list().await?;
-            self.beside = self.latest_excluded_read(&entries).await?;
-            self.left = Some(entries);
+            self.latest_excluded_at = self.latest_excluded_read(&entries).await?;
+            self.remaining = Some(entries);
         }
         if let (Some(entry), Some(state)) = (cursor.file.clone(), cursor.state.take()) {
-            self.taken = Some(entry.clone());
+            self.current = Some(entry.clone());
             if self.files.open.is_none() {
                 self.switch_folder(&entry);
             }
@@ -163,12 +163,12 @@ impl FileRereader {
             return self.adjust_batch(entry, batch).await;
         }
         while let Some(entry) = self.next(&cursor) {
-            self.taken = Some(entry.clone());
+            self.current = Some(entry.clone());
             let Some(picked) = self.start_file(&entry, true).await? else { return self.wait_for_name(entry, cursor) };
             cursor.file = Some(entry.clone());
             let batch = match picked {
                 NextFile::Nothing => continue,
-                NextFile::Refused(state) => reader::rejected_file_batch(&self.files.seen.object, state),
+                NextFile::Rejected(state) => reader::rejected_file_batch(&self.files.history.object, state),
                 NextFile::Open(open) => self.files.fill_batch(open, Batch::default(), max).await?,
             };
             return self.adjust_batch(entry, batch).await;
@@ -184,7 +184,7 @@ impl FileRereader {
     /// After the deadline the file is skipped and reported, so that a file stuck in the drop folder cannot block this and all
     /// later rereads.
     fn wait_for_name(&mut self, entry: ArchivedFile, cursor: RereadCursor) -> Result<Batch, Error> {
-        self.taken = None;
+        self.current = None;
         let now = clock::millis();
         match cursor.waits.filter(|(waiting, _)| *waiting == entry) {
             None => {
@@ -194,7 +194,7 @@ impl FileRereader {
                 Ok(Batch { next: cursor.position(), more: true, ..Batch::default() })
             }
             Some((_, until)) if now < until => {
-                Err(Error::AwaitsTurn(Fault::new(FOLDER, "a file with the same name is waiting in the drop folder")))
+                Err(Error::AwaitsPoll(Fault::new(FOLDER, "a file with the same name is waiting in the drop folder")))
             }
             Some(_) => Ok(skipped_file_batch(entry)),
         }
@@ -221,7 +221,7 @@ impl FileRereader {
         }
         if let Some(load) = &mut batch.load {
             // An old full file must not delete records that it lacks today.
-            (load.was, load.dated, load.ended) = (load.full.take(), None, false);
+            (load.original_id, load.dated, load.ended) = (load.full.take(), None, false);
         }
         let state = FilePosition::decode(&batch.next);
         if let Some(state) = &state {
@@ -229,9 +229,9 @@ impl FileRereader {
         }
         // A duplicate file gets the read time of its original.
         let digest = state.as_ref().map_or("", |state| state.digest.as_str());
-        let record = self.files.seen.find_record(digest).await.map_err(|error| database_error(&error))?;
+        let record = self.files.history.find_record(digest).await.map_err(|error| database_error(&error))?;
         let at = record.map_or(entry.at, |record| record.at);
-        batch.first_read = Some(crate::FirstRead { at, is_overtaken: self.beside >= entry.at });
+        batch.first_read = Some(crate::FirstRead { at, is_superseded: self.latest_excluded_at >= entry.at });
         if state.as_ref().is_some_and(|state| state.stage == FileStage::Gone) {
             batch.bad.clear();
         }
@@ -245,7 +245,7 @@ impl FileRereader {
 fn skipped_file_batch(entry: ArchivedFile) -> Batch {
     let unread = Some(entry.original_name());
     Batch {
-        unread,
+        skipped_file: unread,
         next: RereadCursor { file: Some(entry), ..RereadCursor::default() }.position(),
         more: true,
         ..Batch::default()
@@ -259,9 +259,9 @@ impl Source for FileRereader {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut failed = None;
         loop {
-            self.taken = None;
+            self.current = None;
             let read = Box::pin(self.read_file(position, max)).await;
-            let Some(entry) = self.taken.take().filter(|_| read.as_ref().is_err_and(is_folder_error)) else { return read };
+            let Some(entry) = self.current.take().filter(|_| read.as_ref().is_err_and(is_folder_error)) else { return read };
             self.files.open = None;
             let folder = self.switch_folder(&entry);
             blocking(&self.inbox, STEP_TIMEOUT, move || folder.matching_names()).await?;
@@ -289,13 +289,13 @@ impl Source for FileRereader {
         entries.retain(|entry| entry.folder == DONE && read_times.time_by_name(&entry.name).is_none());
         entries.sort();
         for entry in entries {
-            self.taken = Some(entry.clone());
+            self.current = Some(entry.clone());
             match Box::pin(self.start_file(&entry, false)).await {
                 Ok(Some(_)) => {}
                 // Later files must not overtake this one. The reread moves them back in order.
                 Ok(None) => break,
                 // A broken file is reported later by the reread.
-                Err(error) if self.taken.is_some() && is_folder_error(&error) => {}
+                Err(error) if self.current.is_some() && is_folder_error(&error) => {}
                 Err(error) => return Err(error),
             }
         }

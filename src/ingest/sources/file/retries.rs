@@ -12,9 +12,9 @@ use super::{Error, FOLDER, FileSource, STEP_TIMEOUT, blocking};
 pub(super) struct FileRetries {
     /// The file that the current read started with. It is not set for a file appended to a batch, so that the earlier files
     /// are not skipped with it.
-    pub taken: Option<String>,
+    pub current: Option<String>,
     /// Whether this read failed on a file that is now skipped, with no files waiting after it.
-    pub all_passed: bool,
+    pub all_skipped: bool,
     failed: BTreeSet<String>,
 }
 
@@ -22,7 +22,7 @@ impl FileRetries {
     /// Records a failure of the current file. Returns whether later files may continue without it, which is the case from its
     /// second disk error.
     pub fn should_skip(&mut self, error: &Error) -> bool {
-        self.taken.take().is_some_and(|file| is_folder_error(error) && !self.failed.insert(file))
+        self.current.take().is_some_and(|file| is_folder_error(error) && !self.failed.insert(file))
     }
 
     /// Clears a file's failure after it has yielded rows.
@@ -52,7 +52,7 @@ impl FileSource {
         if found.as_ref().is_err_and(is_folder_error) {
             let folder = self.folder.clone();
             blocking(self.folder.path(), STEP_TIMEOUT, move || folder.matching_names()).await?;
-            if !self.tries.failed.insert(file.to_owned()) {
+            if !self.retries.failed.insert(file.to_owned()) {
                 return Ok(None);
             }
         }
@@ -78,7 +78,7 @@ mod tests {
             (Some("b"), FOLDER, false),
             (Some("a"), FOLDER, true),
         ] {
-            retries.taken = file.map(str::to_owned);
+            retries.current = file.map(str::to_owned);
             assert_eq!(retries.should_skip(&Error::Unreachable(Fault::new(code, "it failed"))), is_skipped, "{file:?} {code}");
         }
         retries.retain_waiting(&["b".to_owned()]);

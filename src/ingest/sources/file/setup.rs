@@ -9,14 +9,15 @@ use super::{
     backlog::SiblingObjects,
     folder::DropFolder,
     grown_after_archive::ArchiveWatcher,
-    remote::{Options, SftpFetcher, SftpTarget},
-    reread, sheets,
+    reread,
+    sftp::{Options, SftpFetcher, SftpTarget},
+    sheets,
     state::FileHistory,
     truncated::UploadWaits,
 };
 use crate::{
     COUNTED_FROM, NAME_COUNTS, ObjectOptions, Position, RereadScope, Source, SourceContext, Sources, build_per_object,
-    load::Loads, source_options,
+    load::LoadConfig, source_options,
 };
 use errors::Fault;
 use formats::{
@@ -45,7 +46,7 @@ pub fn open(
     for (_, source) in &mut made {
         if let Some(remote) = &mut source.remote {
             remote.may_be_cut.clone_from(&may_be_cut);
-            source.kin.add_to_fetch(remote);
+            source.siblings.add_to_fetch(remote);
         }
     }
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
@@ -92,7 +93,7 @@ fn build_sources(
         let mut table = object.source_specific();
         table.insert("key".to_owned(), object.key.clone().into());
         add_sibling_row_paths(&mut table, objects.iter().map(|other| &other.options));
-        let loads = Loads::take(&object.name, &mut table);
+        let loads = LoadConfig::take(&object.name, &mut table);
         let (loads, FileSelection { globs, format }) = match (loads, parse_file_options(&table)) {
             (Ok(loads), Ok(files)) => (loads, files),
             (loads, files) => return Err([loads.err(), files.err()].into_iter().flatten().flatten().collect()),
@@ -100,7 +101,7 @@ fn build_sources(
         let (inbox, settle) = (context.inbox.join(system.as_str()), Duration::from_millis(settle));
         let folder = DropFolder::new(inbox.clone(), globs, settle).with_sidecar(format.companion());
         let remote = target.clone().map(|target| SftpFetcher {
-            place: target,
+            target,
             store: context.store.clone(),
             system: system.clone(),
             inbox,
@@ -109,8 +110,8 @@ fn build_sources(
             settle,
             may_be_cut: if format.may_be_cut() { folder.all_globs() } else { Vec::new() },
             stop: CancellationToken::new(),
-            again: false,
-            left: Arc::default(),
+            is_reread: false,
+            pending_removals: Arc::default(),
         });
         let file_history = history(system, object, &table, context);
         Ok(FileSource {
@@ -119,22 +120,22 @@ fn build_sources(
             reservation: None,
             options: table,
             folder,
-            seen: file_history,
+            history: file_history,
             others: Vec::new(),
-            kin: SiblingObjects::default(),
+            siblings: SiblingObjects::default(),
             format,
             loads,
             remote,
             workbooks: Vec::new(),
             open: None,
             waiting: VecDeque::new(),
-            tries: FileRetries::default(),
-            told: Position::default(),
-            alone: false,
-            is_shut_out: false,
+            retries: FileRetries::default(),
+            last_position: Position::default(),
+            single_file: false,
+            has_denied_file: false,
             has_stalled_writer: false,
-            strays: 0,
-            away: ArchiveWatcher::default(),
+            unmatched_files: 0,
+            archive_watcher: ArchiveWatcher::default(),
             waits: UploadWaits::default(),
         })
     })?;
@@ -164,16 +165,16 @@ pub fn add_sibling_row_paths<'a>(table: &mut toml::Table, all: impl Iterator<Ite
 
 /// Gives each source the globs, file history and load rules of the system's other objects, which share its folder.
 fn link_siblings(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
-    let loaded: Vec<(String, Loads, DropFolder)> =
+    let loaded: Vec<(String, LoadConfig, DropFolder)> =
         made.iter().filter_map(|(name, source)| Some((name.clone(), source.loads.clone()?, source.folder.clone()))).collect();
     for (name, source) in &mut *made {
         let keys = source.loads.as_ref().map(|loads| &loads.keys);
         let sharing = loaded.iter().filter(|(_, loads, _)| Some(&loads.keys) == keys);
-        source.kin.objects = sharing.clone().filter(|(other, ..)| *other != *name).cloned().collect();
-        source.seen.loads = sharing.map(|(object, loads, _)| (object.clone(), loads.clone())).collect();
+        source.siblings.objects = sharing.clone().filter(|(other, ..)| *other != *name).cloned().collect();
+        source.history.loads = sharing.map(|(object, loads, _)| (object.clone(), loads.clone())).collect();
     }
     let all: Vec<(FileHistory, Vec<String>)> =
-        made.iter().map(|(_, source)| (source.seen.clone(), source.folder.globs().to_vec())).collect();
+        made.iter().map(|(_, source)| (source.history.clone(), source.folder.globs().to_vec())).collect();
     let workbooks: Vec<sheets::WorkbookSelection> = objects
         .iter()
         .zip(&all)

@@ -26,7 +26,7 @@ impl FileSource {
         if objects.is_empty() {
             return Ok(());
         }
-        let prefix = format!("{}{SHEETS}", self.seen.object);
+        let prefix = format!("{}{SHEETS}", self.history.object);
         // Hash the name, because it may contain a person's name.
         let record_key = format!("{prefix}{}", hexed(&sha256(series_key(file).concat().as_bytes())[..8]));
         // Save and restore the attempt of a later file, which may be in progress.
@@ -34,7 +34,7 @@ impl FileSource {
         let unread = self.unread_sheets(file, digest, objects).await;
         self.attempt = later;
         let Some(unread) = unread? else { return Ok(()) };
-        let (store, system, now) = (&self.seen.store, self.seen.system.as_str(), clock::millis());
+        let (store, system, now) = (&self.history.store, self.history.system.as_str(), clock::millis());
         let sql =
             "DELETE FROM source_columns WHERE system = $1 AND (object = $2 OR substr(object, 1, length($3)) = $3 AND at < $4)";
         let args = [system.into(), record_key.as_str().into(), prefix.into(), (now - RETENTION_MS).into()];

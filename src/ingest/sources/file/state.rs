@@ -8,7 +8,7 @@ use super::{
     folder::{FileStamp, SizeAndMtime},
     name,
 };
-use crate::{Position, load::Loads};
+use crate::{Position, load::LoadConfig};
 use db::{Arg, Error, Store};
 use errors::Fault;
 use model::{clock, event::System};
@@ -129,7 +129,7 @@ pub struct FileRecord {
     /// When the read finished, in Unix milliseconds.
     pub at: i64,
     pub records: i64,
-    pub turns: u32,
+    pub repeats: u32,
     /// The name under which the content last arrived unchanged, or empty.
     pub repeated: String,
 }
@@ -137,14 +137,7 @@ pub struct FileRecord {
 impl FileRecord {
     fn decode(row: &db::Row) -> Self {
         let repeats = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
-        Self {
-            file: row.text(0),
-            digest: row.text(1),
-            at: row.int(2),
-            records: row.int(3),
-            turns: repeats,
-            repeated: row.text(5),
-        }
+        Self { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), repeats, repeated: row.text(5) }
     }
 }
 
@@ -168,7 +161,7 @@ pub struct FileHistory {
     /// The day, as `20170703`, from which the numbers in file names order the records.
     pub counted_from: Option<String>,
     /// The objects that share this object's keys, including itself. Empty if it has no loads.
-    pub loads: Vec<(String, Loads)>,
+    pub loads: Vec<(String, LoadConfig)>,
 }
 
 impl FileHistory {
@@ -185,7 +178,7 @@ impl FileHistory {
 
     /// Returns how many times a content has been read again, or `None` if it was never read.
     pub async fn repeat_count(&self, digest: &str) -> Result<Option<u32>, Error> {
-        Ok(self.find_record(digest).await?.map(|record| record.turns))
+        Ok(self.find_record(digest).await?.map(|record| record.repeats))
     }
 
     pub async fn find_record(&self, digest: &str) -> Result<Option<FileRecord>, Error> {

@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    const MOST: usize = 2;
+    const MAX_THREADS: usize = 2;
 
     /// Without the limit, every retry would leak another thread.
     #[tokio::test]
@@ -89,18 +89,18 @@ mod tests {
         let (hangs, other, long) = (Path::new("hangs"), Path::new("other"), Duration::from_secs(60));
         let (share, begun) = (Arc::new(tokio::sync::Mutex::new(())), Arc::new(AtomicUsize::new(0)));
         let hang = share.lock().await;
-        for _ in 0..3 * MOST {
+        for _ in 0..3 * MAX_THREADS {
             let (share, begun) = (Arc::clone(&share), Arc::clone(&begun));
             let work = move || {
                 begun.fetch_add(1, Ordering::Relaxed);
                 drop(share.blocking_lock());
             };
-            assert!(run(hangs, MOST, Duration::from_millis(10), work).await.is_err());
+            assert!(run(hangs, MAX_THREADS, Duration::from_millis(10), work).await.is_err());
         }
-        assert_eq!(run(other, MOST, long, || 1).await.unwrap().unwrap(), 1);
+        assert_eq!(run(other, MAX_THREADS, long, || 1).await.unwrap().unwrap(), 1);
         drop(hang);
-        assert_eq!(run(hangs, MOST, long, || 2).await.unwrap().unwrap(), 2);
-        assert!(begun.load(Ordering::Relaxed) <= MOST);
+        assert_eq!(run(hangs, MAX_THREADS, long, || 2).await.unwrap().unwrap(), 2);
+        assert!(begun.load(Ordering::Relaxed) <= MAX_THREADS);
     }
 
     /// Its retries must not take all the threads of its folder.
@@ -108,13 +108,13 @@ mod tests {
     async fn hung_file_blocks_no_other_file_in_its_folder() {
         let (folder, long, share) = (Path::new("one hangs"), Duration::from_secs(60), Arc::new(tokio::sync::Mutex::new(())));
         let hang = share.lock().await;
-        for _ in 0..3 * MOST {
+        for _ in 0..3 * MAX_THREADS {
             let share = Arc::clone(&share);
             let work = move || drop(share.blocking_lock());
-            assert!(run_on("a".to_owned(), folder, MOST, Duration::from_millis(10), work).await.is_err());
+            assert!(run_on("a".to_owned(), folder, MAX_THREADS, Duration::from_millis(10), work).await.is_err());
         }
-        assert_eq!(run_on("b".to_owned(), folder, MOST, long, || 1).await.unwrap().unwrap(), 1);
+        assert_eq!(run_on("b".to_owned(), folder, MAX_THREADS, long, || 1).await.unwrap().unwrap(), 1);
         drop(hang);
-        assert_eq!(run_on("a".to_owned(), folder, MOST, long, || 2).await.unwrap().unwrap(), 2);
+        assert_eq!(run_on("a".to_owned(), folder, MAX_THREADS, long, || 2).await.unwrap().unwrap(), 2);
     }
 }

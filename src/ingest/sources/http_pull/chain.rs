@@ -101,10 +101,10 @@ impl LinkChain {
         match self.first_page.as_ref().filter(|(first, _)| index == 1 && *first == content && !rows.is_empty()) {
             Some((_, NextLink::Cursor)) => {
                 let fault = Fault::new(UNUSED_CURSOR, "the response names a next page, but not with a URL");
-                Page::Spoiled(vec![fault.hint("set `cursor` and `next`; if the value is a relative URL, name it in `link`")])
+                Page::Unreadable(vec![fault.hint("set `cursor` and `next`; if the value is a relative URL, name it in `link`")])
             }
             // With exactly `page_size` rows, the server may have left out the link because it gave all that was requested.
-            Some((_, NextLink::Last)) if rows.len() as u64 > page_size => Page::Beyond,
+            Some((_, NextLink::Last)) if rows.len() as u64 > page_size => Page::PastEnd,
             _ => page,
         }
     }

@@ -53,7 +53,7 @@ pub async fn sample_endpoint(url: &Url, shown: &str, header: Option<&str>, token
     let client = Client::new(RetryingClient::new("", None).map_err(rejected)?, auth);
     let request = HttpRequest { url: url.clone(), shown, post: None, reads: &[200] };
     let read = |_: u16, _: &HeaderMap, bytes: Option<Vec<u8>>| {
-        bytes.map_or_else(|| ResponseOutcome::Lasting(too_large()), ResponseOutcome::Done)
+        bytes.map_or_else(|| ResponseOutcome::Permanent(too_large()), ResponseOutcome::Done)
     };
     let body = client.fetch(&request, &read).await?;
     let mut options = infer_paging_options(url);

@@ -20,7 +20,7 @@ use super::{
         token::AuthOptions,
     },
 };
-use crate::load::Loads;
+use crate::load::LoadConfig;
 use errors::Fault;
 use formats::options;
 use model::event::System;
@@ -86,7 +86,7 @@ pub fn open(
     let client = Client::new(transport, auth.into_auth().map_err(|fault| vec![fault])?);
     let made = build_per_object(objects, |object| {
         let mut table = object.source_specific();
-        let loads = Loads::of_table(&object.name, &mut table)?;
+        let loads = LoadConfig::of_table(&object.name, &mut table)?;
         let endpoint: Endpoint = options::read(&table)?;
         let mut faults = Vec::new();
         // Errors and logs show the path with its variables unexpanded, because a variable may hold a token.
@@ -132,7 +132,11 @@ fn plan(system: &System, object: &ObjectOptions, endpoint: &Endpoint, overlap: i
         pointer: Some(endpoint.items.clone()),
         kind: endpoint.updated_format,
         start: None,
-        asks: json!([endpoint.items, endpoint.since, object.options.get("updated_format").and_then(toml::Value::as_str)]),
+        query_options: json!([
+            endpoint.items,
+            endpoint.since,
+            object.options.get("updated_format").and_then(toml::Value::as_str)
+        ]),
         loads: None,
     }
 }

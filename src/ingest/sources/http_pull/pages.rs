@@ -64,7 +64,7 @@ impl JsonPages {
         let read = |status: u16, headers: &HeaderMap, bytes: Option<Vec<u8>>| self.endpoint.read(status, headers, bytes, request);
         let response = self.client.fetch(&http_request, &read).await?;
         // Some servers report an expired token with status 200.
-        if matches!(response, (Page::Spoiled(_), _)) && self.client.renew().await {
+        if matches!(response, (Page::Unreadable(_), _)) && self.client.renew().await {
             return self.client.fetch(&http_request, &read).await;
         }
         Ok(response)
@@ -100,12 +100,12 @@ impl JsonPages {
                     if number == first { PageRequestKind::First } else { PageRequestKind::Position },
                 ),
                 PageStep::Follow(url) => (url, PageRequestKind::Continuation),
-                PageStep::End => return Ok(Page::Beyond),
+                PageStep::End => return Ok(Page::PastEnd),
                 PageStep::Fail(fault) => return Err(Error::Refused(fault.in_file(&self.endpoint.path))),
             };
             let (page, link) = Box::pin(self.fetch(url.clone(), request)).await?;
             let page = self.chain().unless_repeated(number - first, page, &link, self.endpoint.page_size);
-            let is_unreadable = matches!(page, Page::Spoiled(_) | Page::Expired);
+            let is_unreadable = matches!(page, Page::Unreadable(_) | Page::Expired);
             // The sweep learns of this failure only as that of page `wanted`, so it must not end the chain.
             if is_unreadable && number < wanted && self.chain().uses_links {
                 return Ok(page);
@@ -114,7 +114,7 @@ impl JsonPages {
             let is_linked = matches!(self.chain().record(number, step), PageStep::Follow(_) | PageStep::Fail(_));
             match page {
                 _ if number < wanted && !is_unreadable => {}
-                Page::Rows(rows, NextPage::Numbered { total } | NextPage::InDoubt { total }) if is_linked => {
+                Page::Rows(rows, NextPage::Numbered { total } | NextPage::NullList { total }) if is_linked => {
                     return Ok(Page::Rows(rows, NextPage::Linked { total }));
                 }
                 page => return Ok(page),
@@ -186,8 +186,8 @@ impl JsonPages {
             };
             let (mut more, reported, is_in_doubt) = match response {
                 Page::Rows(more, NextPage::Numbered { total: reported }) => (more, reported, false),
-                Page::Rows(more, NextPage::InDoubt { total: reported }) => (more, reported, true),
-                Page::Beyond if !rows.is_empty() => (Vec::new(), None, true),
+                Page::Rows(more, NextPage::NullList { total: reported }) => (more, reported, true),
+                Page::PastEnd if !rows.is_empty() => (Vec::new(), None, true),
                 other => return Ok(other),
             };
             // An empty response may be a failure with a wrong total, so prefer the earlier total.
@@ -201,11 +201,11 @@ impl JsonPages {
             if is_complete {
                 return Ok(Page::Rows(
                     rows,
-                    if is_in_doubt { NextPage::InDoubt { total } } else { NextPage::Numbered { total } },
+                    if is_in_doubt { NextPage::NullList { total } } else { NextPage::Numbered { total } },
                 ));
             }
             if bytes > PAGE_MEMORY {
-                return Ok(Page::Spoiled(vec![too_large()]));
+                return Ok(Page::Unreadable(vec![too_large()]));
             }
         }
     }

@@ -51,7 +51,7 @@ impl Endpoint {
         let without_link = |page| ResponseOutcome::Done((page, NextLink::Absent));
         let may_expire = request == PageRequestKind::Continuation;
         if status == 204 || (status == 404 && request == PageRequestKind::Position) {
-            return without_link(Page::Beyond);
+            return without_link(Page::PastEnd);
         }
         if status != 200 {
             let coded = bytes.and_then(|bytes| json::strict(bom::strip_utf8_bom(&bytes), &Limits::default()).ok());
@@ -59,20 +59,20 @@ impl Endpoint {
             return if expired && may_expire {
                 without_link(Page::Expired)
             } else {
-                ResponseOutcome::Lasting(status_error(status))
+                ResponseOutcome::Permanent(status_error(status))
             };
         }
-        let Some(bytes) = bytes else { return without_link(Page::Spoiled(vec![too_large()])) };
+        let Some(bytes) = bytes else { return without_link(Page::Unreadable(vec![too_large()])) };
         let limits = Limits { bytes: BODY_LIMIT, faults: MAX_PAGE_ERRORS, memory: PAGE_MEMORY, ..Limits::default() };
         let (document, faults) = match json::salvage_rows(bom::strip_utf8_bom(&bytes), &limits, &self.items) {
             Ok(parsed) => parsed,
-            Err(faults) => return without_link(Page::Spoiled(faults.into_iter().take(MAX_REPORTED_ERRORS).collect())),
+            Err(faults) => return without_link(Page::Unreadable(faults.into_iter().take(MAX_REPORTED_ERRORS).collect())),
         };
         if may_expire && self.has_code(&document, &self.expired) {
             return without_link(Page::Expired);
         }
         if let Err(fault) = self.check_status(&document) {
-            return without_link(Page::Spoiled(vec![fault]));
+            return without_link(Page::Unreadable(vec![fault]));
         }
         let link = link::find(self.link.as_deref(), headers, &document, &self.items);
         ResponseOutcome::Done((self.rows(document, faults), link))
@@ -116,7 +116,7 @@ impl Endpoint {
                 Some(row) => row_faults.entry(row).or_default().push(fault),
                 // The error affects the array of rows itself.
                 None if format!("{}/", self.items).starts_with(&format!("{pointer}/")) => {
-                    return Page::Spoiled(vec![fault]);
+                    return Page::Unreadable(vec![fault]);
                 }
                 None => {}
             }
@@ -124,26 +124,26 @@ impl Endpoint {
         if document.pointer(&self.items).is_some_and(is_numbered) {
             let fault = Fault::new(jsonfile::SHAPE, "the rows are numbered members of an object").at_pointer(self.items.clone());
             let hint = "PHP writes a list with gaps this way: ask the service to pass it through `array_values`";
-            return Page::Spoiled(vec![fault.expected("an array of objects").hint(hint)]);
+            return Page::Unreadable(vec![fault.expected("an array of objects").hint(hint)]);
         }
         let object = document.pointer(&self.items).filter(|rows| !self.is_row(rows)).and_then(Value::as_object);
         if object.is_some_and(|fields| !fields.is_empty()) {
             let fault =
                 Fault::new(jsonfile::SHAPE, "there is an object instead of an array of rows").at_pointer(self.items.clone());
-            return Page::Spoiled(vec![fault.expected("an array of objects; check `items`")]);
+            return Page::Unreadable(vec![fault.expected("an array of objects; check `items`")]);
         }
         // Many servers write `null` or `{}` for "no rows".
         let none = object.is_some() || document.pointer(&self.items).is_some_and(Value::is_null);
         let is_in_doubt = none && self.good.is_empty();
         let next = match self.next(&document) {
-            NextPage::Numbered { total } if is_in_doubt => NextPage::InDoubt { total },
-            NextPage::Last { total } if is_in_doubt => NextPage::InDoubt { total: Some(total) },
-            NextPage::Cursor(None) if is_in_doubt => NextPage::InDoubt { total: None },
+            NextPage::Numbered { total } if is_in_doubt => NextPage::NullList { total },
+            NextPage::Last { total } if is_in_doubt => NextPage::NullList { total: Some(total) },
+            NextPage::Cursor(None) if is_in_doubt => NextPage::NullList { total: None },
             next => next,
         };
         let rows = match if none { Ok(Vec::new()) } else { jsonfile::items(document, &self.items) } {
             Ok(rows) => rows,
-            Err(fault) => return Page::Spoiled(vec![fault]),
+            Err(fault) => return Page::Unreadable(vec![fault]),
         };
         let row = |(at, data): (usize, Value)| -> PageRow {
             let bad = row_faults.remove(&at).map(|faults| BadRow { number: at as u64 + 1, faults, raw: Vec::new() });
@@ -181,12 +181,12 @@ pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value,
     load::strip(&mut table);
     let endpoint: Endpoint = options::read(&table)?;
     match endpoint.read(200, &HeaderMap::new(), Some(bytes.to_vec()), PageRequestKind::First) {
-        ResponseOutcome::Done((Page::Rows(rows, _) | Page::WithFacts(rows, ..), _)) => {
+        ResponseOutcome::Done((Page::Rows(rows, _) | Page::WithMetadata(rows, ..), _)) => {
             Ok(rows.into_iter().map(|(_, row)| row.map_err(|bad| bad.faults)).collect())
         }
-        ResponseOutcome::Done((Page::Spoiled(faults), _)) => Err(faults),
-        ResponseOutcome::Done((Page::Expired | Page::Beyond, _)) => Ok(Vec::new()),
-        ResponseOutcome::Lasting(fault) | ResponseOutcome::Passing(fault) => Err(vec![fault]),
+        ResponseOutcome::Done((Page::Unreadable(faults), _)) => Err(faults),
+        ResponseOutcome::Done((Page::Expired | Page::PastEnd, _)) => Ok(Vec::new()),
+        ResponseOutcome::Permanent(fault) | ResponseOutcome::Transient(fault) => Err(vec![fault]),
     }
 }
 

@@ -18,7 +18,7 @@ const TOTAL_TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyError {
     TooLarge,
-    BrokenOff,
+    Interrupted,
 }
 
 /// Reads a whole body of at most `limit` bytes.
@@ -41,9 +41,9 @@ async fn read_with_timeouts(
     let until = Instant::now() + total_timeout;
     let (mut parts, mut bytes) = (body.into_data_stream(), Vec::new());
     while let Some(part) =
-        timeout_at(until.min(Instant::now() + idle_timeout), parts.next()).await.map_err(|_| BodyError::BrokenOff)?
+        timeout_at(until.min(Instant::now() + idle_timeout), parts.next()).await.map_err(|_| BodyError::Interrupted)?
     {
-        let part = part.map_err(|_| BodyError::BrokenOff)?;
+        let part = part.map_err(|_| BodyError::Interrupted)?;
         if bytes.len() + part.len() > limit {
             tokio::spawn(tokio::time::timeout(LINGER, async move { while let Some(Ok(_)) = parts.next().await {} }));
             return Err(BodyError::TooLarge);
@@ -65,7 +65,7 @@ mod tests {
         for (idle_timeout, total_timeout) in [(short, TOTAL_TIMEOUT), (IDLE_TIMEOUT, short)] {
             let body = Body::from_stream(stream::iter([Ok::<_, std::io::Error>("{")]).chain(stream::pending()));
             let read = tokio::time::timeout(LINGER, read_with_timeouts(body, 100, idle_timeout, total_timeout)).await;
-            assert_eq!(read.unwrap(), Err(BodyError::BrokenOff));
+            assert_eq!(read.unwrap(), Err(BodyError::Interrupted));
         }
     }
 }

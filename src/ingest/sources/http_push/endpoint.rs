@@ -32,10 +32,10 @@ pub struct PushEndpoint {
     pub object: String,
     pub signature: Signature,
     pub id_header: String,
-    pub(super) refusals: RejectionLog,
+    pub(super) rejections: RejectionLog,
     /// Whether the adapter configures an id header and the warning about a missing id has not been logged yet.
-    counts_on_id: AtomicBool,
-    form: BodyFormat,
+    warn_missing_id: AtomicBool,
+    body_format: BodyFormat,
     key: Vec<String>,
 }
 
@@ -82,9 +82,9 @@ impl PushEndpoint {
                     object: object.to_owned(),
                     signature,
                     id_header,
-                    refusals: RejectionLog::default(),
-                    counts_on_id: warn_missing_id,
-                    form,
+                    rejections: RejectionLog::default(),
+                    warn_missing_id,
+                    body_format: form,
                     key: table.key,
                 },
             )),
@@ -95,12 +95,12 @@ impl PushEndpoint {
     /// Returns whether to warn about a request without an id. This is true only once, and only if the adapter configures an
     /// id header.
     pub(super) fn should_warn_missing_id(&self) -> bool {
-        self.counts_on_id.swap(false, Ordering::Relaxed)
+        self.warn_missing_id.swap(false, Ordering::Relaxed)
     }
 
     /// Parses a request body into a batch of rows.
     pub(super) fn parse_batch(&self, delivery: &str, body: &[u8], limits: &Limits) -> Result<Batch, Problem> {
-        let rows = self.form.rows(body, limits)?;
+        let rows = self.body_format.rows(body, limits)?;
         if rows.is_empty() {
             return Ok(Batch { bad: self.renamed_rows_dead_letter(body).into_iter().collect(), ..Batch::default() });
         }
@@ -120,7 +120,7 @@ impl PushEndpoint {
     /// The request is not rejected, because it may be a heartbeat with a number. The whole body is kept, because the sender
     /// will not repeat it.
     fn renamed_rows_dead_letter(&self, body: &[u8]) -> Option<BadRow> {
-        let BodyFormat::Xml(rules, parent_rules) = &self.form else { return None };
+        let BodyFormat::Xml(rules, parent_rules) = &self.body_format else { return None };
         let (candidate, hint) = if xml::document(body, &rules.clone().with_key_fields(&self.key)).ok()?.seems_renamed {
             (
                 "an element with a different name",

@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{
-    BROKEN_OFF, Intake, IntakeError, NO_ID, NOT_ACCEPTED, Problem, PushSource, REUSED_ID, UNKNOWN,
+    BODY_INTERRUPTED, Intake, IntakeError, NO_ID, NOT_ACCEPTED, Problem, PushSource, REUSED_ID, UNKNOWN,
     body::{BodyError, read_limited},
     endpoint::PushEndpoint,
     idempotency,
@@ -83,12 +83,15 @@ impl PushSource {
         body: Body,
     ) -> Result<bool, Problem> {
         let log_rejection = |sender: SenderAuth, problem: &Problem| {
-            endpoint.refusals.log_rejection(&self.system, &endpoint.object, sender, problem, Instant::now());
+            endpoint.rejections.log_rejection(&self.system, &endpoint.object, sender, problem, Instant::now());
         };
         let _reading = acquire_permits(&BODY_PERMITS, 1).await?;
-        let body =
-            read_signed_body(endpoint, headers, body).await.inspect_err(|problem| log_rejection(SenderAuth::Anybody, problem))?;
-        self.ingest_once(intake, endpoint, headers, body).await.inspect_err(|problem| log_rejection(SenderAuth::Proven, problem))
+        let body = read_signed_body(endpoint, headers, body)
+            .await
+            .inspect_err(|problem| log_rejection(SenderAuth::Anonymous, problem))?;
+        self.ingest_once(intake, endpoint, headers, body)
+            .await
+            .inspect_err(|problem| log_rejection(SenderAuth::Authenticated, problem))
     }
 
     async fn ingest_once(
@@ -127,7 +130,7 @@ impl PushSource {
         let (rows, is_read) = (batch.rows.len(), batch.bad.is_empty());
         match tokio::time::timeout(INTAKE_TIMEOUT, intake.accept(&self.system, batch)).await {
             Ok(Ok(_)) => {}
-            Ok(Err(IntakeError::Refused(Faults(faults)))) => return Err(Problem(StatusCode::UNPROCESSABLE_ENTITY, faults)),
+            Ok(Err(IntakeError::Rejected(Faults(faults)))) => return Err(Problem(StatusCode::UNPROCESSABLE_ENTITY, faults)),
             Ok(Err(IntakeError::Unavailable(fault))) => return Err(Problem::one(StatusCode::SERVICE_UNAVAILABLE, fault)),
             Err(_) => {
                 return Err(Problem::one(
@@ -153,7 +156,10 @@ async fn read_signed_body(endpoint: &PushEndpoint, headers: &HeaderMap, body: Bo
         Ok(Ok(body)) => body,
         Ok(Err(error)) => return Err(body_problem(error, &limits)),
         Err(_) => {
-            return Err(Problem::one(StatusCode::REQUEST_TIMEOUT, Fault::new(BROKEN_OFF, "the body did not arrive in time")));
+            return Err(Problem::one(
+                StatusCode::REQUEST_TIMEOUT,
+                Fault::new(BODY_INTERRUPTED, "the body did not arrive in time"),
+            ));
         }
     };
     endpoint.signature.check(headers, &body).map_err(|fault| Problem::one(StatusCode::UNAUTHORIZED, fault))?;
@@ -172,7 +178,7 @@ fn body_problem(error: BodyError, limits: &Limits) -> Problem {
         let fault = Fault::new(json::TOO_LARGE, "the body is too large").expected(format!("at most {} bytes", limits.bytes));
         return Problem::one(StatusCode::PAYLOAD_TOO_LARGE, fault.hint("send fewer rows in one delivery"));
     }
-    Problem::one(StatusCode::BAD_REQUEST, Fault::new(BROKEN_OFF, "the body was interrupted"))
+    Problem::one(StatusCode::BAD_REQUEST, Fault::new(BODY_INTERRUPTED, "the body was interrupted"))
 }
 
 fn unavailable(error: db::Error) -> Problem {

@@ -40,7 +40,7 @@ pub const SIGNATURE: Code = Code::new(2091);
 /// The timestamp is missing, unreadable or too far from the hub's clock.
 pub const SKEW: Code = Code::new(2092);
 /// The body timed out or was interrupted.
-pub const BROKEN_OFF: Code = Code::new(2093);
+pub const BODY_INTERRUPTED: Code = Code::new(2093);
 /// A delivery id was used before for another body.
 pub const REUSED_ID: Code = Code::new(2094);
 /// The hub could not store the delivery durably. The sender should retry.
@@ -68,7 +68,7 @@ pub enum IntakeError {
     Unavailable(Fault),
     /// The content is invalid, and retrying will not help. The sender gets the errors.
     #[error("{0}")]
-    Refused(Faults),
+    Rejected(Faults),
 }
 
 /// Ingests pushed rows, and returns only when they are durable.

@@ -15,9 +15,9 @@ use telemetry::record;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SenderAuth {
     /// The request had a valid signature.
-    Proven,
+    Authenticated,
     /// Unauthenticated. Anyone can reach the port, so these requests must not raise alerts or flood the log.
-    Anybody,
+    Anonymous,
 }
 
 /// The time at which each error code was last logged for one object.
@@ -36,7 +36,7 @@ impl RejectionLog {
         now: Instant,
     ) -> bool {
         let Some(fault) = problem.1.first().filter(|_| problem.0.is_client_error()) else { return false };
-        let is_authenticated = sender == SenderAuth::Proven;
+        let is_authenticated = sender == SenderAuth::Authenticated;
         if is_authenticated {
             record::source_failed(system);
         }
@@ -73,10 +73,11 @@ mod tests {
             let problem = Problem::one(status, Fault::new(code, "no"));
             log.log_rejection(&system, "call", sender, &problem, start + Duration::from_secs(seconds))
         };
-        let logged = [0, 3599, 3600].map(|seconds| is_logged(SenderAuth::Anybody, StatusCode::UNAUTHORIZED, SIGNATURE, seconds));
+        let logged =
+            [0, 3599, 3600].map(|seconds| is_logged(SenderAuth::Anonymous, StatusCode::UNAUTHORIZED, SIGNATURE, seconds));
         assert_eq!(logged, [true, false, true]);
-        let logged = [0, 59, 60].map(|seconds| is_logged(SenderAuth::Proven, StatusCode::CONFLICT, REUSED_ID, seconds));
+        let logged = [0, 59, 60].map(|seconds| is_logged(SenderAuth::Authenticated, StatusCode::CONFLICT, REUSED_ID, seconds));
         assert_eq!(logged, [true, false, true]);
-        assert!(!is_logged(SenderAuth::Proven, StatusCode::SERVICE_UNAVAILABLE, NOT_ACCEPTED, 60));
+        assert!(!is_logged(SenderAuth::Authenticated, StatusCode::SERVICE_UNAVAILABLE, NOT_ACCEPTED, 60));
     }
 }

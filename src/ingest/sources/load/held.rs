@@ -63,7 +63,7 @@ pub async fn release(store: &Store, load: &Summary, reason: &str, by: Actor<'_>)
 
 /// Drops a held load's deletions. The vanished keys stay until a later full load decides. Returns `false` if the load is no
 /// longer held.
-pub async fn give_up(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
+pub async fn drop_load(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, ("dropped", "load-drop"), by).await
 }
 
@@ -112,6 +112,6 @@ mod tests {
         let (loads, by) = (list(&store, Some("held"), 9).await.unwrap(), Actor::unrecorded("test"));
         assert!(release(&store, &loads[0], "they have left", by).await.unwrap());
         assert_eq!((count(&store, "toy").await.unwrap(), count(&store, "other").await.unwrap()), (1, 1));
-        assert!(!give_up(&store, &loads[0], "too late", by).await.unwrap());
+        assert!(!drop_load(&store, &loads[0], "too late", by).await.unwrap());
     }
 }

@@ -14,13 +14,13 @@ use formats::{
 };
 use model::clock;
 
-pub mod back;
-pub mod book;
-mod damaged;
-pub mod gone;
+mod batch_keys;
+mod damaged_keys;
 pub mod held;
-mod late;
-mod notes;
+pub mod key_store;
+mod late_files;
+pub mod reappeared;
+pub mod tombstone_outbox;
 
 /// A full load is held: too many rows vanished, or some could not be read.
 pub const LOAD_HELD: Code = Code::new(3510);
@@ -44,7 +44,7 @@ pub fn has_options(object: &toml::Table) -> bool {
 
 /// Returns the name under which an object stores its keys, if it has loads.
 pub fn keys_of(object: &str, options: &toml::Table) -> Option<String> {
-    Loads::take(object, &mut options.clone()).ok().flatten().map(|loads| loads.keys)
+    LoadConfig::take(object, &mut options.clone()).ok().flatten().map(|loads| loads.keys)
 }
 
 /// Removes the load options from a table, for parsers that would reject them as unknown.
@@ -56,16 +56,16 @@ pub fn strip(object: &mut toml::Table) {
 
 /// The load configuration of an object.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Loads {
+pub struct LoadConfig {
     /// Objects with the same value share their keys, such as the full and delta files of one system.
     pub keys: String,
     /// The largest share of rows that may vanish, in millionths.
     pub max_drop: i64,
-    full: Full,
+    full: FullFiles,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum Full {
+enum FullFiles {
     All,
     None,
     Named(Vec<String>),
@@ -87,7 +87,7 @@ struct Options {
     max_drop: Option<f64>,
 }
 
-impl Loads {
+impl LoadConfig {
     /// Removes the load options from an object's table and parses them. Returns `None` if it has none.
     ///
     /// # Errors
@@ -135,7 +135,7 @@ impl Loads {
     /// Returns the load for the regular polls of a table or polled source, which read only changes.
     pub fn changes(&self) -> Load {
         let (keys, max_drop, file) = (self.keys.clone(), self.max_drop, self.keys.clone());
-        Load { keys, max_drop, full: None, was: None, file, dated: None, ended: false, listed: false, has_gaps: false }
+        Load { keys, max_drop, full: None, original_id: None, file, dated: None, ended: false, is_scan: false, has_gaps: false }
     }
 
     /// Whether a file contains every row.
@@ -159,11 +159,11 @@ impl Loads {
             keys: self.keys.clone(),
             max_drop: self.max_drop,
             full: self.is_full(file).then(|| id.to_owned()),
-            was: None,
+            original_id: None,
             file: file.to_owned(),
             dated: day.map(|day| Dated { id: id.to_owned(), day }),
             ended: false,
-            listed: false,
+            is_scan: false,
             has_gaps: false,
         }
     }
@@ -181,14 +181,14 @@ pub struct Load {
     /// The id of a full load, or `None` for a delta.
     pub full: Option<String>,
     /// For a full file that is being reread, the id of its original load.
-    pub was: Option<String>,
+    pub original_id: Option<String>,
     pub file: String,
     /// Set on the first read of a file with a day in its name.
     pub dated: Option<Dated>,
     /// Whether the batch has the last row of the file.
     pub ended: bool,
     /// Whether this is a deletion scan of a whole source, and not a dated file. Any key that it lacks is deleted, however new.
-    pub listed: bool,
+    pub is_scan: bool,
     /// Whether the source may have more rows than it returned, because paging was interrupted or the pages kept changing.
     pub has_gaps: bool,
 }
@@ -206,8 +206,8 @@ pub struct Dated {
 mod tests {
     use super::*;
 
-    fn take(text: &str) -> Result<Option<Loads>, Vec<Fault>> {
-        Loads::take("GL", &mut text.parse().unwrap())
+    fn take(text: &str) -> Result<Option<LoadConfig>, Vec<Fault>> {
+        LoadConfig::take("GL", &mut text.parse().unwrap())
     }
 
     #[test]

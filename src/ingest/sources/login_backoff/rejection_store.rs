@@ -66,7 +66,7 @@ pub(super) async fn load_rejection(name: &str) -> Option<Box<LoginRejection>> {
     let remaining = if requested_at >= at || now < at { 0 } else { at + wait - now };
     Some(Box::new(LoginRejection {
         fault: serde_json::from_str(row.str(0)).ok()?,
-        before: usize::try_from(row.int(1)).unwrap_or_default(),
+        earlier_rejections: usize::try_from(row.int(1)).unwrap_or_default(),
         at: Instant::now(),
         wait: Duration::from_millis(u64::try_from(remaining).unwrap_or_default()),
     }))
@@ -82,7 +82,7 @@ pub(super) async fn save_rejection(name: &str, rejection: &LoginRejection) {
     let args: [Arg; 5] = [
         rejections.hash.hex(name).into(),
         serde_json::to_string(&fault).unwrap_or_default().into(),
-        i64::try_from(rejection.before).unwrap_or_default().into(),
+        i64::try_from(rejection.earlier_rejections).unwrap_or_default().into(),
         clock::millis().into(),
         i64::try_from(rejection.wait.as_millis()).unwrap_or_default().into(),
     ];

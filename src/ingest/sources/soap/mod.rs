@@ -21,7 +21,7 @@ use super::{
         sweep::Sweep,
     },
 };
-use crate::load::{self, Loads};
+use crate::load::{self, LoadConfig};
 use errors::{Code, Fault};
 use formats::{BadRow, DecodedRow, options};
 use model::event::System;
@@ -141,7 +141,7 @@ pub fn open(
     let all: Vec<String> = objects.iter().filter_map(|object| object.options.get("rows")?.as_str()).map(str::to_owned).collect();
     let made = build_per_object(objects, |object| {
         let mut table = object.source_specific();
-        let loads = Loads::of_table(&object.name, &mut table)?;
+        let loads = LoadConfig::of_table(&object.name, &mut table)?;
         let operation = Operation { key: object.key.clone(), siblings: Some(all.clone()), ..options::read(&table)? };
         let mut faults = Vec::new();
         let overlap = PagingPlan::check(operation.overlap.as_deref(), operation.page_size, &object.key, &mut faults);
@@ -171,8 +171,8 @@ pub fn open(
             template,
             reader,
             operation,
-            doubted: unverified_account,
-            of: log_names,
+            unverified_account,
+            log_names,
             has_warned,
         };
         Ok(Sweep::new(plan, service).with_account(account))
@@ -222,7 +222,7 @@ pub fn rows_of(options: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Decod
     let operation: Operation = options::read(&table)?;
     let reader = ResponseParser::new(&operation)?;
     match multipart::envelope("", bytes).and_then(|envelope| reader.read(&envelope)) {
-        Ok(SoapResponse::Fault { lasting: _, fault } | SoapResponse::Blank(fault)) => Err(vec![fault]),
+        Ok(SoapResponse::Fault { permanent: _, fault } | SoapResponse::Blank(fault)) => Err(vec![fault]),
         Ok(SoapResponse::Document(document)) => match check_return_code(&operation, &document) {
             Some((_, fault)) => Err(vec![fault]),
             None => Ok(document.rows),
@@ -248,7 +248,7 @@ fn plan(system: &System, object: &ObjectOptions, operation: &Operation, overlap:
         pointer: None,
         kind: None,
         start: operation.since_start.clone(),
-        asks: json!([operation.rows, parameters]),
+        query_options: json!([operation.rows, parameters]),
         loads: None,
     }
 }

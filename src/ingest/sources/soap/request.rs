@@ -58,9 +58,9 @@ const PLACEHOLDERS: [&str; 3] = ["page", "size", "since"];
 /// The request template of one operation, with placeholders for the paging values.
 pub struct RequestTemplate {
     headers: HeaderMap,
-    before: String,
+    prefix: String,
     parameters: Vec<Parameter>,
-    after: String,
+    suffix: String,
 }
 
 impl RequestTemplate {
@@ -116,15 +116,15 @@ impl RequestTemplate {
         };
         Ok(Self {
             headers,
-            before: format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?><s:Envelope xmlns:s=\"{envelope}\"><s:Body>{open}"),
+            prefix: format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?><s:Envelope xmlns:s=\"{envelope}\"><s:Body>{open}"),
             parameters,
-            after: format!("{close}</s:Body></s:Envelope>"),
+            suffix: format!("{close}</s:Body></s:Envelope>"),
         })
     }
 
     /// Returns the headers and the body of the request for one page.
     pub fn fill(&self, page: u64, size: u64, since: &str) -> (HeaderMap, String) {
-        let mut text = self.before.clone();
+        let mut text = self.prefix.clone();
         let mut open = Vec::new();
         let (page, size) = (page.to_string(), size.to_string());
         for parameter in &self.parameters {
@@ -135,7 +135,7 @@ impl RequestTemplate {
             let value = parameter.filled(|part| part.replace("{page}", &page).replace("{size}", &size).replace("{since}", since));
             text.push_str(&format!("<{name}>{}</{name}>", escape(value)));
         }
-        (self.headers.clone(), text + &transition_tags(&open, &[]) + &self.after)
+        (self.headers.clone(), text + &transition_tags(&open, &[]) + &self.suffix)
     }
 }
 

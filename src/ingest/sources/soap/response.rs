@@ -24,7 +24,7 @@ pub enum SoapResponse {
     Blank(Fault),
     /// A failure reported by the service. `permanent` is true if the request is at fault, so that a retry will not help.
     Fault {
-        lasting: bool,
+        permanent: bool,
         fault: Fault,
     },
 }
@@ -130,7 +130,7 @@ impl ResponseParser {
             Err(fault) if fault.code == xml::PATH => {
                 let document = xml::document(text.as_bytes(), &rules.clone().for_response());
                 let Ok(document) = document else { return Err(fault) };
-                if self.says_empty(&document, text) {
+                if self.has_empty_code(&document, text) {
                     Ok(SoapResponse::Document(document))
                 } else {
                     self.busy_or_denied(&document).ok_or(fault)
@@ -174,7 +174,7 @@ impl ResponseParser {
 
     /// Returns whether a document without its list has a return code from `empty`. A code element that occurs twice may be a
     /// column of renamed rows, and does not count.
-    fn says_empty(&self, document: &Document, text: &str) -> bool {
+    fn has_empty_code(&self, document: &Document, text: &str) -> bool {
         let Some(name) = &self.operation.code else { return false };
         let code = document.header.get(name).and_then(Value::as_str).map(str::trim);
         let ends = text.split("</").skip(1).filter_map(|rest| rest.split('>').next()?.trim_end().rsplit(':').next());

@@ -40,9 +40,9 @@ pub(super) struct SoapPages {
     pub(super) operation: Operation,
     /// The account, if it has a secret and the adapter does not configure `denied`. Any SOAP fault may then mean a wrong
     /// password.
-    pub(super) doubted: Option<Account>,
+    pub(super) unverified_account: Option<Account>,
     /// The system and object names, for logging.
-    pub(super) of: (System, String),
+    pub(super) log_names: (System, String),
     /// Whether the warning about renamed rows has been logged.
     pub(super) has_warned: AtomicBool,
 }
@@ -72,7 +72,7 @@ async fn page_or_end<F: Future<Output = Result<PageOrBlank, Error>>>(
         Err(fault) => fault,
     };
     let is_end = page > first && fetch(page + 1).await?.is_err();
-    Ok(if is_end { Page::Rows(Vec::new(), NextPage::InDoubt { total: None }) } else { Page::Spoiled(vec![fault]) })
+    Ok(if is_end { Page::Rows(Vec::new(), NextPage::NullList { total: None }) } else { Page::Unreadable(vec![fault]) })
 }
 
 impl SoapPages {
@@ -89,23 +89,23 @@ impl SoapPages {
 
     fn read(&self, status: u16, content_type: &str, bytes: Option<Vec<u8>>) -> ResponseOutcome<PageOrBlank> {
         if status == 400 {
-            return ResponseOutcome::Lasting(self.permanent_fault(content_type, bytes).unwrap_or_else(|| status_error(status)));
+            return ResponseOutcome::Permanent(self.permanent_fault(content_type, bytes).unwrap_or_else(|| status_error(status)));
         }
-        let Some(bytes) = bytes else { return ResponseOutcome::Done(Ok(Page::Spoiled(vec![too_large()]))) };
+        let Some(bytes) = bytes else { return ResponseOutcome::Done(Ok(Page::Unreadable(vec![too_large()]))) };
         let document = match multipart::envelope(content_type, &bytes).and_then(|envelope| self.reader.read(&envelope)) {
             Ok(SoapResponse::Document(document)) if status == 200 => document,
-            Ok(SoapResponse::Fault { lasting: permanent, fault }) => {
-                return if permanent { ResponseOutcome::Lasting(fault) } else { self.classify_server_fault(fault) };
+            Ok(SoapResponse::Fault { permanent, fault }) => {
+                return if permanent { ResponseOutcome::Permanent(fault) } else { self.classify_server_fault(fault) };
             }
             Ok(SoapResponse::Blank(fault)) if status == 200 => return ResponseOutcome::Done(Err(fault)),
-            Err(fault) if status == 200 => return ResponseOutcome::Done(Ok(Page::Spoiled(vec![fault]))),
-            _ => return ResponseOutcome::Passing(Fault::new(UNREACHABLE, "the server failed")),
+            Err(fault) if status == 200 => return ResponseOutcome::Done(Ok(Page::Unreadable(vec![fault]))),
+            _ => return ResponseOutcome::Transient(Fault::new(UNREACHABLE, "the server failed")),
         };
         match check_return_code(&self.operation, &document) {
-            Some((true, fault)) => ResponseOutcome::Lasting(fault),
-            Some((false, fault)) => ResponseOutcome::Passing(fault),
+            Some((true, fault)) => ResponseOutcome::Permanent(fault),
+            Some((false, fault)) => ResponseOutcome::Transient(fault),
             None => {
-                if let Some(account) = &self.doubted {
+                if let Some(account) = &self.unverified_account {
                     account.record_success();
                 }
                 ResponseOutcome::Done(Ok(self.page_of(document)))
@@ -117,7 +117,7 @@ impl SoapPages {
     fn permanent_fault(&self, content_type: &str, bytes: Option<Vec<u8>>) -> Option<Fault> {
         let bytes = bytes?;
         match multipart::envelope(content_type, &bytes).and_then(|envelope| self.reader.read(&envelope)) {
-            Ok(SoapResponse::Fault { lasting: true, fault }) => Some(fault),
+            Ok(SoapResponse::Fault { permanent: true, fault }) => Some(fault),
             _ => None,
         }
     }
@@ -127,18 +127,18 @@ impl SoapPages {
     /// Axis, JAX-WS and PHP report every exception as a server fault, including a wrong password. Five retries with a
     /// mistyped password would lock the account within seconds.
     fn classify_server_fault(&self, fault: Fault) -> ResponseOutcome<PageOrBlank> {
-        if fault.code == SOAP_FAULT && self.doubted.as_ref().is_some_and(|account| !account.has_worked()) {
-            return ResponseOutcome::Lasting(
+        if fault.code == SOAP_FAULT && self.unverified_account.as_ref().is_some_and(|account| !account.has_worked()) {
+            return ResponseOutcome::Permanent(
                 fault.hint("check the password, which has never worked. If it is correct, contact the service's operator"),
             );
         }
-        ResponseOutcome::Passing(fault)
+        ResponseOutcome::Transient(fault)
     }
 
     fn page_of(&self, document: Document) -> Page {
         // Only warn. Every sweep ends with an empty page, and would never complete if a summary on it counted as a row.
         if document.seems_renamed && !self.has_warned.swap(true, Ordering::Relaxed) {
-            let (system, object) = &self.of;
+            let (system, object) = &self.log_names;
             tracing::warn!(system = %system, object = %object, code = %xml::PATH, "a page has no rows, but an element of another name looks like one");
         }
         let total = self.operation.total.as_ref().and_then(|name| document.header.get(name)?.as_str()?.trim().parse().ok());
@@ -150,7 +150,7 @@ impl SoapPages {
         };
         let metadata =
             document.rows.iter().map(|row| row.as_ref().map_or_else(|_| empty_metadata(), |row| Arc::clone(&row.meta))).collect();
-        Page::WithFacts(document.rows.into_iter().map(row).collect(), metadata, NextPage::Numbered { total })
+        Page::WithMetadata(document.rows.into_iter().map(row).collect(), metadata, NextPage::Numbered { total })
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
             let text = format!("<![CDATA[<D><code>{code}</code></D>]]>");
             reader.read(format!("<Envelope><Body><gResponse><return>{text}</return></gResponse></Body></Envelope>").as_bytes())
         };
-        assert!(matches!(read("9"), Ok(SoapResponse::Fault { lasting: false, .. })));
+        assert!(matches!(read("9"), Ok(SoapResponse::Fault { permanent: false, .. })));
         assert!(read("00000").is_err() && read("1").is_err());
     }
 
@@ -224,9 +224,9 @@ mod tests {
                 if page == 4 { Ok(Page::Rows(Vec::new(), NextPage::Numbered { total: None })) } else { Err(blank.clone()) };
             std::future::ready(Ok::<PageOrBlank, Error>(result))
         };
-        assert!(matches!(page_or_end(1, 1, fetch).await, Ok(Page::Spoiled(_))));
-        assert!(matches!(page_or_end(3, 1, fetch).await, Ok(Page::Spoiled(_))));
-        assert!(matches!(page_or_end(5, 1, fetch).await, Ok(Page::Rows(_, NextPage::InDoubt { .. }))));
+        assert!(matches!(page_or_end(1, 1, fetch).await, Ok(Page::Unreadable(_))));
+        assert!(matches!(page_or_end(3, 1, fetch).await, Ok(Page::Unreadable(_))));
+        assert!(matches!(page_or_end(5, 1, fetch).await, Ok(Page::Rows(_, NextPage::NullList { .. }))));
     }
 
     /// Renamed rows must not go unnoticed. The page still counts as empty, because a summary looks the same.

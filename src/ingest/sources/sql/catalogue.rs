@@ -14,7 +14,7 @@ pub const HIDDEN_CITEXT: &str = "hidden citext";
 /// A catalog query about one table, and the parameters that it takes.
 pub struct CatalogQuery {
     pub sql: &'static str,
-    pub asks: CatalogParams,
+    pub params: CatalogParams,
 }
 
 /// The parameters of a catalog query, in order.
@@ -23,7 +23,7 @@ pub enum CatalogParams {
     TableSchema,
     TableSchemaTable,
     /// A single qualified name, `schema.table`.
-    Whole,
+    QualifiedName,
 }
 
 /// Returns the query that lists a table's columns as (column, type, real table name), or `None` for a generic ODBC database.
@@ -70,10 +70,10 @@ pub fn columns(dialect: Dialect) -> Option<CatalogQuery> {
     };
     let params = match dialect {
         Dialect::Postgres | Dialect::Kingbase => CatalogParams::TableSchemaTable,
-        Dialect::Mssql => CatalogParams::Whole,
+        Dialect::Mssql => CatalogParams::QualifiedName,
         _ => CatalogParams::TableSchema,
     };
-    Some(CatalogQuery { sql, asks: params })
+    Some(CatalogQuery { sql, params })
 }
 
 /// Returns the query that lists the tables the account may read, or `None` for a generic ODBC database.
@@ -130,8 +130,8 @@ pub fn key(dialect: Dialect) -> Option<CatalogQuery> {
         }
         Dialect::Generic => return None,
     };
-    let params = if dialect == Dialect::Mssql { CatalogParams::Whole } else { CatalogParams::TableSchema };
-    Some(CatalogQuery { sql, asks: params })
+    let params = if dialect == Dialect::Mssql { CatalogParams::QualifiedName } else { CatalogParams::TableSchema };
+    Some(CatalogQuery { sql, params })
 }
 
 /// Returns the statements that set up a session: China time zone, read-only mode, full float precision and a server-side

@@ -35,10 +35,10 @@ const SUPPORTED_URLS: &str = "a URL beginning with `sqlite:`, `postgres:`, `mysq
 /// without an async runtime.
 #[derive(Clone)]
 pub struct Connection {
-    road: Driver,
+    driver: Driver,
     pub dialect: Dialect,
     /// Whether the dialect is detected from the ODBC driver at the first table lookup.
-    pub finds_out: bool,
+    pub detects_dialect: bool,
 }
 
 #[derive(Clone)]
@@ -58,11 +58,7 @@ impl Connection {
                     options::invalid_option("dialect", "SQLite is read without ODBC").expected("a URL beginning with `sqlite:`")
                 );
             }
-            return Ok(Self {
-                road: Driver::Odbc(Odbc::new(text, dialect, detects_dialect)?),
-                dialect,
-                finds_out: detects_dialect,
-            });
+            return Ok(Self { driver: Driver::Odbc(Odbc::new(text, dialect, detects_dialect)?), dialect, detects_dialect });
         }
         let native = Dialect::from_url(url)
             .ok_or_else(|| options::invalid_option("url", "unknown kind of database").expected(SUPPORTED_URLS))?;
@@ -83,12 +79,12 @@ impl Connection {
                 .hint("specify one server, or a host name that resolves to the active one"));
         }
         let native = NativeDriver::new(url, dialect).ok_or_else(|| invalid_url_error(url))?;
-        Ok(Self { road: Driver::Native(native), dialect, finds_out: false })
+        Ok(Self { driver: Driver::Native(native), dialect, detects_dialect: false })
     }
 
     /// Runs a query whose columns are all strings. Stops early with `complete` set to false if the result exceeds 16 MiB.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
-        match &self.road {
+        match &self.driver {
             Driver::Native(native) => native.fetch(query, columns).await,
             Driver::Odbc(odbc) => odbc.fetch(query, columns).await,
         }
@@ -112,7 +108,7 @@ impl Connection {
     /// Determines the actual dialect: from the ODBC driver if none is configured, and from the server version for MySQL.
     pub async fn detect_dialect(&self) -> Result<Dialect, Error> {
         let mut dialect = self.dialect;
-        if let (Driver::Odbc(odbc), true) = (&self.road, self.finds_out) {
+        if let (Driver::Odbc(odbc), true) = (&self.driver, self.detects_dialect) {
             dialect = Dialect::from_product_name(&odbc.name().await?).unwrap_or(dialect);
         }
         if dialect != Dialect::MySql {
@@ -126,7 +122,7 @@ impl Connection {
     pub async fn table(&self, name: &str) -> Result<Table, Error> {
         let (schema, bare) = self.split_schema(name);
         let dialect = self.detect_dialect().await?;
-        let found = match (catalogue::columns(dialect), &self.road) {
+        let found = match (catalogue::columns(dialect), &self.driver) {
             (Some(catalogue), _) => self.query_catalog(&catalogue, name, 3).await?,
             (None, Driver::Odbc(odbc)) => odbc.columns(bare, schema.as_deref()).await?,
             (None, Driver::Native(_)) => Vec::new(),
@@ -160,17 +156,19 @@ impl Connection {
     pub async fn query_catalog(&self, catalogue: &CatalogQuery, name: &str, columns: usize) -> Result<Vec<PackedStrings>, Error> {
         let (schema, table) = self.split_schema(name);
         let table = table.to_owned();
-        let args = match catalogue.asks {
+        let args = match catalogue.params {
             CatalogParams::TableSchema => vec![Some(table), schema],
             CatalogParams::TableSchemaTable => vec![Some(table.clone()), schema, Some(table)],
-            CatalogParams::Whole => vec![Some(schema.map_or_else(|| table.clone(), |schema| format!("{schema}.{table}")))],
+            CatalogParams::QualifiedName => {
+                vec![Some(schema.map_or_else(|| table.clone(), |schema| format!("{schema}.{table}")))]
+            }
         };
         let sql = if self.uses_numbered_params() { catalogue.sql.to_owned() } else { unnumbered(catalogue.sql) };
         Ok(self.fetch(Query { sql, args }, columns).await?.rows)
     }
 
     fn uses_numbered_params(&self) -> bool {
-        matches!(self.road, Driver::Native(_)) && !matches!(self.dialect, Dialect::MySql | Dialect::OldMySql)
+        matches!(self.driver, Driver::Native(_)) && !matches!(self.dialect, Dialect::MySql | Dialect::OldMySql)
     }
 }
 
@@ -178,7 +176,7 @@ impl Connection {
 /// URLs have their mode validated before connecting.
 fn invalid_url_error(url: &str) -> Fault {
     match url.parse::<MySqlConnectOptions>().err().and_then(|error| multi_host::explain_tls_error(&error.to_string())) {
-        Some(reason) => options::invalid_option("url", reason).hint(multi_host::CORRECT_ADDRESS),
+        Some(reason) => options::invalid_option("url", reason).hint(multi_host::FIX_URL_HINT),
         None => options::invalid_option("url", "is not a valid URL").expected(SUPPORTED_URLS),
     }
 }

@@ -50,7 +50,7 @@ struct StoredPollState {
 pub struct PollState {
     pub cursor: Cursor,
     /// The number of rows up to the cursor that share its watermark.
-    alike: usize,
+    ties: usize,
     /// The watermark and key of the row with the highest watermark read.
     last: Option<(String, Vec<String>)>,
     high: Option<i64>,
@@ -61,17 +61,17 @@ pub struct PollState {
     /// The upper bound of the current run of pages, if the object has one.
     pub bound: Option<String>,
     /// For a list whose pages have ended: the last key fetched of the remaining rows.
-    pub rest: Option<Vec<String>>,
+    pub remaining_after: Option<Vec<String>>,
     /// The separate position for polling changed children.
     pub touched: Value,
-    unseen: RescanRanges,
+    rescan: RescanRanges,
     window: DedupWindow,
     /// The table and column of the watermark. The previous release did not store this.
-    by: Option<String>,
+    watermark_column: Option<String>,
     /// The watermark format and the key columns. The previous release did not store this.
     format: Option<(WatermarkFormat, String)>,
     /// Whether the watermark settings have changed, so that this run only seeks the end without emitting rows.
-    pub is_sought: bool,
+    pub is_seeking_end: bool,
 }
 
 impl PollState {
@@ -92,19 +92,19 @@ impl PollState {
         };
         Self {
             cursor,
-            alike: stored.alike.unwrap_or_default(),
+            ties: stored.alike.unwrap_or_default(),
             high: stored.high.filter(|_| stored.last.is_some()),
             last: stored.last,
             floor: stored.floor,
             checked: stored.checked,
             bound: stored.bound,
-            rest: stored.rest,
+            remaining_after: stored.rest,
             touched: json["touched"].clone(),
-            unseen: stored.unseen,
+            rescan: stored.unseen,
             window: DedupWindow::from_json(&json["window"]),
-            by: stored.by,
+            watermark_column: stored.by,
             format: stored.format,
-            is_sought: stored.is_sought,
+            is_seeking_end: stored.is_sought,
         }
     }
 
@@ -113,8 +113,12 @@ impl PollState {
     pub fn for_column(self, table: &str, watermark: &str) -> Self {
         let name = format!("{table}.{watermark}").to_lowercase();
         let is_same = |stored: &str| stored.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
-        let state = if self.by.as_deref().is_none_or(is_same) { self } else { Self { is_sought: true, ..Self::default() } };
-        Self { by: Some(name), ..state }
+        let state = if self.watermark_column.as_deref().is_none_or(is_same) {
+            self
+        } else {
+            Self { is_seeking_end: true, ..Self::default() }
+        };
+        Self { watermark_column: Some(name), ..state }
     }
 
     /// Binds the position to a watermark format and key, and resets it if they have changed.
@@ -124,7 +128,11 @@ impl PollState {
     pub fn for_format(self, kind: WatermarkFormat, key: &[String]) -> Self {
         let (key, has_key) = (key.join(",").to_lowercase(), matches!(self.cursor, Cursor::After(..)));
         let is_same = self.format.as_ref().is_none_or(|stored| stored.0 == kind && (stored.1 == key || !has_key));
-        let state = if is_same { self } else { Self { by: self.by, is_sought: true, ..Self::default() } };
+        let state = if is_same {
+            self
+        } else {
+            Self { watermark_column: self.watermark_column, is_seeking_end: true, ..Self::default() }
+        };
         Self { format: Some((kind, key)), ..state }
     }
 
@@ -156,7 +164,7 @@ impl PollState {
 
     /// Returns whether more rows share the cursor's watermark than the window can hold.
     pub fn has_many_ties(&self) -> bool {
-        self.alike > CAPACITY
+        self.ties > CAPACITY
     }
 
     pub fn position(self) -> Position {
@@ -165,8 +173,21 @@ impl PollState {
             Cursor::From(mark) => (Some(mark), None),
             Cursor::After(mark, key) => (Some(mark), Some(key)),
         };
-        let (window, alike) = (self.window.to_json(), Some(self.alike).filter(|alike| *alike > 0 && key.is_some()));
-        let Self { last, high, floor, checked, bound, rest, touched, unseen, by, format, is_sought, .. } = self;
+        let (window, alike) = (self.window.to_json(), Some(self.ties).filter(|alike| *alike > 0 && key.is_some()));
+        let Self {
+            last,
+            high,
+            floor,
+            checked,
+            bound,
+            remaining_after: rest,
+            touched,
+            rescan: unseen,
+            watermark_column: by,
+            format,
+            is_seeking_end: is_sought,
+            ..
+        } = self;
         let stored =
             StoredPollState { watermark, key, alike, last, high, floor, checked, bound, rest, unseen, by, format, is_sought };
         let mut json = serde_json::to_value(stored).unwrap_or_default();
@@ -179,7 +200,7 @@ impl PollState {
 
     /// Advances the cursor past a row. Returns true if the row has not been emitted with this content before.
     pub fn advance(&mut self, kind: WatermarkFormat, mark: &str, key: &[String], fingerprint: u64) -> bool {
-        self.alike = if matches!(&self.cursor, Cursor::After(known, _) if known == mark) { self.alike + 1 } else { 1 };
+        self.ties = if matches!(&self.cursor, Cursor::After(known, _) if known == mark) { self.ties + 1 } else { 1 };
         match &mut self.cursor {
             Cursor::After(cursor_mark, cursor_values) => overwrite(cursor_mark, cursor_values, mark, key),
             cursor => *cursor = Cursor::After(mark.to_owned(), key.to_vec()),
@@ -267,7 +288,7 @@ impl PollState {
         let (wanted, now) = (newest.saturating_sub(overlap), clock::millis());
         let from = wanted.max(self.floor.unwrap_or(i64::MIN));
         if kind.is_counter() || from >= now - overlap - MAX_CLOCK_LAG_MS {
-            self.unseen.add_range(wanted..from, now);
+            self.rescan.add_range(wanted..from, now);
         }
         let start = if from <= high { kind.format_units(from, mark) } else { None };
         self.cursor = match start {
@@ -279,7 +300,7 @@ impl PollState {
     /// Returns the argument for [`Self::since`] to reread a range that the overlap could not cover, once all rows in it are
     /// committed.
     pub fn due_reread(&mut self, kind: WatermarkFormat, overlap: i64) -> Option<String> {
-        let from = self.unseen.take_due(if kind.is_counter() { COMMIT_DELAY_MS } else { overlap }, clock::millis())?;
+        let from = self.rescan.take_due(if kind.is_counter() { COMMIT_DELAY_MS } else { overlap }, clock::millis())?;
         format_since(kind, from)
     }
 
@@ -371,7 +392,7 @@ mod tests {
         ] {
             let stored = PollState::starting_at(Some("7".to_owned())).for_column(was, "T").position();
             let state = PollState::from_position(&stored).for_column(is, "t");
-            assert_eq!((state.cursor != Cursor::Start, state.is_sought), (keeps, !keeps), "{was} {is}");
+            assert_eq!((state.cursor != Cursor::Start, state.is_seeking_end), (keeps, !keeps), "{was} {is}");
         }
     }
 

@@ -66,7 +66,7 @@ impl SqlSource {
                 tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark are skipped");
                 unusable_watermark_error(count, texts)
             }
-            Err(Error::Unreachable(cause) | Error::Refused(cause) | Error::AwaitsTurn(cause)) => count_failed_error(cause),
+            Err(Error::Unreachable(cause) | Error::Refused(cause) | Error::AwaitsPoll(cause)) => count_failed_error(cause),
         };
         let faults = vec![fault.in_file(self.name.clone()).at_column(self.watermark.clone())];
         batch.bad.push(BadRow {

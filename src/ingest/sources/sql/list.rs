@@ -24,7 +24,10 @@ impl SqlSource {
         batch: &mut Batch,
         max: usize,
     ) -> Result<bool, Error> {
-        if state.rest.is_none() && self.set_upper_bound(table, state).await? && self.read_page(table, state, batch, max).await? {
+        if state.remaining_after.is_none()
+            && self.set_upper_bound(table, state).await?
+            && self.read_page(table, state, batch, max).await?
+        {
             return Ok(true);
         }
         let cause = match self.list_remaining_keys(table, state, batch, max).await {
@@ -54,7 +57,8 @@ impl SqlSource {
         max: usize,
     ) -> Result<bool, Error> {
         let keys = table.clone().retain_columns(&self.key, std::slice::from_ref(&self.watermark))?;
-        let (watermark, after) = ((self.watermark.as_str(), self.has_text_times(table)), state.rest.take().unwrap_or_default());
+        let (watermark, after) =
+            ((self.watermark.as_str(), self.has_text_times(table)), state.remaining_after.take().unwrap_or_default());
         let query = query::remaining_rows(&keys, watermark, &self.key, &state.cursor, &after, max);
         let result = self.connection.fetch(query, keys.columns.len()).await?;
         let full = result.rows.len() >= max || !result.complete;
@@ -67,7 +71,7 @@ impl SqlSource {
         if full && last == after {
             return Err(stuck_page_error(&self.name));
         }
-        state.rest = Some(last);
+        state.remaining_after = Some(last);
         Ok(full)
     }
 }

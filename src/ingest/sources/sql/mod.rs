@@ -14,7 +14,7 @@ use super::{
     ObjectOptions, Source, Sources, build_per_object, row_fingerprints::RowFingerprints, source_options,
     watermark::WatermarkFormat,
 };
-use crate::load::Loads;
+use crate::load::LoadConfig;
 use errors::{Code, Fault};
 use formats::options;
 use mapping::data::RowData;
@@ -131,27 +131,27 @@ struct SqlSource {
     gbk: Vec<String>,
     children: Vec<ChildTable>,
     touch: Option<ChildWatermark>,
-    loads: Option<Loads>,
+    loads: Option<LoadConfig>,
     /// Whether the table is being listed once for a full load instead of polled.
     is_list: bool,
     connection: Connection,
     /// The table's definition from the catalog. It is reloaded at the start of each poll and after a failure.
     table: Option<Table>,
     /// The previous definition, kept so that its known sort order can be reused.
-    former: Option<Table>,
+    previous_table: Option<Table>,
     /// Whether the last read left more rows, so that a poll is in progress.
-    is_amid: bool,
+    is_mid_poll: bool,
     /// The earliest time at which a text watermark column is checked again for unorderable timestamps.
     check_at: Option<Instant>,
     /// The current page size. It is halved when a page has too many children, and then grows again.
-    longest: usize,
-    states: RowFingerprints,
+    page_rows: usize,
+    fingerprints: RowFingerprints,
 }
 
 impl SqlSource {
     fn new(system: &System, connection: &Connection, object: &ObjectOptions) -> Result<Self, Vec<Fault>> {
         let mut table = object.source_specific();
-        let loads = Loads::of_table(&object.name, &mut table)?;
+        let loads = LoadConfig::of_table(&object.name, &mut table)?;
         let given: TableOptions = options::read(&table)?;
         let mut faults = Vec::new();
         let kind = given.watermark_format.unwrap_or(WatermarkFormat::Timestamp);
@@ -203,11 +203,11 @@ impl SqlSource {
             is_list: false,
             connection: connection.clone(),
             table: None,
-            former: None,
-            is_amid: false,
-            longest: MAX_PAGE_ROWS,
+            previous_table: None,
+            is_mid_poll: false,
+            page_rows: MAX_PAGE_ROWS,
             check_at: None,
-            states: RowFingerprints::default(),
+            fingerprints: RowFingerprints::default(),
         })
     }
 }
@@ -221,7 +221,7 @@ fn check_key(key: &[String]) -> Option<Fault> {
 /// Validates `upper = "settled"`, which needs database support and a counter watermark. Read as a time, the bound would lie
 /// in 1970 and no row would be read.
 fn check_settled(connection: &Connection, kind: WatermarkFormat) -> Option<Fault> {
-    if !connection.finds_out && connection.dialect.committed_counter_sql().is_none() {
+    if !connection.detects_dialect && connection.dialect.committed_counter_sql().is_none() {
         return Some(settled_unsupported_error());
     }
     (!kind.is_counter()).then(|| {

@@ -259,13 +259,13 @@ fn classify(error: &sqlx::Error) -> Error {
             Incompatibility::Tls => TLS_TOO_OLD,
             Incompatibility::Authentication => UNSUPPORTED_AUTHENTICATION,
         };
-        return Error::Refused(Fault::new(code, cause.to_string()).hint(cause.cure()));
+        return Error::Refused(Fault::new(code, cause.to_string()).hint(cause.hint()));
     }
     if matches!(error, sqlx::Error::Configuration(_) | sqlx::Error::Io(_) | sqlx::Error::Tls(_))
         && let Some(reason) = multi_host::explain_tls_error(&error.to_string())
     {
         return Error::Unreachable(
-            Fault::new(UNREACHABLE, format!("`url` cannot be used: {reason}")).hint(multi_host::CORRECT_ADDRESS),
+            Fault::new(UNREACHABLE, format!("`url` cannot be used: {reason}")).hint(multi_host::FIX_URL_HINT),
         );
     }
     match error {
@@ -289,7 +289,7 @@ fn classify(error: &sqlx::Error) -> Error {
         }),
         // The server may be starting, or out of connections.
         sqlx::Error::Protocol(text) if multi_host::is_unreadable(text) => {
-            Error::Unreachable(Fault::new(UNREACHABLE, multi_host::UNREADABLE).hint(multi_host::READ_THE_LOG))
+            Error::Unreachable(Fault::new(UNREACHABLE, multi_host::UNREADABLE).hint(multi_host::SERVER_LOG_HINT))
         }
         sqlx::Error::Tls(_) => unreachable("the TLS connection failed".to_owned()),
         sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) => Error::Refused(

@@ -11,7 +11,7 @@ use super::{
     table::Table,
     text,
 };
-use crate::{Batch, Error, Position, Source, load::Loads, watermark::WatermarkFormat, window::fingerprint};
+use crate::{Batch, Error, Position, Source, load::LoadConfig, watermark::WatermarkFormat, window::fingerprint};
 use mapping::Row;
 use model::clock;
 
@@ -24,11 +24,11 @@ const TEXT_OVERLAP: i64 = 2 * clock::DAY_MS;
 impl SqlSource {
     async fn table(&mut self) -> Result<Table, Error> {
         let mut table = match self.table.take() {
-            Some(table) if self.is_amid => table,
+            Some(table) if self.is_mid_poll => table,
             // Reload the definition at each poll. A changed column type causes no query error, and would be read and sorted
             // as the old type.
             cached => {
-                self.former = cached.clone().or_else(|| self.former.take());
+                self.previous_table = cached.clone().or_else(|| self.previous_table.take());
                 let found = self.look_up().await?;
                 cached.filter(|cached| cached.columns == found.columns).unwrap_or(found)
             }
@@ -53,7 +53,7 @@ impl SqlSource {
         table.require(&self.required)?;
         needed.extend_from_slice(&self.required);
         let mut table = table.retain_columns(&self.columns, &needed)?.with_gbk(&self.gbk)?;
-        table.keep_order(self.former.take(), &self.watermark);
+        table.keep_order(self.previous_table.take(), &self.watermark);
         if self.kind == WatermarkFormat::Integer && table.has_row_versions(&self.watermark) {
             // Row versions arrive as hexadecimal bytes, even if the adapter was developed against a database with integers.
             self.kind = WatermarkFormat::RowVersion;
@@ -122,7 +122,7 @@ impl SqlSource {
         if self.has_text_times(&table) {
             state.migrate_overlap(self.kind, self.overlap, self.overlap(&table));
         }
-        let mut batch = Batch { again: self.states.wanted.clone(), ..Batch::default() };
+        let mut batch = Batch { reread_from: self.fingerprints.pending_reread.clone(), ..Batch::default() };
         let begins = !matches!(state.cursor, query::Cursor::After(..));
         let read = async {
             if self.is_list {
@@ -148,22 +148,22 @@ impl SqlSource {
         let result: Result<(), Error> = read.await;
         if let Err(error) = result {
             // The table may have been changed: look it up again next time.
-            self.former = self.table.take();
+            self.previous_table = self.table.take();
             return Err(error);
         }
-        self.is_amid = batch.more;
-        if state.is_sought {
+        self.is_mid_poll = batch.more;
+        if state.is_seeking_end {
             // Most of these rows were read before and would be counted twice. Drop them and request a reread, which publishes
             // only changes.
-            state.is_sought = batch.more;
-            batch = Batch { more: batch.more, again: (!batch.more).then(String::new), ..Batch::default() };
+            state.is_seeking_end = batch.more;
+            batch = Batch { more: batch.more, reread_from: (!batch.more).then(String::new), ..Batch::default() };
         }
         if !self.is_list {
             // Do this after the pages. A failed read discards its position, and each retry would scan the whole table again.
             self.report_unreadable(&table, begins, &mut state, &mut batch).await;
         }
         batch.next = state.position();
-        batch.load = self.loads.as_ref().map(Loads::changes);
+        batch.load = self.loads.as_ref().map(LoadConfig::changes);
         Ok(batch)
     }
 
@@ -187,20 +187,20 @@ impl SqlSource {
             child.nest(&self.connection, &mut rows).await?;
         }
         let previous_cursor = state.cursor.clone();
-        self.states.start_page();
+        self.fingerprints.start_page();
         for data in rows {
             let mark = text(&data, &self.watermark);
             let key: Vec<String> = self.key.iter().map(|column| text(&data, column)).collect();
             let hash = fingerprint(&key.join("\u{1f}"), &data);
-            let has_changed = self.states.has_changed(&mark, &key, hash);
+            let has_changed = self.fingerprints.has_changed(&mark, &key, hash);
             if state.advance(self.kind, &mark, &cursor_key(&data, &self.key), hash) {
                 self.emit(batch, &mark, &key, hash, data);
-            } else if has_changed && batch.again.is_none() {
-                batch.again = self
+            } else if has_changed && batch.reread_from.is_none() {
+                batch.reread_from = self
                     .kind
                     .parse_units(&mark)
                     .and_then(|at| cursor::format_since(self.kind, at.saturating_sub(self.overlap(table))));
-                self.states.wanted.clone_from(&batch.again);
+                self.fingerprints.pending_reread.clone_from(&batch.reread_from);
             }
         }
         if full && state.cursor == previous_cursor {
@@ -210,7 +210,7 @@ impl SqlSource {
             state.trim(self.kind, self.overlap(table));
         } else {
             state.rewind(self.kind, self.overlap(table));
-            batch.again = batch.again.take().or_else(|| state.due_reread(self.kind, self.overlap(table)));
+            batch.reread_from = batch.reread_from.take().or_else(|| state.due_reread(self.kind, self.overlap(table)));
         }
         Ok(full)
     }
@@ -223,7 +223,7 @@ impl Source for SqlSource {
     }
 
     fn ordered(&mut self) {
-        self.states.wanted = None;
+        self.fingerprints.pending_reread = None;
     }
 
     fn since(&self, since: &str, poll_position: &Position) -> Option<Position> {
@@ -240,11 +240,11 @@ impl Source for SqlSource {
 
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         loop {
-            let max = max.min(self.longest).max(2);
+            let max = max.min(self.page_rows).max(2);
             match self.read_until_change(position, max).await {
-                Err(Error::Refused(fault)) if fault.code == TOO_MANY_CHILDREN && max > 2 => self.longest = max / 2,
+                Err(Error::Refused(fault)) if fault.code == TOO_MANY_CHILDREN && max > 2 => self.page_rows = max / 2,
                 Ok(batch) => {
-                    self.longest = MAX_PAGE_ROWS.min(self.longest + self.longest.div_ceil(8));
+                    self.page_rows = MAX_PAGE_ROWS.min(self.page_rows + self.page_rows.div_ceil(8));
                     return Ok(batch);
                 }
                 read => return read,

@@ -46,7 +46,7 @@ pub fn page(
         Cursor::From(from) => conditions.push(builder.at_least(table, watermark, from)),
         Cursor::After(mark, after) => conditions.push(builder.after(table, (watermark, mark.as_str()), (key, after.as_slice()))),
     }
-    ordered(builder, conditions, table, (watermark, texts), key, upper, limit)
+    ordered_query(builder, conditions, table, (watermark, texts), key, upper, limit)
 }
 
 /// Builds queries that each return a prefix of [`page`], from the narrowest to the full page query.
@@ -74,14 +74,14 @@ pub fn page_prefixes(
         let mut conditions = vec![builder.equal(table, watermark, mark)];
         conditions.extend(key[..at].iter().zip(after).map(|(column, value)| builder.equal(table, column, value)));
         conditions.push(builder.after(table, (column.as_str(), value.as_str()), (&key[at + 1..], &after[at + 1..])));
-        statements.push(ordered(builder, conditions, table, (watermark, texts), key, upper, limit));
+        statements.push(ordered_query(builder, conditions, table, (watermark, texts), key, upper, limit));
     }
     statements.reverse();
     statements
 }
 
 /// Builds the query for the first rows by watermark and key that meet `conditions`, whose parameters are in `builder`.
-fn ordered(
+fn ordered_query(
     mut builder: ConditionBuilder,
     mut conditions: Vec<String>,
     table: &Table,

@@ -307,11 +307,11 @@ async fn changed_format_requests_a_reread_and_keeps_polling() {
 
     let (mut source, mut database) = source_on(folder.path(), "UPDATE t SET T = 1", "integer").await;
     let changed = source.read(&first.next, 9).await.unwrap();
-    assert_eq!((changed.rows.len(), changed.again.as_deref()), (0, Some("")));
+    assert_eq!((changed.rows.len(), changed.reread_from.as_deref()), (0, Some("")));
 
     sqlx::raw_sql("INSERT INTO t VALUES (2, 2)").execute(&mut database).await.unwrap();
     let next = source.read(&changed.next, 9).await.unwrap();
-    assert_eq!((next.rows.len(), next.again), (1, None));
+    assert_eq!((next.rows.len(), next.reread_from), (1, None));
 }
 
 /// Comparing the old key's value with the new key would skip rows of that watermark.
@@ -323,7 +323,7 @@ async fn key_change_during_a_poll_requests_a_reread() {
         let (mut source, _database) = source_on(folder.path(), make, "integer").await;
         let first = source.read(&Position::default(), max).await.unwrap();
         (source.key, source.table) = (vec!["B".to_owned()], None);
-        assert_eq!(source.read(&first.next, 9).await.unwrap().again.as_deref(), expected, "{max}");
+        assert_eq!(source.read(&first.next, 9).await.unwrap().reread_from.as_deref(), expected, "{max}");
     }
 }
 
@@ -335,17 +335,17 @@ async fn changed_watermark_requests_a_reread_and_keeps_polling() {
         "CREATE TABLE t (ID INTEGER, T INTEGER, RV INTEGER); INSERT INTO t VALUES (1, 9001, 1), (2, 9002, 2), (3, 9003, 3)";
     let (mut source, mut database) = source_on(folder.path(), make, "integer").await;
     let first = source.read(&Position::default(), 9).await.unwrap();
-    assert_eq!((first.rows.len(), first.again), (3, None));
+    assert_eq!((first.rows.len(), first.reread_from), (3, None));
 
     (source.watermark, source.table) = ("RV".to_owned(), None);
     let under_way = source.read(&first.next, 2).await.unwrap();
-    assert_eq!((under_way.rows.len(), under_way.more, under_way.again.as_deref()), (0, true, None));
+    assert_eq!((under_way.rows.len(), under_way.more, under_way.reread_from.as_deref()), (0, true, None));
     let changed = source.read(&under_way.next, 2).await.unwrap();
-    assert_eq!((changed.rows.len(), changed.more, changed.again.as_deref()), (0, false, Some("")));
+    assert_eq!((changed.rows.len(), changed.more, changed.reread_from.as_deref()), (0, false, Some("")));
 
     sqlx::raw_sql("UPDATE t SET RV = 4 WHERE ID = 1").execute(&mut database).await.unwrap();
     let next = source.read(&changed.next, 9).await.unwrap();
-    assert_eq!((next.rows.len(), next.again), (1, None));
+    assert_eq!((next.rows.len(), next.reread_from), (1, None));
 }
 
 /// A position in the old column could lie after all values of the new one.
@@ -360,12 +360,12 @@ async fn changed_touch_requests_a_reread_and_keeps_polling() {
     for (touch, expected) in [("c.A", None), ("c.A", None), ("c.B", Some(""))] {
         touched_by(&mut source, touch);
         let batch = source.read(&position, 9).await.unwrap();
-        assert_eq!(batch.again.as_deref(), expected, "{touch}");
+        assert_eq!(batch.reread_from.as_deref(), expected, "{touch}");
         position = batch.next;
     }
     sqlx::raw_sql("UPDATE c SET B = 2").execute(&mut database).await.unwrap();
     let next = source.read(&position, 9).await.unwrap();
-    assert_eq!((next.rows.len(), next.again), (1, None));
+    assert_eq!((next.rows.len(), next.reread_from), (1, None));
 }
 
 /// In string order the later change lies before the poll position.
@@ -406,7 +406,7 @@ async fn adding_touch_requests_a_reread_and_repeats_no_row() {
     touched_by(&mut source, "c.A");
     for expected in [Some(""), None] {
         let batch = source.read(&position, 9).await.unwrap();
-        assert_eq!((batch.rows.len(), batch.again.as_deref()), (0, expected));
+        assert_eq!((batch.rows.len(), batch.reread_from.as_deref()), (0, expected));
         position = batch.next;
     }
     sqlx::raw_sql("UPDATE c SET A = '20170704090000' WHERE ID = 1").execute(&mut database).await.unwrap();

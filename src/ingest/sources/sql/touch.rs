@@ -68,7 +68,7 @@ impl SqlSource {
             let newest = self.connection.fetch(query::max_watermark(table, &touch.column), 1).await?;
             let is_added = !state.checked.is_empty();
             let mut child_state = PollState::starting_at(newest.value().filter(|_| !is_added).map(str::to_owned));
-            child_state.is_sought = is_added;
+            child_state.is_seeking_end = is_added;
             state.touched = child_state.for_column(&self.children[touch.child].table_name, &touch.column).position().0;
         }
         Ok(())
@@ -108,18 +108,18 @@ impl SqlSource {
             }
         }
         let overlap = self.overlap_of(child_table, &touch.column);
-        if child_state.is_sought {
+        if child_state.is_seeking_end {
             // These parents may have been read before `touch` was set, and would be counted twice. A reread will publish only
             // the changed ones.
             parents.clear();
         }
         if full {
             child_state.trim(self.kind, overlap);
-        } else if child_state.is_sought {
+        } else if child_state.is_seeking_end {
             child_state.rewind(self.kind, overlap);
             // That reread also covers any range that this run's window could not hold.
             child_state.due_reread(self.kind, 0);
-            (child_state.is_sought, batch.again) = (false, Some(String::new()));
+            (child_state.is_seeking_end, batch.reread_from) = (false, Some(String::new()));
         } else {
             child_state.rewind(self.kind, overlap);
             // Going back is safe, because a repeated parent is counted once.

@@ -34,13 +34,13 @@ pub enum ClientAuth {
 /// The authenticated HTTP client for one system.
 #[derive(Clone)]
 pub struct Client {
-    line: RetryingClient,
-    key: ClientAuth,
+    transport: RetryingClient,
+    auth: ClientAuth,
 }
 
 impl Client {
     pub fn new(transport: RetryingClient, auth: ClientAuth) -> Self {
-        Self { line: transport, key: auth }
+        Self { transport, auth }
     }
 
     /// Sends the request and returns the response as parsed by `read`. A token that the server no longer accepts is renewed
@@ -49,9 +49,9 @@ impl Client {
     /// # Errors
     /// `Unreachable` after five failed attempts, or `Refused` at once for a permanent error in the status or body.
     pub async fn fetch<T>(&self, request: &HttpRequest<'_>, read: &ResponseReader<'_, T>) -> Result<T, Error> {
-        if let ClientAuth::Granted(grant) = &self.key {
-            let token = grant.token(&self.line).await?;
-            match self.line.send_with_retries(request, Some(&token), read).await {
+        if let ClientAuth::Granted(grant) = &self.auth {
+            let token = grant.token(&self.transport).await?;
+            match self.transport.send_with_retries(request, Some(&token), read).await {
                 Ok(Reply::Read(value)) => return Ok(value),
                 Ok(Reply::Unauthorized) => grant.invalidate(&token).await,
                 Err(error) => {
@@ -62,16 +62,16 @@ impl Client {
                     return Err(error);
                 }
             }
-            let token = grant.token(&self.line).await?;
-            return self.line.send_with_retries(request, Some(&token), read).await?.or_refused(request);
+            let token = grant.token(&self.transport).await?;
+            return self.transport.send_with_retries(request, Some(&token), read).await?.or_refused(request);
         }
-        let token = if let ClientAuth::Fixed(token) = &self.key { Some(token) } else { None };
-        self.line.send_with_retries(request, token, read).await?.or_refused(request)
+        let token = if let ClientAuth::Fixed(token) = &self.auth { Some(token) } else { None };
+        self.transport.send_with_retries(request, token, read).await?.or_refused(request)
     }
 
     /// Discards the cached token. Returns false if the client has no renewable token.
     pub async fn renew(&self) -> bool {
-        let ClientAuth::Granted(grant) = &self.key else { return false };
+        let ClientAuth::Granted(grant) = &self.auth else { return false };
         grant.clear().await;
         true
     }

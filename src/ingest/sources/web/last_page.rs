@@ -21,39 +21,39 @@ pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
 #[derive(Default)]
 pub struct RepeatedRows {
     /// The page and the run of equal timestamps in which each row was last seen.
-    places: BTreeMap<u64, (u64, u64)>,
+    last_seen: BTreeMap<u64, (u64, u64)>,
     /// The number of the current run of consecutive rows with equal timestamps. `time` is its timestamp.
-    stretch: u64,
+    run: u64,
     time: String,
     rows: BTreeSet<u64>,
     /// The number of rows that repeated within one run of equal timestamps.
     tied: u64,
     /// Whether a single page had a row twice, which shows that the list itself has duplicates.
-    has_twins: bool,
+    has_duplicates: bool,
 }
 
 impl RepeatedRows {
     /// Records a row by its fingerprint, with its change time and page number.
     pub fn observe(&mut self, row: u64, time: &str, page: u64) {
         if self.time != time {
-            self.stretch += 1;
+            self.run += 1;
             time.clone_into(&mut self.time);
         }
-        let Some((previous_page, run)) = self.places.insert(row, (page, self.stretch)) else { return };
-        self.has_twins |= previous_page == page;
-        self.tied += u64::from(run == self.stretch);
+        let Some((previous_page, run)) = self.last_seen.insert(row, (page, self.run)) else { return };
+        self.has_duplicates |= previous_page == page;
+        self.tied += u64::from(run == self.run);
         self.rows.insert(row);
     }
 
     /// Returns whether the repeated rows probably displace others, because the same ones repeated in the pass `before`. A
     /// list that merely shifts repeats different rows in each pass.
     pub fn hide_rows(&self, before: &Self) -> bool {
-        !self.has_twins && self.rows.len() as u64 > TOTAL_TOLERANCE && self.rows == before.rows
+        !self.has_duplicates && self.rows.len() as u64 > TOTAL_TOLERANCE && self.rows == before.rows
     }
 
     /// Returns whether sorting by time alone explains the repeats. With other timestamps between them, they may be real
     /// duplicates.
-    pub fn are_tied(&self) -> bool {
+    pub fn are_explained_by_ties(&self) -> bool {
         self.tied > TOTAL_TOLERANCE
     }
 }
@@ -72,7 +72,7 @@ pub struct LastPageDetector {
     /// Whether the total indicates more rows.
     unread: bool,
     /// Whether the last non-empty page was full and the total indicates more rows after it.
-    is_cut: bool,
+    is_cut_short: bool,
     /// Whether two pages had the longest length, which is then taken as the server's page size.
     has_length: bool,
     /// The number of the first page of this pass. `given` counts the rows since.
@@ -100,7 +100,7 @@ impl LastPageDetector {
         self.total = if rows > 0 { total } else { self.total.or(total) };
         if rows > 0 {
             let counted = number.saturating_mul(self.longest).saturating_add(TOTAL_TOLERANCE);
-            self.is_cut = (!self.short || self.as_long) && total.is_some_and(|total| counted < total);
+            self.is_cut_short = (!self.short || self.as_long) && total.is_some_and(|total| counted < total);
         }
         self.has_link = false;
         self.looks_last = self.empty || self.is_total_reached() || (self.short && !self.is_in_doubt());
@@ -120,7 +120,7 @@ impl LastPageDetector {
 
     /// Returns whether the pages ended on a full page although the total indicates more.
     pub fn is_cut(&self) -> bool {
-        self.is_cut
+        self.is_cut_short
     }
 
     /// Returns the total if the finished pages fall short of it by a page or a tenth. A smaller gap may be rows that the
@@ -129,7 +129,7 @@ impl LastPageDetector {
         let (total, length) = (self.total?, if self.has_length { self.longest } else { requested });
         let given = self.first?.saturating_sub(1).saturating_mul(length).saturating_add(self.given);
         let missing = total.saturating_sub(given);
-        (self.is_cut || (missing > TOTAL_TOLERANCE && missing >= length.min(total / 10))).then_some(total)
+        (self.is_cut_short || (missing > TOTAL_TOLERANCE && missing >= length.min(total / 10))).then_some(total)
     }
 
     /// Returns the total if every row returned so far counts towards it. Pages that exceed the total or the `requested` size

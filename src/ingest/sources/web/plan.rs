@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{load::Loads, watermark::WatermarkFormat};
+use crate::{load::LoadConfig, watermark::WatermarkFormat};
 use errors::Fault;
 use formats::options;
 use model::event::System;
@@ -29,9 +29,9 @@ pub struct PagingPlan {
     /// The `since` of the very first sweep.
     pub start: Option<String>,
     /// The other options that affect which rows a `since` returns. They are part of the position's fingerprint.
-    pub asks: Value,
+    pub query_options: Value,
     /// The full-load settings, if keys are tracked to detect deleted rows.
-    pub loads: Option<Loads>,
+    pub loads: Option<LoadConfig>,
 }
 
 impl PagingPlan {

@@ -24,7 +24,7 @@ pub const UNUSABLE: Code = Code::new(3471);
 /// whichever is shorter.
 const DEFAULT_TTL_SECS: u64 = 300;
 const MARGIN: Duration = Duration::from_secs(60);
-const SHOWN: &str = "token endpoint";
+const DISPLAY_NAME: &str = "token endpoint";
 
 /// The authentication options of an HTTP source.
 #[derive(Deserialize, Default)]
@@ -79,7 +79,7 @@ impl AuthOptions {
             scope: self.scope,
             in_body,
             header: self.token_header,
-            held: Mutex::new(None),
+            cached: Mutex::new(None),
         };
         Ok(ClientAuth::Granted(std::sync::Arc::new(grant)))
     }
@@ -96,12 +96,12 @@ pub struct OAuthClient {
     in_body: bool,
     header: Option<String>,
     /// The cached token, shared by all objects of a system. The first caller fetches it.
-    held: Mutex<Option<CachedToken>>,
+    cached: Mutex<Option<CachedToken>>,
 }
 
 struct CachedToken {
     token: AuthHeader,
-    renew: Instant,
+    renew_at: Instant,
 }
 
 impl OAuthClient {
@@ -110,8 +110,8 @@ impl OAuthClient {
     /// # Errors
     /// The same as [`RetryingClient::send_with_retries`]. `Refused` if the endpoint rejects the client or returns no token.
     pub async fn token(&self, client: &RetryingClient) -> Result<AuthHeader, Error> {
-        let mut cached = self.held.lock().await;
-        if let Some(cached) = cached.as_ref().filter(|cached| Instant::now() < cached.renew) {
+        let mut cached = self.cached.lock().await;
+        if let Some(cached) = cached.as_ref().filter(|cached| Instant::now() < cached.renew_at) {
             return Ok(cached.token.clone());
         }
         let (text, ttl) = self.account.log_in(Box::pin(self.fetch(client))).await?;
@@ -120,13 +120,13 @@ impl OAuthClient {
         })?;
         let ttl = Duration::from_secs(ttl);
         let renew_at = Instant::now() + (ttl - MARGIN.min(ttl / 5));
-        *cached = Some(CachedToken { token: token.clone(), renew: renew_at });
+        *cached = Some(CachedToken { token: token.clone(), renew_at });
         Ok(token)
     }
 
     /// Discards a token that the server rejected, unless it has already been replaced.
     pub async fn invalidate(&self, token: &AuthHeader) {
-        let mut cached = self.held.lock().await;
+        let mut cached = self.cached.lock().await;
         if cached.as_ref().is_some_and(|cached| cached.token == *token) {
             *cached = None;
         }
@@ -134,11 +134,12 @@ impl OAuthClient {
 
     /// Discards the cached token.
     pub async fn clear(&self) {
-        *self.held.lock().await = None;
+        *self.cached.lock().await = None;
     }
 
     async fn fetch(&self, client: &RetryingClient) -> Result<(String, u64), Error> {
-        let request = HttpRequest { url: self.url.clone(), shown: SHOWN, post: Some(self.form()?), reads: &[200, 400, 401, 403] };
+        let request =
+            HttpRequest { url: self.url.clone(), shown: DISPLAY_NAME, post: Some(self.form()?), reads: &[200, 400, 401, 403] };
         match client.send_with_retries(&request, None, &read).await? {
             Reply::Read(token) => Ok(token),
             Reply::Unauthorized => Err(Error::Refused(refused())),
@@ -170,18 +171,18 @@ impl OAuthClient {
 
 fn read(status: u16, _headers: &HeaderMap, bytes: Option<Vec<u8>>) -> ResponseOutcome<(String, u64)> {
     if status != 200 {
-        return ResponseOutcome::Lasting(refused());
+        return ResponseOutcome::Permanent(refused());
     }
     let limits = Limits { bytes: 64 << 10, ..Limits::default() };
     let Some(response) = bytes.and_then(|bytes| json::strict(bom::strip_utf8_bom(&bytes), &limits).ok()) else {
-        return ResponseOutcome::Lasting(unusable_token_error("the response is not a JSON object"));
+        return ResponseOutcome::Permanent(unusable_token_error("the response is not a JSON object"));
     };
     let bearer = response["token_type"].as_str().is_none_or(|kind| kind.eq_ignore_ascii_case("bearer"));
     let token = response["access_token"].as_str().filter(|token| !token.is_empty());
     match token {
         Some(token) if bearer => ResponseOutcome::Done((token.to_owned(), token_ttl_secs(&response["expires_in"]))),
-        Some(_) => ResponseOutcome::Lasting(unusable_token_error("`token_type` is not supported")),
-        None => ResponseOutcome::Lasting(unusable_token_error("the response has no `access_token`")),
+        Some(_) => ResponseOutcome::Permanent(unusable_token_error("`token_type` is not supported")),
+        None => ResponseOutcome::Permanent(unusable_token_error("the response has no `access_token`")),
     }
 }
 
@@ -194,12 +195,12 @@ fn token_ttl_secs(expires_in: &Value) -> u64 {
 
 fn refused() -> Fault {
     let fault = Fault::new(REFUSED, "the token endpoint rejected the client credentials");
-    fault.in_file(SHOWN).hint("check `client_id`, `client_secret`, `scope` and `client_auth`")
+    fault.in_file(DISPLAY_NAME).hint("check `client_id`, `client_secret`, `scope` and `client_auth`")
 }
 
 fn unusable_token_error(reason: &str) -> Fault {
     let fault = Fault::new(UNUSABLE, format!("the token endpoint returned no usable token: {reason}"));
-    fault.in_file(SHOWN).expected("`access_token` of type Bearer")
+    fault.in_file(DISPLAY_NAME).expected("`access_token` of type Bearer")
 }
 
 #[cfg(test)]

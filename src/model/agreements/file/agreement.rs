@@ -121,7 +121,7 @@ fn agreement(section: &Section<'_>, context: &ValidationContext<'_>) -> Option<A
         fields,
         plan,
         concealment: None,
-        is_of_first: fits_first_version,
+        fits_first_version,
     })
 }
 

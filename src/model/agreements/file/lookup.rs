@@ -33,7 +33,7 @@ impl SecretResolver<'_> {
 }
 
 /// Resolves a URL that may be given as `${VARIABLE}`. Returns an empty string if the variable is unset.
-pub(super) fn address(section: &Section<'_>, lookup: &SecretResolver<'_>, url: String) -> String {
+pub(super) fn resolve_url(section: &Section<'_>, lookup: &SecretResolver<'_>, url: String) -> String {
     let Some(variable) = url.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) else { return url };
     match lookup.keys.variable(variable) {
         Some(url) => url.expose_secret().trim().to_owned(),

@@ -16,8 +16,8 @@ use crate::{
 const QUERY: &str = "asset-query";
 /// The default answer deadline in workdays. `ONLINE` is the default for online providers.
 const WORKDAYS: u32 = 5;
-const ON_LINE: AnswerDeadline = AnswerDeadline::Time(Duration::from_secs(2 * 3600));
-const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+const ONLINE: AnswerDeadline = AnswerDeadline::Time(Duration::from_secs(2 * 3600));
+const MAX_DEADLINE: Duration = Duration::from_secs(30 * 86_400);
 
 pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement]) -> Option<ProviderSettings> {
     let query = root.open_section("query");
@@ -64,7 +64,7 @@ fn within(section: &Section<'_>) -> AnswerDeadline {
     let default_deadline = AnswerDeadline::Workdays(WORKDAYS);
     let Some(text) = section.get("within").and_then(|_| section.optional_text("within")) else { return default_deadline };
     let days = text.strip_suffix(" workdays").and_then(|days| days.parse::<u32>().ok()).filter(|days| (1..=60).contains(days));
-    let time = clock::duration(&text).filter(|time| !time.is_zero() && *time <= LONGEST);
+    let time = clock::duration(&text).filter(|time| !time.is_zero() && *time <= MAX_DEADLINE);
     days.map(AnswerDeadline::Workdays).or_else(|| time.map(AnswerDeadline::Time)).unwrap_or_else(|| {
         section.report_error(
             INVALID,
@@ -84,10 +84,10 @@ fn bank_defaults(agreements: &[Agreement], format: Option<String>) -> Option<Pro
     let (_, code) = query_agreement.filter.iter().find(|(field, _)| field == "provider")?;
     let bank = CodeLists::embedded().get("bank_codes")?.entries.iter().find(|bank| *code == bank.code.as_str())?;
     let (default_format, within) = match bank.more.get("query_transport_for_demo").map(String::as_str) {
-        Some("xml_https") => ("xml", ON_LINE),
+        Some("xml_https") => ("xml", ONLINE),
         Some("sftp_csv") => ("csv", AnswerDeadline::Workdays(WORKDAYS)),
         Some("sftp_fixed") => ("fixed", AnswerDeadline::Workdays(WORKDAYS)),
-        _ => ("json", ON_LINE),
+        _ => ("json", ONLINE),
     };
     let kinds = ProviderSettings::ACCOUNTS.map(str::to_owned).to_vec();
     Some(ProviderSettings { code: bank.code.clone(), kinds, within, format: format.unwrap_or_else(|| default_format.to_owned()) })

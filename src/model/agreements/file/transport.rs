@@ -7,7 +7,7 @@ use secrecy::ExposeSecret;
 use super::{
     UNSUPPORTED_FORM,
     endpoint::{networks, public_keys, server},
-    lookup::{SECRET, SecretResolver, address, relative_to_file, secrets},
+    lookup::{SECRET, SecretResolver, relative_to_file, resolve_url, secrets},
     reader::{INVALID, MISSING, Section},
 };
 use crate::agreements::partner::{Files, Mailbox, QueryEndpoint, Signing, Transport, Unreachable, Webhook};
@@ -76,7 +76,7 @@ pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Opti
 }
 
 fn webhook(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Webhook> {
-    let url = section.text("url").map(|url| address(section, lookup, url));
+    let url = section.text("url").map(|url| resolve_url(section, lookup, url));
     let allow = networks(section, "allow");
     if allow.is_empty() {
         section.report_error(INVALID, "allow", "a webhook needs a list of allowed networks", "a list like [\"10.1.0.0/16\"]");
@@ -115,7 +115,7 @@ fn webhook(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Webhook
 
 /// Parses the settings of the file transport.
 fn files(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Files> {
-    let url = address(section, lookup, section.text("url")?);
+    let url = resolve_url(section, lookup, section.text("url")?);
     if !url.is_empty() && !url.starts_with("file:///") && !url.starts_with("sftp://") {
         section.report_error(
             INVALID,
@@ -139,7 +139,7 @@ fn files(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Files> {
 }
 
 /// The minimum token length. There is no lockout, so guessing must be infeasible.
-const SHORTEST_TOKEN: usize = 24;
+const MIN_TOKEN_LENGTH: usize = 24;
 
 fn mailbox(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Mailbox {
     let tokens = if ["token", "token_file", "next_token", "next_token_file"].iter().any(|key| section.get(key).is_some()) {
@@ -151,8 +151,8 @@ fn mailbox(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Mailbox {
         lookup.record_missing(Unreachable::NoToken);
         Vec::new()
     };
-    if tokens.iter().any(|token| token.expose_secret().len() < SHORTEST_TOKEN) {
-        let expected = format!("at least {SHORTEST_TOKEN} characters, such as the output of `openssl rand -hex 32`");
+    if tokens.iter().any(|token| token.expose_secret().len() < MIN_TOKEN_LENGTH) {
+        let expected = format!("at least {MIN_TOKEN_LENGTH} characters, such as the output of `openssl rand -hex 32`");
         section.report_error(SECRET, "token", "a mailbox token is too short to be safe", &expected);
     }
     let capacity = section.number("capacity", 1..=100_000_000, CAPACITY);

@@ -6,7 +6,7 @@ use time::OffsetDateTime;
 use super::{digits, number};
 use crate::{china::text::half_width, clock};
 
-const LONGEST: usize = 80;
+const MAX_LENGTH: usize = 80;
 const MONTHS: [&str; 12] =
     ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
@@ -32,7 +32,7 @@ const REPLACEMENTS: [(&str, &str); 16] = [
 
 /// Rewrites a value as `yyyy-m-d h:m:s.f`, followed by its zone if it has one.
 pub(super) fn plain(value: &str) -> Option<String> {
-    let value = Some(value.trim()).filter(|value| value.chars().nth(LONGEST).is_none())?;
+    let value = Some(value.trim()).filter(|value| value.chars().nth(MAX_LENGTH).is_none())?;
     let text: String = value.chars().map(half_width).map(|c| c.to_ascii_lowercase()).collect();
     rewrite_machine_format(&text).or_else(|| {
         let text = in_digits(&without_weekday(without_name_of_zone(&text)));
@@ -72,7 +72,7 @@ fn without_weekday(text: &str) -> String {
 
 /// Parses the year and month of a value such as `二〇一七年七月`. `一二月` means two months, not December, and is rejected.
 pub(super) fn month(value: &str) -> Option<(u32, u32)> {
-    let (_, name) = value.trim().strip_suffix('月').filter(|_| value.len() <= LONGEST)?.split_once('年')?;
+    let (_, name) = value.trim().strip_suffix('月').filter(|_| value.len() <= MAX_LENGTH)?.split_once('年')?;
     let (month, _) = (1..).zip("一 二 三 四 五 六 七 八 九 十 十一 十二".split(' ')).find(|(_, one)| *one == name)?;
     Some((number(in_digits(value.trim()).split_once('年')?.0)?, month))
 }

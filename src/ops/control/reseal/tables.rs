@@ -40,7 +40,7 @@ pub(super) enum KeyColumnType {
     Text,
     Number,
     /// The physical location (`ctid`), for PostgreSQL tables without a key.
-    Place,
+    Ctid,
 }
 
 impl KeyColumnType {
@@ -49,7 +49,7 @@ impl KeyColumnType {
         match self {
             Self::Text => text.to_owned(),
             Self::Number => format!("CAST({text} AS BIGINT)"),
-            Self::Place => format!("CAST({text} AS tid)"),
+            Self::Ctid => format!("CAST({text} AS tid)"),
         }
     }
 }
@@ -63,8 +63,8 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn is_by_place(&self) -> bool {
-        self.key.iter().any(|(_, column_type)| *column_type == KeyColumnType::Place)
+    pub(super) fn is_keyed_by_ctid(&self) -> bool {
+        self.key.iter().any(|(_, column_type)| *column_type == KeyColumnType::Ctid)
     }
 }
 
@@ -86,7 +86,7 @@ pub(super) async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
     }
     let keyless = match store.backend() {
         Backend::Sqlite => ("rowid".to_owned(), KeyColumnType::Number),
-        Backend::Postgres => ("ctid".to_owned(), KeyColumnType::Place),
+        Backend::Postgres => ("ctid".to_owned(), KeyColumnType::Ctid),
     };
     let tables = found.into_iter().map(|(name, (key, texts))| {
         let key = if key.is_empty() { vec![keyless.clone()] } else { key.into_values().collect() };

@@ -11,7 +11,7 @@ use settings::{BusKind, Config, keys::Keys};
 
 /// Returns a digest for each part of the configuration. Settings that may differ between processes are excluded: servers,
 /// secrets, folders and logging.
-pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
+pub fn config_digests(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
     let hash = hash_of_plans(keys);
     let (bus, paths) = (&config.bus, &config.paths);
     let settings = format!(
@@ -33,7 +33,7 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
     }
     for (name, folder) in folders {
         let mut text = String::new();
-        files(folder, "", &hash, &mut text);
+        append_file_hashes(folder, "", &hash, &mut text);
         digests.insert(name.to_owned(), digest(&hash, &text));
     }
     digests
@@ -41,7 +41,7 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
 
 /// Appends a line for each file that a hub reads. Skips samples and examples, which are for developers, and dot files, which
 /// belong to volume mounts.
-fn files(folder: &Path, prefix: &str, hash: &KeyedHash, text: &mut String) {
+fn append_file_hashes(folder: &Path, prefix: &str, hash: &KeyedHash, text: &mut String) {
     let Ok(entries) = fs::read_dir(folder) else { return };
     let mut names: Vec<String> = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
     names.sort();
@@ -65,7 +65,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::load(None, None).unwrap();
         config.paths.partners = dir.path().to_owned();
-        let digests = || plans(&config, &Keys::dry_run());
+        let digests = || config_digests(&config, &Keys::dry_run());
         fs::write(dir.path().join("bank.toml"), "valid_to = \"2027-12-31\"").unwrap();
         let before = digests();
         assert_eq!(before, digests());
@@ -82,7 +82,7 @@ mod tests {
         config.bus.kind = BusKind::Rabbitmq;
         let mut digests = |url: &str| {
             config.bus.url = url.to_owned();
-            plans(&config, &Keys::dry_run())
+            config_digests(&config, &Keys::dry_run())
         };
         let first = digests("amqp://hub:secret@a:5672,b:5672/%2f");
         assert_eq!(first, digests("amqps://router:other@b:5671,a:5671/%2F?cacertfile=/etc/ca.pem"));

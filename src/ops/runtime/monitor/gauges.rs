@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use time::Date;
 
 use super::super::Hub;
-use adapter::{again::audit, spec::SourceKind};
+use adapter::{reread::audit, spec::SourceKind};
 use model::{
     clock,
     event::{SubscriptionId, System},
@@ -41,7 +41,7 @@ pub async fn sources_read_before(hub: &Hub) {
 /// Sets the metric of records that each source's latest audit found missing, whether it ran nightly or by command in another
 /// process.
 pub(super) async fn count_missing(hub: &Hub) {
-    let Ok(found) = audit::found(&hub.store).await else { return };
+    let Ok(found) = audit::latest_results(&hub.store).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
         let missing: i64 = found.iter().filter(|one| one.system == spec.slug.as_str()).map(|one| one.missing).sum();
         record::records_missing(&spec.slug, u64::try_from(missing).unwrap_or_default());

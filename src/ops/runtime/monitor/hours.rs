@@ -14,9 +14,9 @@ pub const SHOWN: i64 = 24;
 /// The traffic of one hour: its start in Unix milliseconds, the records received, and the deliveries sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HourlyTraffic {
-    pub begins: i64,
-    pub came: i64,
-    pub went: i64,
+    pub start: i64,
+    pub received: i64,
+    pub delivered: i64,
 }
 
 /// Stores a snapshot of the counters for the current hour. Several processes may call this, since they all read the same
@@ -60,7 +60,7 @@ async fn recent_hours_at(store: &Store, now: i64) -> Result<Vec<HourlyTraffic>, 
         |hour: i64| rows.iter().rev().find(|(at, ..)| *at <= hour).or_else(|| rows.first()).map_or((0, 0), |row| (row.1, row.2));
     let hour = |hour: i64| {
         let (before, after) = (until(hour - 1), until(hour));
-        HourlyTraffic { begins: hour * HOUR, came: (after.0 - before.0).max(0), went: (after.1 - before.1).max(0) }
+        HourlyTraffic { start: hour * HOUR, received: (after.0 - before.0).max(0), delivered: (after.1 - before.1).max(0) }
     };
     Ok((now - SHOWN + 1..=now).map(hour).collect())
 }
@@ -78,7 +78,8 @@ mod tests {
                        ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + $1";
             store.write(sql, &[records.into()]).await.unwrap();
         };
-        let shown = async |now: i64| recent_hours_at(&store, now).await.unwrap().iter().map(|hour| hour.came).collect::<Vec<_>>();
+        let shown =
+            async |now: i64| recent_hours_at(&store, now).await.unwrap().iter().map(|hour| hour.received).collect::<Vec<_>>();
         receive(500).await;
         assert_eq!(shown(1_000).await, vec![0; 24], "there is no snapshot yet");
         record_snapshot_at(&store, 1_000).await.unwrap();

@@ -34,10 +34,10 @@ pub fn roles(processes: &[Process]) -> Vec<RoleLiveness> {
     let last =
         |role: &str| processes.iter().filter(|process| process.role == role).min_by_key(|one| (!one.is_alive(), one.silent_ms));
     let missed = |role: &str| last(role).is_some_and(|process| !process.ended);
-    ROLES.into_iter().filter(|role| wanted(role) || missed(role)).map(|role| line(role, processes)).collect()
+    ROLES.into_iter().filter(|role| wanted(role) || missed(role)).map(|role| role_liveness(role, processes)).collect()
 }
 
-fn line(role: &str, processes: &[Process]) -> RoleLiveness {
+fn role_liveness(role: &str, processes: &[Process]) -> RoleLiveness {
     let of = || processes.iter().filter(|process| process.covers(role));
     let alive = of().filter(|process| process.is_alive()).count();
     let last = of().map(|process| process.silent_ms / 1000).min();
@@ -54,7 +54,7 @@ pub fn current_process(config: &Config, keys: &Keys) -> Process {
         pid: pid.into(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         expects: config.hub.roles.clone(),
-        plans: digest::plans(config, keys),
+        plans: digest::config_digests(config, keys),
         started_at,
         ..Process::default()
     }

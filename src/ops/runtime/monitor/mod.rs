@@ -41,9 +41,9 @@ use telemetry::{
     record,
 };
 
-const EVERY: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for bus and database probes, so that an unresponsive dependency does not stop the monitor.
-const LIMIT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of samples between dead letter counts, which cover all open dead letters.
 const DEAD_EVERY: u32 = 15;
 /// Number of samples between queue redeclarations. One partition's binding can vanish without any returned message, because
@@ -58,8 +58,8 @@ const FORGET_EVERY: u32 = 3600;
 /// costs nothing while writes succeed, and a database that accepts other writes counts as busy and not as unavailable.
 async fn probe_database(store: &Store) -> Infallible {
     loop {
-        tokio::time::sleep(LIMIT).await;
-        record::dependency("store", timeout(LIMIT, store.check_writable()).await.is_ok_and(|taken| taken.is_ok()));
+        tokio::time::sleep(PROBE_TIMEOUT).await;
+        record::dependency("store", timeout(PROBE_TIMEOUT, store.check_writable()).await.is_ok_and(|taken| taken.is_ok()));
     }
 }
 
@@ -68,7 +68,7 @@ pub struct Watch {
     hub: Arc<Hub>,
     me: Process,
     ages: QueueAges,
-    doubts: DepthFilter,
+    depth_filter: DepthFilter,
     /// The roles for which a heartbeat age metric is currently exported.
     roles: BTreeSet<String>,
     /// Whether observed depths are exact: no other process uses the bus, or this is the final sample.
@@ -80,14 +80,14 @@ impl Watch {
     pub fn new(hub: &Arc<Hub>, role: &str) -> Self {
         let mut me = Process { role: role.to_owned(), ..hub.process.clone() };
         if me.covers("router") {
-            me.room = u64::from(hub.config.bus.prefetch) * (u64::from(hub.config.bus.partitions) + 1);
+            me.prefetch = u64::from(hub.config.bus.prefetch) * (u64::from(hub.config.bus.partitions) + 1);
         }
         let exact = hub.config.bus.kind == BusKind::Embedded;
         Self {
             hub: Arc::clone(hub),
             me,
             ages: QueueAges::default(),
-            doubts: DepthFilter::default(),
+            depth_filter: DepthFilter::default(),
             roles: BTreeSet::new(),
             exact,
         }
@@ -147,13 +147,13 @@ impl Watch {
             }
             if samples.is_multiple_of(SUM_EVERY) {
                 unrouted = Unrouted::count(&hub.store, &hub.recent, &mut late).await.ok();
-                self.keep_root().await;
+                self.save_ledger_root().await;
                 let data = hub.config.hub.data.clone();
                 // Run in the background, so that a large copy does not delay the heartbeat.
                 drop(tokio::task::spawn_blocking(move || copy::sweep(&data)));
             }
             if samples.is_multiple_of(FORGET_EVERY)
-                && let Err(error) = process::forget(&hub.store).await
+                && let Err(error) = process::delete_expired(&hub.store).await
             {
                 tracing::debug!(%error, "cannot purge old process records");
             }
@@ -163,7 +163,7 @@ impl Watch {
             {
                 tracing::debug!(%error, "the queues could not be declared again");
             }
-            clock::pause(EVERY, &cancel).await;
+            clock::pause(SAMPLE_INTERVAL, &cancel).await;
         }
     }
 
@@ -173,11 +173,11 @@ impl Watch {
         (self.me.ended, self.exact) = (true, true);
         // Save the root while the process still counts as running, so that a key rotation cannot finish first. The timeout
         // avoids waiting twice for an unavailable database.
-        let _ = timeout(LIMIT, self.keep_root()).await;
+        let _ = timeout(PROBE_TIMEOUT, self.save_ledger_root()).await;
         self.take_sample().await;
     }
 
-    async fn keep_root(&self) {
+    async fn save_ledger_root(&self) {
         if !self.me.covers("router") {
             return;
         }
@@ -195,14 +195,14 @@ impl Watch {
         let hub = Arc::clone(&self.hub);
         // Read the departures before the depths. A message that leaves in between is then missed once, and not counted twice.
         let departures = hub.departures.take();
-        let depths = timeout(LIMIT, own_depths(&hub)).await.unwrap_or_default();
-        let accepts = timeout(LIMIT, hub.bus.takes_messages()).await;
+        let depths = timeout(PROBE_TIMEOUT, own_depths(&hub)).await.unwrap_or_default();
+        let accepts = timeout(PROBE_TIMEOUT, hub.bus.takes_messages()).await;
         record::dependency("bus", matches!(accepts, Ok(Ok(()))) && depths.len() == hub.queues().len());
         let rejecting = if let Ok(Err(bus::Error::Queue(queues))) = accepts { queues } else { String::new() };
         let written = self.write_sample(&depths, &departures, &rejecting).await;
         record::dependency("store", written.is_ok());
         match written {
-            Ok(rows) => rows.iter().for_each(|row| self.show(row)),
+            Ok(rows) => rows.iter().for_each(|row| self.export_metrics(row)),
             Err(error) => {
                 tracing::debug!(%error, "cannot record the queue depths");
                 departures.iter().for_each(|(queue, messages)| hub.departures.add(queue, *messages));
@@ -259,14 +259,14 @@ impl Watch {
             let (seen, settled) = (depth.ready + depth.unsettled + others, settled.get(queue).copied().unwrap_or_default());
             let before = previous_depths.get(queue).copied().unwrap_or_default();
             let messages =
-                if self.exact { seen } else { self.doubts.plausible_depth(queue, seen, before, settled, Instant::now()) };
+                if self.exact { seen } else { self.depth_filter.plausible_depth(queue, seen, before, settled, Instant::now()) };
             let oldest = if messages == 0 { Some(now) } else { self.ages.oldest_at(queue) };
             rows.push(json!([queue, messages, settled, oldest]));
         }
         rows
     }
 
-    fn show(&mut self, row: &Row) {
+    fn export_metrics(&mut self, row: &Row) {
         let (queue, settled, oldest_at) = (row.text(0), row.int(1), row.int(2));
         let depth = u64::try_from(row.int(3)).unwrap_or_default();
         let sample = DepthSample { now: clock::millis(), depth, settled, oldest_at: (oldest_at > 0).then_some(oldest_at) };

@@ -25,9 +25,9 @@ const DIFFERENT_DATABASE: Code = Code::new(8009);
 
 const FILE: &str = "store.seen";
 /// Interval between checks in a running process.
-const EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout for disk operations.
-const DISK: Duration = Duration::from_secs(5);
+const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity and progress of a database, as stored in the marker file.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ impl DatabaseMarker {
 
     /// Returns whether this is a different database with fewer rows. A migration to PostgreSQL does not count, because it
     /// copies all rows.
-    fn takes_the_place_of(&self, previous: &Self) -> bool {
+    fn replaces(&self, previous: &Self) -> bool {
         self.made != previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
 
@@ -99,7 +99,7 @@ async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
 pub async fn watch_for_rollback(store: Store, data: PathBuf) {
     let mut is_logged = false;
     loop {
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         // Database failures are reported elsewhere.
         let Ok(is_rolled_back) = was_rolled_back(&store, &data).await else { continue };
         if is_rolled_back && !is_logged {
@@ -124,7 +124,7 @@ pub async fn was_rolled_back(store: &Store, data: &Path) -> Result<bool, Error> 
     let previous = on_disk(move || serde_json::from_slice::<DatabaseMarker>(&fs::read(file).ok()?).ok()).await.flatten();
     let current = Box::pin(DatabaseMarker::of(store)).await?;
     let is_rolled_back = previous.as_ref().is_some_and(|previous| current.is_behind(previous));
-    if previous.as_ref().is_some_and(|previous| current.takes_the_place_of(previous)) {
+    if previous.as_ref().is_some_and(|previous| current.replaces(previous)) {
         tracing::error!(code = %DIFFERENT_DATABASE, "the database is not the one that this data folder was used with: if that one was lost, stop the hub and restore it");
     }
     if !is_rolled_back && previous.as_ref() != Some(&current) {
@@ -144,7 +144,7 @@ fn replace(data: &Path, text: &[u8]) -> io::Result<()> {
 }
 
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    tokio::time::timeout(DISK, tokio::task::spawn_blocking(work)).await.ok()?.ok()
+    tokio::time::timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(work)).await.ok()?.ok()
 }
 
 #[cfg(test)]
@@ -191,8 +191,7 @@ mod tests {
     #[test]
     fn detects_a_new_database_that_replaces_a_larger_one() {
         let marker = |made: &str, rows| DatabaseMarker { made: made.to_owned(), restored: 0, rows };
-        let replaced =
-            [marker("new", 2), marker("new", 9), marker("old", 2)].map(|now| now.takes_the_place_of(&marker("old", 9)));
+        let replaced = [marker("new", 2), marker("new", 9), marker("old", 2)].map(|now| now.replaces(&marker("old", 9)));
         assert_eq!(replaced, [true, false, false]);
     }
 

@@ -11,7 +11,7 @@ use db::{Backend, Error, Store};
 use model::clock;
 
 /// Interval between checks.
-const EVERY: Duration = Duration::from_secs(5);
+const INTERVAL: Duration = Duration::from_secs(5);
 /// SQL that finds the tables with more than 1,000 modified rows since their last `ANALYZE`, where that is more than half of
 /// their live rows.
 const OUTGROWN: &str = "SELECT CAST(relname AS TEXT) FROM pg_stat_user_tables WHERE schemaname = current_schema() \
@@ -26,7 +26,7 @@ pub async fn run(store: Store, cancel: CancellationToken) {
         if let Err(error) = analyze_outgrown(&store).await {
             tracing::debug!(%error, "cannot analyze tables, leaving it to autovacuum");
         }
-        clock::pause(EVERY, &cancel).await;
+        clock::pause(INTERVAL, &cancel).await;
     }
 }
 

@@ -72,7 +72,7 @@ pub struct DeadLetterCounts {
 pub struct CounterSample {
     at: i64,
     received: BTreeMap<String, i64>,
-    letters: DeadLetterCounts,
+    dead_letters: DeadLetterCounts,
     /// Per queue: (messages, settled total, time of the oldest message, time sampled).
     queues: BTreeMap<String, (i64, i64, i64, i64)>,
     roles: Vec<RoleLiveness>,
@@ -83,15 +83,15 @@ pub struct CounterSample {
 ///
 /// # Errors
 /// The database failed.
-pub async fn look(store: &Store, previous: Option<&CounterSample>) -> Result<CounterSample, Error> {
+pub async fn take_sample(store: &Store, previous: Option<&CounterSample>) -> Result<CounterSample, Error> {
     let mut sample = CounterSample { at: clock::millis(), ..CounterSample::default() };
     let received = "SELECT system, CAST(SUM(records + refused) AS BIGINT) FROM handed_over GROUP BY system";
     sample.received = store.read(received, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
-    sample.letters = match previous.map(|previous| &previous.letters).filter(|cached| is_fresh(sample.at, cached.at, cached.took))
-    {
-        Some(cached) => cached.clone(),
-        None => count(store).await?,
-    };
+    sample.dead_letters =
+        match previous.map(|previous| &previous.dead_letters).filter(|cached| is_fresh(sample.at, cached.at, cached.took)) {
+            Some(cached) => cached.clone(),
+            None => count(store).await?,
+        };
     let queues = "SELECT queue, messages, settled, oldest_at, at FROM queue_depth";
     let row = |row: &Row| (row.text(0), (row.int(1), row.int(2), row.int(3), row.int(4)));
     sample.queues = store.read(queues, &[]).await?.iter().map(row).collect();
@@ -134,7 +134,7 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
         let stats = systems.entry(system).or_default();
         (stats.received, stats.rate) = (*received, rate(*received, before.received.get(system).copied()));
     }
-    for (system, count) in &now.letters.systems {
+    for (system, count) in &now.dead_letters.systems {
         systems.entry(system).or_default().dead = *count;
     }
     for ((_, system), pause) in now.paused.iter().filter(|((subject, _), _)| *subject == PauseTarget::Adapter) {
@@ -154,7 +154,7 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
         systems: systems.into_iter().map(|(system, stats)| SystemStats { system: system.to_owned(), ..stats }).collect(),
         queues: queues.collect(),
         roles: now.roles.clone(),
-        letters: now.letters.clone(),
+        letters: now.dead_letters.clone(),
         seen_seconds: now.queues.values().map(|(.., seen)| (now.at - seen).max(0) / 1000).min(),
     }
 }

@@ -14,35 +14,36 @@ const START: u8 = 1;
 const ITEM: u8 = 2;
 const END: u8 = 3;
 /// The position of the sequence number within a commit.
-const NUMBER: Range<usize> = 5..13;
+const SEQUENCE_BYTES: Range<usize> = 5..13;
 /// The highest valid sequence number. fjall panics above it.
-const HIGHEST: u64 = u64::MAX >> 1;
+const MAX_SEQUENCE: u64 = u64::MAX >> 1;
 
 /// A journal commit with a valid checksum.
 struct Commit {
-    place: Range<usize>,
-    number: u64,
+    range: Range<usize>,
+    sequence: u64,
 }
 
 impl Commit {
-    fn at(journal: &[u8], start: usize) -> Option<Self> {
+    fn parse_at(journal: &[u8], start: usize) -> Option<Self> {
         let (count, rest) = journal.get(start..)?.strip_prefix(&[START])?.split_first_chunk()?;
         let (sequence, items) = rest.split_first_chunk()?;
         let mut rest = items;
         for _ in 0..u32::from_le_bytes(*count) {
-            rest = behind_item(rest)?;
+            rest = skip_item(rest)?;
         }
         let items = &items[..items.len() - rest.len()];
         let (checksum, rest) = rest.strip_prefix(&[END])?.split_first_chunk()?;
         let end = journal.len() - rest.strip_prefix(COMMITTED)?.len();
         (xxh3_64(items) == u64::from_le_bytes(*checksum))
-            .then(|| Self { place: start..end, number: u64::from_le_bytes(*sequence) })
+            .then(|| Self { range: start..end, sequence: u64::from_le_bytes(*sequence) })
     }
 
     /// Returns the valid commits of a journal. After a corrupt commit, it searches for the next valid one.
     fn all(journal: &[u8]) -> impl Iterator<Item = Self> {
-        let from = |end: usize| memchr::memchr_iter(START, &journal[end..]).find_map(|offset| Self::at(journal, end + offset));
-        std::iter::successors(from(0), move |last| from(last.place.end))
+        let from =
+            |end: usize| memchr::memchr_iter(START, &journal[end..]).find_map(|offset| Self::parse_at(journal, end + offset));
+        std::iter::successors(from(0), move |last| from(last.range.end))
     }
 }
 
@@ -50,7 +51,7 @@ impl Commit {
 ///
 /// An item has ten bytes for kind, compression and keyspace. Then come the lengths of the key, the value and the stored value,
 /// and then the key and the stored value.
-fn behind_item(bytes: &[u8]) -> Option<&[u8]> {
+fn skip_item(bytes: &[u8]) -> Option<&[u8]> {
     let (key_length, rest) = bytes.strip_prefix(&[ITEM])?.get(10..)?.split_first_chunk()?;
     let (value_length, rest) = rest.get(4..)?.split_first_chunk()?;
     rest.get(usize::from(u16::from_le_bytes(*key_length))..)?.get(usize::try_from(u32::from_le_bytes(*value_length)).ok()?..)
@@ -58,13 +59,13 @@ fn behind_item(bytes: &[u8]) -> Option<&[u8]> {
 
 /// Returns whether fjall would drop valid commits in this folder, or apply them in the wrong order. Unreadable journals are left
 /// for fjall to report.
-pub(super) fn are_misread(dir: &Path) -> bool {
+pub(super) fn would_be_misread(dir: &Path) -> bool {
     let mut next = 0;
     Journal::all(dir).unwrap_or_default().iter().filter_map(|journal| journal.read().ok()).any(|bytes| {
         let mut end = 0;
         Commit::all(&bytes).any(|commit| {
-            let is_in_order = commit.place.start == end && (next..=HIGHEST).contains(&commit.number);
-            (end, next) = (commit.place.end, commit.number.saturating_add(1));
+            let is_in_order = commit.range.start == end && (next..=MAX_SEQUENCE).contains(&commit.sequence);
+            (end, next) = (commit.range.end, commit.sequence.saturating_add(1));
             !is_in_order
         })
     })
@@ -72,17 +73,17 @@ pub(super) fn are_misread(dir: &Path) -> bool {
 
 /// Copies the valid commits of the journals in `old` to `new`, renumbering them in order. Returns whether no commit was lost. An
 /// interrupted write at the end is not a loss, because it was never confirmed.
-pub(super) fn copy(old: &Path, new: &Path) -> io::Result<bool> {
+pub(super) fn copy_valid(old: &Path, new: &Path) -> io::Result<bool> {
     let (mut next, mut is_complete) = (0, true);
     for journal in Journal::all(old)? {
         let Some(name) = journal.number() else { continue };
         let (bytes, mut output, mut end) = (journal.read()?, Vec::new(), 0);
         for commit in Commit::all(&bytes) {
-            is_complete &= commit.place.start == end;
-            let (offset, sequence) = (output.len(), next.max(commit.number & HIGHEST));
-            (end, next) = (commit.place.end, sequence + 1);
-            output.extend_from_slice(&bytes[commit.place]);
-            output[offset..][NUMBER].copy_from_slice(&sequence.to_le_bytes());
+            is_complete &= commit.range.start == end;
+            let (offset, sequence) = (output.len(), next.max(commit.sequence & MAX_SEQUENCE));
+            (end, next) = (commit.range.end, sequence + 1);
+            output.extend_from_slice(&bytes[commit.range]);
+            output[offset..][SEQUENCE_BYTES].copy_from_slice(&sequence.to_le_bytes());
         }
         is_complete &= end == bytes.len() || !journal.is_committed;
         fs::write(new.join(format!("{name}.jnl")), output)?;
@@ -126,10 +127,10 @@ mod tests {
             let bus = salvage::open(&dir).unwrap();
             publish(&bus, 0..6).await;
             bus.close().await;
-            assert!(!are_misread(&dir));
+            assert!(!would_be_misread(&dir));
             let mut bytes = Journal::all(&dir).unwrap()[0].read().unwrap();
-            let second = Commit::all(&bytes).filter(|commit| commit.place.len() > 5_000).nth(1).unwrap();
-            bytes[second.place.start + offset] ^= bit;
+            let second = Commit::all(&bytes).filter(|commit| commit.range.len() > 5_000).nth(1).unwrap();
+            bytes[second.range.start + offset] ^= bit;
             fs::write(dir.join("0.jnl"), bytes).unwrap();
 
             let bus = salvage::open(&dir).unwrap();

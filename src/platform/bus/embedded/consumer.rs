@@ -38,7 +38,7 @@ impl EmbeddedConsumer {
     /// Fetches and leases up to `max` messages that are available without waiting.
     async fn take(&self, max: usize) -> Result<Vec<Received>, Error> {
         let _reading = self.queue.reading.lock().await;
-        let ReadPlan { wanted, handed_out: delivery_mark } = self.queue.plan(self.id, max, self.prefetch);
+        let ReadPlan { wanted, delivery_mark } = self.queue.plan(self.id, max, self.prefetch);
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
@@ -51,7 +51,7 @@ impl EmbeddedConsumer {
         let upto = messages.last().map_or(0, |found| found.sequence + 1);
         if upto > delivery_mark {
             self.core
-                .send_to_writer(|reply| Request::HandOut { queue: Arc::clone(&self.queue), upto: upto + MARK_AHEAD, reply })
+                .send_to_writer(|reply| Request::AdvanceMark { queue: Arc::clone(&self.queue), upto: upto + MARK_AHEAD, reply })
                 .await?;
         }
         // No await from here on, which makes this cancellation-safe: a future dropped earlier has leased nothing.
@@ -79,7 +79,7 @@ impl Consumer for EmbeddedConsumer {
         let queue = Arc::clone(&self.queue);
         loop {
             // Register for the notification before checking, so that a message arriving in between is not missed.
-            let mut notified = std::pin::pin!(queue.bell.notified());
+            let mut notified = std::pin::pin!(queue.changed.notified());
             notified.as_mut().enable();
             self.core.registry.check()?;
             let received = self.take(max).await?;
@@ -96,7 +96,7 @@ impl Consumer for EmbeddedConsumer {
         let (acks, dead): (Vec<u64>, Vec<u64>) = (tags(Settle::Ack).collect(), tags(Settle::Dead).collect());
         tags(Settle::Requeue).for_each(|sequence| self.queue.state().requeue(sequence, self.id));
         // Wake the waiting consumers, because there is prefetch room or a requeued message.
-        self.queue.bell.notify_waiters();
+        self.queue.changed.notify_waiters();
         if acks.is_empty() && dead.is_empty() {
             return Ok(());
         }

@@ -27,7 +27,7 @@ pub fn make(from: &Path, to: &Path) -> io::Result<(PathBuf, File)> {
     let _ = lock.lock();
     // Use a subfolder, because opening a bus locks its folder too.
     let bus = to.join("bus");
-    fill(from, &bus)?;
+    copy_folder(from, &bus)?;
     Ok((bus, lock))
 }
 
@@ -49,7 +49,7 @@ fn folder(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().mode(0o700).create(path)
 }
 
-fn fill(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     folder(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;

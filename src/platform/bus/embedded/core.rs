@@ -31,14 +31,14 @@ pub(super) struct Core {
     pub(super) registry: Arc<Registry>,
     requests: mpsc::Sender<Request>,
     storage: Mutex<Option<Storage>>,
-    room: Arc<Semaphore>,
+    budget: Arc<Semaphore>,
     consumers: AtomicU64,
 }
 
 impl Core {
     pub(super) fn new(registry: Arc<Registry>, requests: mpsc::Sender<Request>, storage: Storage) -> Self {
         let budget = Arc::new(Semaphore::new(WAITING_KIB as usize));
-        Self { registry, requests, storage: Mutex::new(Some(storage)), room: budget, consumers: AtomicU64::new(0) }
+        Self { registry, requests, storage: Mutex::new(Some(storage)), budget, consumers: AtomicU64::new(0) }
     }
 
     pub(super) fn next_consumer(&self) -> u64 {
@@ -63,7 +63,7 @@ impl Core {
     pub(super) async fn admit(&self, bytes: usize) -> Option<tokio::sync::OwnedSemaphorePermit> {
         // A batch larger than the limit takes all permits and so is written alone.
         let kib = u32::try_from(bytes / 1_024 + 1).unwrap_or(WAITING_KIB).min(WAITING_KIB);
-        timeout(DISK_TIMEOUT, Arc::clone(&self.room).acquire_many_owned(kib)).await.ok()?.ok()
+        timeout(DISK_TIMEOUT, Arc::clone(&self.budget).acquire_many_owned(kib)).await.ok()?.ok()
     }
 
     /// Runs a disk read on the blocking thread pool, with a timeout.

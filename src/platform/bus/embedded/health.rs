@@ -8,7 +8,7 @@ use std::{
 use super::{
     prepare::lacks_its_journal,
     storage::{entries, lacks_a_file},
-    within::{DAMAGED, damaged},
+    swap_in_place::{DAMAGED_PREFIX, damaged_name},
 };
 
 /// Returns a description of visible damage to the folder. Corruption inside a file shows only when the bus reads it.
@@ -24,7 +24,7 @@ pub fn damage(dir: &Path) -> Option<&'static str> {
 pub fn traces(dir: &Path) -> Vec<PathBuf> {
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut traces = Vec::new();
-    for start in [dir.with_extension(DAMAGED), dir.join(DAMAGED)] {
+    for start in [dir.with_extension(DAMAGED_PREFIX), dir.join(DAMAGED_PREFIX)] {
         let siblings = start.parent().and_then(|folder| entries(folder).ok()).unwrap_or_default();
         traces.extend(siblings.into_iter().filter(|path| name(path).starts_with(&name(&start))));
     }
@@ -35,7 +35,7 @@ pub fn traces(dir: &Path) -> Vec<PathBuf> {
 /// file is empty, so that it works on a full disk.
 pub(super) fn write_damage_marker(dir: &Path) {
     // Ignore a failure, because the bus works without the marker.
-    let _ = File::create(dir.join(damaged()).with_extension("note"));
+    let _ = File::create(dir.join(damaged_name()).with_extension("note"));
 }
 
 #[cfg(test)]
@@ -48,7 +48,7 @@ mod tests {
         embedded::{EmbeddedBus, salvage},
     };
 
-    async fn used(bus: &EmbeddedBus) {
+    async fn declare_and_close(bus: &EmbeddedBus) {
         bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
         bus.close().await;
     }
@@ -68,7 +68,7 @@ mod tests {
             let dir = data.path().join("bus");
             let state = || (damage(&dir).is_some(), traces(&dir).len());
             assert_eq!(state(), (false, 0));
-            used(&salvage::open(&dir).unwrap()).await;
+            declare_and_close(&salvage::open(&dir).unwrap()).await;
             assert_eq!(state(), (false, 0));
             fs::remove_file(dir.join(file)).unwrap();
             if let Some(bytes) = bytes {
@@ -76,7 +76,7 @@ mod tests {
             }
             assert_eq!(state(), (is_detected, 0), "{file} {bytes:?}");
             for _ in 0..2 {
-                used(&salvage::open(&dir).unwrap()).await;
+                declare_and_close(&salvage::open(&dir).unwrap()).await;
                 assert_eq!(state(), (false, 1), "{file} {bytes:?}");
             }
         }

@@ -42,17 +42,17 @@ pub(super) struct QueueRecord {
     /// Sequence number of the next message to be published.
     pub(super) next: u64,
     /// The delivery mark: messages below this sequence may have been delivered before.
-    pub(super) handed_out: u64,
+    pub(super) delivery_mark: u64,
     /// The unacknowledged messages. A run stays on disk as long as it contains one of them.
-    pub(super) left: UnackedRanges,
+    pub(super) unacked: UnackedRanges,
 }
 
 impl QueueRecord {
     /// Serialises the record: the ID, `next`, the first unacknowledged sequence, `delivery_mark` and the count, then the start
     /// and end of each gap.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let head = [self.next, self.left.first().unwrap_or(self.next), self.handed_out, self.left.count()];
-        let ranges = self.left.ranges();
+        let head = [self.next, self.unacked.first().unwrap_or(self.next), self.delivery_mark, self.unacked.count()];
+        let ranges = self.unacked.ranges();
         let starts = ranges.iter().skip(1).map(|range| range.start).chain([self.next]);
         let gaps = ranges.iter().zip(starts).filter(|(range, start)| range.end < *start);
         let numbers = head.into_iter().chain(gaps.flat_map(|(range, start)| [range.end, start]));
@@ -74,7 +74,7 @@ impl QueueRecord {
         ranges.iter().for_each(|[start, end]| unacked.push(*start..*end));
         edges
             .is_sorted()
-            .then_some((Self { id: u32::from_be_bytes(*id), next: *next, handed_out: *delivery_mark, left: unacked }, *count))
+            .then_some((Self { id: u32::from_be_bytes(*id), next: *next, delivery_mark: *delivery_mark, unacked }, *count))
     }
 }
 
@@ -122,9 +122,9 @@ mod tests {
     #[test]
     fn record_round_trips_with_any_unacked_set() {
         for settled in 0..1_u32 << 6 {
-            let mut record = QueueRecord { id: 3, next: 10, handed_out: 8, left: UnackedRanges::default() };
-            record.left.push(4..10);
-            (0..6).filter(|bit| settled >> bit & 1 == 1).for_each(|bit| record.left.remove(4 + bit));
+            let mut record = QueueRecord { id: 3, next: 10, delivery_mark: 8, unacked: UnackedRanges::default() };
+            record.unacked.push(4..10);
+            (0..6).filter(|bit| settled >> bit & 1 == 1).for_each(|bit| record.unacked.remove(4 + bit));
             let count = u64::from(6 - settled.count_ones());
             assert_eq!(QueueRecord::decode(&record.encode()), Some((record, count)));
         }

@@ -27,15 +27,15 @@ mod journal;
 mod layout;
 mod prepare;
 mod queue;
+mod recovery_reader;
 mod registry;
-mod remains;
 pub mod reopening;
 mod request;
 mod run;
 mod salvage;
 mod storage;
+mod swap_in_place;
 mod unacked;
-mod within;
 mod writer;
 
 use self::{
@@ -72,7 +72,7 @@ impl EmbeddedBus {
     pub fn open(dir: &Path) -> Result<Arc<Self>, Error> {
         // Lock the folder itself, because a repair does not hold fjall's lock throughout and moves that file.
         let _lock = storage::locked(dir)?;
-        within::finish(dir)?;
+        swap_in_place::finish(dir)?;
         prepare::folder(dir)?;
         let journals = Journal::all(dir).unwrap_or_default();
         let storage = Storage::open(dir);
@@ -106,7 +106,7 @@ impl EmbeddedBus {
     /// Returns the oldest messages of a queue, including in-flight ones, without changing anything. For inspection tools.
     pub async fn peek(&self, queue: &Queue, limit: usize) -> Result<Vec<Peeked>, Error> {
         let Some(queue) = self.core.registry.queue(&queue.name()) else { return Ok(Vec::new()) };
-        let wanted: Vec<u64> = queue.state().left.within(0..u64::MAX).take(limit).collect();
+        let wanted: Vec<u64> = queue.state().unacked.within(0..u64::MAX).take(limit).collect();
         let messages = self.core.read(move |storage| storage.read(queue.id, &wanted, PEEK_BYTES)).await?;
         Ok(messages
             .into_iter()

@@ -21,7 +21,7 @@ pub(super) struct Queue {
     /// queues, where order matters.
     single_active: bool,
     /// Notified when a message may be available or the active consumer changed.
-    pub(super) bell: Notify,
+    pub(super) changed: Notify,
     /// Held while a consumer reads from disk, so that two never read the same message.
     pub(super) reading: tokio::sync::Mutex<()>,
     state: Mutex<State>,
@@ -30,17 +30,17 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(name: String, record: &QueueRecord) -> Self {
         let state = State {
-            cursor: record.left.first().unwrap_or(record.next),
-            left: record.left.clone(),
-            handed_out: record.handed_out,
-            suspect_below: record.handed_out,
+            cursor: record.unacked.first().unwrap_or(record.next),
+            unacked: record.unacked.clone(),
+            delivery_mark: record.delivery_mark,
+            suspect_below: record.delivery_mark,
             ..State::default()
         };
         Self {
             id: record.id,
             single_active: name != super::writer::DEAD,
             name,
-            bell: Notify::new(),
+            changed: Notify::new(),
             reading: tokio::sync::Mutex::new(()),
             state: Mutex::new(state),
         }
@@ -66,7 +66,7 @@ impl Queue {
             state.requeue(sequence, consumer);
         }
         drop(state);
-        self.bell.notify_waiters();
+        self.changed.notify_waiters();
     }
 
     /// Chooses up to `max` messages for `consumer` to read. Its unacknowledged messages count against `prefetch`.
@@ -77,14 +77,14 @@ impl Queue {
         }
         let held = state.leases.values().filter(|lease| lease.holder == consumer).count();
         let capacity = max.min(prefetch.saturating_sub(held));
-        let wanted = state.returned.iter().copied().chain(state.left.within(state.cursor..u64::MAX));
-        ReadPlan { wanted: wanted.take(capacity).collect(), handed_out: state.handed_out }
+        let wanted = state.requeued.iter().copied().chain(state.unacked.within(state.cursor..u64::MAX));
+        ReadPlan { wanted: wanted.take(capacity).collect(), delivery_mark: state.delivery_mark }
     }
 
     pub(super) fn depth(&self) -> Depth {
         let state = self.state();
         let unsettled = state.leases.len() as u64;
-        Depth { ready: state.left.count().saturating_sub(unsettled), unsettled }
+        Depth { ready: state.unacked.count().saturating_sub(unsettled), unsettled }
     }
 }
 
@@ -94,7 +94,7 @@ pub(super) struct ReadPlan {
     /// Sequences to read: requeued messages first, then those not yet delivered.
     pub(super) wanted: Vec<u64>,
     /// The persisted delivery mark. It must be advanced before delivering a message at or above it.
-    pub(super) handed_out: u64,
+    pub(super) delivery_mark: u64,
 }
 
 /// A message that is delivered and not yet acknowledged.
@@ -110,15 +110,15 @@ pub(super) struct State {
     /// The next sequence that has not been read since the folder was opened.
     pub(super) cursor: u64,
     /// All stored messages as of the last commit, including in-flight ones.
-    pub(super) left: UnackedRanges,
+    pub(super) unacked: UnackedRanges,
     /// The persisted delivery mark.
-    pub(super) handed_out: u64,
+    pub(super) delivery_mark: u64,
     /// Messages below this sequence may have been delivered before this process started.
     pub(super) suspect_below: u64,
     /// The in-flight messages, by sequence.
     leases: BTreeMap<u64, Lease>,
     /// The requeued messages, in queue order.
-    returned: BTreeSet<u64>,
+    requeued: BTreeSet<u64>,
     /// The consumers, oldest first.
     consumers: VecDeque<u64>,
 }
@@ -126,7 +126,7 @@ pub(super) struct State {
 impl State {
     /// Leases a message to a consumer. Returns whether it may have been delivered before.
     pub(super) fn lease(&mut self, sequence: u64, run: Range<u64>, holder: u64) -> bool {
-        let was_requeued = self.returned.remove(&sequence);
+        let was_requeued = self.requeued.remove(&sequence);
         self.leases.insert(sequence, Lease { holder, run });
         self.cursor = self.cursor.max(sequence + 1);
         was_requeued || sequence < self.suspect_below
@@ -141,7 +141,7 @@ impl State {
     /// Requeues a leased message at its original position.
     pub(super) fn requeue(&mut self, sequence: u64, consumer: u64) {
         if self.end_lease(sequence, consumer).is_some() {
-            self.returned.insert(sequence);
+            self.requeued.insert(sequence);
         }
     }
 }
@@ -151,8 +151,8 @@ mod tests {
     use super::*;
 
     fn queue(name: &str) -> Queue {
-        let mut record = QueueRecord { id: 1, next: 10, handed_out: 3, left: UnackedRanges::default() };
-        record.left.push(0..10);
+        let mut record = QueueRecord { id: 1, next: 10, delivery_mark: 3, unacked: UnackedRanges::default() };
+        record.unacked.push(0..10);
         let queue = Queue::new(name.into(), &record);
         queue.join(1);
         queue.join(2);

@@ -73,7 +73,7 @@ impl Registry {
                 inner.failure = Some(error);
             }
         });
-        self.all().iter().for_each(|queue| queue.bell.notify_waiters());
+        self.all().iter().for_each(|queue| queue.changed.notify_waiters());
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {

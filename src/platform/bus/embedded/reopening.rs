@@ -54,7 +54,7 @@ async fn reopen_on_failure(dir: PathBuf, current: Weak<CurrentBus>, stop: Cancel
         // Close first, because only one bus may have the folder open.
         bus.close().await;
         // Closing checks the folder only the first time, and a disk may stay full for hours, so check again.
-        if salvage::finds_none(&dir) {
+        if salvage::has_no_bus(&dir) {
             bus.core.registry.mark_gone(&dir);
         }
         // Do not create a new bus. It would hide the loss and obstruct an operator who is restoring the folder.
@@ -65,7 +65,7 @@ async fn reopen_on_failure(dir: PathBuf, current: Weak<CurrentBus>, stop: Cancel
         }
         let folder = dir.clone();
         let open = move || match failure {
-            Error::Damaged(reason) => salvage::mend(&folder, &reason).and_then(|()| EmbeddedBus::open(&folder)),
+            Error::Damaged(reason) => salvage::repair(&folder, &reason).and_then(|()| EmbeddedBus::open(&folder)),
             _ => salvage::open(&folder),
         };
         match tokio::task::spawn_blocking(open).await {
@@ -174,7 +174,7 @@ mod tests {
         tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap()
     }
 
-    async fn filled(folder: &Path, count: u64) {
+    async fn fill_bus(folder: &Path, count: u64) {
         let bus = ReopeningBus::open(folder).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
         // Random bodies cannot be compressed, so they fill tables.
@@ -195,7 +195,7 @@ mod tests {
         const COUNT: usize = 12_000;
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
-        filled(&folder, COUNT as u64).await;
+        fill_bus(&folder, COUNT as u64).await;
         let table = table(&folder);
         let mut bytes = std::fs::read(&table).unwrap();
         let middle = bytes.len() / 2;
@@ -225,7 +225,7 @@ mod tests {
     async fn damaged_commit_does_not_lose_earlier_ones() {
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
-        filled(&folder, 1_500).await;
+        fill_bus(&folder, 1_500).await;
         let journal = folder.join("0.jnl");
         let mut bytes = std::fs::read(&journal).unwrap();
         let end = memchr::memmem::rfind(&bytes, b"FJL\x03").unwrap();
@@ -243,7 +243,7 @@ mod tests {
         for (file, is_gone) in files.into_iter().flat_map(|file| [(file, false), (file, true)]) {
             let data = tempfile::tempdir().unwrap();
             let folder = data.path().join("bus");
-            filled(&folder, 500).await;
+            fill_bus(&folder, 500).await;
             std::fs::remove_file(folder.join(file)).unwrap();
             if !is_gone {
                 std::fs::write(folder.join(file), "?").unwrap();
@@ -259,7 +259,7 @@ mod tests {
     async fn unrecoverable_folder_is_replaced_by_an_empty_bus() {
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
-        filled(&folder, 500).await;
+        fill_bus(&folder, 500).await;
         std::fs::write(folder.join("version"), "?").unwrap();
         std::fs::remove_file(folder.join("0.jnl")).unwrap();
         let bus = ReopeningBus::open(&folder).unwrap();

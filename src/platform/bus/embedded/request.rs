@@ -30,7 +30,7 @@ pub(super) enum Request {
         reply: Reply,
     },
     /// Advances the delivery mark, because messages below `upto` are about to be delivered.
-    HandOut {
+    AdvanceMark {
         queue: Arc<Queue>,
         upto: u64,
         reply: Reply,

@@ -47,7 +47,7 @@ impl Storage {
         if lacks_a_file(dir) {
             return Err(Error::Damaged(format!("`{}`: a file is missing", dir.display())));
         }
-        if commits::are_misread(dir) {
+        if commits::would_be_misread(dir) {
             return Err(Error::Damaged(format!("`{}`: a commit in its journal is corrupt", dir.display())));
         }
         let database = Database::builder(dir)
@@ -72,8 +72,8 @@ impl Storage {
             let (key, value) = entry.into_inner().map_err(|error| to_bus_error(&error))?;
             let name = String::from_utf8_lossy(&key[QUEUE_PREFIX.len()..]).into_owned();
             let (mut record, count) = QueueRecord::decode(&value).ok_or_else(|| damaged(&name))?;
-            if record.left.count() != count {
-                record.left = self.unacked_in_format_1(&record)?;
+            if record.unacked.count() != count {
+                record.unacked = self.unacked_in_format_1(&record)?;
             }
             queues.push((name, record));
         }
@@ -85,7 +85,7 @@ impl Storage {
     fn unacked_in_format_1(&self, record: &QueueRecord) -> Result<UnackedRanges, Error> {
         let key = |sequence| layout::run_key(record.id, sequence);
         let mut unacked = UnackedRanges::default();
-        for entry in self.messages.range(key(record.left.first().unwrap_or(record.next))..key(record.next)) {
+        for entry in self.messages.range(key(record.unacked.first().unwrap_or(record.next))..key(record.next)) {
             let sequence =
                 layout::sequence_of(&entry.key().map_err(|error| to_bus_error(&error))?).ok_or_else(|| damaged("a key"))?;
             unacked.push(sequence..sequence + 1);

@@ -132,7 +132,7 @@ async fn missing_run_is_damage_and_loses_only_its_own_messages() {
     assert_eq!(consumer.next(100, WAIT).await.unwrap().len(), 1);
     assert!(matches!(consumer.next(100, WAIT).await, Err(Error::Damaged(_))));
     bus.close().await;
-    salvage::mend(&dir, "a test").unwrap();
+    salvage::repair(&dir, "a test").unwrap();
     assert_eq!(ids_in(&*open(&dir).await).await, [1, 4, 5]);
 }
 
@@ -173,7 +173,7 @@ async fn repair_does_not_revive_messages_of_a_dropped_keyspace() {
     let bus = open(&dir).await;
     bus.publish(messages(10, 3, 10)).await;
     bus.close().await;
-    salvage::mend(&dir, "a test").unwrap();
+    salvage::repair(&dir, "a test").unwrap();
     assert_eq!(ids_in(&*open(&dir).await).await, [10, 11, 12]);
 }
 

@@ -32,7 +32,7 @@ pub(super) const DEAD: &str = "dead";
 /// The state of the writer thread.
 pub(super) struct Writer {
     storage: Storage,
-    anchor: JournalGuard,
+    guard: JournalGuard,
     registry: Arc<Registry>,
     records: HashMap<u32, QueueRecord>,
     /// The queues whose records must be written with the next commit.
@@ -46,7 +46,7 @@ impl Writer {
         registry: Arc<Registry>,
         records: HashMap<u32, QueueRecord>,
     ) -> Self {
-        Self { storage, anchor: guard, registry, records, touched: HashMap::new() }
+        Self { storage, guard, registry, records, touched: HashMap::new() }
     }
 
     /// Processes requests until a close request arrives or all senders are dropped.
@@ -98,10 +98,10 @@ impl Writer {
                     replies.push(reply);
                     self.settle(&mut batch, &queue, consumer, acks, dead)
                 }
-                Request::HandOut { queue, upto, reply } => {
+                Request::AdvanceMark { queue, upto, reply } => {
                     durable = true;
                     replies.push(reply);
-                    self.record(&queue).handed_out = upto;
+                    self.record(&queue).delivery_mark = upto;
                     Ok(())
                 }
                 Request::Touch { reply } => {
@@ -157,7 +157,7 @@ impl Writer {
 
     fn append(&mut self, batch: &mut WriteBatch, queue: &Arc<Queue>, run: Run) {
         let record = self.record(queue);
-        record.left.push(record.next..record.next + run.messages);
+        record.unacked.push(record.next..record.next + run.messages);
         record.next += run.messages;
         let key = layout::run_key(record.id, record.next - 1);
         batch.insert(&self.storage.messages, key.as_slice(), run.bytes);
@@ -182,7 +182,7 @@ impl Writer {
         dead_sequences.sort_unstable();
         self.dead_letter(batch, queue, &dead_sequences)?;
         let messages = self.storage.messages.clone();
-        let unacked = &mut self.record(queue).left;
+        let unacked = &mut self.record(queue).unacked;
         for (sequence, run) in ended {
             unacked.remove(sequence);
             if unacked.within(run.clone()).next().is_none() {
@@ -218,18 +218,18 @@ impl Writer {
         for (id, queue) in self.touched.drain() {
             let Some(record) = self.records.get(&id) else { continue };
             let mut state = queue.state();
-            state.left.clone_from(&record.left);
-            state.handed_out = record.handed_out;
+            state.unacked.clone_from(&record.unacked);
+            state.delivery_mark = record.delivery_mark;
             drop(state);
-            queue.bell.notify_waiters();
+            queue.changed.notify_waiters();
         }
         Ok(())
     }
 
     /// Fails the bus permanently if its journal was moved, removed or replaced.
     fn check_journal_location(&mut self) -> Result<(), String> {
-        if !self.anchor.is_in_place().map_err(|error| error.to_string())? {
-            self.registry.mark_gone(&self.anchor.dir);
+        if !self.guard.is_in_place().map_err(|error| error.to_string())? {
+            self.registry.mark_gone(&self.guard.dir);
         }
         match self.registry.check() {
             Err(gone @ Error::Gone(_)) => Err(gone.to_string()),
@@ -245,7 +245,7 @@ impl Writer {
             let delivery_mark = state.cursor.max(state.suspect_below);
             drop(state);
             let record = self.record(&queue);
-            record.handed_out = delivery_mark.min(record.next);
+            record.delivery_mark = delivery_mark.min(record.next);
         }
         let batch = self.storage.database.batch();
         if let Err(reason) = self.commit(batch, true) {

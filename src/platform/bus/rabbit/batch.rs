@@ -28,8 +28,8 @@ impl RabbitBus {
     /// behind the batches of a load.
     async fn connection_for(&self, batch: &[Message], deadline: Instant) -> Result<Arc<LiveConnection>, Error> {
         if batch.len() > BULK_THRESHOLD && !batch.iter().any(|message| message.route.is_priority()) {
-            self.has_load.cancel();
-            if let Some(live) = self.loading.try_live() {
+            self.bulk_needed.cancel();
+            if let Some(live) = self.bulk.try_live() {
                 return Ok(live);
             }
         }
@@ -42,7 +42,7 @@ impl RabbitBus {
         if !Self::wait_unblocked(&live, deadline).await {
             return all(Confirm::TimedOut);
         }
-        let slot = self.turn.fetch_add(1, Ordering::Relaxed);
+        let slot = self.next_slot.fetch_add(1, Ordering::Relaxed);
         let publishing = match timeout_at(deadline, live.publishing(slot)).await {
             Ok(Ok(publishing)) => publishing,
             Ok(Err(_)) => return all(Confirm::Closed),
@@ -96,6 +96,6 @@ impl RabbitBus {
         }
         let queue = queues.into_iter().collect::<Vec<_>>().join(", ");
         tracing::warn!(code = %crate::QUEUE_REFUSES, queue = queue.as_str(), "a queue rejects messages: it is full or has no leader");
-        *self.refusing.lock().unwrap_or_else(PoisonError::into_inner) = queue;
+        *self.nacking_queues.lock().unwrap_or_else(PoisonError::into_inner) = queue;
     }
 }

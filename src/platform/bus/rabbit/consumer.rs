@@ -33,17 +33,17 @@ const FETCH_BYTES: usize = 16 << 20;
 
 /// A RabbitMQ consumer. Dropping it closes its channel, and the broker then redelivers its unacknowledged messages.
 pub(super) struct RabbitConsumer {
-    own: ConsumerChannel,
-    arriving: mpsc::Receiver<Received>,
+    channel: ConsumerChannel,
+    incoming: mpsc::Receiver<Received>,
     /// Cancelled when the channel closes. The buffered messages then already belong to other consumers.
-    gone: CancellationToken,
+    closed: CancellationToken,
     /// The broker's reason for closing the channel, such as its `consumer_timeout`.
-    why: Arc<OnceLock<String>>,
+    close_reason: Arc<OnceLock<String>>,
     /// The unacknowledged messages by tag. They are kept because requeued messages are redelivered from here.
-    held: BTreeMap<u64, Received>,
+    unacked: BTreeMap<u64, Received>,
     /// Tags of the requeued messages. They stay with this consumer, because the broker would put them behind the prefetched
     /// ones.
-    returned: BTreeSet<u64>,
+    requeued: BTreeSet<u64>,
     /// Number of messages received from the broker and not yet acknowledged, for `depth`.
     unsettled: Arc<AtomicU64>,
 }
@@ -65,35 +65,35 @@ impl RabbitConsumer {
         let close_reason = Arc::new(OnceLock::new());
         tokio::spawn(read_ahead(deliveries, sender, closed.clone(), Arc::clone(&close_reason), Arc::clone(&unsettled)));
         Ok(Self {
-            own: consumer_channel,
-            arriving: incoming,
-            gone: closed,
-            why: close_reason,
-            held: BTreeMap::new(),
-            returned: BTreeSet::new(),
+            channel: consumer_channel,
+            incoming,
+            closed,
+            close_reason,
+            unacked: BTreeMap::new(),
+            requeued: BTreeSet::new(),
             unsettled,
         })
     }
 
     fn check(&self) -> Result<(), Error> {
-        if self.gone.is_cancelled() || !self.own.channel.status().connected() {
-            let reason = self.why.get().map(|text| format!(": {text}")).unwrap_or_default();
+        if self.closed.is_cancelled() || !self.channel.channel.status().connected() {
+            let reason = self.close_reason.get().map(|text| format!(": {text}")).unwrap_or_default();
             return Err(Error::Unreachable(format!("the channel of this consumer is closed{reason}")));
         }
         Ok(())
     }
 
     fn hold(&mut self, received: &Received) {
-        self.held.insert(received.tag.0, received.clone());
+        self.unacked.insert(received.tag.0, received.clone());
     }
 
     /// Takes up to `max` requeued messages, oldest first.
-    fn take_returned(&mut self, max: usize) -> Vec<Received> {
+    fn take_requeued(&mut self, max: usize) -> Vec<Received> {
         let mut taken = Vec::new();
         while taken.len() < max
-            && let Some(tag) = self.returned.pop_first()
+            && let Some(tag) = self.requeued.pop_first()
         {
-            taken.extend(self.held.get(&tag).map(|received| Received { redelivered: true, ..received.clone() }));
+            taken.extend(self.unacked.get(&tag).map(|received| Received { redelivered: true, ..received.clone() }));
         }
         taken
     }
@@ -141,14 +141,14 @@ fn group(unsettled: impl Iterator<Item = u64>, acks: &BTreeSet<u64>) -> (Option<
 impl Consumer for RabbitConsumer {
     async fn next(&mut self, max: usize, wait: Duration) -> Result<Vec<Received>, Error> {
         self.check()?;
-        let mut batch = self.take_returned(max);
+        let mut batch = self.take_requeued(max);
         if batch.is_empty() && max > 0 {
             let deadline = Instant::now() + wait;
-            let closed = self.gone.clone();
+            let closed = self.closed.clone();
             tokio::select! {
                 biased;
                 () = closed.cancelled() => return self.check().map(|()| Vec::new()),
-                first = timeout_at(deadline, self.arriving.recv()) => match first {
+                first = timeout_at(deadline, self.incoming.recv()) => match first {
                     Ok(Some(first)) => batch.push(first),
                     Ok(None) => closed.cancel(),
                     Err(_) => {}
@@ -158,7 +158,7 @@ impl Consumer for RabbitConsumer {
         let mut bytes: usize = batch.iter().map(|received| received.body.len()).sum();
         while batch.len() < max
             && bytes < FETCH_BYTES
-            && let Ok(more) = self.arriving.try_recv()
+            && let Ok(more) = self.incoming.try_recv()
         {
             bytes += more.body.len();
             batch.push(more);
@@ -174,18 +174,18 @@ impl Consumer for RabbitConsumer {
         let mut dead = BTreeSet::new();
         for (tag, verdict) in verdicts {
             // Skip a tag that was already settled, because settling it again would close the channel.
-            match (self.held.contains_key(&tag.0), verdict) {
+            match (self.unacked.contains_key(&tag.0), verdict) {
                 (false, _) => {}
                 (true, Settle::Ack) => drop(acks.insert(tag.0)),
                 (true, Settle::Dead) => drop(dead.insert(tag.0)),
-                (true, Settle::Requeue) => drop(self.returned.insert(tag.0)),
+                (true, Settle::Requeue) => drop(self.requeued.insert(tag.0)),
             }
         }
         acks.retain(|tag| !dead.contains(tag));
-        let open = self.held.keys().copied().filter(|tag| !dead.contains(tag));
+        let open = self.unacked.keys().copied().filter(|tag| !dead.contains(tag));
         let (run, rest) = group(open, &acks);
 
-        let ConsumerChannel { channel, burst, call_limit, .. } = &mut self.own;
+        let ConsumerChannel { channel, burst, call_limit, .. } = &mut self.channel;
         let mut frames = Frames::default();
         for tag in &dead {
             frames.push(channel.basic_reject(*tag, BasicRejectOptions { requeue: false }).boxed()).await;
@@ -199,8 +199,8 @@ impl Consumer for RabbitConsumer {
         burst.record_frames(frames.0.len());
         with_timeout(*call_limit, frames.sent()).await?;
         for tag in acks.union(&dead) {
-            self.held.remove(tag);
-            self.returned.remove(tag);
+            self.unacked.remove(tag);
+            self.requeued.remove(tag);
         }
         self.unsettled.fetch_sub((acks.len() + dead.len()) as u64, Ordering::Relaxed);
         Ok(())

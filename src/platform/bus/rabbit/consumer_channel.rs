@@ -53,12 +53,12 @@ pub(super) struct AckBurst {
 
 impl AckBurst {
     /// Number of frames that the channel forwards immediately, with a safety margin.
-    const HARMLESS: usize = 16;
+    const SAFE_FRAMES: usize = 16;
     /// Time that a queue needs to process the buffered commands.
-    const QUIET: Duration = Duration::from_secs(1);
+    const DRAIN_TIME: Duration = Duration::from_secs(1);
 
     pub(super) fn record_frames(&mut self, frames: usize) {
-        if self.left().is_zero() {
+        if self.remaining().is_zero() {
             self.frames = 0;
         }
         self.frames += frames;
@@ -67,10 +67,10 @@ impl AckBurst {
 
     /// Returns how long to wait before closing the channel.
     fn drain(&self) -> Duration {
-        if self.frames <= Self::HARMLESS { Duration::ZERO } else { self.left() }
+        if self.frames <= Self::SAFE_FRAMES { Duration::ZERO } else { self.remaining() }
     }
 
-    fn left(&self) -> Duration {
-        self.last.map_or(Duration::ZERO, |last| Self::QUIET.saturating_sub(last.elapsed()))
+    fn remaining(&self) -> Duration {
+        self.last.map_or(Duration::ZERO, |last| Self::DRAIN_TIME.saturating_sub(last.elapsed()))
     }
 }

@@ -12,7 +12,7 @@ use lapin::{
 };
 
 use super::{
-    dial::{BrokerUrlError, ConnectSettings},
+    connect_settings::{BrokerUrlError, ConnectSettings},
     live::{LiveConnection, connect, with_timeout},
     topology::Names,
 };
@@ -57,7 +57,7 @@ pub struct BrokerWarnings {
     /// Names of the missing queues.
     pub queues: Vec<String>,
     /// The broker rejects a message of 4 MiB.
-    pub small: bool,
+    pub rejects_large: bool,
 }
 
 /// Checks the broker. It creates one temporary exchange for the check.
@@ -80,12 +80,12 @@ pub async fn check_broker(url: &str, prefix: &str, queues: &[Queue], limit: Dura
 pub async fn queue_capacity(url: &str, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
     let settings = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).ok()?;
     let (live, _blocked) = connect(&settings, 0, true).await.ok()?;
-    let capacity = fill(&live, &Names::new(prefix).queue(&Queue::Dead), wanted, limit).await;
+    let capacity = count_declarable_queues(&live, &Names::new(prefix).queue(&Queue::Dead), wanted, limit).await;
     live.close().await;
     capacity
 }
 
-async fn fill(live: &LiveConnection, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
+async fn count_declarable_queues(live: &LiveConnection, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
     let channel = live.channel().await.ok()?;
     for count in 0..wanted {
         let name = format!("{prefix}.doctor-{}-{count}", std::process::id());
@@ -139,7 +139,7 @@ async fn examine(
         may_publish(live, &exchange, limit).await?;
     }
     let rejects_large = probe_publishing(live, &names.queue(&Queue::Dead), limit).await?;
-    Ok(BrokerWarnings { queues: missing, small: rejects_large })
+    Ok(BrokerWarnings { queues: missing, rejects_large })
 }
 
 /// Checks the read and write permissions by removing a binding that does not exist. This changes nothing, but the broker
@@ -193,14 +193,14 @@ async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) 
     if live.is_blocked() {
         return Err(BrokerProblem::Blocked);
     }
-    let rejects_large = refuses_large(live, &name, limit).await;
+    let rejects_large = rejects_large_message(live, &name, limit).await;
     let _ = with_timeout(limit, channel.exchange_delete(name.as_str().into(), ExchangeDeleteOptions::default())).await;
     Ok(rejects_large)
 }
 
 /// Returns whether the broker rejects a large message. AMQP does not expose `max_message_size`, so it is probed on a separate
 /// channel, which the broker may close.
-async fn refuses_large(live: &LiveConnection, exchange: &str, limit: Duration) -> bool {
+async fn rejects_large_message(live: &LiveConnection, exchange: &str, limit: Duration) -> bool {
     let Ok(channel) = live.channel().await else { return false };
     let body = vec![0_u8; LARGE];
     let sent = async {

@@ -14,7 +14,7 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
-    dial::ConnectSettings,
+    connect_settings::ConnectSettings,
     live::{LiveConnection, connect},
     topology::Names,
 };

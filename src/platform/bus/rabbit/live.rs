@@ -17,7 +17,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::dial::ConnectSettings;
+use super::connect_settings::ConnectSettings;
 use crate::Error;
 
 /// Minimum share of the connect timeout for each node of a cluster.

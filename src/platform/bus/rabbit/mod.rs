@@ -22,9 +22,9 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology};
 
 mod batch;
+mod connect_settings;
 mod consumer;
 mod consumer_channel;
-mod dial;
 pub mod health;
 mod link;
 mod live;
@@ -33,11 +33,11 @@ mod publish;
 pub mod tap;
 mod topology;
 
-pub use self::dial::vhost;
+pub use self::connect_settings::vhost;
 use self::{
+    connect_settings::ConnectSettings,
     consumer::RabbitConsumer,
     consumer_channel::ConsumerChannel,
-    dial::ConnectSettings,
     link::{Link, SavedTopology},
     live::{LiveConnection, with_timeout},
     topology::Names,
@@ -85,10 +85,10 @@ pub struct RabbitBus {
     publishing: Link,
     consuming: Link,
     /// The connection for large batches. It connects once `bulk_needed` is cancelled.
-    loading: Link,
-    has_load: CancellationToken,
+    bulk: Link,
+    bulk_needed: CancellationToken,
     restore: SavedTopology,
-    turn: AtomicUsize,
+    next_slot: AtomicUsize,
     /// The unacknowledged message counts of this process's consumers, by queue.
     unsettled: Mutex<Vec<(String, Weak<AtomicU64>)>>,
     stop: CancellationToken,
@@ -98,7 +98,7 @@ pub struct RabbitBus {
     /// Set while the topology is being redeclared, so that only one repair runs at a time.
     repairing: Arc<AtomicBool>,
     /// Names of the queues that last nacked messages.
-    refusing: Mutex<String>,
+    nacking_queues: Mutex<String>,
 }
 
 impl RabbitBus {
@@ -125,18 +125,18 @@ impl RabbitBus {
         let bus = Self {
             publishing,
             consuming,
-            loading: bulk,
-            has_load: bulk_needed,
+            bulk,
+            bulk_needed,
             options,
             names,
             restore,
-            turn: AtomicUsize::new(0),
+            next_slot: AtomicUsize::new(0),
             unsettled: Mutex::default(),
             stop,
             supervisors,
             closing: TaskTracker::new(),
             repairing: Arc::default(),
-            refusing: Mutex::default(),
+            nacking_queues: Mutex::default(),
         };
         bus.publishing.live(bus.deadline_after(bus.options.connect_timeout)).await?;
         bus.consuming.live(bus.deadline_after(bus.options.connect_timeout)).await?;
@@ -230,7 +230,7 @@ impl Bus for RabbitBus {
         if live.is_blocked() {
             return Err(blocked());
         }
-        let slot = self.turn.fetch_add(1, Ordering::Relaxed);
+        let slot = self.next_slot.fetch_add(1, Ordering::Relaxed);
         let publishing = timeout_at(deadline, live.publishing(slot)).await.map_err(|_| blocked())??;
         let Some(channel) = publishing.channel() else { return Err(Error::Unreachable("the channel is closed".to_owned())) };
         let result = publish::publish_probe(channel, &self.names, deadline).boxed().await;
@@ -241,7 +241,7 @@ impl Bus for RabbitBus {
     }
 
     fn refusal(&self) -> Error {
-        Error::Queue(self.refusing.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        Error::Queue(self.nacking_queues.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 
     async fn close(&self) {

@@ -18,7 +18,7 @@ use lapin::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    dial::ConnectSettings,
+    connect_settings::ConnectSettings,
     live::{connect, with_timeout},
     topology::{Names, PRIORITY_KEY},
 };

@@ -75,7 +75,7 @@ impl Verify for Ed25519Key {
     }
 
     fn write(&self) -> String {
-        written(Algorithm::Ed25519, self.0.as_bytes())
+        format_key(Algorithm::Ed25519, self.0.as_bytes())
     }
 }
 
@@ -89,7 +89,7 @@ impl Verify for P256Key {
     }
 
     fn write(&self) -> String {
-        written(Algorithm::EcdsaP256, self.0.to_sec1_point(false).as_bytes())
+        format_key(Algorithm::EcdsaP256, self.0.to_sec1_point(false).as_bytes())
     }
 }
 
@@ -103,7 +103,7 @@ impl Verify for Sm2Key {
     }
 
     fn write(&self) -> String {
-        written(Algorithm::Sm2, &self.0.to_sec1_bytes())
+        format_key(Algorithm::Sm2, &self.0.to_sec1_bytes())
     }
 }
 
@@ -131,7 +131,7 @@ impl Sign for P256Secret {
     }
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Fault> {
-        let signature: p256::ecdsa::Signature = self.0.try_sign(message).map_err(|_| bad())?;
+        let signature: p256::ecdsa::Signature = self.0.try_sign(message).map_err(|_| invalid_key())?;
         Ok(signature.to_bytes().to_vec())
     }
 
@@ -146,7 +146,7 @@ impl Sign for Sm2Secret {
     }
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Fault> {
-        let signature: sm2::dsa::Signature = self.0.try_sign(message).map_err(|_| bad())?;
+        let signature: sm2::dsa::Signature = self.0.try_sign(message).map_err(|_| invalid_key())?;
         Ok(signature.to_bytes().to_vec())
     }
 
@@ -155,11 +155,11 @@ impl Sign for Sm2Secret {
     }
 }
 
-fn written(algorithm: Algorithm, bytes: &[u8]) -> String {
+fn format_key(algorithm: Algorithm, bytes: &[u8]) -> String {
     format!("{}:{}", algorithm.as_str(), STANDARD.encode(bytes))
 }
 
-fn bad() -> Fault {
+fn invalid_key() -> Fault {
     Fault::new(BAD_KEY, "the key cannot be read")
         .expected("`ed25519:`, `ecdsa-p256-sha256:` or `sm2-sm3:` and base64, or a PEM file")
         .hint("`civilhub partner keygen` generates a key pair")

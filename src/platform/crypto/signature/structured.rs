@@ -30,9 +30,9 @@ pub enum Member {
 /// Parses a dictionary, or returns `None` if it is malformed. Duplicate keys are rejected although the standard lets the last
 /// one win, because attackers exploit parsers that disagree.
 pub fn dictionary(text: &str) -> Option<Vec<(String, Member)>> {
-    let mut reader = Reader { bytes: text.trim_matches(' ').as_bytes(), at: 0 };
+    let mut reader = Reader { bytes: text.trim_matches(' ').as_bytes(), offset: 0 };
     let mut members: Vec<(String, Member)> = Vec::new();
-    while reader.at < reader.bytes.len() {
+    while reader.offset < reader.bytes.len() {
         let key = reader.key()?;
         let member = if reader.eat(b'=') {
             reader.member()?
@@ -44,14 +44,14 @@ pub fn dictionary(text: &str) -> Option<Vec<(String, Member)>> {
         }
         members.push((key, member));
         reader.spaces(b" \t");
-        if reader.at == reader.bytes.len() {
+        if reader.offset == reader.bytes.len() {
             break;
         }
         if !reader.eat(b',') {
             return None;
         }
         reader.spaces(b" \t");
-        if reader.at == reader.bytes.len() {
+        if reader.offset == reader.bytes.len() {
             return None;
         }
     }
@@ -63,32 +63,32 @@ const MAX_MEMBERS: usize = 64;
 
 struct Reader<'a> {
     bytes: &'a [u8],
-    at: usize,
+    offset: usize,
 }
 
 impl Reader<'_> {
     fn peek(&self) -> Option<u8> {
-        self.bytes.get(self.at).copied()
+        self.bytes.get(self.offset).copied()
     }
 
     fn eat(&mut self, byte: u8) -> bool {
         let found = self.peek() == Some(byte);
-        self.at += usize::from(found);
+        self.offset += usize::from(found);
         found
     }
 
     fn spaces(&mut self, spaces: &[u8]) {
         while self.peek().is_some_and(|byte| spaces.contains(&byte)) {
-            self.at += 1;
+            self.offset += 1;
         }
     }
 
     fn take(&mut self, predicate: impl Fn(u8) -> bool) -> String {
-        let start = self.at;
+        let start = self.offset;
         while self.peek().is_some_and(&predicate) {
-            self.at += 1;
+            self.offset += 1;
         }
-        String::from_utf8_lossy(&self.bytes[start..self.at]).into_owned()
+        String::from_utf8_lossy(&self.bytes[start..self.offset]).into_owned()
     }
 
     fn key(&mut self) -> Option<String> {
@@ -150,16 +150,16 @@ impl Reader<'_> {
     }
 
     fn string(&mut self) -> Option<BareItem> {
-        self.at += 1;
+        self.offset += 1;
         let mut text = String::new();
         loop {
             let byte = self.peek()?;
-            self.at += 1;
+            self.offset += 1;
             match byte {
                 b'"' => return Some(BareItem::String(text)),
                 b'\\' => {
                     let escaped = self.peek().filter(|byte| b"\"\\".contains(byte))?;
-                    self.at += 1;
+                    self.offset += 1;
                     text.push(char::from(escaped));
                 }
                 0x20..=0x7e => text.push(char::from(byte)),
@@ -181,7 +181,7 @@ impl Reader<'_> {
                 .with_decode_padding_mode(DecodePaddingMode::Indifferent)
                 .with_decode_allow_trailing_bits(true),
         );
-        self.at += 1;
+        self.offset += 1;
         let text = self.take(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
         if !self.eat(b':') {
             return None;
@@ -190,9 +190,9 @@ impl Reader<'_> {
     }
 
     fn boolean(&mut self) -> Option<BareItem> {
-        self.at += 1;
+        self.offset += 1;
         let value = self.peek().filter(|byte| b"01".contains(byte))?;
-        self.at += 1;
+        self.offset += 1;
         Some(BareItem::Boolean(value == b'1'))
     }
 

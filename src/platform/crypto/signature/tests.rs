@@ -32,7 +32,7 @@ fn request() -> HeaderMap {
 }
 
 /// The response in the same appendix.
-fn answer() -> HeaderMap {
+fn response() -> HeaderMap {
     headers(&[
         ("date", "Tue, 20 Apr 2021 02:07:56 GMT"),
         ("content-type", "application/json"),
@@ -94,8 +94,8 @@ fn verifies_the_ecdsa_p256_signature_of_rfc_9421_b24() {
     assert_eq!(key.algorithm(), Algorithm::EcdsaP256);
     let signature =
         STANDARD.decode("wNmSUAhwb5LxtOtOpNa6W5xj067m5hFrj0XQ4fvpaCLx0NKocgPquLgyahnzDnDAUy5eCdlYUEkLIj+32oiasw==").unwrap();
-    assert!(key.verify(base(&answer(), Some(200), B24).unwrap().as_bytes(), &signature));
-    assert!(!key.verify(base(&answer(), Some(201), B24).unwrap().as_bytes(), &signature));
+    assert!(key.verify(base(&response(), Some(200), B24).unwrap().as_bytes(), &signature));
+    assert!(!key.verify(base(&response(), Some(201), B24).unwrap().as_bytes(), &signature));
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn call(key: &dyn Sign, keyid: &str) -> Call {
     Call { headers, body, target }
 }
 
-fn judge(call: &Call, key: &dyn Verify, now: i64) -> Result<(), Error> {
+fn verify_call(call: &Call, key: &dyn Verify, now: i64) -> Result<(), Error> {
     let message = Message {
         method: "POST",
         scheme: "http",
@@ -232,18 +232,18 @@ fn accepts_only_unmodified_requests_within_the_clock_window() {
             (NOW + 301, Err(Error::Clock)),
             (NOW - 301, Err(Error::Clock)),
         ] {
-            assert_eq!(judge(&good, key, now), result);
+            assert_eq!(verify_call(&good, key, now), result);
         }
         let mut other = call(secret.as_ref(), "bank-icbc/1");
         other.body[2] ^= 1;
-        assert_eq!(judge(&other, key, NOW), Err(Error::Digest));
+        assert_eq!(verify_call(&other, key, NOW), Err(Error::Digest));
         let mut other = call(secret.as_ref(), "bank-icbc/1");
         other.target.set_query(Some("after=1"));
-        assert_eq!(judge(&other, key, NOW), Err(Error::Mismatch));
+        assert_eq!(verify_call(&other, key, NOW), Err(Error::Mismatch));
         let mut other = call(secret.as_ref(), "bank-icbc/1");
         other.headers.insert("content-digest", HeaderValue::from_str(&super::digest::of(b"{}", false)).unwrap());
         other.body = b"{}".to_vec();
-        assert_eq!(judge(&other, key, NOW), Err(Error::Mismatch), "the body and its digest were both replaced");
+        assert_eq!(verify_call(&other, key, NOW), Err(Error::Mismatch), "the body and its digest were both replaced");
     }
 }
 
@@ -267,13 +267,13 @@ fn reports_uncovered_and_invalid_components() {
         let mut call = call(secret.as_ref(), "k");
         let text = call.headers["signature-input"].to_str().unwrap().replace(from, to);
         call.headers.insert("signature-input", HeaderValue::from_str(&text).unwrap());
-        assert_eq!(judge(&call, public.as_ref(), NOW), Err(error), "{from}");
+        assert_eq!(verify_call(&call, public.as_ref(), NOW), Err(error), "{from}");
     }
     let mut bare = call(secret.as_ref(), "k");
     bare.headers.remove("signature");
-    assert_eq!(judge(&bare, public.as_ref(), NOW), Err(Error::Unsigned));
+    assert_eq!(verify_call(&bare, public.as_ref(), NOW), Err(Error::Unsigned));
     bare.headers.insert("signature", HeaderValue::from_static("other=:AAAA:"));
-    assert_eq!(judge(&bare, public.as_ref(), NOW), Err(Error::Unreadable("signature")));
+    assert_eq!(verify_call(&bare, public.as_ref(), NOW), Err(Error::Unreadable("signature")));
 }
 
 /// The key and signature come from Bouncy Castle 1.72, using an `ECParameterSpec` with the SM2 parameters.

@@ -93,9 +93,9 @@ pub fn salvage_rows(bytes: &[u8], limits: &Limits, items: &str) -> Result<(Value
     }
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let fault = Fault::new(UTF8, "the bytes are not UTF-8").hint("send UTF-8 without a byte order mark");
-        vec![place(fault, bytes, error.valid_up_to())]
+        vec![locate(fault, bytes, error.valid_up_to())]
     })?;
-    let mut parser = Parser { text, bytes, at: 0, limits, items, stack: Vec::new(), faults: Vec::new(), memory: 0 };
+    let mut parser = Parser { text, bytes, offset: 0, limits, items, stack: Vec::new(), faults: Vec::new(), memory: 0 };
     match parser.document() {
         Ok(value) => Ok((value, parser.faults)),
         Err(Stop::Fault(fault)) => {
@@ -123,7 +123,7 @@ enum Stop {
 struct Parser<'a> {
     text: &'a str,
     bytes: &'a [u8],
-    at: usize,
+    offset: usize,
     limits: &'a Limits,
     /// The configured pointer, whose names are safe to show in errors.
     items: &'a str,
@@ -135,29 +135,29 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     fn peek(&self) -> Option<u8> {
-        self.bytes.get(self.at).copied()
+        self.bytes.get(self.offset).copied()
     }
 
     fn syntax(&self, expected: &str) -> Stop {
-        let message = if self.at >= self.bytes.len() { "the JSON text ends too early" } else { "this is not JSON" };
-        let is_mistyped = self.text.get(self.at..).is_some_and(|rest| rest.starts_with(text_file::is_full_width));
+        let message = if self.offset >= self.bytes.len() { "the JSON text ends too early" } else { "this is not JSON" };
+        let is_mistyped = self.text.get(self.offset..).is_some_and(|rest| rest.starts_with(text_file::is_full_width));
         let hint = wrong_format_hint(self.text).or_else(|| is_mistyped.then_some(text_file::FULL_WIDTH_HINT)).map(str::to_owned);
         self.stop(Fault { hint, ..Fault::new(SYNTAX, message).expected(expected) })
     }
 
     fn stop(&self, fault: Fault) -> Stop {
-        Stop::Fault(Box::new(self.placed(fault, self.at)))
+        Stop::Fault(Box::new(self.with_location(fault, self.offset)))
     }
 
     /// Records a recoverable error. Stops parsing only when the error limit is reached.
     fn record_error(&mut self, fault: Fault, offset: usize) -> Result<(), Stop> {
-        let fault = self.placed(fault, offset);
+        let fault = self.with_location(fault, offset);
         self.faults.push(fault);
         if self.faults.len() >= self.limits.faults { Err(Stop::Full) } else { Ok(()) }
     }
 
-    fn placed(&self, fault: Fault, offset: usize) -> Fault {
-        place(fault, self.bytes, offset).at_pointer(self.pointer())
+    fn with_location(&self, fault: Fault, offset: usize) -> Fault {
+        locate(fault, self.bytes, offset).at_pointer(self.pointer())
     }
 
     /// Returns the JSON pointer (RFC 6901) of the current value. Names that may be data are replaced by `*`.
@@ -199,7 +199,7 @@ pub fn is_structural_name(name: &str) -> bool {
     plain && name.len() <= 64 && digits < 8
 }
 
-fn place(fault: Fault, bytes: &[u8], offset: usize) -> Fault {
+fn locate(fault: Fault, bytes: &[u8], offset: usize) -> Fault {
     let before = &bytes[..offset.min(bytes.len())];
     let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
     let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);

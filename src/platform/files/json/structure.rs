@@ -43,15 +43,15 @@ impl Parser<'_> {
 
     /// Reads a scalar or an empty container whole; `None` after opening a container with content.
     fn begin(&mut self) -> Result<Option<Value>, Stop> {
-        self.space();
+        self.skip_whitespace();
         self.charge_memory(VALUE_BYTES)?;
         let value = match self.peek() {
             Some(b'{') => return self.open(b'}'),
             Some(b'[') => return self.open(b']'),
             Some(b'"') => Value::String(self.string()?),
-            Some(b't') => self.word("true", Value::Bool(true))?,
-            Some(b'f') => self.word("false", Value::Bool(false))?,
-            Some(b'n') => self.word("null", Value::Null)?,
+            Some(b't') => self.literal("true", Value::Bool(true))?,
+            Some(b'f') => self.literal("false", Value::Bool(false))?,
+            Some(b'n') => self.literal("null", Value::Null)?,
             Some(b'-' | b'0'..=b'9') => self.number()?,
             _ => return Err(self.syntax("a value")),
         };
@@ -64,12 +64,12 @@ impl Parser<'_> {
                 .hint("send a flatter record");
             return Err(self.stop(fault));
         }
-        self.at += 1;
-        self.space();
+        self.offset += 1;
+        self.skip_whitespace();
         let empty = self.peek() == Some(close);
         let frame = if close == b'}' { Frame::Object(Map::new(), String::new()) } else { Frame::Array(Vec::new()) };
         if empty {
-            self.at += 1;
+            self.offset += 1;
             return Ok(Some(if close == b'}' { Value::Object(Map::new()) } else { Value::Array(Vec::new()) }));
         }
         self.stack.push(frame);
@@ -81,11 +81,11 @@ impl Parser<'_> {
 
     /// After a value inside a container: true at a comma, false at the closing bracket.
     fn more(&mut self, close: u8) -> Result<bool, Stop> {
-        self.space();
+        self.skip_whitespace();
         match self.peek() {
-            Some(b',') => self.at += 1,
+            Some(b',') => self.offset += 1,
             Some(byte) if byte == close => {
-                self.at += 1;
+                self.offset += 1;
                 return Ok(false);
             }
             _ => return Err(self.syntax(if close == b'}' { "`,` or `}`" } else { "`,` or `]`" })),
@@ -95,17 +95,17 @@ impl Parser<'_> {
 
     /// Reads `"name":` of the object on top of the stack.
     fn name(&mut self) -> Result<(), Stop> {
-        self.space();
+        self.skip_whitespace();
         if self.peek() != Some(b'"') {
             return Err(self.syntax("a member name in double quotes"));
         }
-        let start = self.at;
+        let start = self.offset;
         let parsed = self.string()?;
-        self.space();
+        self.skip_whitespace();
         if self.peek() != Some(b':') {
             return Err(self.syntax("`:`"));
         }
-        self.at += 1;
+        self.offset += 1;
         self.charge_memory(parsed.len())?;
         let Some(Frame::Object(members, name)) = self.stack.last_mut() else { return Ok(()) };
         let needs_node = members.len() % NODE_MEMBERS == 0;
@@ -130,8 +130,8 @@ impl Parser<'_> {
     }
 
     fn end(&mut self, value: Value) -> Result<Value, Stop> {
-        self.space();
-        if self.at < self.bytes.len() {
+        self.skip_whitespace();
+        if self.offset < self.bytes.len() {
             let fault =
                 Fault::new(TRAILING, "unexpected data after the end of the JSON value").expected("exactly one JSON value");
             return Err(self.stop(fault));
@@ -139,17 +139,17 @@ impl Parser<'_> {
         Ok(value)
     }
 
-    fn word(&mut self, keyword: &str, value: Value) -> Result<Value, Stop> {
-        if !self.bytes[self.at..].starts_with(keyword.as_bytes()) {
+    fn literal(&mut self, keyword: &str, value: Value) -> Result<Value, Stop> {
+        if !self.bytes[self.offset..].starts_with(keyword.as_bytes()) {
             return Err(self.syntax("a value"));
         }
-        self.at += keyword.len();
+        self.offset += keyword.len();
         Ok(value)
     }
 
-    fn space(&mut self) {
+    fn skip_whitespace(&mut self) {
         while let Some(b' ' | b'\n' | b'\r' | b'\t') = self.peek() {
-            self.at += 1;
+            self.offset += 1;
         }
     }
 }

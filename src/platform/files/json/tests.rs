@@ -2,13 +2,13 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn refuse(text: impl AsRef<[u8]>) -> Vec<Fault> {
+fn errors_of(text: impl AsRef<[u8]>) -> Vec<Fault> {
     strict(text.as_ref(), &Limits::default()).unwrap_err()
 }
 
 #[track_caller]
 fn check(text: impl AsRef<[u8]>, code: Code, row: u64, pointer: &str) {
-    let faults = refuse(text);
+    let faults = errors_of(text);
     assert_eq!(faults.len(), 1, "{faults:?}");
     assert_eq!((faults[0].code, faults[0].place.row), (code, Some(row)), "{faults:?}");
     assert_eq!(faults[0].place.pointer.as_deref().unwrap_or(""), pointer, "{faults:?}");
@@ -61,7 +61,7 @@ fn rejects_invalid_syntax() {
         "", "{", "[1,]", "{\"a\"}", "{\"a\":}", "{a:1}", "[01]", "[1.]", "[1e]", "[-]", "[+1]", "\"\\x\"", "\"\\u12", "nul",
         "[1 2]", "NaN", "'a'",
     ] {
-        assert_eq!(refuse(text)[0].code, SYNTAX, "{text}");
+        assert_eq!(errors_of(text)[0].code, SYNTAX, "{text}");
     }
 }
 
@@ -75,28 +75,28 @@ fn hint_names_the_format_sent_instead_of_json() {
         ("jQuery17_1([])", "JSONP"),
         ("{\"a\":1，\"b\":2}", "full-width"),
     ] {
-        assert!(refuse(text)[0].hint.as_ref().unwrap().contains(name), "{text}");
+        assert!(errors_of(text)[0].hint.as_ref().unwrap().contains(name), "{text}");
     }
-    assert_eq!(refuse("{a=1}")[0].hint, None);
+    assert_eq!(errors_of("{a=1}")[0].hint, None);
 }
 
 #[test]
 fn collects_all_errors_up_to_the_limit() {
-    let faults = refuse(r#"{"a":"\u0000","a":1.00000000000000000001,"b":"\ud800"}"#);
+    let faults = errors_of(r#"{"a":"\u0000","a":1.00000000000000000001,"b":"\ud800"}"#);
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [NUL, DUPLICATE_KEY, NUMBER, SURROGATE]);
-    assert_eq!(refuse(format!("[{}1e999]", "1e999,".repeat(10_000))).len(), 20);
+    assert_eq!(errors_of(format!("[{}1e999]", "1e999,".repeat(10_000))).len(), 20);
 }
 
 #[test]
 fn pointer_hides_names_that_may_be_data() {
-    let faults = refuse(r#"{"220171197001010053":"\u0000"}"#);
+    let faults = errors_of(r#"{"220171197001010053":"\u0000"}"#);
     assert_eq!(faults[0].place.pointer.as_deref(), Some("/*"));
     assert!(!faults[0].to_string().contains("22017119"));
 }
 
 #[test]
 fn error_location_is_line_and_byte() {
-    let faults = refuse("{\n  \"a\": tru\n}");
+    let faults = errors_of("{\n  \"a\": tru\n}");
     assert_eq!((faults[0].place.row, faults[0].place.column.as_deref()), (Some(2), Some("byte 8")));
     let faults = strict(b"{}", &Limits { bytes: 1, ..Limits::default() }).unwrap_err();
     assert_eq!(faults[0].code, TOO_LARGE);

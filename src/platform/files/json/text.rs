@@ -6,16 +6,16 @@ use errors::Fault;
 impl Parser<'_> {
     /// Reads a string. The cursor must be on its opening quote.
     pub(super) fn string(&mut self) -> Result<String, Stop> {
-        self.at += 1;
-        let start = self.at;
+        self.offset += 1;
+        let start = self.offset;
         self.plain();
         // Most strings have no escape: one copy.
         if self.peek() == Some(b'"') {
-            let text = self.text[start..self.at].to_owned();
-            self.at += 1;
+            let text = self.text[start..self.offset].to_owned();
+            self.offset += 1;
             return Ok(text);
         }
-        let mut text = self.text[start..self.at].to_owned();
+        let mut text = self.text[start..self.offset].to_owned();
         loop {
             match self.peek() {
                 Some(b'"') => break,
@@ -23,24 +23,24 @@ impl Parser<'_> {
                 Some(_) => return Err(self.syntax("control characters as `\\u` escapes")),
                 None => return Err(self.syntax("a closing `\"`")),
             }
-            let start = self.at;
+            let start = self.offset;
             self.plain();
-            text.push_str(&self.text[start..self.at]);
+            text.push_str(&self.text[start..self.offset]);
         }
-        self.at += 1;
+        self.offset += 1;
         Ok(text)
     }
 
     /// Moves on to the next quote, backslash or control character.
     fn plain(&mut self) {
-        let rest = &self.bytes[self.at..];
+        let rest = &self.bytes[self.offset..];
         let length = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..0x20));
-        self.at += length.unwrap_or(rest.len());
+        self.offset += length.unwrap_or(rest.len());
     }
 
     fn escape(&mut self) -> Result<char, Stop> {
-        let start = self.at;
-        self.at += 2;
+        let start = self.offset;
+        self.offset += 2;
         Ok(match self.bytes.get(start + 1) {
             Some(b'"') => '"',
             Some(b'\\') => '\\',
@@ -52,7 +52,7 @@ impl Parser<'_> {
             Some(b't') => '\t',
             Some(b'u') => return self.unicode(start),
             _ => {
-                self.at = start;
+                self.offset = start;
                 return Err(self.syntax("an escape of RFC 8259"));
             }
         })
@@ -69,15 +69,15 @@ impl Parser<'_> {
         if let Some(character) = char::from_u32(unit) {
             return Ok(character);
         }
-        if (0xd800..0xdc00).contains(&unit) && self.bytes[self.at..].starts_with(b"\\u") {
-            let saved_offset = self.at;
-            self.at += 2;
+        if (0xd800..0xdc00).contains(&unit) && self.bytes[self.offset..].starts_with(b"\\u") {
+            let saved_offset = self.offset;
+            self.offset += 2;
             let low = self.hex4()?;
             if (0xdc00..0xe000).contains(&low) {
                 let point = 0x1_0000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
                 return Ok(char::from_u32(point).unwrap_or('\u{fffd}'));
             }
-            self.at = saved_offset;
+            self.offset = saved_offset;
         }
         let fault =
             Fault::new(SURROGATE, "a `\\u` escape is half of a surrogate pair").expected("both halves, or the character itself");
@@ -86,21 +86,21 @@ impl Parser<'_> {
     }
 
     fn hex4(&mut self) -> Result<u32, Stop> {
-        let digits = self.bytes.get(self.at..self.at + 4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
+        let digits = self.bytes.get(self.offset..self.offset + 4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
         let Some(digits) = digits else { return Err(self.syntax("four hexadecimal digits")) };
         let unit = digits.iter().fold(0, |unit, digit| unit * 16 + char::from(*digit).to_digit(16).unwrap_or(0));
-        self.at += 4;
+        self.offset += 4;
         Ok(unit)
     }
 
     /// Reads a number. The cursor must be on its first character.
     pub(super) fn number(&mut self) -> Result<Value, Stop> {
-        let start = self.at;
+        let start = self.offset;
         let end = start + super::number::length(&self.bytes[start..]);
         if end == start {
             return Err(self.syntax("a number of RFC 8259"));
         }
-        self.at = end;
+        self.offset = end;
         if let Some(value) = super::number::exact(&self.text[start..end]) {
             return Ok(value);
         }

@@ -79,14 +79,14 @@ impl Keys {
             hex::encode(self.aes),
             hex::encode(self.ledger.to_bytes())
         );
-        if self.ids == IdScheme::Placed {
+        if self.ids == IdScheme::Prefixed {
             text.push_str("\n# How the ids of records are made. It stays as it is.\nids = 2\n");
         }
         if !self.retired.is_empty() {
             let public: Vec<String> = self.retired.iter().map(|key| hex::encode(key.as_bytes())).collect();
             text.push_str(&format!("\n# Public keys by which older roots of the ledger are known.\nretired = {public:?}\n"));
         }
-        if let Some(previous) = &self.before {
+        if let Some(previous) = &self.previous {
             text.push_str(&format!(
                 "\n# Until `civilhub keys rotate --finish` has sealed and signed everything anew.\n[before]\naes = \"{}\"\nledger = \"{}\"\n",
                 hex::encode(previous.aes),
@@ -108,7 +108,7 @@ impl Keys {
         };
         let ids = match file.ids {
             None | Some(1) => IdScheme::Hashed,
-            Some(2) => IdScheme::Placed,
+            Some(2) => IdScheme::Prefixed,
             Some(_) => return None,
         };
         Some(Self {
@@ -116,13 +116,13 @@ impl Keys {
             hmac: bytes(&file.hmac)?,
             aes: bytes(&file.aes)?,
             ledger: Arc::new(SigningKey::from_bytes(&bytes(&file.ledger)?)),
-            before: previous,
+            previous,
             retired: file.retired.iter().map(|key| VerifyingKey::from_bytes(&bytes(key)?).ok()).collect::<Option<_>>()?,
         })
     }
 
     fn create(path: &Path) -> Result<Self, Fault> {
-        let keys = Self::fresh().map_err(|text| fault(path, &text))?;
+        let keys = Self::generate().map_err(|text| fault(path, &text))?;
         write_private(path, &keys.text()).map_err(|error| fault(path, &error.to_string()))?;
         // Read the file back: if another process created it concurrently, that process's keys win.
         let text = fs::read_to_string(path).map_err(|error| fault(path, &error.to_string()))?;
@@ -189,7 +189,7 @@ mod tests {
         let first = Keys::load_or_create(&path).unwrap();
         let second = Keys::load_or_create(&path).unwrap();
         assert_eq!((first.hmac, first.aes, first.ledger.to_bytes()), (second.hmac, second.aes, second.ledger.to_bytes()));
-        assert_eq!((first.ids, second.ids), (IdScheme::Placed, IdScheme::Placed));
+        assert_eq!((first.ids, second.ids), (IdScheme::Prefixed, IdScheme::Prefixed));
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, text.replace("ids = 2\n", "")).unwrap();
         let old = Keys::load(&path).unwrap();
@@ -219,7 +219,7 @@ mod tests {
         fs::set_permissions(&shared, fs::Permissions::from_mode(0o640)).unwrap();
         symlink(&shared, &link).unwrap();
         old.next().unwrap().replace(&link).unwrap();
-        assert!(Keys::load(&shared).unwrap().before.is_some() && link.is_symlink());
+        assert!(Keys::load(&shared).unwrap().previous.is_some() && link.is_symlink());
         assert_eq!(shared.metadata().unwrap().mode() & 0o777, 0o640);
     }
 

@@ -24,7 +24,7 @@ pub struct Keys {
     /// The key that signs the heads of ledger chains.
     pub ledger: Arc<SigningKey>,
     /// The previous keys during a key rotation, kept until everything is re-encrypted and re-signed.
-    pub before: Option<PreviousKeys>,
+    pub previous: Option<PreviousKeys>,
     /// Public keys that signed the ledger in the past. Valid for ledger roots kept outside the hub, but not for signatures in
     /// the database.
     pub retired: Arc<[VerifyingKey]>,
@@ -47,16 +47,16 @@ impl Keys {
             hmac: [7; 32],
             aes: [7; 32],
             ledger: Arc::new(SigningKey::from_bytes(&[7; 32])),
-            before: None,
+            previous: None,
             retired: Arc::default(),
-            ids: IdScheme::Placed,
+            ids: IdScheme::Prefixed,
         }
     }
 
     /// Returns whether large batches are stored in packed form. This is false for a database created by the released version,
     /// whose processes may still run during an upgrade and cannot read packs.
     pub fn packs(&self) -> bool {
-        self.ids == IdScheme::Placed
+        self.ids == IdScheme::Prefixed
     }
 
     /// Derives a key for another purpose, as the HMAC-SHA256 of `label` under the hub's HMAC key.
@@ -76,14 +76,14 @@ impl Keys {
     /// encrypted with another key.
     pub fn open(&self, sealed: &str) -> Option<Vec<u8>> {
         let with = |key| Cipher::new(key).open(b"", sealed);
-        with(&self.aes).or_else(|| with(&self.before.as_ref()?.aes))
+        with(&self.aes).or_else(|| with(&self.previous.as_ref()?.aes))
     }
 
     /// Re-encrypts a value from the previous key to the current key, trying each of `purposes` and the empty purpose. Returns
     /// `None` if the previous key cannot decrypt it.
     pub fn reseal(&self, sealed: &str, purposes: &[&str]) -> Option<String> {
         // Nonce and tag alone are 28 bytes.
-        let previous = Cipher::new(&self.before.as_ref().filter(|_| sealed.len() >= 40)?.aes);
+        let previous = Cipher::new(&self.previous.as_ref().filter(|_| sealed.len() >= 40)?.aes);
         let mut purposes = purposes.iter().chain([&""]).map(|purpose| purpose.as_bytes());
         purposes.find_map(|purpose| {
             let plain = previous.open(purpose, sealed)?;
@@ -94,10 +94,10 @@ impl Keys {
     /// Returns the public keys whose ledger signatures are accepted: the current key and, during a rotation, the previous
     /// key.
     pub fn signers(&self) -> Vec<VerifyingKey> {
-        [self.ledger.verifying_key()].into_iter().chain(self.before.as_ref().map(|previous| previous.ledger)).collect()
+        [self.ledger.verifying_key()].into_iter().chain(self.previous.as_ref().map(|previous| previous.ledger)).collect()
     }
 
-    fn fresh() -> Result<Self, String> {
+    fn generate() -> Result<Self, String> {
         let mut bytes = [[0_u8; 32]; 3];
         for key in &mut bytes {
             SysRng.try_fill_bytes(key).map_err(|error| error.to_string())?;
@@ -107,9 +107,9 @@ impl Keys {
             hmac,
             aes,
             ledger: Arc::new(SigningKey::from_bytes(&ledger)),
-            before: None,
+            previous: None,
             retired: Arc::default(),
-            ids: IdScheme::Placed,
+            ids: IdScheme::Prefixed,
         })
     }
 
@@ -119,10 +119,10 @@ impl Keys {
     /// # Errors
     /// The system's random number generator failed.
     pub fn next(&self) -> Result<Self, Fault> {
-        let generated = Self::fresh().map_err(|text| Fault::new(BAD_KEYS, text))?;
+        let generated = Self::generate().map_err(|text| Fault::new(BAD_KEYS, text))?;
         let previous = Some(PreviousKeys { aes: self.aes, ledger: self.ledger.verifying_key() });
         let retired = self.retired.iter().copied().chain([self.ledger.verifying_key()]).collect();
-        Ok(Self { hmac: self.hmac, ids: self.ids, before: previous, retired, ..generated })
+        Ok(Self { hmac: self.hmac, ids: self.ids, previous, retired, ..generated })
     }
 }
 
@@ -147,7 +147,7 @@ mod tests {
         for text in ["", "short", &"x".repeat(80), "220171197001010053220171197001010053220171197001"] {
             assert_eq!(new.reseal(text, &[]), None);
         }
-        Keys { before: None, ..new.clone() }.replace(&path).unwrap();
+        Keys { previous: None, ..new.clone() }.replace(&path).unwrap();
         let finished = Keys::load(&path).unwrap();
         assert_eq!((finished.open(&reencrypted).is_some(), finished.open(&sealed)), (true, None));
         assert_eq!((&finished.retired[..], finished.signers().len()), (&[old.ledger.verifying_key()][..], 1));

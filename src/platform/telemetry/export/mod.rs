@@ -33,7 +33,7 @@ static EXPORTER: OnceLock<Exporter> = OnceLock::new();
 struct Exporter {
     spans: mpsc::Sender<sender::SenderCommand>,
     /// The sampling threshold. A trace is exported if the first 8 bytes of its id do not exceed it.
-    below: u64,
+    sample_threshold: u64,
 }
 
 /// The OTLP span kind.
@@ -56,7 +56,7 @@ pub(super) struct Span {
     pub parent: String,
     pub name: &'static str,
     pub kind: SpanKind,
-    pub lap: SpanTiming,
+    pub timing: SpanTiming,
     pub attributes: Vec<(&'static str, Attribute)>,
     /// The error code, if the span failed.
     pub fault: Option<Code>,
@@ -114,7 +114,7 @@ pub fn start(traces: &Traces, role: &str) -> Result<(), Fault> {
     let url = parsed(&url)?;
     let (spans, commands) = mpsc::channel(QUEUE_CAPACITY);
     let sample_threshold = (traces.share.clamp(0.0, 1.0) * u64::MAX as f64) as u64;
-    if EXPORTER.set(Exporter { spans, below: sample_threshold }).is_ok() {
+    if EXPORTER.set(Exporter { spans, sample_threshold }).is_ok() {
         tokio::spawn(sender::run(url, otel::headers(), otel::resource(role), commands));
     }
     Ok(())
@@ -175,7 +175,7 @@ pub async fn flush() {
 /// Returns whether this trace is sampled. All processes reach the same decision.
 pub(super) fn is_sampled(trace: &str) -> bool {
     let head = trace.get(..16).and_then(|head| u64::from_str_radix(head, 16).ok());
-    EXPORTER.get().is_some_and(|exporter| head.is_some_and(|head| head <= exporter.below))
+    EXPORTER.get().is_some_and(|exporter| head.is_some_and(|head| head <= exporter.sample_threshold))
 }
 
 fn send(span: Span) {

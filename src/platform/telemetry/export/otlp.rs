@@ -40,8 +40,8 @@ fn span(span: &Span) -> Message {
     message.bytes(4, &hex::decode(&span.parent).unwrap_or_default());
     message.text(5, span.name);
     message.number(6, span.kind as u64);
-    message.fixed(7, span.lap.start);
-    message.fixed(8, span.lap.end);
+    message.fixed(7, span.timing.start);
+    message.fixed(8, span.timing.end);
     for (key, value) in &span.attributes {
         message.message(9, &attribute(key, value));
     }

@@ -22,7 +22,7 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
         parent,
         name,
         kind,
-        lap: timing,
+        timing,
         attributes,
         fault: None,
     };
@@ -54,7 +54,7 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
 
 /// Exports the `route` span of a record with its outcome.
 pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, timing: SpanTiming) {
-    let Some(context) = wanted(event) else { return };
+    let Some(context) = sampled_context(event) else { return };
     let mut attributes = of(event);
     attributes.push(("civilhub.system", Attribute::Text(LabelValue::system(&event.system()).text)));
     attributes.push(("civilhub.outcome", Attribute::Text(outcome.to_owned())));
@@ -64,7 +64,7 @@ pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, timing:
         parent: context.span_id().to_owned(),
         name: "route",
         kind: SpanKind::Consumer,
-        lap: timing,
+        timing,
         attributes,
         fault,
     });
@@ -79,14 +79,14 @@ pub fn delivered<R>(
     fault: Option<Code>,
     timing: SpanTiming,
 ) {
-    let Some(context) = wanted(event) else { return };
+    let Some(context) = sampled_context(event) else { return };
     send(Span {
         trace: context.trace_id().to_owned(),
         id: context.at_delivery(delivery).span_id().to_owned(),
         parent: derive("route", event.occurrence.as_str(), 8),
         name: "deliver",
         kind: SpanKind::Client,
-        lap: timing,
+        timing,
         attributes: for_receiver(subscription, event, delivery),
         fault,
     });
@@ -102,21 +102,21 @@ pub fn receipts<'a, R: 'a>(
         return;
     }
     for (event, delivery) in recorded {
-        let Some(context) = wanted(event) else { continue };
+        let Some(context) = sampled_context(event) else { continue };
         send(Span {
             trace: context.trace_id().to_owned(),
             id: derive("receipt", delivery.as_str(), 8),
             parent: context.at_delivery(delivery).span_id().to_owned(),
             name: "receipt",
             kind: SpanKind::Internal,
-            lap: timing,
+            timing,
             attributes: for_receiver(subscription, event, delivery),
             fault: None,
         });
     }
 }
 
-fn wanted<R>(event: &Event<R>) -> Option<Context> {
+fn sampled_context<R>(event: &Event<R>) -> Option<Context> {
     if !is_on() {
         return None;
     }

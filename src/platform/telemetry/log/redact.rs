@@ -23,12 +23,12 @@ pub fn redact_numbers(text: &str) -> String {
         if is_id(&rest[..word], &out) {
             out.push_str(&rest[..word])
         } else {
-            blank_word(&rest[..word], &mut out)
+            redact_word(&rest[..word], &mut out)
         }
         out.push_str(&rest[word..gap]);
         rest = &rest[gap..];
     }
-    blank_groups(&out)
+    redact_groups(&out)
 }
 
 /// Returns whether a word is a hub id, or the end of a UUID that starts in `before`. All of them contain lower-case hex with
@@ -74,7 +74,7 @@ fn ends_with_four_groups(text: &str) -> bool {
     text.as_bytes().last_chunk::<24>().is_some_and(|groups| groups.iter().enumerate().all(fits))
 }
 
-fn blank_word(word: &str, out: &mut String) {
+fn redact_word(word: &str, out: &mut String) {
     let mut run = String::new();
     for c in word.chars().map(narrow).chain(std::iter::once('\n')) {
         if c.is_ascii_digit() || (matches!(c, 'x' | 'X') && run.len() == 17) {
@@ -111,7 +111,7 @@ fn after_groups(text: &str) -> Option<&str> {
     })
 }
 
-fn blank_groups(mut rest: &str) -> String {
+fn redact_groups(mut rest: &str) -> String {
     let mut out = String::with_capacity(rest.len());
     while let Some(start) = rest.find(|c| narrow(c).is_ascii_digit()) {
         let (before, from) = rest.split_at(start);

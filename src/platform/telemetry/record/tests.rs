@@ -4,7 +4,7 @@ use super::*;
 use crate::{label, metric::Kind, text};
 
 /// Updates every metric once.
-fn everything(system: &System, subscription: &SubscriptionId) {
+fn record_all_metrics(system: &System, subscription: &SubscriptionId) {
     rows_read(system, 7);
     rows_refused(system, Stage::Map, 2);
     rows_passed_over(system, 1);
@@ -45,7 +45,7 @@ fn everything(system: &System, subscription: &SubscriptionId) {
 fn every_metric_is_shown_with_exactly_its_labels() {
     let slugs = [(Label::System, "record-test"), (Label::Subscription, "record-bank"), (Label::Queue, "deliver.record-bank")];
     label::register_slugs(slugs.map(|(label, slug)| (label, slug.to_owned())));
-    everything(&System::from("record-test"), &SubscriptionId::from("record-bank"));
+    record_all_metrics(&System::from("record-test"), &SubscriptionId::from("record-bank"));
     let text = text().unwrap();
     for metric in Metric::ALL {
         let spec = metric.spec();

@@ -17,7 +17,7 @@ use model::clock;
 use telemetry::log::redact_numbers;
 
 /// Number of dead letters per transaction.
-const STEP: usize = 2_048;
+const CHUNK_SIZE: usize = 2_048;
 /// SQL condition for dead letters that await a decision.
 const OPEN: &str = "state IN ('parked', 'rejected')";
 /// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must be
@@ -57,7 +57,7 @@ pub async fn recallable(store: &Store, filter: &Filter) -> Result<Vec<String>, E
 pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &redact_numbers(reason);
     let mut count = 0;
-    for chunk in ids.chunks(STEP) {
+    for chunk in ids.chunks(CHUNK_SIZE) {
         let mut tx = store.begin().await?;
         let rows = mark(&mut tx, chunk, RECALLABLE, "replaying", reason).await?;
         let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
@@ -90,7 +90,7 @@ pub async fn request_first<'a>(
     reason: &str,
 ) -> Result<(u64, &'a [String]), Error> {
     let reason = &redact_numbers(reason);
-    let (chunk, rest) = ids.split_at(ids.len().min(STEP));
+    let (chunk, rest) = ids.split_at(ids.len().min(CHUNK_SIZE));
     let rows = mark(tx, chunk, OPEN, "replaying", reason).await?;
     add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
     let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
@@ -110,7 +110,7 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason
                     parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
                     FROM {rows} WHERE occurrence = value ->> 0";
     let mut count = 0;
-    for chunk in ids.rchunks(STEP) {
+    for chunk in ids.rchunks(CHUNK_SIZE) {
         let mut tx = store.begin().await?;
         super::orphans::lock_dead_letters(&mut tx).await?;
         let rows = mark(&mut tx, chunk, OPEN, "discarded", reason).await?;
@@ -129,7 +129,7 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason
 pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
     let which = format!("WHERE {IN_CHUNK} AND state = 'replaying'");
     let mut count = 0;
-    for chunk in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
+    for chunk in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(CHUNK_SIZE) {
         let mut tx = store.begin().await?;
         let records = revert_replay(&mut tx, by.keys, &which, Arg::rows(chunk)).await?;
         if records > 0 {
@@ -171,7 +171,7 @@ mod tests {
         let bytes = event.to_bytes();
         let bodies = [bytes.as_slice(), b"{}".as_slice()].map(|body| (body, Fault::new(NOT_AN_EVENT, "refused")));
         crate::unsent::reject(&store, &Keys::dry_run(), bodies.into()).await.unwrap();
-        assert_eq!(replayable(&store, &Filter::default()).await.unwrap(), [crate::letter_id(&event, "route", "")]);
+        assert_eq!(replayable(&store, &Filter::default()).await.unwrap(), [crate::dead_letter_id(&event, "route", "")]);
         assert_eq!(discardable(&store, &Filter::default()).await.unwrap().len(), 2);
     }
 }

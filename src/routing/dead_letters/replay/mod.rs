@@ -70,7 +70,7 @@ fn per_occurrence<'a>(rows: impl Iterator<Item = &'a Row>) -> Arg {
 /// Closes dead letters whose replay succeeded.
 pub async fn close_replayed(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
     let ids: Vec<&str> = ids.collect();
-    if replayed::close(tx, &ids, CloseReason::Through).await?.len() == ids.len() {
+    if replayed::close(tx, &ids, CloseReason::Replayed).await?.len() == ids.len() {
         return Ok(());
     }
     // The replay of the rest was stopped while their batch was already being processed. The close above waited for any stop
@@ -81,7 +81,7 @@ pub async fn close_replayed(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Res
     );
     let stopped = tx.read(&sql, &[json_ids(ids.iter().copied()).into()]).await?;
     add_parked(tx, stopped.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
-    replayed::close(tx, &ids, CloseReason::Through).await.map(drop)
+    replayed::close(tx, &ids, CloseReason::Replayed).await.map(drop)
 }
 
 /// Marks for replay the dead letters that were waiting behind now replayed or discarded ones with these keys. Returns the

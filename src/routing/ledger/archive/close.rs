@@ -26,7 +26,7 @@ const MAX_PART_ROWS: i64 = 100_000;
 /// How long a part that is not full waits for more rows.
 const MONTH: i64 = 30 * clock::DAY_MS;
 /// The file extension of a part.
-const ENDING: &str = ".ndjson.zst";
+const EXTENSION: &str = ".ndjson.zst";
 
 /// Selects the router and delivery chains, which hold nearly all rows. Chains of user decisions and views stay in the
 /// database.
@@ -49,7 +49,7 @@ pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &Cancellatio
         let chain = row.text(0);
         while !cancel.is_cancelled() {
             let end = end(store, &chain).await?;
-            forget(store, &chain, end.last, cancel).await?;
+            delete_archived(store, &chain, end.last, cancel).await?;
             let Some(last) = last_of_next(store, &chain, end.last, before).await? else { break };
             match next(store, &keys.ledger, &trusted, &chain, &end, last).await? {
                 Some(rows) => moved += rows,
@@ -82,7 +82,7 @@ pub async fn held_back(store: &Store, before: i64) -> Result<Option<String>, Err
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
                UNION ALL SELECT bookdate FROM arrival WHERE parked > 0 AND open > parked \
                AND occurrence IN (SELECT occurrence FROM dead WHERE state IN ('parked', 'replaying', 'underway'))) AS days";
-    let rows = store.read_if_there("tally", sql, &[]).await?;
+    let rows = store.read_if_exists("tally", sql, &[]).await?;
     Ok(rows.first().and_then(|row| row.optional_text(0)).filter(|day| held_since(day) < before))
 }
 
@@ -171,7 +171,7 @@ async fn next(
         hash,
         since,
         until,
-        file: format!("{chain}/{:012}-{last:012}{ENDING}", end.last + 1),
+        file: format!("{chain}/{:012}-{last:012}{EXTENSION}", end.last + 1),
         bytes: i64::try_from(bytes.len()).unwrap_or(i64::MAX),
         digest: hex::encode(sha256(&bytes)),
         mark_rows: index::mark_rows(last - end.last),
@@ -192,7 +192,7 @@ async fn broken(store: &Store, chain: &str, expected: &ArchiveEnd) -> Result<Opt
 }
 
 fn concurrent_archive_error(chain: &str) -> Error {
-    Error::Taken(format!("another process is archiving the chain `{chain}`"))
+    Error::Conflict(format!("another process is archiving the chain `{chain}`"))
 }
 
 /// Writes a part's file and reads it back, checking that the archive is still mounted. Fails on any mismatch, so that no rows
@@ -211,7 +211,7 @@ async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error
     // A restored database reuses sequence numbers. Keep the existing file, which proves what was sent then.
     if is_taken {
         let suffix = part.digest.get(..16).unwrap_or_default();
-        part.file = format!("{}.{suffix}{ENDING}", part.file.trim_end_matches(ENDING));
+        part.file = format!("{}.{suffix}{EXTENSION}", part.file.trim_end_matches(EXTENSION));
     }
     let to_error = |error: std::io::Error| super::storage_error(&part.file, &error);
     files.put(&part.file, bytes.clone()).await.map_err(to_error)?;
@@ -242,7 +242,7 @@ async fn register_part(store: &Store, part: &Part) -> Result<(), Error> {
 }
 
 /// Deletes archived rows from the database, a page at a time.
-async fn forget(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
+async fn delete_archived(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
     while last > 0 && !cancel.is_cancelled() {
         let mut rows = page::rows(store, chain, 0, page::LINES).await?;
         rows.retain(|row| row.seq <= last);
@@ -284,6 +284,6 @@ mod tests {
         let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
                    VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
         store.write(sql, &[]).await.unwrap();
-        std::assert_matches!(next(&store, &key, &trusted, "router.0", &archive_end, 9).await, Err(Error::Taken(_)));
+        std::assert_matches!(next(&store, &key, &trusted, "router.0", &archive_end, 9).await, Err(Error::Conflict(_)));
     }
 }

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{COLUMNS, Part, found};
+use super::{COLUMNS, Part, query_parts};
 use crate::{damage, line::LedgerRow};
 use crypto::sha::sha256;
 use db::{Arg, Error, Store};
@@ -82,7 +82,7 @@ impl PartIndex {
         let sql = "SELECT place, marks FROM ledger_mark WHERE chain = $1 AND last = $2";
         let stored = damage::read(store, "nt", sql, &[part.chain.as_str().into(), part.last.into()]).await?;
         let stored: BTreeSet<(i64, String)> =
-            stored.iter().filter(|row| row.is_whole).map(|row| (row.int(0), row.text(1))).collect();
+            stored.iter().filter(|row| row.is_intact).map(|row| (row.int(0), row.text(1))).collect();
         Ok(has_shelves && !lacks_days && self.rows(part).iter().all(|row| stored.contains(row)))
     }
 }
@@ -109,7 +109,7 @@ pub(super) async fn parts_by_prefix(store: &Store, id: &str) -> Result<Vec<Part>
         "SELECT {COLUMNS} FROM ledger_shelf s CROSS JOIN ledger_part p WHERE s.shelf = $1 AND p.chain = s.chain AND p.first = s.first \
          ORDER BY p.since, p.chain"
     );
-    found(store, &sql, &[id.get(..SHELF).unwrap_or_default().into()]).await
+    query_parts(store, &sql, &[id.get(..SHELF).unwrap_or_default().into()]).await
 }
 
 /// Returns the parts that mention these events, with few false positives, oldest first.
@@ -121,5 +121,5 @@ pub(super) async fn parts_for_events(store: &Store, events: impl Iterator<Item =
          WHERE m.chain = p.chain AND m.last = p.last AND m.place = CAST(value ->> 1 AS BIGINT) % NULLIF(p.mark_rows, 0) \
          AND m.marks LIKE '%' || (value ->> 2) || '%')) ORDER BY p.since, p.chain"
     );
-    found(store, &sql, &[keys]).await
+    query_parts(store, &sql, &[keys]).await
 }

@@ -83,7 +83,7 @@ impl Part {
     }
 
     fn unreadable_error(&self, reason: &str) -> Error {
-        Error::Unfit(Box::new(lost(&self.file, reason)))
+        Error::Incompatible(Box::new(unreadable_fault(&self.file, reason)))
     }
 
     /// Reads all rows of the part, in order.
@@ -144,7 +144,7 @@ impl Part {
     }
 }
 
-fn lost(file: &str, reason: &str) -> Fault {
+fn unreadable_fault(file: &str, reason: &str) -> Fault {
     let fault = Fault::new(ARCHIVE_UNAVAILABLE, format!("a part of the archive cannot be read: {reason}")).in_file(file);
     fault.hint("restore the file from a backup, or check `retention.archive`")
 }
@@ -153,12 +153,12 @@ fn lost(file: &str, reason: &str) -> Fault {
 pub fn storage_error(file: &str, error: &std::io::Error) -> Error {
     let fault = match error.get_ref().and_then(|inner| inner.downcast_ref::<Fault>()) {
         Some(fault) => fault.clone(),
-        None if error.kind() == std::io::ErrorKind::NotFound => lost(file, &error.kind().to_string()),
+        None if error.kind() == std::io::ErrorKind::NotFound => unreadable_fault(file, &error.kind().to_string()),
         None => Fault::new(ARCHIVE_UNAVAILABLE, format!("the archive directory is unusable: {}", error.kind()))
             .in_file(file)
             .hint("check that `retention.archive` is mounted, has free space, and is owned by the hub's user"),
     };
-    Error::Unfit(Box::new(fault))
+    Error::Incompatible(Box::new(fault))
 }
 
 /// Serializes a ledger row as a line of an archive file.
@@ -172,7 +172,7 @@ pub(super) fn text(line: &LedgerRow) -> std::io::Result<String> {
 /// The database failed, or a part's row in it is damaged.
 pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
     let (parts, faults) = parts_with_errors(store).await?;
-    faults.into_iter().next().map_or(Ok(parts), |fault| Err(Error::Unfit(Box::new(fault))))
+    faults.into_iter().next().map_or(Ok(parts), |fault| Err(Error::Incompatible(Box::new(fault))))
 }
 
 /// Like [`parts`], but returns an error for each damaged row next to the intact parts.
@@ -181,7 +181,7 @@ pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
 /// The database failed.
 pub async fn parts_with_errors(store: &Store) -> Result<(Vec<Part>, Vec<Fault>), Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
-    let (intact, damaged): (Vec<_>, Vec<_>) = read_part_rows(store, &sql, &[]).await?.into_iter().partition(|row| row.is_whole);
+    let (intact, damaged): (Vec<_>, Vec<_>) = read_part_rows(store, &sql, &[]).await?.into_iter().partition(|row| row.is_intact);
     Ok((intact.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
 }
 
@@ -201,7 +201,9 @@ pub async fn check_reachable(store: &Store) -> Result<(), Error> {
             ARCHIVE_UNAVAILABLE,
             format!("the directory `retention.archive` has no file `{MARKER_FILE}`, and may not be mounted"),
         );
-        return Err(Error::Unfit(Box::new(fault.hint(format!("mount it, and create an empty file `{MARKER_FILE}` in it once")))));
+        return Err(Error::Incompatible(Box::new(
+            fault.hint(format!("mount it, and create an empty file `{MARKER_FILE}` in it once")),
+        )));
     }
     Ok(())
 }
@@ -212,26 +214,26 @@ pub(super) async fn part_after(store: &Store, chain: &str, seq: i64) -> Result<O
     let args = [chain.into(), seq.into()];
     // This runs once per part of a chain, so read further rows only after a damaged one.
     let mut rows = read_part_rows(store, &format!("{sql} LIMIT 1"), &args).await?;
-    if rows.iter().any(|row| !row.is_whole) {
+    if rows.iter().any(|row| !row.is_intact) {
         rows = read_part_rows(store, &sql, &args).await?;
     }
-    Ok(rows.iter().find(|row| row.is_whole).map(Part::of))
+    Ok(rows.iter().find(|row| row.is_intact).map(Part::of))
 }
 
 /// Returns the parts of a chain that have rows in the time range `[from, to)`.
 pub(super) async fn during(store: &Store, chain: &str, from: i64, to: i64) -> Result<Vec<Part>, Error> {
     let sql =
         format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.until >= $2 AND p.since < $3 ORDER BY p.first");
-    found(store, &sql, &[chain.into(), from.into(), to.into()]).await
+    query_parts(store, &sql, &[chain.into(), from.into(), to.into()]).await
 }
 
-async fn found(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
+async fn query_parts(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
     Ok(damage::require_intact("ledger_part", read_part_rows(store, sql, args).await?)?.iter().map(Part::of).collect())
 }
 
 /// Runs a query that selects [`COLUMNS`], tolerating damaged rows.
 async fn read_part_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
-    damage::read_if_there(store, "ledger_part", "tnnttnntntn", sql, args).await
+    damage::read_if_exists(store, "ledger_part", "tnnttnntntn", sql, args).await
 }
 
 /// Returns the archived rows of these events.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{COLUMNS, Part, found};
+use super::{COLUMNS, Part, query_parts};
 use crate::{Kind, line::LedgerRow};
 use db::{Arg, Error, Store, Tx};
 use model::{
@@ -47,7 +47,7 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
         "SELECT {COLUMNS} FROM ledger_part p WHERE p.chain LIKE 'router.%' AND p.until < $1 AND p.awaited < $1 ORDER BY p.until"
     );
     let (mut purged, mut read_error) = (0, None);
-    for part in found(store, &sql, &[before.into()]).await? {
+    for part in query_parts(store, &sql, &[before.into()]).await? {
         // Check for cancellation here, because an unavailable archive is slow to fail for each part.
         if cancel.is_cancelled() {
             return Ok(purged);

@@ -17,7 +17,7 @@ struct Credit {
 }
 
 impl Credit {
-    fn pass(&mut self, day: &BalanceRow) {
+    fn advance(&mut self, day: &BalanceRow) {
         self.days = if day.arrived > day.handed_over { 0 } else { self.days.saturating_add(u8::from(day.handed_over > 0)) };
         if self.days >= GRACE {
             self.lapsed += std::mem::take(&mut self.records);
@@ -31,14 +31,14 @@ pub(super) fn close_all(lines: &mut BalanceRows, mut waiting: i64) {
     for line in lines.values_mut() {
         let early = early.entry(line.system.clone()).or_default();
         close(line, &mut early.records, &mut waiting);
-        early.pass(line);
+        early.advance(line);
     }
     let mut uncounted: BTreeMap<String, i64> =
         early.into_iter().map(|(system, early)| (system, early.records + early.lapsed)).collect();
     for line in lines.values_mut().rev() {
         let later = later.entry(line.system.clone()).or_default();
         offset_later_arrivals(line, &mut later.records, uncounted.entry(line.system.clone()).or_default());
-        later.pass(line);
+        later.advance(line);
     }
 }
 

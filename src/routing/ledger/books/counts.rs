@@ -18,7 +18,7 @@ const ARRIVED: [&str; 2] = [
      GROUP BY bookdate, system, what",
 ];
 /// The same two queries for rejected rows. A row that was valid when read again counts as a record instead.
-const REFUSED: [&str; 2] = [
+const REJECTED: [&str; 2] = [
     "SELECT bookdate, system, CAST(SUM(records) AS BIGINT) FROM refused_tally WHERE bookdate >= $1 GROUP BY bookdate, system \
      HAVING SUM(records) <> 0",
     "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' AND bookdate >= $1 \
@@ -70,11 +70,11 @@ pub(super) async fn since(store: &Store, day: &str) -> Result<BalanceRows, Error
     for row in tallied(store, ARRIVED, day).await? {
         arrive(line(&mut lines, &row), row.str(2), row.int(3));
     }
-    for row in store.read_if_there("written_off", WRITTEN_OFF, &[day.into()]).await? {
+    for row in store.read_if_exists("written_off", WRITTEN_OFF, &[day.into()]).await? {
         let line = line(&mut lines, &row);
         (line.lost, line.written_off) = (row.int(2), row.int(2));
     }
-    for row in tallied(store, REFUSED, day).await? {
+    for row in tallied(store, REJECTED, day).await? {
         line(&mut lines, &row).rejected += row.int(2);
     }
     Ok(lines)

@@ -237,7 +237,7 @@ fn read(row: &Row) -> Alert {
 /// The database failed.
 pub async fn counts(store: &Store) -> Result<Vec<(String, String, i64, i64)>, Error> {
     let sql = "SELECT rule, state, COUNT(*), CAST(SUM(amount) AS BIGINT) FROM alert GROUP BY rule, state ORDER BY rule, state";
-    let rows = store.read_if_there("alert", sql, &[]).await?;
+    let rows = store.read_if_exists("alert", sql, &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
 }
 

@@ -108,8 +108,8 @@ pub(super) fn reduce_field<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> 
 
 /// Returns whether a complaint targets an office or an official. For hotline records this is inferred from the name.
 fn is_official(target: &Value) -> bool {
-    const WORDS: [&str; 13] =
+    const OFFICIAL_KEYWORDS: [&str; 13] =
         ["民政", "政府", "委会", "委员会", "办事处", "街道办", "书记", "主任", "干部", "镇长", "乡长", "村长", "局长"];
     let name = target["name"].as_str().unwrap_or_default().replace("退休干部", "");
-    target["official"].as_bool().unwrap_or_else(|| WORDS.iter().any(|word| name.contains(word)))
+    target["official"].as_bool().unwrap_or_else(|| OFFICIAL_KEYWORDS.iter().any(|word| name.contains(word)))
 }

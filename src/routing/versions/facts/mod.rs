@@ -122,22 +122,22 @@ const ADD_SPELLINGS: &str =
 const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
      SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
      value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true";
-const OR_RENEW: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, \
+const OR_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, \
      body = excluded.body, division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0";
 const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
      FROM {rows} WHERE value ->> 1 <> ''";
-const OR_RENEW_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
+const OR_UPDATE_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
 /// Inserts, as gone, the links of a version that was superseded within its batch. An account that an allowance had for some
 /// months did receive payments.
-const ADD_PASSED_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
+const ADD_SUPERSEDED_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
      FROM {rows} WHERE value ->> 1 <> '' ON CONFLICT DO NOTHING";
 /// Marks links that an object no longer has as gone. They are kept, because a person it once named is still affected.
-const LOSE_LINKS: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
+const MARK_LINKS_GONE: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
      AND object_id || '/' || kind || '/' || value NOT IN \
      (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
 
 /// Selects the facts linked to the given persons, under any of their keys.
-const NAMED: &str = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
+const LINKED_TO_PERSONS: &str = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
      UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
      CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k";
 
@@ -166,7 +166,7 @@ pub async fn lock_for_persons(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
     if persons.is_empty() || tx.backend() != Backend::Postgres {
         return Ok(());
     }
-    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN ({NAMED}) {LOCK_IN_ORDER}"), [persons.into()]).await
+    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"), [persons.into()]).await
 }
 
 /// Stores the facts of a batch. The last version of each object wins. A delete keeps the preceding version's data, and the
@@ -215,12 +215,12 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
         tx.put(ADD_LINKS, [link_rows(&first)]).await?;
     }
     if !later.is_empty() {
-        tx.put(format!("{ADD} {OR_RENEW}"), [fact_rows(keys, &later), at.into()]).await?;
-        tx.put(LOSE_LINKS, [link_rows(&later)]).await?;
-        tx.put(format!("{ADD_LINKS} {OR_RENEW_LINKS}"), [link_rows(&later)]).await?;
+        tx.put(format!("{ADD} {OR_UPDATE}"), [fact_rows(keys, &later), at.into()]).await?;
+        tx.put(MARK_LINKS_GONE, [link_rows(&later)]).await?;
+        tx.put(format!("{ADD_LINKS} {OR_UPDATE_LINKS}"), [link_rows(&later)]).await?;
     }
     if !superseded.is_empty() {
-        tx.put(ADD_PASSED_LINKS, [link_rows(&superseded)]).await?;
+        tx.put(ADD_SUPERSEDED_LINKS, [link_rows(&superseded)]).await?;
     }
     if !deletes.is_empty() {
         // A deleted fact keeps its links: an account that received payments still belongs to the deceased.
@@ -237,8 +237,8 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
 /// The database failed.
 pub async fn mark_due(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
     let objects = match tx.backend() {
-        Backend::Sqlite => NAMED.to_owned(),
-        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({NAMED}) {LOCK_IN_ORDER}"),
+        Backend::Sqlite => LINKED_TO_PERSONS.to_owned(),
+        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"),
     };
     let sql = format!("UPDATE fact SET due = $2 WHERE object_id IN ({objects})");
     if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }
@@ -274,7 +274,7 @@ mod tests {
             tx.commit().await
         };
         save("a", true).await.unwrap();
-        std::assert_matches!(save("b", true).await, Err(Error::Taken(_)));
+        std::assert_matches!(save("b", true).await, Err(Error::Conflict(_)));
         save("b", false).await.unwrap();
         let links = db.read("SELECT value, gone FROM fact_link ORDER BY value", &[]).await.unwrap();
         assert_eq!(links.iter().map(|row| (row.str(0), row.int(1))).collect::<Vec<_>>(), [("a", 1), ("b", 0)]);

@@ -21,7 +21,7 @@ const COMPACTION_LANE: u16 = 254;
 #[derive(Debug)]
 pub struct CompactionRound {
     /// The packs left to rewrite, oldest last.
-    worn: Vec<i64>,
+    pending: Vec<i64>,
 }
 
 impl CompactionRound {
@@ -35,7 +35,7 @@ impl CompactionRound {
         let sql = "SELECT p.pack FROM (SELECT pack, SUM(records) AS gone FROM latest_past GROUP BY pack) p \
                    LEFT JOIN latest l ON l.pack = p.pack WHERE p.gone * 2 >= COALESCE(l.records, 0) OR p.pack < $1 ORDER BY p.pack DESC";
         let old = (micros() - MONTH) << 8;
-        Ok(Self { worn: store.read(sql, &[old.into()]).await?.iter().map(|row| row.int(0)).collect() })
+        Ok(Self { pending: store.read(sql, &[old.into()]).await?.iter().map(|row| row.int(0)).collect() })
     }
 
     /// Rewrites some of the packs and merges small ones. Returns how many it processed, and more may remain. Does nothing
@@ -52,13 +52,13 @@ impl CompactionRound {
         let small = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
         let small = tx.read(small, &[SMALL.into(), number(RECORDS_PER_PACK).into()]).await?;
         let small = small.iter().map(|row| row.int(0)).filter(|_| number(small.len()) >= SMALL);
-        let remaining = self.worn.len().saturating_sub(STEP);
-        let chosen: BTreeSet<i64> = self.worn[remaining..].iter().copied().chain(small).collect();
+        let remaining = self.pending.len().saturating_sub(STEP);
+        let chosen: BTreeSet<i64> = self.pending[remaining..].iter().copied().chain(small).collect();
         if !chosen.is_empty() {
             rewrite(&mut tx, keys, &chosen).await?;
         }
         tx.commit().await?;
-        self.worn.truncate(remaining);
+        self.pending.truncate(remaining);
         Ok(chosen.len())
     }
 }
@@ -119,7 +119,7 @@ async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(),
     let current: BTreeSet<PackLocation> = current.iter().map(|row| PackLocation { pack: row.int(0), slot: row.int(1) }).collect();
     records.retain(|(_, location), _| current.contains(location));
     let bodies: Vec<&[u8]> = records.values().map(Vec::as_slice).collect();
-    let locations = Packer::new(COMPACTION_LANE).keep(tx, keys, &bodies).await?;
+    let locations = Packer::new(COMPACTION_LANE).write_packs(tx, keys, &bodies).await?;
     let moved: Value = records
         .keys()
         .zip(&locations)

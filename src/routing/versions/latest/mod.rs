@@ -81,11 +81,11 @@ impl Packer {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn keep(&mut self, tx: &mut Tx, keys: &Keys, records: &[&[u8]]) -> Result<Vec<PackLocation>, Error> {
+    pub async fn write_packs(&mut self, tx: &mut Tx, keys: &Keys, records: &[&[u8]]) -> Result<Vec<PackLocation>, Error> {
         let mut locations = Vec::with_capacity(records.len());
         for chunk in pack_chunks(records, RECORDS_PER_PACK, |record| record.len()) {
             let pack = self.number();
-            let args = [pack.into(), number(chunk.len()).into(), sealed(keys, chunk)?.into()];
+            let args = [pack.into(), number(chunk.len()).into(), encrypt_pack(keys, chunk)?.into()];
             tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", args).await?;
             locations.extend((0..chunk.len()).map(|slot| PackLocation { pack, slot: number(slot) }));
         }
@@ -101,7 +101,7 @@ fn number(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-fn sealed(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
+fn encrypt_pack(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
     Ok(keys.seal(&Pack::of(records.iter().copied())?.compressed()?))
 }
 
@@ -149,10 +149,10 @@ mod tests {
     }
 
     /// Stores versions as the router does: marks the previous ones as superseded, then points `fence` at the new locations.
-    async fn say(store: &Store, keys: &Keys, packer: &mut Packer, events: &[Event]) {
+    async fn store_versions(store: &Store, keys: &Keys, packer: &mut Packer, events: &[Event]) {
         let mut tx = store.begin().await.unwrap();
         let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
-        let locations = packer.keep(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
+        let locations = packer.write_packs(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
         let rows: Value = events
             .iter()
             .zip(locations)
@@ -166,7 +166,7 @@ mod tests {
         tx.commit().await.unwrap();
     }
 
-    async fn tidy(store: &Store, keys: &Keys) -> Result<usize, Error> {
+    async fn compact(store: &Store, keys: &Keys) -> Result<usize, Error> {
         CompactionRound::begin(store).await?.step(store, keys).await
     }
 
@@ -186,10 +186,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
         let first: Vec<Event> = (0..600).map(|object| event(object, 1)).collect();
-        say(&store, &keys, &mut packer, &first).await;
+        store_versions(&store, &keys, &mut packer, &first).await;
         // Single changes, as they arrive during a day.
         for object in 0..200 {
-            say(&store, &keys, &mut packer, &[event(object, 2)]).await;
+            store_versions(&store, &keys, &mut packer, &[event(object, 2)]).await;
         }
         let mut expected: Vec<String> =
             (0..600).map(|object| format!("{object} in version {}", if object < 200 { 2 } else { 1 })).collect();
@@ -199,9 +199,9 @@ mod tests {
             async || store.read("SELECT COUNT(*), CAST(SUM(records) AS BIGINT) FROM latest", &[]).await.unwrap()[0].int(1);
         assert_eq!(packs().await, 800);
         store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 0, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
-        assert_eq!(tidy(&store, &keys).await.unwrap(), 0, "compaction waits while a backfill is open");
+        assert_eq!(compact(&store, &keys).await.unwrap(), 0, "compaction waits while a backfill is open");
         store.write("DELETE FROM backfill WHERE id = 'b'", &[]).await.unwrap();
-        while tidy(&store, &keys).await.unwrap() > 0 {}
+        while compact(&store, &keys).await.unwrap() > 0 {}
         assert_eq!((packs().await, all(&store, &keys).await), (600, expected), "superseded versions are removed");
         let objects = [event(3, 1).object_id(), event(300, 1).object_id(), "unknown".to_owned()];
         let mut found: Vec<Event> = of(&store, &keys, &objects).await.unwrap();
@@ -220,13 +220,14 @@ mod tests {
         let (packs, each) = (3 * STEP, 40);
         let objects = |pack: usize, count: usize| (pack * each..).take(count);
         for pack in 0..packs {
-            say(&store, &keys, &mut packer, &objects(pack, each).map(|object| event(object, 1)).collect::<Vec<_>>()).await;
+            store_versions(&store, &keys, &mut packer, &objects(pack, each).map(|object| event(object, 1)).collect::<Vec<_>>())
+                .await;
         }
         // Two thirds of the packs lose half of their records, in two batches. The others lose one record.
         let changed = |pack: usize| objects(pack, if pack < 2 * STEP { each / 2 } else { 1 });
         for half in 0..2 {
             let batch = (0..packs).flat_map(changed).filter(|object| object % 2 == half).map(|object| event(object, 2));
-            say(&store, &keys, &mut packer, &batch.collect::<Vec<_>>()).await;
+            store_versions(&store, &keys, &mut packer, &batch.collect::<Vec<_>>()).await;
         }
         let before = all(&store, &keys).await;
         store.write("INSERT INTO latest_past (pack, records) VALUES (9000000000000000000, 1)", &[]).await.unwrap();
@@ -239,7 +240,7 @@ mod tests {
         for taken in [STEP, STEP, 1, 0] {
             assert_eq!(round.step(&store, &keys).await.unwrap(), taken);
         }
-        assert_eq!(tidy(&store, &keys).await.unwrap(), 0);
+        assert_eq!(compact(&store, &keys).await.unwrap(), 0);
         assert_eq!([count("touched").await, count("latest_past").await], [2 * STEP + 1, STEP].map(number));
         assert_eq!(all(&store, &keys).await, before);
     }
@@ -249,13 +250,13 @@ mod tests {
     async fn damaged_pack_affects_only_its_own_records() {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (store(dir.path()).await, Keys::dry_run());
-        say(&store, &keys, &mut Packer::new(0), &[event(0, 1), event(1, 1)]).await;
+        store_versions(&store, &keys, &mut Packer::new(0), &[event(0, 1), event(1, 1)]).await;
         store.write("UPDATE latest SET pack = 5, body = 'damaged'", &[]).await.unwrap();
         store.write("UPDATE fence SET pack = 5", &[]).await.unwrap();
-        say(&store, &keys, &mut Packer::new(1), &[event(1, 2)]).await;
+        store_versions(&store, &keys, &mut Packer::new(1), &[event(1, 2)]).await;
         let objects = [event(0, 1).object_id(), event(1, 1).object_id()];
         assert!(
-            readable(&store, &keys, &objects).await.is_err() && tidy(&store, &keys).await.is_err(),
+            readable(&store, &keys, &objects).await.is_err() && compact(&store, &keys).await.is_err(),
             "other keys may decrypt it"
         );
 
@@ -263,7 +264,7 @@ mod tests {
         let mut tx = store.begin().await.unwrap();
         process::write_heartbeat(&mut tx, &Process { plans, ..Process::default() }).await.unwrap();
         tx.commit().await.unwrap();
-        assert_eq!([tidy(&store, &keys).await.unwrap(), tidy(&store, &keys).await.unwrap()], [1, 0]);
+        assert_eq!([compact(&store, &keys).await.unwrap(), compact(&store, &keys).await.unwrap()], [1, 0]);
         assert_eq!(all(&store, &keys).await, ["1 in version 2"]);
         assert_eq!(readable(&store, &keys, &objects).await.unwrap().len(), 1);
         assert!(
@@ -277,7 +278,7 @@ mod tests {
             !store.read("SELECT pack FROM latest WHERE records = 0", &[]).await.unwrap().is_empty()
         };
         assert!(is_kept().await, "one of its records has not been stored again");
-        say(&store, &keys, &mut Packer::new(2), &[event(0, 1)]).await;
+        store_versions(&store, &keys, &mut Packer::new(2), &[event(0, 1)]).await;
         store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 5, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
         assert!(is_kept().await, "the open backfill ends before the new pack");
         store.write("UPDATE backfill SET last = 0", &[]).await.unwrap();

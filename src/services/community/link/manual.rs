@@ -2,7 +2,7 @@
 
 use super::{MANUAL, busy, sync_from_request, sync_withdrawals};
 use crate::{
-    CommunityServices, NO_LINK, NO_MATTER, NO_REQUEST, TRIES,
+    CommunityServices, MAX_ATTEMPTS, NO_LINK, NO_MATTER, NO_REQUEST,
     actions::validate_text,
     list,
     matter::Matter,
@@ -29,7 +29,9 @@ async fn request_of(services: &CommunityServices, name: &str) -> Result<Platform
 /// Returns the current version of the request. Fails if it has moved to another matter since it was found.
 fn ensure_unmoved(work: &UnitOfWork<'_>, found: &PlatformRequest) -> Result<PlatformRequest, Fault> {
     let current = work.requests.get(&found.object_id).filter(|current| current.matter == found.matter);
-    current.cloned().ok_or_else(|| Error::Taken("the platform request has moved to another service request".to_owned()).fault())
+    current
+        .cloned()
+        .ok_or_else(|| Error::Conflict("the platform request has moved to another service request".to_owned()).fault())
 }
 
 /// Moves a request into the matter `into` and returns that matter. The department is not sent a second request.
@@ -47,7 +49,7 @@ pub async fn move_request(
     validate_text(reason, "--reason")?;
     validate_text(by, "--by")?;
     let request = request_of(services, number).await?;
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let mut work = UnitOfWork::of(services, &[&request.matter, into]).await.map_err(|error| error.fault())?;
         let target = work.matters.get(into).ok_or_else(|| Fault::new(NO_MATTER, "service request not found"))?;
         if request.matter == into || !target.is_open() || request.matter.is_empty() {
@@ -78,7 +80,7 @@ pub async fn move_request(
         work.decided = Some(("service-hand-over", into.to_owned()));
         match work.save().await {
             Ok(()) => return list::find_matter(&services.store, into).await,
-            Err(Error::Taken(_)) => {}
+            Err(Error::Conflict(_)) => {}
             Err(error) => return Err(error.fault()),
         }
     }
@@ -88,12 +90,12 @@ pub async fn move_request(
 /// Restores a request's applicant data from its latest version, if that has a name. The data is erased when a matter ends,
 /// but the new matter's department needs it.
 async fn restore_applicant(work: &mut UnitOfWork<'_>, id: &str) -> Result<(), Error> {
-    let services = work.desk;
+    let services = work.services;
     let Some(request) = work.requests.get_mut(id).filter(|one| one.record.is_empty()) else { return Ok(()) };
     let last = latest::readable(&services.store, &services.keys, std::slice::from_ref(&request.object_id)).await?.pop();
     if let Some(event) = last.filter(|event| event.data.record["applicant_name"].is_string()) {
         request.record = services.keys.seal(event.data.record.to_string().as_bytes());
-        work.recalled.insert(id.to_owned());
+        work.restored_applicants.insert(id.to_owned());
     }
     Ok(())
 }
@@ -106,7 +108,7 @@ pub async fn separate(services: &CommunityServices, number: &str, by: &str, reas
     validate_text(reason, "--reason")?;
     validate_text(by, "--by")?;
     let request = request_of(services, number).await?;
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let mut work = UnitOfWork::of(services, &[&request.matter]).await.map_err(|error| error.fault())?;
         if work.requests_of(&request.matter).len() < 2 {
             let fault = Fault::new(NO_LINK, "the service request has no other platform request");
@@ -118,7 +120,7 @@ pub async fn separate(services: &CommunityServices, number: &str, by: &str, reas
         work.decided = Some(("service-separate", id.clone()));
         match work.save().await {
             Ok(()) => return list::find_matter(&services.store, &id).await,
-            Err(Error::Taken(_)) => {}
+            Err(Error::Conflict(_)) => {}
             Err(error) => return Err(error.fault()),
         }
     }

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    courses::{look, look_at},
-    desk,
+    state_changes::{report, report_for},
+    test_services,
 };
 use crate::{
     CommunityServices,
@@ -16,9 +16,9 @@ use crate::{
 #[tokio::test]
 async fn the_ledger_records_each_manual_action_once_with_its_user() {
     let dir = tempfile::tempdir().unwrap();
-    let services = CommunityServices { officer: Some("li".to_owned()), ..desk(dir.path()).await };
-    let first = Box::pin(look(&services, &[("ACCEPTED", 3)])).await.id;
-    Box::pin(look_at(&services, ("SQ2", "02001"), &[("SUBMITTED", 4)])).await;
+    let services = CommunityServices { officer: Some("li".to_owned()), ..test_services(dir.path()).await };
+    let first = Box::pin(report(&services, &[("ACCEPTED", 3)])).await.id;
+    Box::pin(report_for(&services, ("SQ2", "02001"), &[("SUBMITTED", 4)])).await;
     Box::pin(link::move_request(&services, "SQ2", &first, "office", "the same")).await.unwrap();
     let separated = Box::pin(link::separate(&services, "SQ2", "office", "two after all")).await.unwrap().id;
     let (actor, input) =

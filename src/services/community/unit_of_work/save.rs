@@ -51,10 +51,10 @@ const MARK_PROCESSED: &str = "UPDATE service_request SET matter = value ->> 1, l
      AND COALESCE(news = 1 AND matter = value ->> 5 AND substr(words, 1, length(value ->> 6)) = value ->> 6, FALSE)";
 /// Erases the applicant data of a finished matter's requests, unless an unprocessed change may need it. `+ 0` avoids the
 /// index on `news`.
-const FORGET: &str =
+const ERASE_APPLICANTS: &str =
     "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
 /// Restores erased applicant data, unless a newer version has supplied a name since.
-const RECALL: &str =
+const RESTORE_APPLICANTS: &str =
     "UPDATE service_request SET named = 1, record = value ->> 1 FROM {rows} WHERE object_id = value ->> 0 AND named + 0 = 0";
 /// Flags requests for reprocessing. A score may arrive before the completion that it rates, and must be applied once that is
 /// known.
@@ -75,7 +75,7 @@ fn row(keys: &Keys, one: &Matter) -> impl Cells {
 impl UnitOfWork<'_> {
     /// Assigns each accepted matter that has no partner yet to its department's partner.
     fn dispatch(&mut self) {
-        let (agreements, today) = (&self.desk.agreements, clock::today());
+        let (agreements, today) = (&self.services.agreements, clock::today());
         for matter in self.matters.values_mut() {
             // A platform may report progress before the hub has processed the acceptance.
             let is_under_way = matter.state == "DISPATCHED" || matter.is_open() && matter.worker == "platform";
@@ -93,7 +93,7 @@ impl UnitOfWork<'_> {
 
     /// Recomputes the applicant hash of open matters whose requests have changed or moved.
     fn update_applicant_hashes(&mut self) -> Result<(), Error> {
-        let requests = self.heard.keys().chain(&self.touched).filter_map(|id| self.requests.get(id));
+        let requests = self.processing.keys().chain(&self.relinked).filter_map(|id| self.requests.get(id));
         let concerned: BTreeSet<String> = requests.map(|one| one.matter.clone()).collect();
         for id in concerned {
             let Some(matter) = self.matters.get(&id).filter(|matter| matter.is_open()) else { continue };
@@ -117,24 +117,28 @@ impl UnitOfWork<'_> {
                 changed.push(matter.clone());
             }
         }
-        let restored = if changed.is_empty() { 0 } else { db::restored::last(&self.desk.store).await?.unwrap_or_default() };
+        let restored = if changed.is_empty() { 0 } else { db::restored::last(&self.services.store).await?.unwrap_or_default() };
         let mut notifications: Vec<OutboxEntry> = Vec::new();
         for matter in &changed {
             notifications.extend(outbox::entries_for_change(&self, self.before.get(&matter.id), matter, restored)?);
         }
-        let mut tx = self.desk.store.begin().await?;
+        let mut tx = self.services.store.begin().await?;
         if !changed.is_empty() {
-            let rows = Arg::rows(changed.iter().map(|one| row(&self.desk.keys, one)));
+            let rows = Arg::rows(changed.iter().map(|one| row(&self.services.keys, one)));
             if tx.execute(SAVE, &[rows]).await? != changed.len() as u64 {
-                return Err(Error::Taken("another process has changed the service request".to_owned()));
+                return Err(Error::Conflict("another process has changed the service request".to_owned()));
             }
         }
         self.save_requests(&mut tx, &changed).await?;
-        outbox::enqueue(&mut tx, &self.desk.keys, &notifications).await?;
+        outbox::enqueue(&mut tx, &self.services.keys, &notifications).await?;
         self.alerts(&mut tx, &changed).await?;
-        if let (Some(name), Some((decision, of))) = (&self.desk.officer, &self.decided) {
-            Box::pin(Actor::new(name, &self.desk.keys).record_decision(&mut tx, "", json!({ "decision": decision, "of": of })))
-                .await?;
+        if let (Some(name), Some((decision, of))) = (&self.services.officer, &self.decided) {
+            Box::pin(Actor::new(name, &self.services.keys).record_decision(
+                &mut tx,
+                "",
+                json!({ "decision": decision, "of": of }),
+            ))
+            .await?;
         }
         tx.commit().await
     }
@@ -146,12 +150,12 @@ impl UnitOfWork<'_> {
         let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| has_ended(id)).collect();
         let (mut processed, mut relinked, mut erased) = (Rows::default(), Rows::default(), Rows::default());
         for (id, one) in &self.requests {
-            if let Some(previous_matter) = self.heard.get(id) {
+            if let Some(previous_matter) = self.processing.get(id) {
                 processed.push((
                     (id, &one.matter, &one.link),
                     (&one.event_id, &one.status, previous_matter, one.earlier_status_log(), one.first_at),
                 ));
-            } else if self.touched.contains(id) {
+            } else if self.relinked.contains(id) {
                 relinked.push((id, &one.matter, &one.link));
             } else if !ended.contains(one.matter.as_str()) {
                 continue;
@@ -160,14 +164,21 @@ impl UnitOfWork<'_> {
                 erased.push(id);
             }
         }
-        if !processed.is_empty() && tx.execute(MARK_PROCESSED, &[processed.into()]).await? != self.heard.len() as u64 {
-            return Err(Error::Taken("another process has already linked the request".to_owned()));
+        if !processed.is_empty() && tx.execute(MARK_PROCESSED, &[processed.into()]).await? != self.processing.len() as u64 {
+            return Err(Error::Conflict("another process has already linked the request".to_owned()));
         }
-        let restored: Rows =
-            self.recalled.iter().filter_map(|id| self.requests.get(id)).map(|one| (&one.object_id, &one.record)).collect();
-        for (sql, rows) in
-            [(UPDATE_LINKS, relinked), (RECALL, restored), (FORGET, erased), (REPROCESS_SCORED, self.scored_requests(changed))]
-        {
+        let restored: Rows = self
+            .restored_applicants
+            .iter()
+            .filter_map(|id| self.requests.get(id))
+            .map(|one| (&one.object_id, &one.record))
+            .collect();
+        for (sql, rows) in [
+            (UPDATE_LINKS, relinked),
+            (RESTORE_APPLICANTS, restored),
+            (ERASE_APPLICANTS, erased),
+            (REPROCESS_SCORED, self.scored_requests(changed)),
+        ] {
             if !rows.is_empty() {
                 tx.execute(sql, &[rows.into()]).await?;
             }
@@ -181,7 +192,7 @@ impl UnitOfWork<'_> {
         let mut scored = Rows::default();
         for matter in changed.iter().filter(was_open).filter(|one| matches!(one.state.as_str(), "COMPLETED" | "REJECTED")) {
             for one in self.requests_of(&matter.id) {
-                if one.status == "EVALUATED" && one.score > 0 && (self.is_undated || one.said_at >= matter.ended_at) {
+                if one.status == "EVALUATED" && one.score > 0 && (self.is_undated || one.reported_at >= matter.ended_at) {
                     scored.push(&one.object_id);
                 }
             }

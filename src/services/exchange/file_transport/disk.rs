@@ -14,7 +14,7 @@ use sources::file::threads;
 use verification::files::FOLDER_UNAVAILABLE;
 
 /// Timeout for a listing, or for reading or writing one file.
-const DISK_LIMIT: Duration = Duration::from_secs(120);
+const DISK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs a blocking operation on a dedicated thread with a timeout, because a network share can hang. Only one call per folder
 /// runs at a time, so a retry cannot write to a file that a timed-out call is still writing.
@@ -22,7 +22,7 @@ pub(super) async fn on_disk<T: Send + 'static>(
     folder: &Path,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, Fault> {
-    let kind = match threads::run(folder, 1, DISK_LIMIT, work).await {
+    let kind = match threads::run(folder, 1, DISK_TIMEOUT, work).await {
         Ok(Ok(Ok(done))) => return Ok(done),
         Ok(Ok(Err(error))) => error.kind(),
         Ok(Err(_)) => ErrorKind::Other,

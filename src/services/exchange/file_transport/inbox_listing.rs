@@ -7,7 +7,7 @@ const SETTLE_SECS: i64 = 5;
 /// Seconds after which an unchanged file that is still present is considered stuck.
 const STUCK_AFTER_SECS: i64 = 600;
 /// Maximum number of names kept per listing, counted separately for finished files and others.
-const LISTED: usize = 10_000;
+const MAX_LISTED: usize = 10_000;
 
 /// A file's size in bytes and its modification time in Unix seconds.
 pub(super) type Stamp = (u64, i64);
@@ -18,9 +18,9 @@ struct File {
     since: i64,
     at_rest: bool,
     /// Whether the file has been reported as stuck.
-    told: bool,
+    is_stuck: bool,
     /// The time the file was last read and rejected, if that was within [`STUCK_AFTER_SECS`] seconds.
-    passed: Option<i64>,
+    skipped_at: Option<i64>,
 }
 
 /// The state of the `in` directory as of the latest listing.
@@ -45,7 +45,7 @@ impl InboxListing {
         for (name, stamp) in listing.filter(|(name, _)| !name.starts_with('.')) {
             let count = &mut counts[usize::from(finished(&name))];
             *count += 1;
-            if *count > LISTED {
+            if *count > MAX_LISTED {
                 continue;
             }
             let same = previous.get(&name).filter(|file| file.stamp == stamp);
@@ -54,11 +54,11 @@ impl InboxListing {
             // only one that `verify run` makes.
             let at_rest = now - since >= SETTLE_SECS || is_first && now - stamp.1 >= SETTLE_SECS;
             let is_stuck = now - since >= STUCK_AFTER_SECS;
-            newly_stuck |= is_stuck && !same.is_some_and(|file| file.told);
+            newly_stuck |= is_stuck && !same.is_some_and(|file| file.is_stuck);
             // The skip expires, because different content may have the same size and modification second.
             let skipped_at =
-                same.and_then(|file| file.passed).filter(|skipped_at| (0..STUCK_AFTER_SECS).contains(&(now - skipped_at)));
-            self.files.insert(name, File { stamp, since, at_rest, told: is_stuck, passed: skipped_at });
+                same.and_then(|file| file.skipped_at).filter(|skipped_at| (0..STUCK_AFTER_SECS).contains(&(now - skipped_at)));
+            self.files.insert(name, File { stamp, since, at_rest, is_stuck, skipped_at });
         }
         newly_stuck
     }
@@ -66,7 +66,7 @@ impl InboxListing {
     /// Returns the finished files that are not being skipped, ordered by modification time. The name is not enough, because
     /// the later of two answers may be in the file with the lower number.
     pub(super) fn finished(&self) -> Vec<String> {
-        let mut files: Vec<_> = self.files.iter().filter(|(name, file)| finished(name) && file.passed.is_none()).collect();
+        let mut files: Vec<_> = self.files.iter().filter(|(name, file)| finished(name) && file.skipped_at.is_none()).collect();
         files.sort_by_cached_key(|(name, file)| (file.stamp.1, name.to_ascii_uppercase()));
         files.into_iter().map(|(name, _)| name.clone()).collect()
     }
@@ -75,7 +75,7 @@ impl InboxListing {
     /// may cost an SFTP login.
     pub(super) fn skip_for_now(&mut self, name: &str, now: i64) {
         if let Some(file) = self.files.get_mut(name).filter(|file| file.at_rest) {
-            file.passed = Some(now);
+            file.skipped_at = Some(now);
         }
     }
 
@@ -84,7 +84,7 @@ impl InboxListing {
     }
 
     pub(super) fn is_left_empty(&self, name: &str) -> bool {
-        self.files.get(name).is_some_and(|file| file.told && file.stamp.0 == 0)
+        self.files.get(name).is_some_and(|file| file.is_stuck && file.stamp.0 == 0)
     }
 }
 
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn other_files_do_not_hide_an_answer() {
         let mut inbox = InboxListing::default();
-        inbox.update_listing((0..=LISTED).map(|n| (format!("{n}.OK"), (0, 0))).chain(one("a.rsp", (1, 0))), 0);
+        inbox.update_listing((0..=MAX_LISTED).map(|n| (format!("{n}.OK"), (0, 0))).chain(one("a.rsp", (1, 0))), 0);
         assert_eq!(inbox.finished(), ["a.rsp"]);
     }
 }

@@ -32,7 +32,7 @@ fn non_amount_fields() -> Vec<&'static str> {
 impl InstitutionApi {
     pub(super) async fn presettle(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let request = self.request(caller, params, false).await?;
-        let mut response = to_json(&self.desk.presettle(&request).await?);
+        let mut response = to_json(&self.settlements.presettle(&request).await?);
         response["visit_no"] = request.visit_no.as_str().into();
         response["idem_key"] = request.idem_key().into();
         Ok(presettlement_view(response, &request.service))
@@ -40,13 +40,13 @@ impl InstitutionApi {
 
     pub(super) async fn settle(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let request = self.request(caller, params, true).await?;
-        Ok(to_json(&self.desk.settle(&request).await?))
+        Ok(to_json(&self.settlements.settle(&request).await?))
     }
 
     pub(super) async fn reverse(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let settlement = self.find_own_settlement(caller, params, "settle_no").await?;
         reject_partial_reversal(params, &settlement)?;
-        Ok(to_json(&self.desk.reverse(&settlement.settle_no, &required_free_text(params, "reason")?, false, None).await?))
+        Ok(to_json(&self.settlements.reverse(&settlement.settle_no, &required_free_text(params, "reason")?, false, None).await?))
     }
 
     pub(super) async fn query(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
@@ -62,7 +62,7 @@ impl InstitutionApi {
         params: &Map<String, Value>,
         field: &str,
     ) -> Result<Settlement, Error> {
-        let found = self.desk.find(&text(params, field)?).await?.filter(|found| found.institution == caller.institution);
+        let found = self.settlements.find(&text(params, field)?).await?.filter(|found| found.institution == caller.institution);
         found.ok_or_else(|| {
             let fault = Fault::new(NOT_FOUND, "no settlement has this number or key").at_pointer(format!("/{field}"));
             fault.hint("if a settlement request got no response, send the same request again").into()
@@ -148,7 +148,7 @@ impl InstitutionApi {
         }
         // A late retry of the bill must not revive a cancelled visit.
         if is_cancelled && let Some(seq) = settled_as {
-            self.desk.ensure_not_reversed(&idem_key(&caller.institution, &visit_no, seq)).await?;
+            self.settlements.ensure_not_reversed(&idem_key(&caller.institution, &visit_no, seq)).await?;
         }
         let admitted = day_or_today(params, "admit_date")?;
         let contract = self.contract(caller, admitted).await?;

@@ -39,14 +39,14 @@ impl Contract {
         })
     }
 
-    pub(crate) fn holds(&self, day: Date) -> bool {
+    pub(crate) fn is_valid_on(&self, day: Date) -> bool {
         let day = clock::iso_date(day);
         self.open && self.terms.iter().any(|[from, to]| *from <= day && (to.is_empty() || day <= *to))
     }
 
     /// Returns the first of `days` on which the contract is valid but not on the following day.
     fn ends(&self, days: &[Date]) -> Option<Date> {
-        days.iter().copied().find(|day| self.holds(*day) && day.next_day().is_some_and(|next| !self.holds(next)))
+        days.iter().copied().find(|day| self.is_valid_on(*day) && day.next_day().is_some_and(|next| !self.is_valid_on(next)))
     }
 }
 
@@ -87,7 +87,7 @@ impl InstitutionApi {
             |message: &'static str| Fault::new(NO_CONTRACT, message).hint("contact the county's civil affairs bureau");
         match found.as_ref() {
             None => Err(no_contract("no hospital or pharmacy has this code").into()),
-            Some(contract) if contract.holds(day) => Ok(contract.clone()),
+            Some(contract) if contract.is_valid_on(day) => Ok(contract.clone()),
             Some(_) => Err(no_contract("the institution is not under contract on this day").into()),
         }
     }
@@ -120,8 +120,9 @@ impl InstitutionApi {
     async fn recorded_after(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
         let sql = "SELECT body FROM fact WHERE dataset = 'institution' AND subject = $1 AND deleted = 0 AND at > $2 AND sequence > $2 \
                    ORDER BY sequence DESC";
-        let rows = self.desk.store.read(sql, &[institution.into(), at.into()]).await?;
-        let bodies: Vec<_> = rows.iter().map(|row| db::sealed::open(&self.desk.keys, row.str(0))).collect::<Result<_, _>>()?;
+        let rows = self.settlements.store.read(sql, &[institution.into(), at.into()]).await?;
+        let bodies: Vec<_> =
+            rows.iter().map(|row| db::sealed::open(&self.settlements.keys, row.str(0))).collect::<Result<_, _>>()?;
         Ok(bodies.iter().find_map(|body| Contract::read(&serde_json::from_slice(body).ok()?)))
     }
 }

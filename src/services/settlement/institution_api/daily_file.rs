@@ -19,7 +19,7 @@ impl InstitutionApi {
             "SELECT {}, recon FROM settlement WHERE settled_on = $1 AND institution = $2 AND adjusts = 0 ORDER BY settled_at, settle_no",
             Settlement::COLUMNS
         );
-        let rows = self.desk.store.read(&sql, &[date.as_str().into(), caller.institution.as_str().into()]).await?;
+        let rows = self.settlements.store.read(&sql, &[date.as_str().into(), caller.institution.as_str().into()]).await?;
         let aid: i64 = rows.iter().map(|row| row.int(5)).sum();
         let lines: Vec<Value> = rows
             .iter()
@@ -43,6 +43,6 @@ impl InstitutionApi {
         // Do not pass on the serde_json error, because it may quote a value.
         let site: Vec<SiteLine> =
             serde_json::from_value(lines).map_err(|_| invalid_field("lines", "objects with idem_key, aid_pay and status"))?;
-        Ok(to_json(&self.desk.reconcile(&caller.institution, &date, &site).await?))
+        Ok(to_json(&self.settlements.reconcile(&caller.institution, &date, &site).await?))
     }
 }

@@ -28,7 +28,7 @@ impl InstitutionApi {
         let contract = self.contract(caller, clock::today().min(on)).await?;
         let (number, snapshot) = self.look_up(&contract, params, on).await?;
         self.enforce_lookup_limit(caller, &number).await?;
-        let mut response = self.desk.with_remaining_caps(&number, &snapshot, on).await?;
+        let mut response = self.settlements.with_remaining_caps(&number, &snapshot, on).await?;
         if contract.pharmacy {
             (response.category, response.reason) = (None, None);
             response.name.clear();
@@ -51,8 +51,8 @@ impl InstitutionApi {
         params: &Map<String, Value>,
         on: Date,
     ) -> Result<(String, Arc<Snapshot>), Error> {
-        let policy = self.desk.policy()?;
-        let (number, mut snapshot) = self.desk.register.look_up(&text(params, "id_number")?, on).await?;
+        let policy = self.settlements.policy()?;
+        let (number, mut snapshot) = self.settlements.register.look_up(&text(params, "id_number")?, on).await?;
         let gets_nothing = |category| policy.rule(category, "pharmacy", Some(&snapshot.home), on).is_err();
         if contract.pharmacy && snapshot.category.is_some_and(gets_nothing) {
             Arc::make_mut(&mut snapshot).category = None;
@@ -65,13 +65,13 @@ impl InstitutionApi {
     pub(super) async fn enforce_lookup_limit(&self, caller: &Caller, number: &str) -> Result<(), Error> {
         let Some(limit) = caller.persons_per_day else { return Ok(()) };
         let requester = format!("{}:{}", caller.partner, caller.institution);
-        let id = self.desk.hash.hex(&format!("asked/{requester}/{number}"));
-        match Box::pin(query_quota::count(&self.desk.store, &requester, "settlement", &id, limit.get())).await? {
+        let id = self.settlements.hash.hex(&format!("asked/{requester}/{number}"));
+        match Box::pin(query_quota::count(&self.settlements.store, &requester, "settlement", &id, limit.get())).await? {
             QuotaStatus::Within => {}
             QuotaStatus::Last => {
                 tracing::warn!(code = %TOO_MANY, partner = %requester, "an institution has reached its daily limit of person lookups");
             }
-            QuotaStatus::Beyond => {
+            QuotaStatus::Exceeded => {
                 let fault = Fault::new(TOO_MANY, "you have reached today's limit of person lookups");
                 return Err(fault.hint("patients who are entitled can still be registered and settled").into());
             }
@@ -85,7 +85,7 @@ impl InstitutionApi {
         if snapshot.person.is_empty() {
             return Ok(());
         }
-        let mut tx = self.desk.store.begin().await?;
+        let mut tx = self.settlements.store.begin().await?;
         if Box::pin(self.log_disclosures_in(&mut tx, caller, "settlement", &[snapshot])).await? {
             tx.commit().await?;
         }
@@ -104,7 +104,7 @@ impl InstitutionApi {
         let today = clock::iso_date(clock::today());
         // One entry per person, institution and day is enough to show who has the data.
         let row = |person: &str| {
-            let digest = self.desk.hash.hex(&format!("{}/{person}/{today}", caller.institution));
+            let digest = self.settlements.hash.hex(&format!("{}/{person}/{today}", caller.institution));
             (person.to_owned(), format!("told-{}", unlike_numbers(&Sha256::digest(digest)[..12])))
         };
         let rows: BTreeSet<_> = snapshots.iter().filter(|one| !one.person.is_empty()).map(|one| row(&one.person)).collect();
@@ -121,7 +121,7 @@ impl InstitutionApi {
             dataset: "medical-settlement".to_owned(),
         };
         let entries: Vec<Entry> = inserted.iter().map(|row| entry(row.text(0))).collect();
-        chain::append_shared(&self.desk.keys.ledger, tx, name, &entries).await?;
+        chain::append_shared(&self.settlements.keys.ledger, tx, name, &entries).await?;
         Ok(!entries.is_empty())
     }
 }

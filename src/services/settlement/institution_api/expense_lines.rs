@@ -39,8 +39,8 @@ impl InstitutionApi {
             sum += amount_of(line, index)?;
         }
         let count = i64::try_from(lines.len()).unwrap_or(i64::MAX);
-        let body = self.desk.keys.seal(Value::Array(lines.clone()).to_string().as_bytes());
-        let mut tx = self.desk.store.begin().await?;
+        let body = self.settlements.keys.seal(Value::Array(lines.clone()).to_string().as_bytes());
+        let mut tx = self.settlements.store.begin().await?;
         // Without the lock, two concurrent uploads would not see each other's chunks.
         tx.lock_named(&format!("expenses of {}", settlement.settle_no)).await?;
         let sql = "INSERT INTO aid_lines (settle_no, first, lines, amount, body, at) VALUES ($1, $2, $3, $4, $5, $6) \

@@ -33,10 +33,10 @@ use errors::Fault;
 use model::{china::date, clock};
 
 /// Default page size for statements.
-const STATEMENTS: u16 = 500;
+const STATEMENTS_PAGE: u16 = 500;
 /// Capacity of the cache of offline eligibility lists, at about 25 bytes per person. It fits all counties of a province,
 /// because each list takes seconds to build.
-const LISTS: u64 = 256;
+const LIST_CACHE_CAPACITY: u64 = 256;
 
 /// The operations that an institution can call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,7 +111,7 @@ pub struct Caller {
 /// The settlement API as hospitals and pharmacies call it.
 #[derive(Clone)]
 pub struct InstitutionApi {
-    pub desk: SettlementService,
+    pub settlements: SettlementService,
     bill_days: u16,
     contracts: Cache<String, Arc<Option<Contract>>>,
     /// Cached offline eligibility lists by county and date. All pharmacies of a county ask in the same hour, and caps and
@@ -124,8 +124,8 @@ impl InstitutionApi {
     /// limit.
     pub fn new(settlements: SettlementService, bill_days: u16) -> Self {
         let contracts = Cache::builder().max_capacity(20_000).time_to_live(CACHE_TTL).build();
-        let lists = Cache::builder().max_capacity(LISTS).time_to_live(CACHE_TTL * 10).build();
-        Self { desk: settlements, bill_days, contracts, lists }
+        let lists = Cache::builder().max_capacity(LIST_CACHE_CAPACITY).time_to_live(CACHE_TTL * 10).build();
+        Self { settlements, bill_days, contracts, lists }
     }
 
     /// Returns whether a bill's date is older than `bill_days`. That date determines the cap and the entitlement, and the hub
@@ -155,12 +155,12 @@ impl InstitutionApi {
             InstitutionCall::CheckDay => self.check_day(caller, params).await,
             InstitutionCall::Dispute => {
                 let (key, claim) = (text(params, "idem_key")?, required_free_text(params, "problem")?);
-                Ok(to_json(&self.desk.dispute(&caller.institution, &key, &claim).await?))
+                Ok(to_json(&self.settlements.dispute(&caller.institution, &key, &claim).await?))
             }
             InstitutionCall::Statements => self.statements(caller, params).await,
             InstitutionCall::Confirm => {
                 let (number, step) = (text(params, "clearing_no")?, super::processing::clearing::ClearingStep::Confirm);
-                Ok(to_json(&self.desk.step(&number, step, Some(&caller.institution)).await?))
+                Ok(to_json(&self.settlements.step(&number, step, Some(&caller.institution)).await?))
             }
             InstitutionCall::TillList => self.till_list(caller).await,
             InstitutionCall::TillSales => self.till_sales(caller, params, None).await,
@@ -169,9 +169,10 @@ impl InstitutionApi {
 
     /// Returns one page of statements. `limit` is only read as a JSON number, so SOAP callers always get the default size.
     async fn statements(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
-        let limit = params.get("limit").and_then(Value::as_u64).and_then(|limit| u16::try_from(limit).ok()).unwrap_or(STATEMENTS);
+        let limit =
+            params.get("limit").and_then(Value::as_u64).and_then(|limit| u16::try_from(limit).ok()).unwrap_or(STATEMENTS_PAGE);
         let after = params.get("after").and_then(Value::as_str);
-        let mut found = self.desk.statements(&caller.institution, after, i64::from(limit) + 1).await?;
+        let mut found = self.settlements.statements(&caller.institution, after, i64::from(limit) + 1).await?;
         let has_more = found.len() > usize::from(limit);
         found.truncate(usize::from(limit));
         let next = found.last().filter(|_| has_more).map(|last| last.clearing_no.as_str());

@@ -27,11 +27,12 @@ impl InstitutionApi {
     /// that was paid. Idempotent, even after a reversal.
     ///
     /// # Errors
-    /// The computed aid differs, or as [`SettlementService::settlement`](runtime::projections::settle::desk::Desk::settle).
-    pub async fn reenter(&self, given: &Map<String, Value>) -> Result<Settlement, Error> {
-        let coded = fields::coded(given);
-        let given = coded.as_ref().unwrap_or(given);
-        let paid = given.get("aid_pay").ok_or_else(|| Fault::new(MISSING, "a needed field is missing").at_pointer("/aid_pay"))?;
+    /// The computed aid differs, or `SettlementService::settle` fails.
+    pub async fn reenter(&self, params: &Map<String, Value>) -> Result<Settlement, Error> {
+        let coded = fields::coded(params);
+        let params = coded.as_ref().unwrap_or(params);
+        let paid =
+            params.get("aid_pay").ok_or_else(|| Fault::new(MISSING, "a required field is missing").at_pointer("/aid_pay"))?;
         let paid = format!("{:.2}", amount(paid, "/aid_pay", false)?);
         if day(params, "settled_on")? > clock::today() {
             return Err(invalid_field("settled_on", "the date of the original settlement, no later than today").into());
@@ -44,10 +45,10 @@ impl InstitutionApi {
         if self.contract_of(&request.institution).await?.is_none() && self.partner_of(&request.institution).await?.is_none() {
             return Err(Fault::new(NO_CONTRACT, "no hospital or pharmacy has this code").at_pointer("/institution").into());
         }
-        let existing = self.desk.query(&request.idem_key()).await?;
+        let existing = self.settlements.query(&request.idem_key()).await?;
         let due = match &existing {
             Some(existing) => existing.aid_pay.clone(),
-            None => Box::pin(self.desk.presettle(&request)).await?.aid_pay,
+            None => Box::pin(self.settlements.presettle(&request)).await?.aid_pay,
         };
         if due != paid {
             let fault =
@@ -60,7 +61,7 @@ impl InstitutionApi {
         if let Some(reversed) = existing.filter(|existing| existing.status == "REVERSED") {
             return Ok(reversed);
         }
-        let settlement = Box::pin(self.desk.settle(&request)).await?;
+        let settlement = Box::pin(self.settlements.settle(&request)).await?;
         Box::pin(self.store_settled_visit(request)).await?;
         Ok(settlement)
     }
@@ -93,7 +94,7 @@ impl InstitutionApi {
     /// The bill is invalid, or the database failed.
     pub async fn manual_request(&self, params: &Map<String, Value>) -> Result<SettlementRequest, Error> {
         let request = SettlementRequest::read(params)?;
-        if self.desk.query(&request.idem_key()).await?.is_some() {
+        if self.settlements.query(&request.idem_key()).await?.is_some() {
             return Ok(request);
         }
         reject_offline_visit_no(&request.visit_no)?;
@@ -122,7 +123,8 @@ impl InstitutionApi {
 
     /// Returns the partner of a currently or formerly connected institution.
     pub(super) async fn partner_of(&self, institution: &str) -> Result<Option<String>, Error> {
-        let rows = self.desk.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.into()]).await?;
+        let rows =
+            self.settlements.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.into()]).await?;
         Ok(rows.first().map(|row| row.text(0)))
     }
 
@@ -131,7 +133,7 @@ impl InstitutionApi {
     async fn reconstruct_request(&self, params: &Map<String, Value>) -> Result<SettlementRequest, Error> {
         let caller = Caller { institution: text(params, "institution")?, partner: String::new(), persons_per_day: None };
         let (admitted, service) = (day(params, "admit_date")?, text(params, "service")?);
-        let (number, snapshot) = self.desk.register.look_up(&text(params, "id_number")?, admitted).await?;
+        let (number, snapshot) = self.settlements.register.look_up(&text(params, "id_number")?, admitted).await?;
         let visit = self.visit_of(&caller, &text(params, "visit_no")?, &number).await?;
         let visit = visit.filter(|visit| visit.service == service && visit.admitted == admitted);
         let (category, division, person_key, mut all) = match visit {
@@ -174,7 +176,7 @@ impl InstitutionApi {
             details: request.details,
             state: "SETTLED".to_owned(),
         };
-        let mut tx = self.desk.store.begin().await?;
+        let mut tx = self.settlements.store.begin().await?;
         let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2";
         tx.execute(sql, &[request.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
         self.insert_visit(&mut tx, &request.institution, &visit).await?;
@@ -215,7 +217,7 @@ mod tests {
         fields
     }
 
-    async fn window(folder: &std::path::Path) -> InstitutionApi {
+    async fn test_api(folder: &std::path::Path) -> InstitutionApi {
         let store = Box::pin(Store::scratch(folder)).await.unwrap();
         InstitutionApi::new(SettlementService::new(store, Keys::dry_run(), Arc::new(Policy::built_in().unwrap())), 0)
     }
@@ -224,7 +226,7 @@ mod tests {
     #[tokio::test]
     async fn reentered_sales_are_judged_as_of_their_original_upload() {
         let dir = tempfile::tempdir().unwrap();
-        let api = Box::pin(window(dir.path())).await;
+        let api = Box::pin(test_api(dir.path())).await;
         let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
             "contract_from": "2017-01-01" });
         api.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
@@ -252,7 +254,7 @@ mod tests {
     #[tokio::test]
     async fn reenters_sales_of_a_pharmacy_that_has_since_closed() {
         let dir = tempfile::tempdir().unwrap();
-        let api = Box::pin(window(dir.path())).await;
+        let api = Box::pin(test_api(dir.path())).await;
         let sql = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
                    VALUES ($1, 'institution', '', $1, '', '', $3, $2, $4, 0, 0)";
         let (before, since) = (1_i64, clock::millis());
@@ -264,8 +266,8 @@ mod tests {
         ] {
             let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": status,
                 "contract_from": "2017-01-01", "contract_to": last_day });
-            let body = api.desk.keys.seal(record.to_string().as_bytes());
-            api.desk.store.write(sql, &[code.into(), body.into(), changed.into(), stored.into()]).await.unwrap();
+            let body = api.settlements.keys.seal(record.to_string().as_bytes());
+            api.settlements.store.write(sql, &[code.into(), body.into(), changed.into(), stored.into()]).await.unwrap();
             let sale = json!({ "seq": 1, "sold_at": "2017-07-03T10:00:00+08:00", "id_number": "220171197001010053", "total": 90,
                 "in_scope": 90, "aid_pay": 90 });
             let batch =
@@ -278,7 +280,7 @@ mod tests {
     #[tokio::test]
     async fn reentry_restores_lost_settlements_exactly() {
         let dir = tempfile::tempdir().unwrap();
-        let api = Box::pin(window(dir.path())).await;
+        let api = Box::pin(test_api(dir.path())).await;
         let record = json!({ "type": "HOSPITAL", "division_code": "220105" });
         api.contracts.insert("H1".to_owned(), Arc::new(Contract::read(&record)));
         let enter = async |more: Value| {
@@ -314,15 +316,15 @@ mod tests {
         assert_eq!((retry["category"].as_str(), retry["repeated"].as_bool()), (Some("DB"), Some(true)));
         assert!(admit(json!({ "admit_date": "2017-07-02" })).await.is_err());
 
-        let early = Box::pin(api.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
+        let early = Box::pin(api.settlements.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
         assert_eq!(early.unwrap_err().fault().code, BAD_DAY);
-        let reversal = Box::pin(api.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
+        let reversal = Box::pin(api.settlements.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
         assert_eq!(reversal.unwrap().settled_on, "2017-07-04");
         assert!(!enter(json!({ "seq": 2 })).await.unwrap().repeated, "category and division are those of the visit");
         assert_eq!(enter(json!({})).await.unwrap().status, "REVERSED", "the same file can be imported again");
 
         // The institution's record was deleted after the payment.
-        api.desk.store.write("INSERT INTO aid_site VALUES ('H7', 'hospitals', '', '', '', 0, 0, 1)", &[]).await.unwrap();
+        api.settlements.store.write("INSERT INTO aid_site VALUES ('H7', 'hospitals', '', '', '', 0, 0, 1)", &[]).await.unwrap();
         let closed = with_category(json!({ "institution": "H7", "id_number": "220171197001019015" }));
         assert_eq!(enter(closed).await.unwrap().aid_pay, "700.00");
     }

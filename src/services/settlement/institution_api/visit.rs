@@ -126,7 +126,7 @@ impl InstitutionApi {
             return Err(Fault::new(NOT_ELIGIBLE, reason).at_pointer("/id_number").into());
         };
         // Fail at admission if this category gets no aid for the service.
-        self.desk.policy()?.rule(category, &service, Some(&snapshot.home), admitted)?;
+        self.settlements.policy()?.rule(category, &service, Some(&snapshot.home), admitted)?;
         let visit = Visit {
             visit_no,
             number,
@@ -169,13 +169,13 @@ impl InstitutionApi {
     }
 
     async fn store_visit(&self, caller: &Caller, visit: Visit) -> Result<(Visit, bool), Error> {
-        let mut tx = self.desk.store.begin().await?;
+        let mut tx = self.settlements.store.begin().await?;
         // The number of a cancelled visit may be reused.
         let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2 AND state = 'CANCELLED'";
         tx.execute(sql, &[caller.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
         if self.insert_visit(&mut tx, &caller.institution, &visit).await? {
             let of = format!("{} {}", caller.institution, clock::iso_date(visit.admitted));
-            self.desk.audit_decision(&mut tx, "settle-register", &of).await?;
+            self.settlements.audit_decision(&mut tx, "settle-register", &of).await?;
             tx.commit().await?;
             return Ok((visit, false));
         }
@@ -198,13 +198,13 @@ impl InstitutionApi {
         let args = [
             institution.into(),
             visit.visit_no.as_str().into(),
-            self.desk.hash.hex(&visit.number).into(),
+            self.settlements.hash.hex(&visit.number).into(),
             visit.category.as_str().into(),
             visit.service.as_str().into(),
             visit.division.as_str().into(),
             clock::iso_date(visit.admitted).into(),
             visit.state.as_str().into(),
-            self.desk.keys.seal(body.to_string().as_bytes()).into(),
+            self.settlements.keys.seal(body.to_string().as_bytes()).into(),
             clock::millis().into(),
         ];
         Ok(tx.execute(sql, &args).await? == 1)
@@ -213,7 +213,7 @@ impl InstitutionApi {
     /// Cancels an unsettled admission. Idempotent.
     pub(super) async fn cancel(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let visit_no = text(params, "visit_no")?;
-        let mut tx = self.desk.store.begin().await?;
+        let mut tx = self.settlements.store.begin().await?;
         let args = [caller.institution.as_str().into(), visit_no.as_str().into()];
         let sql = "UPDATE aid_visit SET state = 'CANCELLED' WHERE institution = $1 AND visit_no = $2 AND state IN ('REGISTERED', 'REVERSED')";
         tx.execute(sql, &args).await?;
@@ -238,7 +238,7 @@ impl InstitutionApi {
     /// Loads one of the caller's visits by number.
     pub(super) async fn visit(&self, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
         let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
-        let rows = self.desk.store.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
+        let rows = self.settlements.store.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
         self.first_visit(&rows)
     }
 
@@ -269,7 +269,7 @@ impl InstitutionApi {
 
     fn first_visit(&self, rows: &[Row]) -> Result<Option<Visit>, Error> {
         let Some(row) = rows.first() else { return Ok(None) };
-        Ok(Self::read_visit(row, &db::sealed::open(&self.desk.keys, row.str(6))?))
+        Ok(Self::read_visit(row, &db::sealed::open(&self.settlements.keys, row.str(6))?))
     }
 
     fn read_visit(row: &Row, body: &[u8]) -> Option<Visit> {

@@ -41,9 +41,9 @@ impl Policy {
     }
 
     fn is_followed(&self, change: &Override, on: Date) -> bool {
-        let prefix = change.place(self.successors, on.year());
+        let prefix = change.prefix(self.successors, on.year());
         let mut alike =
             self.overrides.iter().filter(|other| other.category == change.category && other.service == change.service);
-        alike.any(|other| other.place(self.successors, on.year()) == prefix && in_force(other.from, other.to, on))
+        alike.any(|other| other.prefix(self.successors, on.year()) == prefix && in_force(other.from, other.to, on))
     }
 }

@@ -14,7 +14,7 @@ const END_EARLIER: &str = "end the earlier entry with `valid_to`";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Form {
+struct PolicyFile {
     version: String,
     #[serde(default, rename = "certainty")]
     _certainty: String,
@@ -27,17 +27,17 @@ struct Form {
     #[serde(default, rename = "compute")]
     _compute: Value,
     category_priority: Vec<String>,
-    pharmacy_offline: PharmacyForm,
-    rules: Vec<RuleForm>,
+    pharmacy_offline: RawOfflineLimits,
+    rules: Vec<RawRule>,
     #[serde(default)]
-    division_overrides: Vec<OverrideForm>,
+    division_overrides: Vec<RawOverride>,
     #[serde(default = "yes")]
     division_successors: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PharmacyForm {
+struct RawOfflineLimits {
     max_per_sale: Number,
     max_unsynced_per_person: Number,
     must_sync_within_hours: u32,
@@ -45,7 +45,7 @@ struct PharmacyForm {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RuleForm {
+struct RawRule {
     category: String,
     service: String,
     deductible: Number,
@@ -69,7 +69,7 @@ struct RuleForm {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OverrideForm {
+struct RawOverride {
     division: String,
     category: String,
     service: String,
@@ -97,7 +97,7 @@ fn there<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Opt
 }
 
 pub(super) fn parse(text: &str) -> Result<Policy, Fault> {
-    let form: Form = serde_json::from_str(text).map_err(|error| {
+    let form: PolicyFile = serde_json::from_str(text).map_err(|error| {
         files::text_file::at_json(Fault::new(BAD_POLICY, format!("the policy file is invalid: {error}")), text, &error)
     })?;
     let pharmacy = OfflineSaleLimits {
@@ -126,7 +126,7 @@ pub(super) fn parse(text: &str) -> Result<Policy, Fault> {
     Ok(Policy { version: form.version, priority, pharmacy, rules, overrides, successors })
 }
 
-fn entry(form: RuleForm, at: &str) -> Result<RuleEntry, Fault> {
+fn entry(form: RawRule, at: &str) -> Result<RuleEntry, Fault> {
     let (category, service) = codes(&form.category, &form.service, at)?;
     let (from, to) = period(form.valid_from.as_deref(), form.valid_to.as_deref(), at)?;
     Ok(RuleEntry {
@@ -142,7 +142,7 @@ fn entry(form: RuleForm, at: &str) -> Result<RuleEntry, Fault> {
     })
 }
 
-fn parse_override(form: OverrideForm, at: &str) -> Result<Override, Fault> {
+fn parse_override(form: RawOverride, at: &str) -> Result<Override, Fault> {
     let (category, service) = codes(&form.category, &form.service, at)?;
     let (from, to) = period(form.valid_from.as_deref(), form.valid_to.as_deref(), at)?;
     Ok(Override {
@@ -209,7 +209,7 @@ fn check_no_overlaps(rules: &[RuleEntry], overrides: &[Override], successors: bo
         let concurrent = overrides[..at].iter().filter(|other| {
             other.category == change.category
                 && other.service == change.service
-                && other.place(successors, i32::MAX) == change.place(successors, i32::MAX)
+                && other.prefix(successors, i32::MAX) == change.prefix(successors, i32::MAX)
                 && overlap((change.from, change.to), (other.from, other.to))
         });
         for other in concurrent {

@@ -67,7 +67,7 @@ struct Override {
 
 impl Override {
     /// Returns the division's code prefix. With `successors`, a county's prefix is the code that it had in `year`.
-    fn place(&self, successors: bool, year: i32) -> &str {
+    fn prefix(&self, successors: bool, year: i32) -> &str {
         let digits = division::stem(&self.division);
         if successors && digits.len() == 6 { division::stem_in(digits, year) } else { digits }
     }
@@ -146,7 +146,7 @@ impl Policy {
     }
 
     /// Whether any rule is in force on a day.
-    pub fn holds_on(&self, day: Date) -> bool {
+    pub fn is_in_force(&self, day: Date) -> bool {
         self.rules.iter().any(|rule| in_force(rule.from, rule.to, day))
     }
 
@@ -210,7 +210,7 @@ impl Policy {
             change.category == category
                 && change.service == service
                 && in_force(change.from, change.to, on)
-                && covers(change.place(self.successors, on.year()))
+                && covers(change.prefix(self.successors, on.year()))
         };
         let mut found: Vec<&Override> = self.overrides.iter().filter(applies).collect();
         found.sort_by_key(|change| division::stem(&change.division).len());

@@ -5,7 +5,7 @@ use std::ops::AddAssign;
 
 use super::{Error, Settlement, SettlementRequest, SettlementService, YearUsage};
 use db::{Arg, Tx};
-use identity::index::zeros;
+use identity::index::zero_numbers;
 
 /// Selects the other ID numbers of the persons who hold the given numbers. Also yields an empty number for the few persons
 /// whose records may have a number ending in 000.
@@ -40,7 +40,7 @@ impl SettlementService {
             }
         }
         let candidates: Vec<&str> = indexes.iter().map(|index| numbers[*index]).collect();
-        for (at, second) in Box::pin(zeros::seconds(&self.store, identity, &candidates)).await? {
+        for (at, second) in Box::pin(zero_numbers::secondary_numbers(&self.store, identity, &candidates)).await? {
             holders[indexes[at]].push(self.hash.hex(&second));
         }
         for names in &mut holders {

@@ -41,7 +41,7 @@ const COLUMNS: &str = "idem_key, institution, settled_on, result, hub_aid, site_
 
 /// Repairs a difference written by the released version, in which another day's file could overwrite its result with
 /// `SITE_ONLY` or change its date.
-const AS_COMPARED: &str = "UPDATE recon_line SET settled_on = s.settled_on, result = s.recon, hub_aid = s.aid, site_aid = 0 FROM settlement s \
+const REPAIR_DIFFERENCE: &str = "UPDATE recon_line SET settled_on = s.settled_on, result = s.recon, hub_aid = s.aid, site_aid = 0 FROM settlement s \
      WHERE recon_line.idem_key = $1 AND recon_line.state IN ('open', 'disputed') AND s.idem_key = $1 AND s.recon = 'HUB_ONLY'";
 
 impl SettlementService {
@@ -80,7 +80,7 @@ impl SettlementService {
     pub async fn decide(&self, idem_key: &str, ruling: Ruling, reason: &str) -> Result<Difference, Error> {
         let institution = self.find_difference(idem_key).await?.institution;
         let mut tx = self.begin_locked(&institution).await?;
-        tx.execute(AS_COMPARED, &[idem_key.into()]).await?;
+        tx.execute(REPAIR_DIFFERENCE, &[idem_key.into()]).await?;
         let before = self.only(&tx.read(&by_key(), &[idem_key.into()]).await?)?;
         if before.state == "closed" {
             return Err(no_difference().into());

@@ -7,7 +7,6 @@
 //! A caller that got no response must call [`SettlementService::query`] with the same key, and never retry with a new key.
 
 mod annual_usage;
-mod answer;
 pub mod bench;
 pub mod clearing;
 pub mod dispute;
@@ -15,6 +14,7 @@ pub mod opening;
 pub mod publish;
 pub mod reconciliation;
 pub(super) mod request;
+mod response;
 mod reverse;
 mod settle;
 
@@ -25,8 +25,8 @@ use rust_decimal::{Decimal, prelude::ToPrimitive};
 use serde_json::json;
 use time::Date;
 
-pub use answer::{AidResponse, Settlement};
 pub use request::SettlementRequest;
+pub use response::{AidResponse, Settlement};
 
 use super::policy::{ComputedAid, Policy, Rule};
 use crate::{
@@ -195,7 +195,7 @@ impl SettlementService {
                    GROUP BY service";
         let args = [db::Arg::rows(self.usage_row_keys(&[number]).await?.concat()), i64::from(day.year()).into()];
         let used = self.store.read(sql, &args).await?.iter().map(|row| (row.text(0), yuan(row.int(1)))).collect();
-        Ok(snapshot.answer(day, policy, &used))
+        Ok(snapshot.to_response(day, policy, &used))
     }
 
     /// Finds a settlement or reversal entry by settlement number or idempotency key.

@@ -50,7 +50,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Self::Match => "MATCH",
             Self::HubOnly => "HUB_ONLY",
@@ -154,20 +154,20 @@ async fn stored_differences(tx: &mut Tx, institution: &str, date: &str) -> Resul
 fn decided(stored: &[Row]) -> BTreeSet<(String, String, i64, i64)> {
     let rows = stored.iter().filter(|row| row.str(4) == "decided");
     let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
-    let amounts = rows.clone().filter(|row| is_of_status(row)).map(|row| line(row, Outcome::AmountDiff.word()));
+    let amounts = rows.clone().filter(|row| is_of_status(row)).map(|row| line(row, Outcome::AmountDiff.as_str()));
     rows.map(|row| line(row, row.str(1))).chain(amounts).collect()
 }
 
 /// Returns the differing amounts that have been decided, by idempotency key.
 fn decided_amounts(stored: &[Row]) -> BTreeMap<String, (i64, i64)> {
-    let is_decided = |row: &Row| is_of_status(row) || row.str(4) == "decided" && row.str(1) == Outcome::AmountDiff.word();
+    let is_decided = |row: &Row| is_of_status(row) || row.str(4) == "decided" && row.str(1) == Outcome::AmountDiff.as_str();
     let rows = stored.iter().filter(|row| row.int(2) != row.int(3) && is_decided(row));
     rows.map(|row| (row.text(0), (row.int(2), row.int(3)))).collect()
 }
 
 /// Returns whether a recorded difference is about status. That implies that the amounts agree or are decided.
 fn is_of_status(stored: &Row) -> bool {
-    stored.str(1) == Outcome::StatusDiff.word()
+    stored.str(1) == Outcome::StatusDiff.as_str()
 }
 
 /// Finds settlements missing from the file whose difference was decided under the released version, in which another day's
@@ -180,7 +180,7 @@ async fn legacy_decided(tx: &mut Tx, compared: &[Compared]) -> Result<Vec<(Strin
                AND s.recon IN ('MATCH', 'HUB_ONLY') AND (SELECT r.result FROM recon_line r \
                WHERE r.idem_key = s.idem_key AND r.state = 'decided') IN ('SITE_ONLY', 'HUB_ONLY')";
     let rows = tx.read(sql, &[db::Arg::rows(keys)]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), Outcome::HubOnly.word().to_owned(), row.int(1), 0)).collect())
+    Ok(rows.iter().map(|row| (row.text(0), Outcome::HubOnly.as_str().to_owned(), row.int(1), 0)).collect())
 }
 
 /// Finds the institution's lines that the hub has on another day or as adjustments, and whether each is decided. Their
@@ -195,7 +195,7 @@ async fn settled_on_other_days(tx: &mut Tx, compared: &[Compared]) -> Result<BTr
 
 async fn store_results(tx: &mut Tx, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
     let rows: Vec<Value> =
-        compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
+        compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.as_str(), hub, site])).collect();
     let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
     // Match by key only. With a date condition, PostgreSQL without statistics estimates one settlement and compares each with
     // every line. `SITE_ONLY` lines have no settlement on this day.
@@ -225,7 +225,7 @@ async fn store_results(tx: &mut Tx, institution: &str, date: &str, compared: &[&
 type Compared = (ComparedLine, i64, i64);
 
 fn difference_key((line, hub, site): &Compared) -> (String, String, i64, i64) {
-    (line.idem_key.clone(), line.result.word().to_owned(), *hub, *site)
+    (line.idem_key.clone(), line.result.as_str().to_owned(), *hub, *site)
 }
 
 /// Returns whether two statuses agree. The institution's `SETTLED` also matches the hub's later states.
@@ -256,7 +256,7 @@ fn compare(idem_key: String, hub: Side, site: Side, decided: &BTreeMap<String, (
 fn report(institution: &str, date: &str, compared: &[Compared]) -> ReconciliationReport {
     let mut results: BTreeMap<&'static str, usize> = BTreeMap::new();
     for (line, ..) in compared {
-        *results.entry(line.result.word()).or_default() += 1;
+        *results.entry(line.result.as_str()).or_default() += 1;
     }
     let missing = |outcome: Outcome| compared.iter().filter(|(line, ..)| line.result == outcome).count();
     let sum = |side: fn(&Compared) -> i64| format!("{:.2}", yuan(compared.iter().map(side).sum()));

@@ -9,7 +9,7 @@ use db::{Arg, Error, Store};
 /// The sort order of an alert list.
 #[derive(Debug, Clone, Copy)]
 pub enum AlertOrder<'a> {
-    LastDay,
+    DueDate,
     Amount,
     /// Sort by a column, given its values in the desired order with their alert counts.
     Names(SortColumn, &'a [(String, i64)]),
@@ -31,7 +31,7 @@ impl AlertFilter {
         range: Range<usize>,
     ) -> Result<Vec<AlertTask>, Error> {
         match order {
-            AlertOrder::LastDay => self.read(store, ["due_on", "at", "id"], descending, range, None).await,
+            AlertOrder::DueDate => self.read(store, ["due_on", "at", "id"], descending, range, None).await,
             AlertOrder::Amount => self.read(store, ["amount", "at", "id"], descending, range, None).await,
             AlertOrder::Names(column, names) => self.by_names(store, (column, names), descending, range).await,
         }
@@ -116,7 +116,7 @@ impl AlertFilter {
             }
             start = end;
         }
-        for chunk in whole.chunks(MOST_NAMES) {
+        for chunk in whole.chunks(MAX_NAMES) {
             tasks.extend(self.read(store, by, descending, 0..range.len(), Some((column, chunk, range.len()))).await?);
         }
         let rank: BTreeMap<&str, usize> = order.iter().enumerate().map(|(rank, (name, _))| (name.as_str(), rank)).collect();
@@ -130,7 +130,7 @@ impl AlertFilter {
 }
 
 /// Maximum values in one `IN` list, because statements have a parameter limit.
-const MOST_NAMES: usize = 500;
+const MAX_NAMES: usize = 500;
 /// Up to this many alerts, sorting them is faster than finding them among all others.
 const RARE: usize = 2_000;
 

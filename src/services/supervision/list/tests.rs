@@ -43,7 +43,7 @@ async fn pages_add_up_to_the_whole_list_in_every_order() {
         [None, Some(SortColumn::Rule), Some(SortColumn::Severity), Some(SortColumn::Division), Some(SortColumn::Officer)]
     {
         let mut names = BTreeMap::new();
-        for task in filter.page(&store, AlertOrder::LastDay, false, 0..60).await.unwrap() {
+        for task in filter.page(&store, AlertOrder::DueDate, false, 0..60).await.unwrap() {
             *names.entry(column.map_or(String::new(), |column| value(&task, column).to_owned())).or_default() += 1;
         }
         if let Some(column @ (SortColumn::Division | SortColumn::Officer)) = column {
@@ -52,7 +52,7 @@ async fn pages_add_up_to_the_whole_list_in_every_order() {
         }
         let names: Vec<(String, i64)> = names.into_iter().collect();
         let orders = column
-            .map_or_else(|| vec![AlertOrder::LastDay, AlertOrder::Amount], |column| vec![AlertOrder::Names(column, &names)]);
+            .map_or_else(|| vec![AlertOrder::DueDate, AlertOrder::Amount], |column| vec![AlertOrder::Names(column, &names)]);
         for order in orders {
             let all = filter.page(&store, order, false, 0..60).await.unwrap();
             assert_eq!(all.len(), 60, "{order:?}");

@@ -21,7 +21,7 @@ use model::china::keyed_hash::KeyedHash;
 pub(super) struct QueryState {
     request_no: String,
     state: String,
-    asked: Option<Subject>,
+    subject: Option<Subject>,
     /// The data kinds that the household authorised and the request named.
     kinds: Value,
     /// The reference date of the query.
@@ -61,7 +61,7 @@ pub(super) async fn load_queries(
             request_no: row.text(1),
             kinds,
             as_of: row.text(8),
-            asked: member_index.map(|member| subjects.swap_remove(member)),
+            subject: member_index.map(|member| subjects.swap_remove(member)),
             answer,
             sealed: row.text(4),
             has_fault: !row.text(9).is_empty(),
@@ -80,7 +80,7 @@ fn validate_answer(query: &QueryState, value: &Value, provider_kinds: &[String],
     }
     // Check the subject first. An answer about the wrong person is the most serious error.
     let subject = parse::subject(&value["subject"])?;
-    if !query.asked.as_ref().is_some_and(|queried| queried.is(&subject.name, &subject.id_type, &subject.id_number)) {
+    if !query.subject.as_ref().is_some_and(|queried| queried.is(&subject.name, &subject.id_type, &subject.id_number)) {
         return Err(Fault::new(WRONG_SUBJECT, "the answer is about another person").at_pointer("/subject"));
     }
     let mut answer = parse::read(value, provider_kinds)?;
@@ -111,11 +111,11 @@ pub(super) fn classify_answer(
     value: &Value,
     may_correct: bool,
 ) -> AnswerOutcome {
-    let provider_kinds = verifications.roll.find(provider).map_or(&[][..], |source| &source.answers.kinds);
+    let provider_kinds = verifications.providers.find(provider).map_or(&[][..], |source| &source.answers.kinds);
     let answer = match validate_answer(query, value, provider_kinds, may_correct) {
         Ok(answer) => answer,
         Err(fault) => {
-            work.refused.push(RejectedAnswer {
+            work.rejected.push(RejectedAnswer {
                 number: number.to_owned(),
                 digest: digest(verifications, value),
                 fault: fault.clone(),
@@ -134,7 +134,7 @@ pub(super) fn classify_answer(
         if query.has_fault && may_correct {
             work.upheld.push(json!([number]));
         }
-        return AnswerOutcome::Known;
+        return AnswerOutcome::Duplicate;
     }
     let corrects = query.state == "ANSWERED";
     // If a batch has two answers to one query, the last wins.

@@ -7,7 +7,7 @@ use time::Date;
 
 use super::{
     Account, Answer,
-    fields::{AnswerFields, is_empty_value, wrong},
+    fields::{AnswerFields, invalid_answer, is_empty_value},
     item::{AssetItem, DEATH, MONEY},
     parse::{is_asked, whole_number},
 };
@@ -33,7 +33,7 @@ pub(super) fn reject_duplicate_accounts(list: &[Value], accounts: &[(usize, Acco
         if number.is_some() && has_money && matches!(account.account_type.as_str(), "" | "1") {
             let this = (number, &account.currency, &account.balance);
             if seen.contains(&this) {
-                return Err(wrong(format!("/answers/{at}/account_no"), "each current account once"));
+                return Err(invalid_answer(format!("/answers/{at}/account_no"), "each current account once"));
             }
             seen.push(this);
         }
@@ -81,7 +81,7 @@ pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) 
     if is_possible || [found, found + named, held, held + named].contains(&(deposit + wealth)) {
         return Ok(());
     }
-    Err(wrong("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
+    Err(invalid_answer("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
 }
 
 /// When only one total is given, checks that it does not exceed the listed amounts, which would mean that money is missing.
@@ -100,7 +100,7 @@ pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value,
     if total <= found + foreign.unwrap_or_default() || answer.outcome == "PARTIAL" || (is_bank && !is_asked(kinds, KINDS[at])) {
         return Ok(());
     }
-    Err(wrong(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))
+    Err(invalid_answer(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))
 }
 
 /// Checks that balances are dated on the requested day. If banks were closed that day, the last working day before it is
@@ -109,10 +109,11 @@ pub(super) fn check_balance_date(given: &Value, answer: &Answer, requested: &str
     let is_summed = |item: &AssetItem| KINDS.contains(&item.kind.as_str()) || SUMMED.contains(&item.kind.as_str());
     let has_balances = !answer.answers.is_empty() || answer.items.iter().any(is_summed);
     let Some(requested) = date::cn_date(requested).ok().filter(|_| has_balances && !is_empty_value(given)) else { return Ok(()) };
-    let given = parse_json_date(given).ok_or_else(|| wrong("/as_of".to_owned(), "the day of the query, like 2017-06-30"))?;
+    let given =
+        parse_json_date(given).ok_or_else(|| invalid_answer("/as_of".to_owned(), "the day of the query, like 2017-06-30"))?;
     let mut between = std::iter::successors(given.next_day(), |day| day.next_day()).take_while(|day| *day <= requested);
     if given > requested || between.any(is_workday) {
-        return Err(wrong("/as_of".to_owned(), "the day of the query"));
+        return Err(invalid_answer("/as_of".to_owned(), "the day of the query"));
     }
     Ok(())
 }
@@ -136,7 +137,7 @@ pub(super) fn check_ownership_dates(list: &Value, answer: &Answer, requested: &s
         answer.items.iter().filter(|item| item.kind != DEATH && !is_empty(item)).filter_map(|item| item.since.as_deref());
     let Some(late) = days.find(|since| clock::parse_day(since).is_some_and(|since| since > requested)) else { return Ok(()) };
     let at = list.as_array().into_iter().flatten().position(|one| one["since"].as_str().map(str::trim) == Some(late));
-    Err(wrong(format!("/answers/{}/since", at.unwrap_or_default()), "only what was owned on the day of the query"))
+    Err(invalid_answer(format!("/answers/{}/since", at.unwrap_or_default()), "only what was owned on the day of the query"))
 }
 
 #[cfg(test)]

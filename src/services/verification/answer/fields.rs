@@ -9,9 +9,9 @@ use model::china::{codes::CodeLists, money, text};
 
 /// Maximum length of a field name shown in an error pointer. Anything unlike a field name is masked, because it may be
 /// personal data.
-const LONGEST: usize = 40;
+const MAX_NAME_LEN: usize = 40;
 /// Maximum number of characters of an amount that are examined.
-const AMOUNT: usize = 40;
+const MAX_AMOUNT_CHARS: usize = 40;
 
 /// A JSON object from a provider's answer, with its location for error messages.
 pub(super) struct AnswerFields<'a> {
@@ -21,23 +21,23 @@ pub(super) struct AnswerFields<'a> {
 }
 
 /// Builds the error for an invalid value at `pointer`.
-pub(super) fn wrong(pointer: String, expected: impl Into<String>) -> Fault {
+pub(super) fn invalid_answer(pointer: String, expected: impl Into<String>) -> Fault {
     Fault::new(BAD_ANSWER, "the answer is invalid").at_pointer(pointer).expected(expected)
 }
 
 impl<'a> AnswerFields<'a> {
     /// Wraps the object at the pointer `at`. Rejects fields that are not in `known`, unless they are empty.
     pub fn of(value: &'a Value, at: String, known: &[&str]) -> Result<Self, Fault> {
-        let Some(members) = value.as_object() else { return Err(wrong(at, "one object")) };
+        let Some(members) = value.as_object() else { return Err(invalid_answer(at, "one object")) };
         let unknown = members.iter().find(|(name, value)| !known.contains(&name.as_str()) && !is_empty_value(value));
         match unknown {
-            Some((name, _)) => Err(wrong(format!("{at}/{}", shown(name)), format!("only {}", known.join(", ")))),
+            Some((name, _)) => Err(invalid_answer(format!("{at}/{}", shown(name)), format!("only {}", known.join(", ")))),
             None => Ok(Self { at, members }),
         }
     }
 
-    pub fn wrong(&self, name: &str, expected: impl Into<String>) -> Fault {
-        wrong(format!("{}/{name}", self.at), expected)
+    pub fn invalid(&self, name: &str, expected: impl Into<String>) -> Fault {
+        invalid_answer(format!("{}/{name}", self.at), expected)
     }
 
     pub fn get(&self, name: &str) -> &'a Value {
@@ -52,19 +52,19 @@ impl<'a> AnswerFields<'a> {
                 let bare = text.trim_matches(|c: char| c.is_whitespace() || text::is_non_printing(c));
                 Ok(Some(bare).filter(|bare| !bare.is_empty()))
             }
-            _ => Err(self.wrong(name, "one string")),
+            _ => Err(self.invalid(name, "one string")),
         }
     }
 
     pub fn required_text(&self, name: &str, expected: &str) -> Result<String, Fault> {
-        self.text(name)?.map(str::to_owned).ok_or_else(|| self.wrong(name, expected))
+        self.text(name)?.map(str::to_owned).ok_or_else(|| self.invalid(name, expected))
     }
 
     pub fn list(&self, name: &str) -> Result<&'a [Value], Fault> {
         match self.get(name) {
             Value::Null => Ok(&[]),
             Value::Array(list) => Ok(list),
-            _ => Err(self.wrong(name, "a list")),
+            _ => Err(self.invalid(name, "a list")),
         }
     }
 
@@ -73,15 +73,15 @@ impl<'a> AnswerFields<'a> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let list = CodeLists::embedded().get(list);
         let found = list.and_then(|list| list.find(text).or_else(|| list.find(text.strip_prefix('0')?)));
-        let expected = || list.map(|list| list.refusal().expected.into_owned()).unwrap_or_default();
-        found.map(|entry| Some(entry.code.clone())).ok_or_else(|| self.wrong(name, expected()))
+        let expected = || list.map(|list| list.not_found_error().expected.into_owned()).unwrap_or_default();
+        found.map(|entry| Some(entry.code.clone())).ok_or_else(|| self.invalid(name, expected()))
     }
 
     /// Parses an amount field and normalizes it to two decimals.
     pub fn amount(&self, name: &str) -> Result<Option<String>, Fault> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let read = if is_ambiguous_amount(text) { None } else { money::yuan(text).ok() };
-        read.map(Some).ok_or_else(|| self.wrong(name, "an amount like 1200.50"))
+        read.map(Some).ok_or_else(|| self.invalid(name, "an amount like 1200.50"))
     }
 
     /// Parses a boolean field in the spellings used by JSON, XML and bank files.
@@ -92,7 +92,7 @@ impl<'a> AnswerFields<'a> {
         match text::compact_upper(self.text(name)?.unwrap_or_default(), 8).as_str() {
             "1" | "TRUE" | "Y" | "是" => Ok(true),
             "" | "0" | "FALSE" | "N" | "否" => Ok(false),
-            _ => Err(self.wrong(name, "true or false")),
+            _ => Err(self.invalid(name, "true or false")),
         }
     }
 }
@@ -108,7 +108,7 @@ pub(super) fn is_empty_value(value: &Value) -> bool {
 }
 
 fn shown(name: &str) -> &str {
-    let plain = name.len() <= LONGEST
+    let plain = name.len() <= MAX_NAME_LEN
         && name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     if plain { name } else { "*" }
@@ -117,7 +117,7 @@ fn shown(name: &str) -> &str {
 /// Returns whether an amount is ambiguous. `1.200` may mean 1200 or 1.20 yuan, while `1200.500` and `0.500` are unambiguous.
 /// Mainframes write zero-padded fen without a point, so `000120050` is probably not yuan.
 fn is_ambiguous_amount(amount: &str) -> bool {
-    let digits = text::compact_upper(amount, AMOUNT);
+    let digits = text::compact_upper(amount, MAX_AMOUNT_CHARS);
     let digits = digits.trim_matches(|c: char| matches!(c, '-' | '+' | '¥' | '￥' | '元'));
     let Some((whole, rest)) = digits.split_once('.') else {
         return digits.starts_with('0') && digits.parse::<u128>().is_ok_and(|number| number > 0);

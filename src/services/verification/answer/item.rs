@@ -51,17 +51,17 @@ pub(super) fn parse_item(value: &Value, at: usize, provider_kinds: &[String]) ->
     let kind = match (fields.code("kind", "query_kind")?, provider_kinds) {
         (Some(kind), provider_kinds) if provider_kinds.contains(&kind) => kind,
         (None, [only]) => only.clone(),
-        _ => return Err(fields.wrong("kind", format!("one of {}", provider_kinds.join(", ")))),
+        _ => return Err(fields.invalid("kind", format!("one of {}", provider_kinds.join(", ")))),
     };
     let (name, value, since) = (fields.text("name")?, fields.amount("value")?, fields.text("since")?);
     if MONEY.contains(&kind.as_str()) && value.is_none() {
-        return Err(fields.wrong("value", "an amount in yuan, 0.00 if there is nothing"));
+        return Err(fields.invalid("value", "an amount in yuan, 0.00 if there is nothing"));
     }
     if !MONEY.contains(&kind.as_str()) && kind != DEATH && name.is_none() {
-        return Err(fields.wrong("name", "a description"));
+        return Err(fields.invalid("name", "a description"));
     }
     if since.is_some_and(|day| clock::parse_day(day).is_none()) {
-        return Err(fields.wrong("since", "a day like 2017-07-03"));
+        return Err(fields.invalid("since", "a day like 2017-07-03"));
     }
     let number = visible_text(fields.text("number")?.unwrap_or_default());
     let tail: Vec<char> = number.chars().rev().take(4).collect();

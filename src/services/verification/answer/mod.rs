@@ -20,7 +20,7 @@ use serde_json::Value;
 
 use super::{
     BAD_ANSWER, Subject,
-    storage::{TRIES, VerificationStore},
+    storage::{MAX_ATTEMPTS, VerificationStore},
 };
 use db::Error;
 use errors::Fault;
@@ -123,7 +123,7 @@ pub enum AnswerOutcome {
     /// The answer replaced the provider's earlier answer.
     Corrected { request_no: String },
     /// A duplicate of the stored answer.
-    Known,
+    Duplicate,
     /// The answer was rejected. The rejection is logged in the ledger and reported to the provider.
     Refused(Fault),
 }
@@ -168,7 +168,7 @@ async fn accept_with_retry(
     let mut attempt = 1;
     loop {
         match try_accept(verifications, provider, values, notified_at, may_correct).await {
-            Err(_) if attempt < TRIES => attempt += 1,
+            Err(_) if attempt < MAX_ATTEMPTS => attempt += 1,
             result => return result,
         }
     }
@@ -189,7 +189,7 @@ pub async fn record_misdirected(
         digest: classify::digest(verifications, value),
         fault: fault.clone(),
     };
-    let work = PendingWrites { refused: answers.iter().map(rejected).collect(), ..PendingWrites::default() };
+    let work = PendingWrites { rejected: answers.iter().map(rejected).collect(), ..PendingWrites::default() };
     let mut tx = verifications.store.begin().await?;
     write::write(verifications, &mut tx, provider, work, 0).await?;
     tx.commit().await

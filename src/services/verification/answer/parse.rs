@@ -6,7 +6,7 @@ use time::{OffsetDateTime, Time, format_description::well_known::Rfc3339};
 
 use super::{
     Account, Answer, consistency,
-    fields::{AnswerFields, wrong},
+    fields::{AnswerFields, invalid_answer},
     item, status,
 };
 use crate::{Subject, providers::is_same_kind, resident};
@@ -51,7 +51,7 @@ pub(super) fn read(value: &Value, provider_kinds: &[String]) -> Result<Answer, F
     let outcome = fields.text("outcome")?.unwrap_or_default();
     let list = fields.list("answers")?;
     if list.len() > MAX_ACCOUNTS {
-        return Err(fields.wrong("answers", format!("at most {MAX_ACCOUNTS} accounts")));
+        return Err(fields.invalid("answers", format!("at most {MAX_ACCOUNTS} accounts")));
     }
     let (mut answers, mut items) = (Vec::new(), Vec::new());
     for (at, one) in list.iter().enumerate() {
@@ -62,12 +62,12 @@ pub(super) fn read(value: &Value, provider_kinds: &[String]) -> Result<Answer, F
         }
     }
     match outcome {
-        "FOUND" if answers.is_empty() && items.is_empty() => return Err(fields.wrong("answers", "at least one entry")),
+        "FOUND" if answers.is_empty() && items.is_empty() => return Err(fields.invalid("answers", "at least one entry")),
         "FOUND" | "PARTIAL" => require_balances(&answers)?,
         // Files and forms fill unused slots with zeros.
         "NONE" | "MISMATCH" if items.is_empty() && answers.iter().all(|(_, account)| is_blank(account)) => answers.clear(),
-        "NONE" | "MISMATCH" => return Err(fields.wrong("answers", format!("no entries with {outcome}"))),
-        _ => return Err(fields.wrong("outcome", "FOUND, NONE, MISMATCH or PARTIAL")),
+        "NONE" | "MISMATCH" => return Err(fields.invalid("answers", format!("no entries with {outcome}"))),
+        _ => return Err(fields.invalid("outcome", "FOUND, NONE, MISMATCH or PARTIAL")),
     }
     status::check_status(fields.get("status"), outcome)?;
     consistency::reject_duplicate_accounts(list, &answers)?;
@@ -118,7 +118,7 @@ pub(super) fn account(value: &Value, at: usize) -> Result<Account, Fault> {
         wealth_value = balance.take();
     }
     if wealth_value.as_ref().is_some_and(|amount| amount.starts_with('-')) {
-        return Err(fields.wrong("wealth_value", "an amount of 0.00 or more"));
+        return Err(fields.invalid("wealth_value", "an amount of 0.00 or more"));
     }
     Ok(Account {
         account_tail4: tail.into_iter().rev().collect(),
@@ -148,13 +148,13 @@ fn outflows(fields: &AnswerFields<'_>, at: usize) -> Result<Vec<Value>, Fault> {
     let mut outflows = Vec::new();
     for (number, value) in fields.list("large_outflows")?.iter().enumerate() {
         let pointer = format!("/answers/{at}/large_outflows/{number}");
-        let Some(members) = value.as_object() else { return Err(wrong(pointer, "date and amount")) };
+        let Some(members) = value.as_object() else { return Err(invalid_answer(pointer, "date and amount")) };
         let plain = match &members.get("amount") {
             Some(Value::Number(number)) => json!({ "amount": number.to_string(), "date": members.get("date") }),
             amount => json!({ "amount": amount, "date": members.get("date") }),
         };
         let outflow = AnswerFields::of(&plain, pointer, &["date", "amount"])?;
-        let amount = outflow.amount("amount")?.ok_or_else(|| outflow.wrong("amount", "an amount like 50000.00"))?;
+        let amount = outflow.amount("amount")?.ok_or_else(|| outflow.invalid("amount", "an amount like 50000.00"))?;
         outflows.push(json!({ "date": outflow.text("date")?, "amount": amount }));
     }
     Ok(outflows)
@@ -183,7 +183,7 @@ fn require_balances(accounts: &[(usize, Account)]) -> Result<(), Fault> {
         account.balance.is_none() && !has_value && account.account_status != CLOSED
     };
     match accounts.iter().find(lacks) {
-        Some((at, _)) => Err(wrong(format!("/answers/{at}/balance"), "the balance, 0.00 if there is none")),
+        Some((at, _)) => Err(invalid_answer(format!("/answers/{at}/balance"), "the balance, 0.00 if there is none")),
         None => Ok(()),
     }
 }

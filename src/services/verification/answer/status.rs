@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::fields::wrong;
+use super::fields::invalid_answer;
 use errors::Fault;
 use model::china::{codes::CodeLists, text::compact_upper};
 
@@ -16,31 +16,31 @@ const FAILURE_TERMS: &str = "ERROR FAIL EXCEPTION TIMEOUT TIMEDOUT REJECTED REFU
 const WAITING: [&str; 9] =
     ["PENDING", "PROCESSING", "INPROGRESS", "处理中", "查询中", "正在处理", "正在查询", "待处理", "未处理"];
 /// Terms that, before a failure term, negate it or make it refer to an account instead of the search.
-const NOT_BEFORE: &str =
+const NEGATIONS_BEFORE: &str =
     "NO WITHOUT 无 未 没有 不存在 未发现 没有发现 未见 未查到 如有 若有 未出现 未发生 无任何 没有任何 账户 账户状态";
 /// Terms that negate a failure term when they follow it, as in `errors: none`.
-const NOT_BEHIND: [&str; 7] = ["NONE", "NULL", "FALSE", "FREE", "SUCCESS", "OK", "无"];
+const NEGATIONS_AFTER: [&str; 7] = ["NONE", "NULL", "FALSE", "FREE", "SUCCESS", "OK", "无"];
 /// Suffixes allowed between a failure term and its negation.
 const BETWEEN: &str = "S ED URE URES CODE COUNT MSG MESSAGE 码 代码 信息 数 笔数";
 /// Maximum number of characters of a status text that are examined.
-const LONGEST: usize = 500;
+const MAX_STATUS_CHARS: usize = 500;
 
 pub(super) fn check_status(status: &Value, outcome: &str) -> Result<(), Fault> {
-    if matches!(outcome, "NONE" | "FOUND") && is_undone(status) {
-        return Err(wrong("/status".to_owned(), "ANSWERED, or the outcome PARTIAL"));
+    if matches!(outcome, "NONE" | "FOUND") && is_failed_search(status) {
+        return Err(invalid_answer("/status".to_owned(), "ANSWERED, or the outcome PARTIAL"));
     }
     Ok(())
 }
 
 /// Returns whether the status reports a failed or unfinished search. Banks use their own structures, so every nested string
 /// is checked.
-fn is_undone(status: &Value) -> bool {
+fn is_failed_search(status: &Value) -> bool {
     let is_no_success =
         |name: &str, value: &Value| name.eq_ignore_ascii_case("success") && (*value == false || *value == "false");
     match status {
         Value::String(value) => {
             let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(value.trim()));
-            known.is_some_and(|state| NOT_SEARCHED_STATES.contains(&state.code.as_str())) || speaks_of_failure(value)
+            known.is_some_and(|state| NOT_SEARCHED_STATES.contains(&state.code.as_str())) || mentions_failure(value)
         }
         Value::Array(list) => list.iter().any(is_undone),
         Value::Object(members) => members.iter().any(|(name, value)| is_no_success(name, value) || is_undone(value)),
@@ -48,8 +48,8 @@ fn is_undone(status: &Value) -> bool {
     }
 }
 
-fn speaks_of_failure(text: &str) -> bool {
-    compact_upper(text, LONGEST).split([',', ';', '。']).any(|clause| {
+fn mentions_failure(text: &str) -> bool {
+    compact_upper(text, MAX_STATUS_CHARS).split([',', ';', '。']).any(|clause| {
         let clause: String = clause.chars().filter(|c| c.is_alphanumeric()).collect();
         let is_meant = |(at, term): (usize, &str)| !is_negated(&clause[..at], &clause[at + term.len()..]);
         WAITING.contains(&clause.as_str()) || FAILURE_TERMS.split(' ').any(|term| clause.match_indices(term).any(is_meant))
@@ -61,12 +61,13 @@ fn speaks_of_failure(text: &str) -> bool {
 fn is_negated(before: &str, after: &str) -> bool {
     let is_zero = |digits: Option<&str>| digits.is_some_and(|digits| digits.parse::<u8>() == Ok(0));
     let apart = |c: char| !c.is_ascii_digit();
-    let is_none = |value: &str| NOT_BEHIND.contains(&value) || is_zero(value.split(apart).next()) && !value.starts_with("0X");
+    let is_none =
+        |value: &str| NEGATIONS_AFTER.contains(&value) || is_zero(value.split(apart).next()) && !value.starts_with("0X");
     let mut values = BETWEEN.split(' ').filter_map(|part| after.strip_prefix(part));
     // A real failure can be followed by a zero that counts something else: 查询失败：0条记录.
-    let is_counted = NOT_BEHIND.contains(&after) || is_zero(Some(after.trim_end_matches('笔')));
+    let is_counted = NEGATIONS_AFTER.contains(&after) || is_zero(Some(after.trim_end_matches('笔')));
     let is_last_of_some = before.ends_with('等') && before.starts_with(['无', '未', '没']) && !before.starts_with("无法");
-    let is_denied_before = NOT_BEFORE.split(' ').any(|term| before.ends_with(term)) || is_zero(before.rsplit(apart).next());
+    let is_denied_before = NEGATIONS_BEFORE.split(' ').any(|term| before.ends_with(term)) || is_zero(before.rsplit(apart).next());
     is_denied_before || is_last_of_some || is_counted || values.any(is_none)
 }
 

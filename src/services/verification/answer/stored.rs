@@ -36,12 +36,12 @@ fn normalize_legacy(mut answer: Answer, kinds: &Value) -> Answer {
 mod tests {
     use super::*;
 
-    fn told(outcome: &str, account: &Value) -> Value {
+    fn raw_answer(outcome: &str, account: &Value) -> Value {
         let subject = json!({ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" });
         json!({ "query_no": "Q-1", "subject": subject, "outcome": outcome, "answers": [account] })
     }
 
-    fn taken(raw: &Value, kinds: &Value) -> Answer {
+    fn accepted(raw: &Value, kinds: &Value) -> Answer {
         let mut answer = parse::read(raw, &["DEPOSIT".to_owned(), "WEALTH".to_owned()]).unwrap();
         parse::drop_unrequested(&mut answer, kinds);
         answer
@@ -58,8 +58,12 @@ mod tests {
             ("FOUND", json!({ "balance": "5.00", "large_outflows": [{ "date": "2017-03-01", "amount": "50000" }] })),
             ("NONE", json!({ "account_no": "0000", "balance": "0.00" })),
         ] {
-            let raw = told(outcome, &account);
-            assert_eq!(normalize_legacy(serde_json::from_value(raw.clone()).unwrap(), &kinds), taken(&raw, &kinds), "{account}");
+            let raw = raw_answer(outcome, &account);
+            assert_eq!(
+                normalize_legacy(serde_json::from_value(raw.clone()).unwrap(), &kinds),
+                accepted(&raw, &kinds),
+                "{account}"
+            );
         }
     }
 
@@ -67,10 +71,10 @@ mod tests {
     fn normalization_keeps_current_and_unparsable_accounts() {
         let product = json!({ "account_no": "6228 567", "account_type": "4", "balance": "5.00", "wealth_value": "7.00" });
         for kinds in [json!(["DEPOSIT"]), json!(["WEALTH"]), json!(["DEPOSIT", "WEALTH"])] {
-            let current = taken(&told("FOUND", &product), &kinds);
+            let current = accepted(&raw_answer("FOUND", &product), &kinds);
             assert_eq!(normalize_legacy(current.clone(), &kinds), current, "{kinds}");
         }
-        let odd: Answer = serde_json::from_value(told("NONE", &json!({ "account_type": "A", "balance": "5.00" }))).unwrap();
+        let odd: Answer = serde_json::from_value(raw_answer("NONE", &json!({ "account_type": "A", "balance": "5.00" }))).unwrap();
         assert_eq!(normalize_legacy(odd.clone(), &json!(["DEPOSIT"])), odd);
     }
 }

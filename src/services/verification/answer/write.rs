@@ -26,7 +26,7 @@ pub(super) struct PendingWrites {
     pub answered: Vec<Value>,
     /// Repeats with a later time: query number, encrypted answer and the encrypted earlier answer with the same content.
     pub repeated: Vec<Value>,
-    pub refused: Vec<RejectedAnswer>,
+    pub rejected: Vec<RejectedAnswer>,
     /// Queries whose stored answer was sent again after a correction was rejected.
     pub upheld: Vec<Value>,
     /// Requests that gained an answer. `corrected` has the requests with a corrected answer.
@@ -37,7 +37,7 @@ pub(super) struct PendingWrites {
 
 impl PendingWrites {
     pub fn is_empty(&self) -> bool {
-        self.answered.is_empty() && self.repeated.is_empty() && self.refused.is_empty() && self.upheld.is_empty()
+        self.answered.is_empty() && self.repeated.is_empty() && self.rejected.is_empty() && self.upheld.is_empty()
     }
 }
 
@@ -69,8 +69,8 @@ pub(super) async fn write(
         tx.execute(sql, &[rows(&work.upheld)]).await?;
     }
     let mut entries = work.rows;
-    if !work.refused.is_empty() {
-        entries.extend(store_rejections(tx, provider, &work.refused, notified_at).await?);
+    if !work.rejected.is_empty() {
+        entries.extend(store_rejections(tx, provider, &work.rejected, notified_at).await?);
     }
     if !entries.is_empty() {
         verifications.append_to_ledger(tx, entries).await?;
@@ -94,7 +94,7 @@ async fn store_answers(tx: &mut Tx, answered: &[Value], now: i64) -> Result<(), 
     if touched == answered.len() as u64 {
         Ok(())
     } else {
-        Err(Error::Taken("the query was answered or cancelled concurrently".to_owned()))
+        Err(Error::Conflict("the query was answered or cancelled concurrently".to_owned()))
     }
 }
 
@@ -153,7 +153,7 @@ async fn reopen(tx: &mut Tx, requests: &[Value], corrected: &[Value]) -> Result<
                WHERE (state || '') IN ('REPORTED', 'CLOSED') AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING state";
     // If the request was closed since it was read, nothing would ever erase this answer.
     if !requests.is_empty() && tx.read(sql, &[rows(requests)]).await?.iter().any(|row| row.str(0) == "CLOSED") {
-        return Err(Error::Taken("the request was closed".to_owned()));
+        return Err(Error::Conflict("the request was closed".to_owned()));
     }
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE COALESCE(version > 0 AND state IN ('OPEN', 'REPORTED'), FALSE) \
                AND request_no IN (SELECT value ->> 0 FROM {rows})";

@@ -10,9 +10,9 @@ use model::{
         codes::CodeLists,
         date::cn_date,
         division::stem,
+        placeholder_name::{Unnamed, nameless},
         resident_id::ResidentId,
         text::{compact_upper, comparison_form},
-        unnamed::{Unnamed, nameless},
     },
     clock,
 };

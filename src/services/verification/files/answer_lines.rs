@@ -8,9 +8,9 @@ use crate::canonical_id_number;
 use errors::Fault;
 
 /// Line number of the first line after the header.
-const FIRST: u64 = 2;
+const FIRST_LINE: u64 = 2;
 /// Width of an error message, in bytes.
-const TEXT: usize = 60;
+const ERROR_TEXT_BYTES: usize = 60;
 
 /// An answer assembled from a bank file, with its line numbers.
 pub struct FileAnswer {
@@ -24,7 +24,7 @@ pub struct FileAnswer {
 pub fn answers(lines: &[Vec<String>]) -> Vec<FileAnswer> {
     let mut answers: Vec<FileAnswer> = Vec::new();
     let mut indexes = BTreeMap::new();
-    for (row, fields) in (FIRST..).zip(lines) {
+    for (row, fields) in (FIRST_LINE..).zip(lines) {
         let head = json!({ "query_no": fields[1], "outcome": fields[5], "answers": [],
             "subject": { "name": fields[2], "id_type": fields[3], "id_number": fields[4] } });
         let index = *indexes.entry(&fields[1]).or_insert_with(|| {
@@ -61,7 +61,7 @@ pub fn incomplete_answers(lines: &[Vec<String>], queried: &BTreeMap<String, Opti
     };
     let mut lost: BTreeMap<String, u64> = BTreeMap::new();
     let mut person = "";
-    for (row, fields) in (FIRST..).zip(lines) {
+    for (row, fields) in (FIRST_LINE..).zip(lines) {
         if !fields[4].is_empty() {
             person = fields[4].as_str();
         }
@@ -122,5 +122,5 @@ pub fn error_for_extension(extension: &str, fault: &Fault) -> String {
 /// Drops non-ASCII characters and truncates to the field width. The width is in bytes, and a message may list codes in
 /// Chinese.
 fn fit_error_text(text: &str) -> String {
-    text.chars().filter(char::is_ascii).take(TEXT).collect()
+    text.chars().filter(char::is_ascii).take(ERROR_TEXT_BYTES).collect()
 }

@@ -70,7 +70,9 @@ pub fn unpack<'a>(
         "SHA256" => hex::encode(Sha256::digest(body)),
         "SM3" => hex::encode(Sm3::digest(body)),
         _ => {
-            return Err(Fault::new(FILE_FORM, "the header names an unknown digest algorithm").at_row(1).expected("SHA256 or SM3"));
+            return Err(Fault::new(FILE_FORM, "the header names an unknown digest algorithm")
+                .at_row(1)
+                .expected("SHA256 or SM3"));
         }
     };
     if !digest.eq_ignore_ascii_case(&header[7]) {

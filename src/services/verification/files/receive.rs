@@ -17,10 +17,15 @@ use ledger::Kind;
 use model::clock;
 
 /// Maximum number of uploads of a request file that the bank reports as damaged.
-const MOST_TRIES: i64 = 5;
+const MAX_UPLOADS: i64 = 5;
 
 /// Processes every file in `in`. An unusable file stays there, gets one `.ERR` reply, and does not block other files.
-pub async fn take(verifications: &VerificationStore, bank: &str, folder: &dyn DropBox, now: i64) -> Result<LaneCounts, Error> {
+pub async fn process_inbox(
+    verifications: &VerificationStore,
+    bank: &str,
+    folder: &dyn DropBox,
+    now: i64,
+) -> Result<LaneCounts, Error> {
     let mut counts = LaneCounts::default();
     let names = match folder.list().await {
         Ok(names) => names,
@@ -39,8 +44,8 @@ pub async fn take(verifications: &VerificationStore, bank: &str, folder: &dyn Dr
                 continue;
             }
         };
-        let inbound = InboundFile { books: verifications, bank, folder, name: &name, file: &file, bytes: &bytes, now };
-        let (answered, refused) = match inbound.seen().previous_result().await? {
+        let inbound = InboundFile { verifications, bank, folder, name: &name, file: &file, bytes: &bytes, now };
+        let (answered, refused) = match inbound.received().previous_result().await? {
             // Already processed: either its deletion failed or the bank sent it twice.
             Some(fault) if fault.is_empty() => inbound.handle_duplicate(&extension).await?,
             // Do not reprocess it on every pass. Its rejections would flood the log, and its answers would be rejected once
@@ -65,7 +70,7 @@ pub async fn take(verifications: &VerificationStore, bank: &str, folder: &dyn Dr
 
 /// A file from the bank's folder, with the context for processing it.
 struct InboundFile<'a> {
-    books: &'a VerificationStore,
+    verifications: &'a VerificationStore,
     bank: &'a str,
     folder: &'a dyn DropBox,
     name: &'a BatchFileName,
@@ -79,8 +84,14 @@ impl InboundFile<'_> {
         hex::encode(Sha256::digest(self.bytes))
     }
 
-    fn seen(&self) -> ReceivedFile<'_> {
-        ReceivedFile { books: self.books, bank: self.bank, name: self.name, file: self.file, digest: self.digest() }
+    fn received(&self) -> ReceivedFile<'_> {
+        ReceivedFile {
+            verifications: self.verifications,
+            bank: self.bank,
+            name: self.name,
+            file: self.file,
+            digest: self.digest(),
+        }
     }
 
     /// Handles a file that was processed before. Returns the numbers of accepted and rejected answers.
@@ -90,10 +101,10 @@ impl InboundFile<'_> {
     /// a restore.
     async fn handle_duplicate(&self, extension: &str) -> Result<(usize, usize), Error> {
         let rows = if extension == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
-        let answered = self.seen().take_again(&rows).await?;
+        let answered = self.received().apply_again(&rows).await?;
         // Until the answers are in the database, the file is their only copy.
         if !answered.waiting.is_empty() || !self.remove_file(extension).await? {
-            return Ok((answered.taken, 0));
+            return Ok((answered.accepted, 0));
         }
         // An error about the resent file has identical bytes, and this may be that error. Resend to be safe.
         if extension == "ERR" && self.is_about_damage().unwrap_or(false) {
@@ -107,8 +118,8 @@ impl InboundFile<'_> {
         if !self.remove_file(extension).await? {
             return Ok((0, 0));
         }
-        self.seen().mark_processed(&[]).await?;
-        let answered = self.seen().take_again(&self.rows().unwrap_or_default()).await?;
+        self.received().mark_processed(&[]).await?;
+        let answered = self.received().apply_again(&self.rows().unwrap_or_default()).await?;
         Ok(self.report_superseded(answered).await)
     }
 
@@ -119,7 +130,7 @@ impl InboundFile<'_> {
         if !answered.refused.is_empty() {
             self.upload_errors(&answered.refused).await;
         }
-        (answered.taken, answered.refused.len())
+        (answered.accepted, answered.refused.len())
     }
 
     async fn process_file(&self, extension: &str, was_rejected: bool) -> Result<(usize, usize), Error> {
@@ -129,16 +140,16 @@ impl InboundFile<'_> {
             "ERR" => self.handle_err().await?,
             "RSP" => match self.rows() {
                 Ok(rows) => {
-                    let received = self.seen();
-                    let answered = if was_rejected { received.take_again(&rows).await? } else { received.take(&rows).await? };
+                    let received = self.received();
+                    let answered = if was_rejected { received.apply_again(&rows).await? } else { received.apply(&rows).await? };
                     self.set_request_file_state("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
-                    counts = (answered.taken, answered.refused.len());
+                    counts = (answered.accepted, answered.refused.len());
                     if !answered.refused.is_empty() && !self.upload_errors(&answered.refused).await {
                         // The next pass reads the file again and treats the accepted answers as duplicates.
                         return Ok(counts);
                     }
                     if !answered.waiting.is_empty() {
-                        if self.seen().mark_processed(&answered.waiting).await? {
+                        if self.received().mark_processed(&answered.waiting).await? {
                             tracing::warn!(code = %UNDECRYPTABLE, "answers stay in their file because their requests cannot be decrypted");
                         }
                         return Ok(counts);
@@ -151,7 +162,7 @@ impl InboundFile<'_> {
         };
         match result {
             Ok(()) => {
-                self.seen().mark_processed(&[]).await?;
+                self.received().mark_processed(&[]).await?;
                 self.remove_file(extension).await?;
             }
             // The file may still be uploading.
@@ -187,7 +198,7 @@ impl InboundFile<'_> {
         self.set_request_file_state("ACKED", &["MADE", "PUT"]).await?;
         let sql =
             "UPDATE verification_query SET state = 'ACKED' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'SENT', FALSE)";
-        self.books.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
+        self.verifications.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
         Ok(Ok(()))
     }
 
@@ -203,11 +214,11 @@ impl InboundFile<'_> {
         let sql = "UPDATE verification_file SET state = 'MADE', next_at = $2, \
                    refusals = refusals + CASE state WHEN 'MADE' THEN 0 ELSE 1 END \
                    WHERE name = $1 AND (state = 'MADE' OR (state IN ('PUT', 'ACKED') AND refusals + 1 < $3))";
-        let args: [Arg; 3] = [self.name.stem().into(), self.now.into(), MOST_TRIES.into()];
-        if is_damaged && self.books.store.write(sql, &args).await? == 1 {
+        let args: [Arg; 3] = [self.name.stem().into(), self.now.into(), MAX_UPLOADS.into()];
+        if is_damaged && self.verifications.store.write(sql, &args).await? == 1 {
             // Resend the queries with the same numbers, even if they were acknowledged.
             let sql = "UPDATE verification_query SET state = 'SENT' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'ACKED', FALSE)";
-            self.books.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
+            self.verifications.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
             return Ok(Ok(()));
         }
         self.set_request_file_state("REFUSED", &["MADE", "PUT", "ACKED"]).await?;
@@ -217,7 +228,7 @@ impl InboundFile<'_> {
                    fault = CASE WHEN attempts > 1 THEN fault ELSE $3 END WHERE provider = $1 AND file = $2 AND state IN ('SENT', 'ACKED') \
                    AND EXISTS (SELECT 1 FROM verification_file f WHERE f.name = $2 AND f.state = 'REFUSED')";
         let args: [Arg; 3] = [self.bank.into(), self.name.stem().into(), FILE_REFUSED.to_string().into()];
-        if self.books.store.write(sql, &args).await? > 0 {
+        if self.verifications.store.write(sql, &args).await? > 0 {
             tracing::error!(code = %FILE_REFUSED, file = self.name.stem().as_str(), "a bank rejected a request file");
         }
         Ok(Ok(()))
@@ -227,7 +238,7 @@ impl InboundFile<'_> {
     async fn set_request_file_state(&self, state: &str, from: &[&str]) -> Result<(), Error> {
         let from = from.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>().join(", ");
         let sql = format!("UPDATE verification_file SET state = $2 WHERE name = $1 AND state IN ({from})");
-        self.books.store.write(&sql, &[self.name.stem().into(), state.into()]).await?;
+        self.verifications.store.write(&sql, &[self.name.stem().into(), state.into()]).await?;
         Ok(())
     }
 
@@ -237,14 +248,14 @@ impl InboundFile<'_> {
             // The next `.ACK` or `.ERR` for this request file has identical bytes but refers to the next upload. Forget this
             // file before deleting it, because nothing would retry that afterwards.
             let sql = "DELETE FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
-            self.books.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
+            self.verifications.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
         }
         if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
             tracing::warn!(code = %fault.code, "cannot delete a bank's file, retrying later");
             if extension == "RSP" {
-                self.seen().mark_removal_failed().await?;
+                self.received().mark_removal_failed().await?;
             } else {
-                self.seen().mark_processed(&[]).await?;
+                self.received().mark_processed(&[]).await?;
             }
             return Ok(false);
         }
@@ -273,7 +284,7 @@ impl InboundFile<'_> {
         if !self.upload_errors(&[(code.clone(), answer_lines::error_for_extension(extension, fault))]).await {
             return Ok(());
         }
-        let mut tx = self.books.store.begin().await?;
+        let mut tx = self.verifications.store.begin().await?;
         // Update an existing row: during a change of the bank's key, answers may have been waiting in the file, or a
         // signature error may have hidden another error.
         let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) \
@@ -283,7 +294,7 @@ impl InboundFile<'_> {
             [self.bank.into(), self.file.into(), self.digest().into(), code.as_str().into(), clock::millis().into()];
         if tx.execute(sql, &args).await? == 1 {
             let body = serde_json::json!({ "provider": self.bank, "code": fault.code });
-            self.books.append_to_ledger(&mut tx, vec![entry(Kind::Refused, self.file, body)]).await?;
+            self.verifications.append_to_ledger(&mut tx, vec![entry(Kind::Refused, self.file, body)]).await?;
             tx.commit().await?;
         }
         tracing::error!(code = %fault.code, reason = %fault, "a bank's file is invalid");

@@ -29,7 +29,7 @@ const ALL: &str = "*";
 
 /// A file from a bank, identified by its name and content digest.
 pub struct ReceivedFile<'a> {
-    pub books: &'a VerificationStore,
+    pub verifications: &'a VerificationStore,
     pub bank: &'a str,
     pub name: &'a BatchFileName,
     /// The name as the bank wrote it.
@@ -40,7 +40,7 @@ pub struct ReceivedFile<'a> {
 /// The result of applying the answers in a file.
 #[derive(Debug, Default)]
 pub struct FileOutcome {
-    pub taken: usize,
+    pub accepted: usize,
     /// Error code and message of each rejected answer.
     pub refused: Vec<(String, String)>,
     /// Numbers of the queries whose answers cannot be applied yet.
@@ -56,7 +56,7 @@ impl ReceivedFile<'_> {
     /// new or still has waiting answers.
     pub async fn previous_result(&self) -> Result<Option<String>, Error> {
         let sql = "SELECT fault FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3 AND waiting = ''";
-        Ok(self.books.store.read(sql, &self.args()).await?.first().map(|row| row.text(0)))
+        Ok(self.verifications.store.read(sql, &self.args()).await?.first().map(|row| row.text(0)))
     }
 
     /// Marks the file as processed, except for the answers to the `waiting` queries. Returns whether the stored state
@@ -69,7 +69,7 @@ impl ReceivedFile<'_> {
         let fault = if waiting.is_empty() { String::new() } else { UNDECRYPTABLE.to_string() };
         let mut args = self.args();
         args.extend([Arg::from(fault), Arg::from(waiting.join(" ")), Arg::from(clock::millis())]);
-        Ok(self.books.store.write(sql, &args).await? == 1)
+        Ok(self.verifications.store.write(sql, &args).await? == 1)
     }
 
     /// Records that the processed file could not be deleted.
@@ -77,24 +77,24 @@ impl ReceivedFile<'_> {
         let sql = "UPDATE verification_file_seen SET fault = $4 WHERE provider = $1 AND name = $2 AND digest = $3 AND fault = ''";
         let mut args = self.args();
         args.push(Arg::from(FOLDER_UNAVAILABLE.to_string()));
-        self.books.store.write(sql, &args).await?;
+        self.verifications.store.write(sql, &args).await?;
         Ok(())
     }
 
     /// Applies the answers in these lines. If some were recorded as waiting, applies only those.
-    pub async fn take(&self, rows: &[Vec<String>]) -> Result<FileOutcome, Error> {
-        self.take_as(rows, self.may_be_old().await?).await
+    pub async fn apply(&self, rows: &[Vec<String>]) -> Result<FileOutcome, Error> {
+        self.apply_with(rows, self.may_be_old().await?).await
     }
 
     /// Applies the answers of a file that was seen before. They never correct an answer, because later answers may have been
     /// accepted since.
-    pub async fn take_again(&self, rows: &[Vec<String>]) -> Result<FileOutcome, Error> {
-        self.take_as(rows, true).await
+    pub async fn apply_again(&self, rows: &[Vec<String>]) -> Result<FileOutcome, Error> {
+        self.apply_with(rows, true).await
     }
 
-    async fn take_as(&self, rows: &[Vec<String>], may_be_old: bool) -> Result<FileOutcome, Error> {
+    async fn apply_with(&self, rows: &[Vec<String>], may_be_old: bool) -> Result<FileOutcome, Error> {
         let sql = "SELECT waiting, at FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
-        let stored = self.books.store.read(sql, &self.args()).await?;
+        let stored = self.verifications.store.read(sql, &self.args()).await?;
         if stored.is_empty() {
             self.mark_started().await?;
         }
@@ -118,8 +118,8 @@ impl ReceivedFile<'_> {
             let each = self.accept_each(&values, may_be_old).await?;
             for (answer, outcome) in chunk.iter().zip(each) {
                 match outcome {
-                    Some(AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. }) => answered.taken += 1,
-                    Some(AnswerOutcome::Known) => {}
+                    Some(AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. }) => answered.accepted += 1,
+                    Some(AnswerOutcome::Duplicate) => {}
                     Some(AnswerOutcome::Refused(fault)) => answered.refused.push((fault.code.to_string(), answer.error(&fault))),
                     None => {
                         answered.waiting.push(answer.number().to_owned());
@@ -141,14 +141,14 @@ impl ReceivedFile<'_> {
                    ON CONFLICT DO NOTHING";
         let mut args = self.args();
         args.extend([Arg::from(ALL), Arg::from(clock::millis())]);
-        self.books.store.write(sql, &args).await.map(drop)
+        self.verifications.store.write(sql, &args).await.map(drop)
     }
 
     /// Returns the numbers of the queries in `all` that were answered at or after `since`.
     async fn answered_since(&self, all: &[FileAnswer], since: i64) -> Result<BTreeSet<String>, Error> {
         let sql = "SELECT query_no FROM verification_query WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND answered_at + 0 >= $2";
         let numbers = all.iter().map(FileAnswer::number).filter(|number| !number.contains('\0'));
-        Ok(self.books.store.read(sql, &[Arg::rows(numbers), since.into()]).await?.iter().map(|row| row.text(0)).collect())
+        Ok(self.verifications.store.read(sql, &[Arg::rows(numbers), since.into()]).await?.iter().map(|row| row.text(0)).collect())
     }
 
     /// Rejects, and removes from `all`, the answers that may be missing an account. Otherwise the remaining accounts would
@@ -165,7 +165,7 @@ impl ReceivedFile<'_> {
             }
         }
         if !stray.is_empty() {
-            answer::record_misdirected(self.books, self.bank, &stray).await?;
+            answer::record_misdirected(self.verifications, self.bank, &stray).await?;
         }
         all.retain(|answer| !incomplete.contains_key(answer.number()));
         Ok(refused)
@@ -181,8 +181,8 @@ impl ReceivedFile<'_> {
         let mut id_numbers = BTreeMap::new();
         for chunk in numbers.chunks(CHUNK) {
             let args = [Arg::rows(chunk.iter().copied()), self.bank.into()];
-            for row in self.books.store.read(sql, &args).await? {
-                let members: Vec<Subject> = self.books.open(row.str(2)).unwrap_or_default();
+            for row in self.verifications.store.read(sql, &args).await? {
+                let members: Vec<Subject> = self.verifications.open(row.str(2)).unwrap_or_default();
                 let member = usize::try_from(row.int(1)).ok().and_then(|index| members.get(index));
                 id_numbers.insert(row.text(0), member.map(|member| member.id_number.clone()));
             }
@@ -199,14 +199,14 @@ impl ReceivedFile<'_> {
     /// Returns whether no other content has been received under this file name.
     async fn is_alone(&self) -> Result<bool, Error> {
         let sql = "SELECT digest FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest <> $3 LIMIT 1";
-        Ok(self.books.store.read(sql, &self.args()).await?.is_empty())
+        Ok(self.verifications.store.read(sql, &self.args()).await?.is_empty())
     }
 
     async fn all(&self, values: &[Value], may_be_old: bool) -> Result<Vec<AnswerOutcome>, Error> {
         if may_be_old {
-            answer::accept_old_answers(self.books, self.bank, values).await
+            answer::accept_old_answers(self.verifications, self.bank, values).await
         } else {
-            answer::accept_answers(self.books, self.bank, values).await
+            answer::accept_answers(self.verifications, self.bank, values).await
         }
     }
 
@@ -214,13 +214,13 @@ impl ReceivedFile<'_> {
     /// decrypted.
     async fn accept_each(&self, values: &[Value], may_be_old: bool) -> Result<Vec<Option<AnswerOutcome>>, Error> {
         match self.all(values, may_be_old).await {
-            Err(Error::Unfit(_)) => {}
+            Err(Error::Incompatible(_)) => {}
             all => return Ok(all?.into_iter().map(Some).collect()),
         }
         let mut each = Vec::with_capacity(values.len());
         for value in values.chunks(1) {
             match self.all(value, may_be_old).await {
-                Err(Error::Unfit(_)) => each.push(None),
+                Err(Error::Incompatible(_)) => each.push(None),
                 one => each.push(one?.pop()),
             }
         }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{BatchFileName, DropBox, FILE_FORM, line, pack, query_fields};
 use crate::{
     BAD_ANSWER, NO_AGREEMENT, WRONG_SUBJECT,
-    due::{self, Query, UNTIMED},
+    due::{self, Query, UNSCHEDULED},
     request,
     storage::VerificationStore,
     worker,
@@ -70,12 +70,12 @@ pub async fn send(
 async fn migrate_from_calls(verifications: &VerificationStore, bank: &str) -> Result<(), Error> {
     let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > $3 \
                ORDER BY next_at LIMIT $2";
-    let rows = verifications.store.read(sql, &[bank.into(), MAX_QUERIES_PER_FILE.into(), UNTIMED.into()]).await?;
+    let rows = verifications.store.read(sql, &[bank.into(), MAX_QUERIES_PER_FILE.into(), UNSCHEDULED.into()]).await?;
     let numbers: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
     if !numbers.is_empty() {
         let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = $2 \
                    WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'SENT'";
-        verifications.store.write(sql, &[Arg::rows(&numbers), UNTIMED.into()]).await?;
+        verifications.store.write(sql, &[Arg::rows(&numbers), UNSCHEDULED.into()]).await?;
     }
     Ok(())
 }
@@ -184,7 +184,7 @@ async fn remind(verifications: &VerificationStore, bank: &str, now: i64) -> Resu
     let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $4, \
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END WHERE provider = $2 AND state IN ('SENT', 'ACKED') \
                AND attempts = 1 AND due_at > $3 AND file IN (SELECT value ->> 0 FROM {rows})";
-    let open = tx.execute(sql, &[names.as_str().into(), bank.into(), now.into(), UNTIMED.into()]).await?;
+    let open = tx.execute(sql, &[names.as_str().into(), bank.into(), now.into(), UNSCHEDULED.into()]).await?;
     let sql = "UPDATE verification_file SET remind_at = 0 WHERE name IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[names.into()]).await?;
     tx.commit().await?;
@@ -202,7 +202,7 @@ async fn records_still_allowed(verifications: &VerificationStore, file: &str, qu
         let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $3, attempts = attempts - 1, \
                    sent_at = CASE attempts WHEN 1 THEN 0 ELSE sent_at END \
                    WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = $2";
-        verifications.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into(), UNTIMED.into()]).await?;
+        verifications.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into(), UNSCHEDULED.into()]).await?;
     }
     Ok(queries.into_iter().filter_map(|query| query.event).map(|event| event.data.record).collect())
 }

@@ -32,7 +32,7 @@ struct HouseholdAssets {
     outflows: usize,
     by_bank: BTreeMap<String, [Decimal; 2]>,
     /// Items other than accounts, by kind: their count and their total known value.
-    things: BTreeMap<String, (usize, Option<Decimal>)>,
+    items: BTreeMap<String, (usize, Option<Decimal>)>,
 }
 
 /// Kinds that count towards the total in addition to bank assets. Provident funds, houses and incomes are reported but not
@@ -85,7 +85,7 @@ impl HouseholdAssets {
     }
 
     fn add_item(&mut self, kind: &str, value: Option<Decimal>) {
-        let (count, worth) = self.things.entry(kind.to_owned()).or_default();
+        let (count, worth) = self.items.entry(kind.to_owned()).or_default();
         *count += 1;
         if let Some(value) = value {
             *worth = Some(worth.unwrap_or_default() + value);
@@ -93,7 +93,7 @@ impl HouseholdAssets {
     }
 
     fn total(&self) -> Decimal {
-        let other_assets = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
+        let other_assets = FINANCIAL.iter().filter_map(|kind| self.items.get(*kind)?.1);
         self.by_kind.values().copied().chain(other_assets).sum()
     }
 
@@ -114,7 +114,7 @@ impl HouseholdAssets {
         let money = |amount: &Decimal| format!("{amount:.2}");
         let accounts =
             self.by_kind.iter().map(|(kind, sum)| json!({ "kind": kind, "found": money(sum), "declared": declared[*kind] }));
-        let items = self.things.iter().map(|(kind, (count, worth))| {
+        let items = self.items.iter().map(|(kind, (count, worth))| {
             json!({ "kind": kind, "found": worth.as_ref().map(money), "count": count, "declared": declared[kind.as_str()] })
         });
         accounts.chain(items).collect()
@@ -240,7 +240,7 @@ fn discrepancies(found: &HouseholdAssets, declaration: &Value) -> Vec<Value> {
             _ => {}
         }
     }
-    for (kind, (_, worth)) in found.things.iter().filter(|(kind, _)| *kind != DEATH) {
+    for (kind, (_, worth)) in found.items.iter().filter(|(kind, _)| *kind != DEATH) {
         let declared_amount = declared.get(kind).and_then(amount).unwrap_or_default();
         if worth.is_some_and(|worth| worth.is_zero()) && MONEY.contains(&kind.as_str()) {
             // An empty brokerage or fund account, or a wage of 0.00, need not be declared, just like an empty bank account.
@@ -264,7 +264,7 @@ mod tests {
         let items = [("SECURITY", Some(Decimal::ZERO)), ("FUND", Some(Decimal::ZERO)), ("VEHICLE", None)]
             .map(|(kind, worth)| (kind.to_owned(), (1, worth)));
         let found =
-            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: items.into(), ..HouseholdAssets::default() };
+            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), items: items.into(), ..HouseholdAssets::default() };
         assert_eq!(discrepancies(&found, &declaration), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
     }
 
@@ -272,7 +272,7 @@ mod tests {
     fn one_fen_more_than_declared_is_understated() {
         let items = [("HOUSE".to_owned(), (1, Some(Decimal::from(500))))];
         let found =
-            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: items.into(), ..HouseholdAssets::default() };
+            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), items: items.into(), ..HouseholdAssets::default() };
         let check = |declared: &str| discrepancies(&found, &json!({ "declared": { "DEPOSIT": declared, "HOUSE": declared } }));
         assert!(check("500.00").is_empty());
         assert_eq!(check("499.99"), ["DEPOSIT", "HOUSE"].map(|asset| json!({ "kind": "UNDERSTATED", "asset": asset })));

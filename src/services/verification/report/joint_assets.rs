@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     /// Deduplicates answers that have these lists under `field`, each about a different member.
-    fn kept(field: &str, lists: &[(&str, Value)]) -> Vec<MemberAnswer> {
+    fn deduplicated(field: &str, lists: &[(&str, Value)]) -> Vec<MemberAnswer> {
         let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
         let mut all = Vec::new();
         for (member, (provider, list)) in (0_i64..).zip(lists) {
@@ -171,8 +171,8 @@ mod tests {
     }
 
     /// Returns the amounts that remain after deduplication.
-    fn left(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
-        let all = kept(field, lists);
+    fn remaining_amounts(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
+        let all = deduplicated(field, lists);
         let balances = all.iter().flat_map(|entry| &entry.answer.answers).filter_map(|account| account.balance.clone());
         balances.chain(all.iter().flat_map(|entry| &entry.answer.items).filter_map(|item| item.value.clone())).collect()
     }
@@ -197,7 +197,7 @@ mod tests {
             (json!([joint("****", "5")]), "ICBC", json!([joint("****", "6")]), vec!["5", "6"]),
             (json!([joint("0000", "5")]), "ICBC", json!([joint("0000", "5")]), vec!["5"]),
         ] {
-            assert_eq!(left("answers", &[("ICBC", one), (bank, other)]), expected);
+            assert_eq!(remaining_amounts("answers", &[("ICBC", one), (bank, other)]), expected);
         }
     }
 
@@ -208,7 +208,7 @@ mod tests {
             ("ICBC", json!([{ "account_tail4": "0001", "number_mark": mark, "balance": balance, "joint": true }]))
         };
         for (other, expected) in [(Some(8), vec!["6", "5"]), (Some(7), vec!["6"]), (None, vec!["6"])] {
-            assert_eq!(left("answers", &[joint(Some(7), "6"), joint(other, "5")]), expected);
+            assert_eq!(remaining_amounts("answers", &[joint(Some(7), "6"), joint(other, "5")]), expected);
         }
     }
 
@@ -219,7 +219,7 @@ mod tests {
             let item = json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "0001", "number_mark": mark, "value": "9", "since": null });
             ("housing", json!([item]))
         };
-        assert_eq!([8, 7].map(|other| left("items", &[flat(7), flat(other)]).len()), [2, 1]);
+        assert_eq!([8, 7].map(|other| remaining_amounts("items", &[flat(7), flat(other)]).len()), [2, 1]);
     }
 
     /// The outflow must survive when its entry is dropped as a duplicate.
@@ -230,7 +230,7 @@ mod tests {
             ("ICBC", json!([{ "account_tail4": "4567", "balance": "5", "joint": true, "large_outflows": outflows }]))
         };
         for owners in [[true, false, false], [false, false, true], [true, true, false], [true; 3]] {
-            let all = kept("answers", &owners.map(owner));
+            let all = deduplicated("answers", &owners.map(owner));
             assert_eq!(
                 all.iter().flat_map(|said| &said.answer.answers).flat_map(|one| &one.large_outflows).count(),
                 1,
@@ -245,13 +245,13 @@ mod tests {
         let house =
             |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
         let lists = [("housing", json!([house("9")])), ("housing", json!([house("9"), house("7")]))];
-        assert_eq!(left("items", &lists), ["9", "7"]);
+        assert_eq!(remaining_amounts("items", &lists), ["9", "7"]);
         let unnumbered = json!([{ "kind": "HOUSE", "name": "住宅", "number_tail4": "不详", "value": "9", "since": null }]);
-        assert_eq!(left("items", &[("housing", unnumbered.clone()), ("housing", unnumbered)]), ["9", "9"]);
+        assert_eq!(remaining_amounts("items", &[("housing", unnumbered.clone()), ("housing", unnumbered)]), ["9", "9"]);
         // The same applies to a car. Equal shares in a business both count.
         for (kind, expected) in [("VEHICLE", vec!["9"]), ("BUSINESS", vec!["9", "9"])] {
             let item = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
-            assert_eq!(left("items", &[("office", item.clone()), ("office", item)]), expected);
+            assert_eq!(remaining_amounts("items", &[("office", item.clone()), ("office", item)]), expected);
         }
     }
 
@@ -260,7 +260,7 @@ mod tests {
     fn a_car_with_letters_in_its_plate_counts_once() {
         for (tail, count) in [("2AB3", 1), ("23AB", 1), ("000A", 1), ("XX12", 2), ("**12", 2), ("0000", 2), ("NULL", 2)] {
             let car = json!([{ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": tail, "value": "9", "since": null }]);
-            assert_eq!(left("items", &[("office", car.clone()), ("office", car)]).len(), count, "{tail}");
+            assert_eq!(remaining_amounts("items", &[("office", car.clone()), ("office", car)]).len(), count, "{tail}");
         }
     }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{
     answer::stored,
-    storage::{TRIES, VerificationStore, entry},
+    storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
 use compose::compose;
 use db::{Arg, Error, Row, Tx};
@@ -37,7 +37,7 @@ pub async fn issue_due(verifications: &VerificationStore) -> Result<usize, Error
                     break;
                 }
                 // A failing report must not block the others.
-                Err(error) if attempt == TRIES => {
+                Err(error) if attempt == MAX_ATTEMPTS => {
                     failed = Some(error);
                     break;
                 }

@@ -12,40 +12,44 @@ use super::{
         request::{Request, RequestOutcome, begin, public_id},
         worker::pass,
     },
-    Desk, Street, WIFE, ask, desk, paper,
+    FakeProviders, Fixture, WIFE, fixture, sample_authorisation, sample_request,
 };
 
 fn unnumbered() -> Request {
-    ask(json!({ "request_no": null, "providers": ["CMB"] }))
+    sample_request(json!({ "request_no": null, "providers": ["CMB"] }))
 }
 
 /// Creates a fixture with this hash key and submits [`unnumbered`]. Also returns the request number.
-async fn opened(key: u8) -> (Desk, String) {
-    let mut fixture = desk().await;
-    fixture.books.keys.hmac = [key; 32];
-    authorisation::submit_synthetic(&fixture.books, &paper(json!({}))).await.unwrap().unwrap();
-    let outcome = Box::pin(begin(&fixture.books, &unnumbered(), "operator")).await.unwrap();
+async fn opened(key: u8) -> (Fixture, String) {
+    let mut fixture = fixture().await;
+    fixture.verifications.keys.hmac = [key; 32];
+    authorisation::submit_synthetic(&fixture.verifications, &sample_authorisation(json!({}))).await.unwrap().unwrap();
+    let outcome = Box::pin(begin(&fixture.verifications, &unnumbered(), "operator")).await.unwrap();
     let RequestOutcome::Open { request_no, .. } = outcome else { panic!("not open") };
     (fixture, request_no)
 }
 
 /// Runs a pass and returns the one query that it sends.
-async fn sent(fixture: &Desk) -> Event {
-    let fakes = Street::new(&[]);
-    Box::pin(pass(&fixture.books, &fixture.agreements, &fakes.providers(), clock::millis())).await.unwrap();
-    assert_eq!(fakes.packets(), 1);
-    fakes.banks["CMB"].asked.lock().unwrap()[0].clone()
+async fn sent(fixture: &Fixture) -> Event {
+    let fakes = FakeProviders::new(&[]);
+    Box::pin(pass(&fixture.verifications, &fixture.agreements, &fakes.providers(), clock::millis())).await.unwrap();
+    assert_eq!(fakes.queries_sent(), 1);
+    fakes.banks["CMB"].queries.lock().unwrap()[0].clone()
 }
 
-async fn appealed(fixture: &Desk, request_no: &str) -> Event {
-    let id =
-        appeal::file_appeal(&fixture.books, request_no, "CMB", appeal::AppealInput { by: "li 13804310000", reason: "closed" })
-            .await
-            .unwrap();
-    assert_eq!(appeal::decide(&fixture.books, &id, "wang 13804310000", true).await.unwrap(), 1);
-    let leaked = fixture.books.store.read("SELECT seq FROM ledger WHERE body LIKE '%13804310000%'", &[]).await.unwrap();
+async fn appealed(fixture: &Fixture, request_no: &str) -> Event {
+    let id = appeal::file_appeal(
+        &fixture.verifications,
+        request_no,
+        "CMB",
+        appeal::AppealInput { by: "li 13804310000", reason: "closed" },
+    )
+    .await
+    .unwrap();
+    assert_eq!(appeal::decide(&fixture.verifications, &id, "wang 13804310000", true).await.unwrap(), 1);
+    let leaked = fixture.verifications.store.read("SELECT seq FROM ledger WHERE body LIKE '%13804310000%'", &[]).await.unwrap();
     assert!(leaked.is_empty(), "the ledger is permanent, so phone numbers must be redacted");
-    assert!(appeal::decide(&fixture.books, &id, "wang", true).await.is_err());
+    assert!(appeal::decide(&fixture.verifications, &id, "wang", true).await.is_err());
     sent(fixture).await
 }
 
@@ -62,16 +66,16 @@ async fn numbers_cannot_be_derived_without_the_key() {
     let mut hubs = Vec::new();
     for key in [1, 2] {
         let (fixture, request_no) = opened(key).await;
-        let repeated = begin(&fixture.books, &unnumbered(), "operator").await.unwrap();
-        assert_eq!(repeated, RequestOutcome::Known { request_no: request_no.clone() });
+        let repeated = begin(&fixture.verifications, &unnumbered(), "operator").await.unwrap();
+        assert_eq!(repeated, RequestOutcome::Duplicate { request_no: request_no.clone() });
         for query in [sent(&fixture).await, appealed(&fixture, &request_no).await] {
             assert_eq!((request_no.len(), query.subject.len()), (27, 26));
             assert_ne!(query.id, plain_id(&query));
         }
-        begin(&fixture.books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
+        begin(&fixture.verifications, &sample_request(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
         let sql = "SELECT q.query_no, v.kinds FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
                    WHERE v.request_no = 'HD1'";
-        let rows = fixture.books.store.read(sql, &[]).await.unwrap();
+        let rows = fixture.verifications.store.read(sql, &[]).await.unwrap();
         hubs.push([request_no, rows[0].text(0), rows[0].text(1)]);
     }
     assert!(hubs[0].iter().zip(&hubs[1]).all(|(one, other)| one != other), "{hubs:?}");
@@ -88,11 +92,11 @@ async fn a_request_with_legacy_numbers_keeps_them_and_is_sent_once() {
         ("UPDATE verification SET request_no = $1, kinds = $2", kinds.as_str()),
         ("UPDATE verification_query SET request_no = $1, query_no = $2", query_no.as_str()),
     ] {
-        fixture.books.store.write(sql, &[request_no.as_str().into(), other.into()]).await.unwrap();
+        fixture.verifications.store.write(sql, &[request_no.as_str().into(), other.into()]).await.unwrap();
     }
     assert_eq!(
-        begin(&fixture.books, &request, "operator").await.unwrap(),
-        RequestOutcome::Known { request_no: request_no.clone() }
+        begin(&fixture.verifications, &request, "operator").await.unwrap(),
+        RequestOutcome::Duplicate { request_no: request_no.clone() }
     );
     let first = sent(&fixture).await;
     assert_eq!((&first.subject, &first.id), (&query_no, &plain_id(&first)));

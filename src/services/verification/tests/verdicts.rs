@@ -11,30 +11,30 @@ use super::{
         request::{RequestOutcome, begin, query_no},
         worker::pass,
     },
-    Desk, Street, WIFE, ask, desk, paper,
+    FakeProviders, Fixture, WIFE, fixture, sample_authorisation, sample_request,
 };
 
 /// A fixture that submits a series of requests, each to one provider.
-struct Trial {
-    desk: Desk,
+struct Harness {
+    fixture: Fixture,
     count: usize,
 }
 
-impl Trial {
+impl Harness {
     async fn new() -> Self {
-        let fixture = desk().await;
+        let fixture = fixture().await;
         let scope = json!({ "scope": ["DEPOSIT", "WEALTH", "SECURITY", "VEHICLE"] });
-        authorisation::submit_synthetic(&fixture.books, &paper(scope)).await.unwrap().unwrap();
-        Self { desk: fixture, count: 0 }
+        authorisation::submit_synthetic(&fixture.verifications, &sample_authorisation(scope)).await.unwrap().unwrap();
+        Self { fixture, count: 0 }
     }
 
     /// Returns the report after these answers, or the JSON pointer of the first rejection.
     async fn report(&mut self, provider: &str, mut change: Value, answers: &[Value]) -> Result<Value, String> {
         self.count += 1;
-        let (verifications, number) = (&self.desk.books, format!("HD{}", self.count));
+        let (verifications, number) = (&self.fixture.verifications, format!("HD{}", self.count));
         change["request_no"] = json!(number);
         change["providers"] = json!([provider]);
-        begin(verifications, &ask(change), "operator").await.map_err(|fault| fault.place.pointer.unwrap())?;
+        begin(verifications, &sample_request(change), "operator").await.map_err(|fault| fault.place.pointer.unwrap())?;
         let subject = Subject::resident("王建国", WIFE);
         for more in answers {
             let query = query_no(&verifications.keys, &number, &subject, provider);
@@ -44,8 +44,8 @@ impl Trial {
                 return Err(fault.place.pointer.unwrap());
             }
         }
-        let fakes = Street::new(&[("CMB", |_| Reply::Acknowledged)]);
-        pass(verifications, &self.desk.agreements, &fakes.providers(), clock::millis()).await.unwrap();
+        let fakes = FakeProviders::new(&[("CMB", |_| Reply::Acknowledged)]);
+        pass(verifications, &self.fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap();
         Ok(report::newest(verifications, &number).await.unwrap().unwrap())
     }
 }
@@ -56,7 +56,7 @@ fn has(account: Value) -> Value {
 
 #[tokio::test]
 async fn counts_money_once_in_any_representation() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     for (answer, result, total) in [
         (has(json!({ "kind": "WEALTH", "name": "稳利", "value": "1000000.00" })), "EXCEED", "1000000.00"),
         (has(json!({ "account_type": "4", "balance": "8000.00", "wealth_value": "8000.00" })), "WITHIN", "8000.00"),
@@ -74,7 +74,7 @@ async fn counts_money_once_in_any_representation() {
 
 #[tokio::test]
 async fn foreign_currency_that_may_exceed_the_limit_prevents_within() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let million = json!([{ "currency": "USD", "total": "1000000.00" }]);
     for (yuan, dollars, result, totals) in [
         ("5", "1000000", "PARTIAL", million.clone()),
@@ -96,7 +96,7 @@ async fn foreign_currency_that_may_exceed_the_limit_prevents_within() {
 
 #[tokio::test]
 async fn rejects_answers_that_could_hide_money() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let with = |field: &str, value: &str, balance: &str| json!({ field: value, "answers": [{ "balance": balance }] });
     let stale = vec![with("answered_at", "2017-07-03T10:00:00", "90000"), with("answered_at", "2017-07-03T09:00:00", "1")];
     for (answers, pointer) in [
@@ -117,7 +117,7 @@ async fn rejects_answers_that_could_hide_money() {
 /// Shares bought after the reference date must not count as owned on it.
 #[tokio::test]
 async fn rejects_assets_acquired_after_the_reference_date() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     for (value, since, refused) in
         [("90000", "2017-07-01", Some("/answers/1/since")), ("90000", "2017-06-30", None), ("0", "2017-07-01", None)]
     {
@@ -129,7 +129,7 @@ async fn rejects_assets_acquired_after_the_reference_date() {
 
 #[tokio::test]
 async fn accepts_inconsistencies_that_cannot_change_the_verdict() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let with = |field: &str, value: Value| json!({ field: value, "answers": [{ "balance": "5" }] });
     let product = json!([{ "kind": "WEALTH", "name": "稳利", "value": "70" }]);
     let partial = json!({ "outcome": "PARTIAL", "totals": { "deposit_total": "9" }, "answers": [{ "balance": "5" }] });
@@ -153,7 +153,7 @@ async fn accepts_inconsistencies_that_cannot_change_the_verdict() {
 
 #[tokio::test]
 async fn a_report_omits_kinds_and_limits_that_were_not_requested() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let deposit = json!({ "balance": "500.00", "large_outflows": [{ "amount": "50000.00" }] });
     let all = [json!({ "answers": [deposit, { "currency": "USD", "balance": "5" }, { "account_type": "4", "balance": "70" }] })];
     let report = harness.report("CMB", json!({ "kinds": ["WEALTH"] }), &all).await.unwrap();
@@ -170,7 +170,7 @@ async fn a_report_omits_kinds_and_limits_that_were_not_requested() {
 #[tokio::test]
 async fn each_id_number_must_be_one_person() {
     const OLD: &str = "220171700101005";
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let person = |name: &str, id_type: &str, number: &str| json!({ "name": name, "id_type": id_type, "id_number": number });
     let head = person("王建国", "01", WIFE);
     for members in [
@@ -185,7 +185,10 @@ async fn each_id_number_must_be_one_person() {
     // These would be sent to banks unchanged.
     for id_type in ["1", "居民身份证", "ID", ""] {
         let members = json!({ "members": [person("王建国", id_type, WIFE)] });
-        assert_eq!(authorisation::check(&paper(members.clone())).unwrap_err().place.pointer.unwrap(), "/members/0/id_type");
+        assert_eq!(
+            authorisation::check(&sample_authorisation(members.clone())).unwrap_err().place.pointer.unwrap(),
+            "/members/0/id_type"
+        );
         assert_eq!(harness.report("CMB", members, &[]).await.unwrap_err(), "/members/0/id_type");
     }
     let renamed = json!({ "members": [head, person("王卫东", "01", WIFE)] });
@@ -197,16 +200,17 @@ async fn each_id_number_must_be_one_person() {
 /// Banks would find nothing, and the household would appear to be `WITHIN`.
 #[tokio::test]
 async fn rejects_a_mistyped_id_number() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let members =
         |id_type: &str, number: &str| json!({ "members": [{ "name": "王建国", "id_type": id_type, "id_number": number }] });
     for number in ["220171197001010054", "220171197001010000", "22017119700101005", "2.20171E+17", "'220171197001010053", "无"] {
-        let refused = authorisation::check(&paper(members("01", number))).unwrap_err();
+        let refused = authorisation::check(&sample_authorisation(members("01", number))).unwrap_err();
         assert_eq!(refused.place.pointer.unwrap(), "/members/0/id_number", "{number}");
         assert_eq!(harness.report("CMB", members("01", number), &[]).await.unwrap_err(), "/members/0/id_number", "{number}");
-        assert!(authorisation::check(&paper(members("99", number))).is_ok(), "{number}");
+        assert!(authorisation::check(&sample_authorisation(members("99", number))).is_ok(), "{number}");
     }
-    let is_accepted = |(id_type, number): (&str, &str)| authorisation::check(&paper(members(id_type, number))).is_ok();
+    let is_accepted =
+        |(id_type, number): (&str, &str)| authorisation::check(&sample_authorisation(members(id_type, number))).is_ok();
     assert_eq!([("02", "220171197001010054"), ("03", "无"), ("99", &"7".repeat(31))].map(is_accepted), [false; 3]);
     assert_eq!([("02", "220171197001010053"), ("02", "004512378"), ("03", "E52817364")].map(is_accepted), [true; 3]);
 }
@@ -217,33 +221,37 @@ async fn sends_an_id_number_in_its_18_character_form() {
     for (written, expected) in
         [("220171700101005", WIFE), ("220171 19700101 ００５３", WIFE), ("22017119700101904x", "22017119700101904X")]
     {
-        let fixture = desk().await;
+        let fixture = fixture().await;
         let signed = json!({ "members": [{ "name": "王建国", "id_number": written, "signed": true }] });
-        authorisation::submit_synthetic(&fixture.books, &paper(signed)).await.unwrap().unwrap();
-        let request = ask(json!({ "members": [{ "name": "王建国", "id_number": written }], "providers": ["CMB"] }));
-        begin(&fixture.books, &request, "operator").await.unwrap();
-        let fakes = Street::new(&[]);
-        pass(&fixture.books, &fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap();
-        assert_eq!(report::newest(&fixture.books, "HD1").await.unwrap().unwrap()["result"], "WITHIN");
-        assert_eq!(fakes.banks["CMB"].asked.lock().unwrap()[0].data.record["subject"]["id_number"], expected);
+        authorisation::submit_synthetic(&fixture.verifications, &sample_authorisation(signed)).await.unwrap().unwrap();
+        let request = sample_request(json!({ "members": [{ "name": "王建国", "id_number": written }], "providers": ["CMB"] }));
+        begin(&fixture.verifications, &request, "operator").await.unwrap();
+        let fakes = FakeProviders::new(&[]);
+        pass(&fixture.verifications, &fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap();
+        assert_eq!(report::newest(&fixture.verifications, "HD1").await.unwrap().unwrap()["result"], "WITHIN");
+        assert_eq!(fakes.banks["CMB"].queries.lock().unwrap()[0].data.record["subject"]["id_number"], expected);
     }
 }
 
 #[tokio::test]
 async fn a_child_under_a_parents_number_is_counted_or_rejected() {
-    let fixture = desk().await;
+    let fixture = fixture().await;
     for (id_type, expected_queries) in [("99", Some(2)), ("01", None)] {
         let members =
             json!([{ "name": "王建国", "id_number": WIFE }, { "name": "王小明", "id_type": id_type, "id_number": WIFE }]);
         let mut signed = members.clone();
         signed[0]["signed"] = true.into();
         signed[1]["guardian"] = "王建国".into();
-        authorisation::submit_synthetic(&fixture.books, &paper(json!({ "no": id_type, "members": signed })))
-            .await
-            .unwrap()
-            .unwrap();
-        let request = ask(json!({ "request_no": id_type, "authorisation": id_type, "members": members, "providers": ["CMB"] }));
-        let outcome = begin(&fixture.books, &request, "operator").await.unwrap();
+        authorisation::submit_synthetic(
+            &fixture.verifications,
+            &sample_authorisation(json!({ "no": id_type, "members": signed })),
+        )
+        .await
+        .unwrap()
+        .unwrap();
+        let request =
+            sample_request(json!({ "request_no": id_type, "authorisation": id_type, "members": members, "providers": ["CMB"] }));
+        let outcome = begin(&fixture.verifications, &request, "operator").await.unwrap();
         assert_eq!(
             if let RequestOutcome::Open { queries, .. } = outcome { Some(queries) } else { None },
             expected_queries,
@@ -255,18 +263,18 @@ async fn a_child_under_a_parents_number_is_counted_or_rejected() {
 /// The repeat at eleven retracts the answer of ten o'clock, which arrives later.
 #[tokio::test]
 async fn a_repeated_answer_updates_the_time_but_is_not_a_correction() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let at = |hour: u8, one: &str, other: &str| json!({ "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": one }, { "balance": other }] });
     let answers = [at(9, "1", "2"), at(11, "2", "1"), at(10, "90000", "2")];
     assert_eq!(harness.report("CMB", json!({}), &answers).await.unwrap_err(), "/answered_at");
-    let replaced = harness.desk.books.store.read("SELECT query_no FROM verification_earlier", &[]).await.unwrap();
+    let replaced = harness.fixture.verifications.store.read("SELECT query_no FROM verification_earlier", &[]).await.unwrap();
     assert!(replaced.is_empty(), "a different order is not a different answer");
 }
 
 /// A mistyped year must not make every correction look older.
 #[tokio::test]
 async fn a_far_future_answer_can_be_corrected() {
-    let mut harness = Trial::new().await;
+    let mut harness = Harness::new().await;
     let at = |hours: i64, balance: &str| {
         let time = clock::rfc3339_of(clock::millis() + hours * 3_600_000);
         json!({ "answered_at": time, "answers": [{ "balance": balance }] })

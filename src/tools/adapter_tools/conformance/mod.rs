@@ -68,8 +68,8 @@ pub fn run_checks(spec: &AdapterSpec, registry: &SchemaRegistry) -> Vec<CheckRes
         let harness = MappingHarness::new(spec, analyzed.object, registry);
         for sample in &samples {
             checks.push(CheckResult::new(analyzed.object, sample, "schema", harness.schema_faults(&sample.rows)));
-            checks.push(CheckResult::new(analyzed.object, sample, "idempotence", again(spec, &harness, sample)));
-            checks.push(CheckResult::new(analyzed.object, sample, "order", shuffled(&harness, sample)));
+            checks.push(CheckResult::new(analyzed.object, sample, "idempotence", check_idempotence(spec, &harness, sample)));
+            checks.push(CheckResult::new(analyzed.object, sample, "order", check_order(&harness, sample)));
         }
         checks.extend(bad_rows(&harness, analyzed, &samples));
     }
@@ -143,7 +143,7 @@ impl<'a> MappingHarness<'a> {
     }
 }
 
-fn again(spec: &AdapterSpec, harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
+fn check_idempotence(spec: &AdapterSpec, harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
     let rows = sample::rows_of(spec, harness.object, &sample.file).map(|(rows, _)| rows).unwrap_or_default();
     let same = rows == sample.rows && harness.ids(&rows) == harness.ids(&sample.rows);
     let fault = || Fault::new(UNSTABLE, "the same file gives different event IDs when it is read again");
@@ -151,7 +151,7 @@ fn again(spec: &AdapterSpec, harness: &MappingHarness<'_>, sample: &Sample) -> V
 }
 
 /// Maps the rows reversed and renumbered, to check that a row's output does not depend on earlier rows.
-fn shuffled(harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
+fn check_order(harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
     let mut rows: Vec<Row> = sample.rows.iter().rev().cloned().collect();
     for (index, row) in rows.iter_mut().enumerate() {
         row.number = index as u64 + 1;

@@ -59,12 +59,12 @@ impl DataFlow {
 
     /// Returns whether the script uses this field, a field nested in it, or a field that contains it.
     pub fn reads(&self, field: &FieldPath) -> bool {
-        self.reads.keys().any(|read| read.meets(field))
+        self.reads.keys().any(|read| read.overlaps(field))
     }
 
     /// Returns the code lists used to translate a field.
     pub fn lists_of(&self, field: &FieldPath) -> BTreeSet<&str> {
-        let overlapping = self.lists.iter().filter(|(path, _)| path.meets(field));
+        let overlapping = self.lists.iter().filter(|(path, _)| path.overlaps(field));
         overlapping.flat_map(|(_, lists)| lists.iter().map(String::as_str)).collect()
     }
 
@@ -94,7 +94,7 @@ fn leaves_of(shape: &Shape, pointer: String, leaves: &mut Vec<(String, BTreeSet<
     }
     let inside = !shape.fields.is_empty() || !shape.items.is_empty();
     if !pointer.is_empty() && (!inside || !shape.from.is_empty()) {
-        leaves.push((pointer, if shape.from.is_empty() { shape.by.clone() } else { shape.from.clone() }));
+        leaves.push((pointer, if shape.from.is_empty() { shape.chosen_by.clone() } else { shape.from.clone() }));
     }
 }
 

@@ -35,14 +35,14 @@ impl FieldPath {
     }
 
     /// Returns whether the two paths may refer to the same field, or one may contain the other.
-    pub fn meets(&self, other: &Self) -> bool {
+    pub fn overlaps(&self, other: &Self) -> bool {
         let same = |(a, b): (&String, &String)| a == b || a == ANY || b == ANY;
         self.meta == other.meta && self.parts.iter().zip(&other.parts).all(same)
     }
 
     /// Returns whether `other` is this path or is nested in it.
     pub fn covers(&self, other: &Self) -> bool {
-        self.parts.len() <= other.parts.len() && self.meets(other)
+        self.parts.len() <= other.parts.len() && self.overlaps(other)
     }
 
     /// Returns the last segment that is not a wildcard.
@@ -92,9 +92,9 @@ pub struct Shape {
     /// The source fields that the value is derived from.
     pub from: BTreeSet<FieldPath>,
     /// The source fields in the conditions that chose the value, if no field flows into it directly.
-    pub by: BTreeSet<FieldPath>,
+    pub chosen_by: BTreeSet<FieldPath>,
     /// The source fields that the value is an unchanged copy of.
-    pub is: BTreeSet<FieldPath>,
+    pub copy_of: BTreeSet<FieldPath>,
     /// The string literals that the value may equal.
     pub texts: BTreeSet<String>,
     pub fields: BTreeMap<String, ShapeField>,
@@ -107,20 +107,20 @@ pub struct Shape {
 impl Shape {
     /// Creates the shape of an unchanged source field.
     pub fn source(path: FieldPath) -> Self {
-        Self { from: [path.clone()].into(), is: [path].into(), ..Self::default() }
+        Self { from: [path.clone()].into(), copy_of: [path].into(), ..Self::default() }
     }
 
     /// Creates the shape of a value derived from the given fields.
-    pub fn made(from: BTreeSet<FieldPath>) -> Self {
+    pub fn derived(from: BTreeSet<FieldPath>) -> Self {
         Self { from, ..Self::default() }
     }
 
     /// Creates the shape of a value derived from the given values.
-    pub fn made_of<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
+    pub fn derived_from<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut shape = Self::default();
         for part in parts {
             shape.from.extend(part.all());
-            shape.by.extend(part.by.iter().cloned());
+            shape.chosen_by.extend(part.chosen_by.iter().cloned());
         }
         shape
     }
@@ -145,7 +145,7 @@ impl Shape {
     pub fn field(&self, name: &str) -> Self {
         let mut shape = self.fields.get(name).map(|member| member.shape.clone()).unwrap_or_default();
         let known = self.fields.contains_key(name);
-        if !known || !self.is.is_empty() {
+        if !known || !self.copy_of.is_empty() {
             shape.join(&self.below(name));
         }
         if name == ANY {
@@ -158,7 +158,7 @@ impl Shape {
     pub fn item(&self) -> Self {
         let mut shape = Self::default();
         self.items.iter().for_each(|item| shape.join(item));
-        if self.items.is_empty() || !self.is.is_empty() {
+        if self.items.is_empty() || !self.copy_of.is_empty() {
             shape.join(&self.below(ANY));
         }
         shape
@@ -166,17 +166,23 @@ impl Shape {
 
     /// Returns the shape of a part of a source value, or of a result whose structure is unknown.
     fn below(&self, part: &str) -> Self {
-        let copies: BTreeSet<FieldPath> = self.is.iter().map(|path| path.join(part)).collect();
-        let derived = self.from.difference(&self.is).cloned();
-        let by = self.by.clone();
-        Self { from: copies.iter().cloned().chain(derived).collect(), by, is: copies, open: self.open, ..Self::default() }
+        let copies: BTreeSet<FieldPath> = self.copy_of.iter().map(|path| path.join(part)).collect();
+        let derived = self.from.difference(&self.copy_of).cloned();
+        let by = self.chosen_by.clone();
+        Self {
+            from: copies.iter().cloned().chain(derived).collect(),
+            chosen_by: by,
+            copy_of: copies,
+            open: self.open,
+            ..Self::default()
+        }
     }
 
     /// Widens this shape so that it describes either value.
     pub fn join(&mut self, other: &Self) {
         self.from.extend(other.from.iter().cloned());
-        self.by.extend(other.by.iter().cloned());
-        self.is.extend(other.is.iter().cloned());
+        self.chosen_by.extend(other.chosen_by.iter().cloned());
+        self.copy_of.extend(other.copy_of.iter().cloned());
         self.texts.extend(other.texts.iter().cloned());
         self.open |= other.open;
         for (name, member) in &other.fields {
@@ -235,20 +241,20 @@ mod tests {
             assert_eq!(FieldPath::parse(text).to_string(), text);
         }
         assert!(
-            FieldPath::parse("M[].A").meets(&FieldPath::parse("M[]"))
-                && !FieldPath::parse("M[].A").meets(&FieldPath::parse("M[].B"))
+            FieldPath::parse("M[].A").overlaps(&FieldPath::parse("M[]"))
+                && !FieldPath::parse("M[].A").overlaps(&FieldPath::parse("M[].B"))
         );
         assert!(
             FieldPath::parse("M").covers(&FieldPath::parse("M[].A")) && !FieldPath::parse("M[].A").covers(&FieldPath::parse("M"))
         );
-        assert!(!FieldPath::parse("%a").meets(&FieldPath::parse("a")));
+        assert!(!FieldPath::parse("%a").overlaps(&FieldPath::parse("a")));
     }
 
     #[test]
     fn parts_of_a_source_value_are_source_values() {
         let row = Shape::source(FieldPath::default());
-        assert_eq!(row.field("M").item().field("A").is, [FieldPath::parse("M[].A")].into());
-        let mut shape = Shape::made([FieldPath::parse("x")].into());
+        assert_eq!(row.field("M").item().field("A").copy_of, [FieldPath::parse("M[].A")].into());
+        let mut shape = Shape::derived([FieldPath::parse("x")].into());
         shape.set(&["a".into(), "b".into()], Shape::text("t"), &(1..2));
         assert_eq!((shape.field("a").field("b").texts.len(), shape.field("c").from.len()), (1, 1));
     }

@@ -22,7 +22,7 @@ pub struct KnownColumns {
     /// objects may share.
     columns: BTreeMap<String, bool>,
     /// Whether every row has every column.
-    whole: bool,
+    is_tabular: bool,
 }
 
 /// Returns the known columns of each object of an adapter.
@@ -46,7 +46,7 @@ pub fn known(spec: &AdapterSpec) -> BTreeMap<String, KnownColumns> {
                 columns.entry(name.clone()).or_default();
             }
         }
-        (analyzed.object.name.clone(), KnownColumns { columns, whole: table(analyzed.object) })
+        (analyzed.object.name.clone(), KnownColumns { columns, is_tabular: table(analyzed.object) })
     };
     all.iter().map(of).collect()
 }
@@ -91,7 +91,7 @@ impl KnownColumns {
         let ignored = |name: &str| ignore_key(&spec.ignore, object, &FieldPath::row(vec![name.to_owned()])).is_some();
         let is_named = |name: &&String| !name.is_empty() && !name.starts_with('_');
         let new = seen.iter().filter(is_named).filter(|name| !self.columns.contains_key(*name) && !ignored(name));
-        let expected = self.columns.iter().filter(|(_, expected)| self.whole && **expected).map(|(name, _)| name);
+        let expected = self.columns.iter().filter(|(_, expected)| self.is_tabular && **expected).map(|(name, _)| name);
         let missing = expected.filter(is_named).filter(|name| !seen.contains(name));
         // Mask names that may be personal data. If a file has no header, a citizen's row is read as the header, and JSON keys
         // may be data too.

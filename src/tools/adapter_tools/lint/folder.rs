@@ -10,7 +10,8 @@ use errors::Fault;
 /// Checks that the README exists and has content.
 pub(super) fn readme(dir: &Path) -> Vec<Finding> {
     let file = dir.join("README.md");
-    let has_content = files::text_file::read(&file).is_ok_and(|text| text.lines().filter(|line| !line.trim().is_empty()).count() > 1);
+    let has_content =
+        files::text_file::read(&file).is_ok_and(|text| text.lines().filter(|line| !line.trim().is_empty()).count() > 1);
     if has_content {
         return vec![];
     }

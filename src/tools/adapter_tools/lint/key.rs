@@ -37,7 +37,7 @@ pub(super) fn personal(analyzed: &AnalyzedObject<'_>, samples: &[Sample], regist
         let dataset = output.dataset.as_str();
         let key = nfkc(&output.key);
         // A key that contains an ID number is fully masked in events.
-        for field in schema.leaves().filter(|field| !has_identity_number(&output.key) && gives_away(&key, field, &output.record))
+        for field in schema.leaves().filter(|field| !has_identity_number(&output.key) && key_reveals(&key, field, &output.record))
         {
             let message =
                 format!("the key of `{dataset}` contains `{}`, and reaches every receiver and the ledger", field.pointer);
@@ -57,7 +57,7 @@ pub(super) fn personal(analyzed: &AnalyzedObject<'_>, samples: &[Sample], regist
     problems.into_iter().map(finding).collect()
 }
 
-fn gives_away(key: &str, field: &Field, record: &Value) -> bool {
+fn key_reveals(key: &str, field: &Field, record: &Value) -> bool {
     let Some((_, min_chars)) = IDENTIFYING_FIELDS.into_iter().find(|(word, _)| field.name().contains(*word)) else {
         return false;
     };

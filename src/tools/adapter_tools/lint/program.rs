@@ -88,7 +88,7 @@ fn unknown(file: &LintFile, schema: &DatasetSchema, shape: &Shape, pointer: &str
                 Finding::at(file, span, fault.hint("remove the line: an adapter must not write this field"))
             })),
             Some(_) => unknown(file, schema, &member.shape, &field_pointer, found),
-            None if free(schema, pointer) => {}
+            None if allows_any_field(schema, pointer) => {}
             None => {
                 let siblings = siblings(schema, pointer);
                 let known: Vec<&str> = siblings.iter().map(String::as_str).collect();
@@ -104,7 +104,7 @@ fn unknown(file: &LintFile, schema: &DatasetSchema, shape: &Shape, pointer: &str
 
 /// Returns whether any field is allowed under this pointer. That is the case if the schema lists no fields there, or may list
 /// only some, as a conditional branch does.
-fn free(schema: &DatasetSchema, pointer: &str) -> bool {
+fn allows_any_field(schema: &DatasetSchema, pointer: &str) -> bool {
     let parent = pointer.trim_end_matches("/*");
     schema.structures.iter().all(|structure| structure != parent)
         && schema.fields.iter().any(|field| field.pointer == parent && matches!(field.kind, Kind::Object | Kind::Array))
@@ -119,7 +119,7 @@ fn siblings(schema: &DatasetSchema, pointer: &str) -> Vec<String> {
 
 /// Reports required fields that the script never writes.
 fn never_written(file: &LintFile, schema: &DatasetSchema, record: &Shape, span: &Range<usize>, found: &mut Vec<Finding>) {
-    if record.open || !record.is.is_empty() || record.fields.is_empty() {
+    if record.open || !record.copy_of.is_empty() || record.fields.is_empty() {
         return;
     }
     let required = schema.fields.iter().filter(|field| field.required && field.filled_by.is_none());
@@ -148,7 +148,7 @@ pub(super) fn reads(
     let file = file(analyzed);
     let unknown_fields = object_fields
         .iter()
-        .filter(|(path, origin)| **origin == FieldOrigin::Program && !known.iter().any(|known| known.meets(path)));
+        .filter(|(path, origin)| **origin == FieldOrigin::Program && !known.iter().any(|known| known.overlaps(path)));
     unknown_fields
         .filter_map(|(path, _)| Some((path, analyzed.flow.reads.get(path)?.clone())))
         .map(|(path, span)| {
@@ -178,6 +178,6 @@ mod tests {
         fs::write(dir.path().join("a/v1.json"), json!({"type": "object", "properties": fields}).to_string()).unwrap();
         let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         let schema = registry.get("a/v1").unwrap();
-        assert!(free(schema, "/open") && !free(schema, "/closed"));
+        assert!(allows_any_field(schema, "/open") && !allows_any_field(schema, "/closed"));
     }
 }

@@ -215,7 +215,7 @@ mod tests {
     const TABLE: &str = "table = 'HH'\nwatermark = 'XH'\nwatermark_format = 'integer'\nupper = 'settled'";
 
     /// Returns the messages of `adapter lint` and of `check` for a source. A SQL source gets the options in `TABLE`.
-    async fn said(kind: SourceKind, source: &str) -> (Vec<String>, Vec<String>) {
+    async fn lint_and_check(kind: SourceKind, source: &str) -> (Vec<String>, Vec<String>) {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let folder = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../adapters/funeral"));
@@ -238,10 +238,10 @@ mod tests {
             "url = 'postgres://reader:${PASSWORD}@db/dibao'",
             "url = 'odbc:DSN=dibao;PWD=${PASSWORD}'\ndialect = 'mssql'",
         ] {
-            let (found, warned) = said(SourceKind::Sql, &format!("kind = 'sql'\n{good}")).await;
+            let (found, warned) = lint_and_check(SourceKind::Sql, &format!("kind = 'sql'\n{good}")).await;
             assert!(found.is_empty() && warned.is_empty(), "{good}: {found:?}");
         }
-        let (found, warned) = said(SourceKind::Sql, "kind = 'sql'\nurl = 'mysql://reader:${PASSWORD}@db/dibao'").await;
+        let (found, warned) = lint_and_check(SourceKind::Sql, "kind = 'sql'\nurl = 'mysql://reader:${PASSWORD}@db/dibao'").await;
         assert!(found.len() == 1 && found[0].contains("`upper`") && found == warned, "{found:?}");
     }
 
@@ -249,9 +249,9 @@ mod tests {
     #[tokio::test]
     async fn sftp_secrets_are_replaced_by_placeholders() {
         let source = "kind = 'file'\nsftp = '${ADDRESS}'\nsftp_host_key = '${HOST_KEY}'";
-        let (found, _) = said(SourceKind::File, &format!("{source}\nsftp_key = {{ file = '/run/secrets/key' }}")).await;
+        let (found, _) = lint_and_check(SourceKind::File, &format!("{source}\nsftp_key = {{ file = '/run/secrets/key' }}")).await;
         assert!(found.is_empty(), "{found:?}");
-        let (_, warned) = said(SourceKind::File, &format!("{source}\nsftp_pasword = '${{PASSWORD}}'")).await;
+        let (_, warned) = lint_and_check(SourceKind::File, &format!("{source}\nsftp_pasword = '${{PASSWORD}}'")).await;
         assert!(warned.iter().any(|fault| fault.contains("unknown option `sftp_pasword`")), "{warned:?}");
     }
 
@@ -268,9 +268,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_duration_may_be_a_variable() {
-        let (found, _) = said(SourceKind::File, "kind = 'file'\nsettle = '${SETTLE}'").await;
+        let (found, _) = lint_and_check(SourceKind::File, "kind = 'file'\nsettle = '${SETTLE}'").await;
         assert!(found.is_empty(), "{found:?}");
-        let (found, _) = said(SourceKind::HttpPull, "kind = 'http_pull'\nbase = '${BASE}'\ntimeout = '${LIMIT}'").await;
+        let (found, _) = lint_and_check(SourceKind::HttpPull, "kind = 'http_pull'\nbase = '${BASE}'\ntimeout = '${LIMIT}'").await;
         assert!(!found.iter().any(|fault| fault.contains("`timeout`")), "{found:?}");
     }
 }

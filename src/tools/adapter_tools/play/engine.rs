@@ -10,7 +10,7 @@ use encoding_rs::GB18030;
 use serde_json::{Value, json};
 
 use super::{REFUSED, RunRequest};
-use crate::{fields, scaffold::unwritten};
+use crate::{fields, scaffold::write_error};
 use adapter::{
     sample,
     spec::{AdapterSpec, ObjectSpec, SourceKind},
@@ -33,7 +33,7 @@ pub(super) fn state(dir: &Path) -> Result<Value, Vec<Fault>> {
         .iter()
         .map(|object| {
             let samples: Vec<Value> =
-                fields::samples(&spec, object).iter().map(|sample| shown(&spec, object, &sample.file)).collect();
+                fields::samples(&spec, object).iter().map(|sample| sample_json(&spec, object, &sample.file)).collect();
             let program = files::text_file::read(&object.program).unwrap_or_default();
             let file = object.program.file_name().map(|name| name.to_string_lossy().into_owned());
             json!({ "name": object.name, "file": file, "program": program, "samples": samples })
@@ -43,7 +43,7 @@ pub(super) fn state(dir: &Path) -> Result<Value, Vec<Fault>> {
 }
 
 /// Returns a sample's name and, if it is a text file, its contents.
-fn shown(spec: &AdapterSpec, object: &ObjectSpec, file: &Path) -> Value {
+fn sample_json(spec: &AdapterSpec, object: &ObjectSpec, file: &Path) -> Value {
     let name = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let small = fs::metadata(file).is_ok_and(|data| data.len() <= MAX_TEXT);
     let bytes = fs::read(file).ok().filter(|_| small && is_text(spec, object));
@@ -157,6 +157,6 @@ pub(super) fn save(dir: &Path, object: &str, program: &str) -> Result<String, Ve
     if linked || file.parent() != Some(dir) {
         return Err(vec![Fault::new(REFUSED, "the mapping script is not in the adapter's folder")]);
     }
-    fs::write(file, program).map_err(|error| vec![unwritten(file, &error)])?;
+    fs::write(file, program).map_err(|error| vec![write_error(file, &error)])?;
     Ok(file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default())
 }

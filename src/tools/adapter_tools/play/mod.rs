@@ -104,7 +104,8 @@ pub fn routes(dir: &FilePath, registry: SchemaRegistry, port: u16, token: &str) 
 
 /// Accepts only requests from the local page, by checking the host, the origin and the token.
 async fn guard(State(play): State<Arc<PlaygroundState>>, request: Request<Body>, next: Next) -> Response {
-    let allowed = is_own(&play, request.headers()) && (request.uri().path() == "/" || has_token(&play, request.headers()));
+    let allowed =
+        is_local_request(&play, request.headers()) && (request.uri().path() == "/" || has_token(&play, request.headers()));
     if !allowed {
         return (StatusCode::FORBIDDEN, "only the playground page on this machine may call this API").into_response();
     }
@@ -116,7 +117,7 @@ async fn guard(State(play): State<Arc<PlaygroundState>>, request: Request<Body>,
     response
 }
 
-fn is_own(play: &PlaygroundState, headers: &HeaderMap) -> bool {
+fn is_local_request(play: &PlaygroundState, headers: &HeaderMap) -> bool {
     let text = |name: header::HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let host = text(header::HOST).is_some_and(|host| play.hosts.iter().any(|own| own == host));
     let origin = text(header::ORIGIN).is_none_or(|origin| play.hosts.iter().any(|own| origin == format!("http://{own}")));

@@ -16,7 +16,7 @@ use errors::Fault;
 /// The number of rows in the golden case of typical rows.
 const TYPICAL: usize = 5;
 
-pub(super) fn ending(form: &FileFormat) -> &str {
+pub(super) fn extension(form: &FileFormat) -> &str {
     match form.format.as_str() {
         _ if form.member.is_some() => "zip",
         "fixed" => "txt",
@@ -39,7 +39,7 @@ pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, 
     let mut bare = synthetic_row(0);
     for column in draft.columns.iter().filter(|column| {
         !needed(&column.path)
-            && !matches!(column.sort, columns::ColumnType::Division | columns::ColumnType::Time | columns::ColumnType::Date)
+            && !matches!(column.kind, columns::ColumnType::Division | columns::ColumnType::Time | columns::ColumnType::Date)
     }) {
         synthetic::replace(&mut bare, &column.path.parts, &mut |value| *value = Value::String(String::new()));
     }
@@ -47,7 +47,7 @@ pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, 
     for key in &draft.key {
         synthetic::replace(&mut keyless, &draft.columns[*key].path.parts, &mut |value| *value = Value::String(String::new()));
     }
-    for column in draft.columns.iter().filter(|column| column.sort == columns::ColumnType::Identity) {
+    for column in draft.columns.iter().filter(|column| column.kind == columns::ColumnType::Identity) {
         synthetic::replace(&mut wrong, &column.path.parts, &mut |value| {
             let text = value.as_str().unwrap_or_default();
             let last = if text.ends_with('0') { '1' } else { '0' };
@@ -63,7 +63,7 @@ fn others(draft: &ScriptDraft<'_>) -> Vec<columns::Column> {
     use columns::ColumnType;
     let is_taken = |index: usize| draft.key.contains(&index) || draft.pairs.values().any(|pair| pair.column == index);
     let free = draft.columns.iter().enumerate().filter(|(index, _)| !is_taken(*index)).map(|(_, column)| column);
-    free.filter(|column| matches!(column.sort, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile | ColumnType::Money))
+    free.filter(|column| matches!(column.kind, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile | ColumnType::Money))
         .cloned()
         .collect()
 }
@@ -80,10 +80,10 @@ pub(super) fn check_no_leaks(rendered: &[u8], columns: &[columns::Column]) -> Re
         Err(_) => encoding_rs::GB18030.decode_without_bom_handling(rendered).0.into_owned(),
     };
     let personal = columns.iter().filter(|column| {
-        matches!(column.sort, ColumnType::Identity | ColumnType::Mobile | ColumnType::BankCard | ColumnType::Name)
+        matches!(column.kind, ColumnType::Identity | ColumnType::Mobile | ColumnType::BankCard | ColumnType::Name)
     });
     // A value in the real file that already looks synthetic may be generated again.
-    let real = |value: &&String| value.len() > 5 && !synthetic::is_invented(value);
+    let real = |value: &&String| value.len() > 5 && !synthetic::is_synthetic(value);
     let leaked = personal
         .filter(|column| column.values.iter().filter(real).any(|value| text.contains(value.as_str())))
         .collect::<Vec<_>>();

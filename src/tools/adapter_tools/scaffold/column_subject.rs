@@ -54,7 +54,7 @@ pub(super) fn takes_another(schema: &DatasetSchema, columns: &[Column]) -> bool 
     top(schema).any(|field| {
         let column = pairs.get(&field.pointer).map(|pair| &columns[pair.column]);
         column.is_some_and(|one| {
-            matches!(one.sort, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile) && is_of_another(field, one)
+            matches!(one.kind, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile) && is_of_another(field, one)
         })
     })
 }

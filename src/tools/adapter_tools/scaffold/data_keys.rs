@@ -12,16 +12,16 @@ use model::china::{phone, resident_id::ResidentId};
 pub(super) const EMPTIED: &str = "a field whose keys are data, such as persons' names or numbers, is null or omitted in the samples: map it manually if \
      it is needed";
 /// The length of the shortest ID number. Form builders use 13-digit field names, which stay below it.
-const LONG: usize = 15;
+const MIN_ID_DIGITS: usize = 15;
 /// With fewer objects than this, a unique key may just be a rarely filled field.
-const SEVERAL: usize = 5;
+const MIN_OBJECTS: usize = 5;
 
 /// Returns whether a name is or contains a person's ID, card or mobile number.
 pub(crate) fn has_number(name: &str) -> bool {
     let mut runs = name.split(|c: char| !c.is_ascii_digit());
     ResidentId::parse(name).is_ok()
         || phone::mobile(name).is_ok()
-        || runs.any(|digits| (digits.len() >= LONG && !is_serial(digits)) || phone::mobile(digits).is_ok())
+        || runs.any(|digits| (digits.len() >= MIN_ID_DIGITS && !is_serial(digits)) || phone::mobile(digits).is_ok())
 }
 
 /// Returns whether the pointer to the rows, or to their count, contains a person's name or number.
@@ -92,7 +92,7 @@ fn data_among(objects: &[&mut Value]) -> BTreeSet<String> {
     let is_unique = |name: &String| keys.objects > 1 && keys.counts.get(name) == Some(&1);
     let with_unique =
         objects.iter().filter_map(|object| object.as_object()).filter(|fields| fields.keys().any(is_unique)).count();
-    let mostly_unique = keys.objects >= SEVERAL && with_unique * 2 > keys.objects;
+    let mostly_unique = keys.objects >= MIN_OBJECTS && with_unique * 2 > keys.objects;
     let is_rare = |name: &String| keys.counts.get(name).is_some_and(|count| *count == 1 || count * 2 <= keys.objects);
     let is_named = |name: &String| is_rare(name) && has_person(name);
     let has_names = keys.counts.keys().any(is_named);

@@ -19,7 +19,7 @@ pub(super) fn path(column: &Column) -> String {
 pub(super) fn describe_column(column: &Column) -> String {
     let name = column.path.last().replace(char::is_control, " ");
     let content =
-        if column.sort == ColumnType::Money && column.hints(FEN) { "amounts in fen".to_owned() } else { column.sort.text() };
+        if column.kind == ColumnType::Money && column.hints(FEN) { "amounts in fen".to_owned() } else { column.kind.text() };
     format!("{name} holds {content} ({} % of {})", column.share, column.values.len())
 }
 
@@ -31,7 +31,7 @@ pub(super) fn time_expression(column: &Column) -> String {
 
 pub(super) fn expression(field: &Field, column: &Column) -> Option<String> {
     let at = path(column);
-    Some(match (&field.kind, &column.sort) {
+    Some(match (&field.kind, &column.kind) {
         (Kind::Code(list), _) => format!("code!(\"{list}\", {at})"),
         (Kind::Money, _) if column.in_myriads => return None,
         (Kind::Money, _) if column.hints(FEN) => format!("fen!({at})"),
@@ -59,7 +59,7 @@ pub(super) fn has_date(column: &Column) -> String {
 }
 
 /// Returns the code for an optional mobile number. A landline or a typo causes a warning and does not reject the row.
-pub(super) fn doubtful_mobile(name: &str, at: &str, comment: &str) -> String {
+pub(super) fn optional_mobile(name: &str, at: &str, comment: &str) -> String {
     format!(
         "if !blank({at}) {{  {comment}\n  number, err = mobile({at})\n  if err == null {{\n    record.{name} = number\n  }} else {{\n    \
          quality = push(quality, {{ \"rule\": \"mobile-invalid\", \"level\": \"warn\", \"field\": \"{name}\" }})\n  }}\n}}\n"

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use super::{SampleTable, column_subject, program::is_outside_arrays, propose, render};
 use crate::sniff::columns::{Column, ColumnType, HOUSEHOLD, KEY, PHONE};
 
-pub(super) const SHARED: &str =
+pub(super) const DUPLICATE_KEY: &str =
     "rows of the sample share the key and would overwrite each other: choose another `key`, here and in the mapping script";
-pub(super) const UNSURE: &str = "the key is a guess: it must be unique across all files, and stay the same when a row is changed";
-const BORROWED: &str = "the key is the number of a spouse, guardian or head of household: is each row about that person?";
-pub(super) const TWICE: &str = "another table has the same dataset, so rows of both with the same key become one record and one person: unless that \
+pub(super) const GUESSED_KEY: &str =
+    "the key is a guess: it must be unique across all files, and stay the same when a row is changed";
+const OTHER_PERSONS_KEY: &str =
+    "the key is the number of a spouse, guardian or head of household: is each row about that person?";
+pub(super) const SHARED_DATASET: &str = "another table has the same dataset, so rows of both with the same key become one record and one person: unless that \
      is intended, add a prefix to `key` in the mapping script";
 
 /// Warns about tables that map to the same dataset. Each table has its own ID sequence, and only a person's ID number means
@@ -18,9 +20,9 @@ pub(super) fn warn_shared_datasets(parts: &mut [SampleTable<'_>]) {
     let datasets: Vec<String> = parts.iter().map(|part| part.schema.dataset.to_string()).collect();
     for part in parts {
         let is_shared = datasets.iter().filter(|dataset| dataset.as_str() == part.schema.dataset.as_str()).count() > 1;
-        let is_number = matches!(part.key[..], [place] if part.columns[place].sort == ColumnType::Identity);
+        let is_number = matches!(part.key[..], [place] if part.columns[place].kind == ColumnType::Identity);
         if is_shared && !is_number {
-            part.to_do.push(TWICE);
+            part.to_do.push(SHARED_DATASET);
         }
     }
 }
@@ -31,7 +33,7 @@ pub(super) fn choose_key(part: &mut SampleTable<'_>) {
     if part.key.is_empty() {
         guess(part);
     } else if is_shared(part) {
-        part.to_do.push(SHARED);
+        part.to_do.push(DUPLICATE_KEY);
     }
 }
 
@@ -47,25 +49,25 @@ fn is_shared(part: &SampleTable<'_>) -> bool {
 fn guess(part: &mut SampleTable<'_>) {
     let of_persons = part.schema.dataset.as_str() == "person";
     let number = propose::pairs(part.schema, &part.columns).remove("/id_number").filter(|_| of_persons);
-    let id_column = number.map(|pair| &part.columns[pair.column]).filter(|column| column.sort == ColumnType::Identity);
+    let id_column = number.map(|pair| &part.columns[pair.column]).filter(|column| column.kind == ColumnType::Identity);
     part.key = proposed(&part.columns, of_persons, id_column);
     // A household's next payment has the same 家庭编号 (household number).
     let of_payments = part.schema.dataset.as_str() == "assistance-payment";
     let is_safe = |column: &Column| is_sure(column, of_persons, id_column) && !(of_payments && column.hints(HOUSEHOLD));
     if is_shared(part) {
-        part.to_do.push(SHARED);
+        part.to_do.push(DUPLICATE_KEY);
     } else if !matches!(part.key[..], [place] if is_safe(&part.columns[place])) {
-        part.to_do.push(UNSURE);
+        part.to_do.push(GUESSED_KEY);
     }
     if part.key.iter().any(|index| is_borrowed(&part.columns[*index])) {
-        part.to_do.push(BORROWED);
+        part.to_do.push(OTHER_PERSONS_KEY);
     }
 }
 
 /// Returns whether a column is certainly a key. Being unique in one sample proves little, since ages or one month's payees
 /// can be unique too.
 fn is_sure(column: &Column, of_persons: bool, id_column: Option<&Column>) -> bool {
-    if column.sort == ColumnType::Identity { is_own(column, id_column) } else { is_called_key(column, of_persons) }
+    if column.kind == ColumnType::Identity { is_own(column, id_column) } else { is_called_key(column, of_persons) }
 }
 
 /// Returns whether a column's name marks it as a key. Excludes a 编号 that the next file may give to another row, and a 家庭编号
@@ -81,7 +83,7 @@ fn is_own(column: &Column, id_column: Option<&Column>) -> bool {
 }
 
 fn is_borrowed(column: &Column) -> bool {
-    column.sort == ColumnType::Identity && !column_subject::others(column).is_empty()
+    column.kind == ColumnType::Identity && !column_subject::others(column).is_empty()
 }
 
 /// Proposes the key columns, in this order of preference:
@@ -98,10 +100,10 @@ fn proposed(columns: &[Column], of_persons: bool, id_column: Option<&Column>) ->
     };
     // A totals row has no ID number.
     let differ = |column: &Column| BTreeSet::from_iter(&column.values).len() == column.values.len();
-    first(&|column| column.sort == ColumnType::Key && is_called_key(column, of_persons))
+    first(&|column| column.kind == ColumnType::Key && is_called_key(column, of_persons))
         .or_else(|| first(&|column| is_own(column, id_column) && column.unique))
-        .or_else(|| first(&|column| column.sort == ColumnType::Key && !column.values.iter().any(|value| value.contains('@'))))
-        .or_else(|| first(&|column| column.sort == ColumnType::Identity && differ(column)))
-        .or_else(|| first(&|column| column.sort == ColumnType::Integer && column.unique))
+        .or_else(|| first(&|column| column.kind == ColumnType::Key && !column.values.iter().any(|value| value.contains('@'))))
+        .or_else(|| first(&|column| column.kind == ColumnType::Identity && differ(column)))
+        .or_else(|| first(&|column| column.kind == ColumnType::Integer && column.unique))
         .map_or_else(|| (0..columns.len()).filter(|index| is_stable(&columns[*index])).take(2).collect(), |one| vec![one])
 }

@@ -71,7 +71,7 @@ pub(super) fn found(sample: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
 fn only_envelope(bytes: &[u8]) -> Option<Fault> {
     let response: Value = serde_json::from_str(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}')).ok()?;
     let is_of_record =
-        |column: &columns::Column| matches!(column.sort, ColumnType::Identity | ColumnType::Uscc | ColumnType::Name);
+        |column: &columns::Column| matches!(column.kind, ColumnType::Identity | ColumnType::Uscc | ColumnType::Name);
     if has_list(&response, |items| items.first().is_some_and(Value::is_object))
         || columns::of(std::slice::from_ref(&response)).iter().any(is_of_record)
     {
@@ -134,7 +134,7 @@ pub(super) fn configure_polling(part: &mut SampleTable<'_>, sample: &ObjectSampl
             part.to_do.push(GUESSED);
         }
     } else if let Some(counter) =
-        part.columns.iter().find(|column| column.sort == ColumnType::Integer && column.unique).filter(|_| is_table)
+        part.columns.iter().find(|column| column.kind == ColumnType::Integer && column.unique).filter(|_| is_table)
     {
         put(name, &counter.path.to_string());
         put("watermark_format", "integer");
@@ -152,7 +152,7 @@ pub(super) fn configure_polling(part: &mut SampleTable<'_>, sample: &ObjectSampl
         part.to_do.push(FROM_ONE);
     }
     if let Some(toml::Value::String(like)) = part.form.options.remove(SINCE_LIKE) {
-        if changed.is_some_and(|column| goes_as_since(column, &like)) {
+        if changed.is_some_and(|column| matches_since_format(column, &like)) {
             part.to_do.push(SINCE);
         } else {
             part.form.options.remove("since");
@@ -166,7 +166,7 @@ pub(super) fn configure_polling(part: &mut SampleTable<'_>, sample: &ObjectSampl
 
 /// Returns whether the column's format matches the `since` parameter. The hub sends `since` in the rows' own format. A server
 /// that expects seconds would read milliseconds as the far future and never return rows.
-fn goes_as_since(column: &columns::Column, example: &str) -> bool {
+fn matches_since_format(column: &columns::Column, example: &str) -> bool {
     let digits = |time: &str| time.bytes().all(|c| c.is_ascii_digit()).then_some(time.len());
     column.hints(UPDATED) && column.values.iter().all(|value| digits(value) == digits(example))
 }

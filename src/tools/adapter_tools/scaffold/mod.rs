@@ -32,7 +32,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 
-use cases::{cases, check_no_leaks, ending};
+use cases::{cases, check_no_leaks, extension};
 use program::ScriptDraft;
 use tables::{in_file, part};
 
@@ -82,7 +82,7 @@ pub struct Object {
     /// Required fields that no column fills.
     pub missing: Vec<String>,
     /// Columns that are not mapped yet.
-    pub left: Vec<String>,
+    pub unmapped: Vec<String>,
     /// Notes on what still has to be set in `adapter.toml`.
     pub to_do: Vec<&'static str>,
 }
@@ -150,7 +150,7 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, request: &ScaffoldRe
                     // A compressed sample cannot be searched, so check the rows as JSON too.
                     check_no_leaks(serde_json::json!(rows).to_string().as_bytes(), &part.columns).map_err(to_vec)?;
                     check_no_leaks(&rendered, &part.columns).map_err(to_vec)?;
-                    files.push((format!("samples/{object}.{case}.{}", ending(&part.form)), rendered));
+                    files.push((format!("samples/{object}.{case}.{}", extension(&part.form)), rendered));
                 }
                 Err(fault) => no_sample = Some(fault),
             }
@@ -164,7 +164,7 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, request: &ScaffoldRe
         columns: part.columns.clone(),
         dataset: part.schema.dataset.to_string(),
         missing: draft.missing().iter().map(|field| field.name().to_owned()).collect(),
-        left: draft.left().iter().map(ToString::to_string).collect(),
+        unmapped: draft.unmapped().iter().map(ToString::to_string).collect(),
         to_do: part.to_do.clone(),
     };
     let objects = all.iter().map(object).collect();
@@ -173,10 +173,10 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, request: &ScaffoldRe
 
 fn write(dir: &FilePath, files: &[(String, Vec<u8>)]) -> Result<(), Fault> {
     let samples = dir.join("samples");
-    fs::create_dir_all(&samples).map_err(|error| unwritten(&samples, &error))?;
+    fs::create_dir_all(&samples).map_err(|error| write_error(&samples, &error))?;
     for (name, text) in files {
         let path = dir.join(name);
-        fs::write(&path, text).map_err(|error| unwritten(&path, &error))?;
+        fs::write(&path, text).map_err(|error| write_error(&path, &error))?;
     }
     Ok(())
 }
@@ -198,7 +198,7 @@ pub fn read(path: &FilePath) -> Result<Vec<u8>, Fault> {
 }
 
 /// Returns the error for a file that could not be written.
-pub fn unwritten(path: &FilePath, error: &std::io::Error) -> Fault {
+pub fn write_error(path: &FilePath, error: &std::io::Error) -> Fault {
     Fault::new(FILE, format!("the file cannot be written: {}", error.kind())).in_file(path.display().to_string())
 }
 

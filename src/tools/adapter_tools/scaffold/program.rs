@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 use super::{
     SampleTable,
-    expression::{describe_column, doubtful_mobile, expression, has_date, path, time_expression},
+    expression::{describe_column, expression, has_date, optional_mobile, path, time_expression},
     propose::{self, ColumnMatch, person, top},
 };
 use crate::{
@@ -47,7 +47,7 @@ impl<'a> ScriptDraft<'a> {
     }
 
     /// Returns the paths of the unused columns that need a human decision.
-    pub(super) fn left(&self) -> Vec<&FieldPath> {
+    pub(super) fn unmapped(&self) -> Vec<&FieldPath> {
         self.unused().into_iter().filter(|column| !column.surely_counts_lines()).map(|column| &column.path).collect()
     }
 
@@ -96,10 +96,10 @@ impl<'a> ScriptDraft<'a> {
             let text = format!("strip_whitespace(to_string!({}))", path(column));
             // Every receiver and the ledger get the key, so hash personal values. Free text may be an address, and a passbook
             // number is only recognizable by its heading.
-            let is_personal = matches!(column.sort, ColumnType::Name | ColumnType::Mobile | ColumnType::BankCard)
+            let is_personal = matches!(column.kind, ColumnType::Name | ColumnType::Mobile | ColumnType::BankCard)
                 || column.hints(ACCOUNT)
-                || column.sort == ColumnType::Text && column.values.iter().any(|value| !value.is_ascii());
-            match column.sort {
+                || column.kind == ColumnType::Text && column.values.iter().any(|value| !value.is_ascii());
+            match column.kind {
                 // Normalize the ID number so that a person has one key, however it is written.
                 ColumnType::Identity => format!("resident_id!({})", path(column)),
                 _ if is_personal => format!("slice!(hmac({text}), 0, 16)"),
@@ -115,7 +115,7 @@ impl<'a> ScriptDraft<'a> {
     }
 
     fn division(&self) -> String {
-        let all = || self.columns.iter().filter(|column| column.sort == ColumnType::Division && is_outside_arrays(column));
+        let all = || self.columns.iter().filter(|column| column.kind == ColumnType::Division && is_outside_arrays(column));
         // Avoid the hukou division if possible, because people registered elsewhere get help here.
         match all().find(|column| !column.hints(HUKOU)).or_else(|| all().next()) {
             Some(column) if self.is_full(column) => {
@@ -152,7 +152,7 @@ impl<'a> ScriptDraft<'a> {
         match always {
             // A zero date marks a row that never changed.
             Some(column) if column.zeros > 0 => {
-                let is_made = |fallback: &&Column| fallback.sort == ColumnType::Time && fallback.hints(CREATED) && fallback.zeros == 0;
+                let is_made = |fallback: &&Column| fallback.kind == ColumnType::Time && fallback.hints(CREATED) && fallback.zeros == 0;
                 let created = self.columns.iter().filter(is_made).find(|fallback| is_outside_arrays(fallback) && self.is_full(fallback));
                 let (primary, fallback) = (time_expression(column), created.map_or_else(|| "cn_time!(%read_at)".to_owned(), time_expression));
                 format!("occurred_at = if {} {{ {primary} }} else {{ {fallback} }}  # {}, or a zero date", has_date(column), describe_column(column))
@@ -176,8 +176,8 @@ impl<'a> ScriptDraft<'a> {
             None => pair.confidence(column.share).to_owned(),
         };
         let comment = format!("#{zh}: {}, {confidence}", describe_column(column));
-        if column.sort == ColumnType::Mobile && !field.required {
-            return Some(doubtful_mobile(name, &path(column), &comment));
+        if column.kind == ColumnType::Mobile && !field.required {
+            return Some(optional_mobile(name, &path(column), &comment));
         }
         let write = format!("record.{name} = {value}");
         if column.zeros > 0 {
@@ -189,7 +189,7 @@ impl<'a> ScriptDraft<'a> {
         }
         // Offices often leave out values that the ID number already encodes.
         if field.required
-            && matches!(column.sort, ColumnType::Code("sex") | ColumnType::Date | ColumnType::Time)
+            && matches!(column.kind, ColumnType::Code("sex") | ColumnType::Date | ColumnType::Time)
             && let Some(otherwise) = self.derived(field)
         {
             return Some(format!("if !blank({}) {{ {write} }} else {{ {otherwise} }}  {comment}\n", path(column)));
@@ -214,7 +214,7 @@ impl<'a> ScriptDraft<'a> {
             // A reference must never contain a person's number or name in plain text. A certificate number may contain the ID
             // number.
             let personal = self.key.iter().map(|index| &self.columns[*index]).any(|column| {
-                matches!(column.sort, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile | ColumnType::BankCard)
+                matches!(column.kind, ColumnType::Identity | ColumnType::Name | ColumnType::Mobile | ColumnType::BankCard)
                     || column.values.iter().any(|value| has_identity_number(value))
             });
             let key = if personal { "slice!(hmac(key), 0, 16)" } else { "key" };
@@ -242,7 +242,7 @@ fn is_full(columns: &[Column], column: &Column) -> bool {
 
 /// Returns the column with a row's last change time or, failing that, any event time.
 pub(super) fn change_time_column(columns: &[Column]) -> Option<&Column> {
-    let times = |column: &&Column| matches!(column.sort, ColumnType::Time | ColumnType::Date) && !column.hints(BIRTH);
+    let times = |column: &&Column| matches!(column.kind, ColumnType::Time | ColumnType::Date) && !column.hints(BIRTH);
     let mut all: Vec<&Column> = columns.iter().filter(|column| is_outside_arrays(column)).filter(times).collect();
     // Prefer columns that are always filled, because a row without this time is rejected.
     if all.iter().any(|column| is_full(columns, column)) {
@@ -252,7 +252,7 @@ pub(super) fn change_time_column(columns: &[Column]) -> Option<&Column> {
     first(&|column| column.hints(UPDATED) && column.is_last_change())
         .or_else(|| first(&|column| column.hints(UPDATED)))
         .or_else(|| first(&|column| column.hints(CHANGED) && !column.hints(CREATED)))
-        .or_else(|| first(&|column| column.sort == ColumnType::Time))
+        .or_else(|| first(&|column| column.kind == ColumnType::Time))
         .or_else(|| all.first().copied())
 }
 
@@ -262,7 +262,7 @@ pub(super) fn times_of_change(columns: &[Column]) -> usize {
 }
 
 fn is_update(column: &Column) -> bool {
-    matches!(column.sort, ColumnType::Time | ColumnType::Date) && column.hints(UPDATED) && is_outside_arrays(column)
+    matches!(column.kind, ColumnType::Time | ColumnType::Date) && column.hints(UPDATED) && is_outside_arrays(column)
 }
 
 /// Returns whether a script contains a path as a complete token.

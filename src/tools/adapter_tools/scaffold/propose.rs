@@ -46,9 +46,9 @@ pub fn dataset<'a>(registry: &'a SchemaRegistry, columns: &[Column]) -> Option<&
     // for an amount or time column that indicates payment. Other columns are not enough, since a roster also has 发放银行 and
     // 发放账号.
     let is_paid = |column: &Column| {
-        column.hints(PAID) && matches!(column.sort, ColumnType::Money | ColumnType::Month | ColumnType::Date | ColumnType::Time)
+        column.hints(PAID) && matches!(column.kind, ColumnType::Money | ColumnType::Month | ColumnType::Date | ColumnType::Time)
     };
-    let pays = columns.iter().any(|column| column.sort == ColumnType::Money) && columns.iter().any(is_paid);
+    let pays = columns.iter().any(|column| column.kind == ColumnType::Money) && columns.iter().any(is_paid);
     if pays && best.dataset.as_str() == "person" {
         return registry.writable(&"assistance-payment".into()).or(Some(best));
     }
@@ -107,18 +107,18 @@ pub fn pairs(schema: &DatasetSchema, columns: &[Column]) -> BTreeMap<String, Col
 fn rank(pair: &ColumnMatch, columns: &[Column]) -> (i32, bool, bool) {
     let column = &columns[pair.column];
     // With two divisions, one is where the person is registered and the other is where they live.
-    (-pair.score, column.hints(HUKOU) != pair.pointer.starts_with("/hukou"), !is_meant(pair, column))
+    (-pair.score, column.hints(HUKOU) != pair.pointer.starts_with("/hukou"), !heading_breaks_tie(pair, column))
 }
 
 /// Returns whether the heading breaks a tie, as 身份证号 does against 受理员身份证号, or 实发金额 against 应发金额.
-fn is_meant(pair: &ColumnMatch, column: &Column) -> bool {
+fn heading_breaks_tie(pair: &ColumnMatch, column: &Column) -> bool {
     column_subject::is_plain(column) || pair.pointer == "/amount" && column.hints(NET)
 }
 
 /// Returns whether the choice between two matches rested only on column order or, for amounts, on a word in the heading.
 fn is_rival(other: &ColumnMatch, chosen: &ColumnMatch, columns: &[Column]) -> bool {
-    let are_amounts = [other, chosen].iter().all(|pair| columns[pair.column].sort == ColumnType::Money);
-    rank(other, columns) == rank(chosen, columns) || are_amounts && !is_meant(chosen, &columns[chosen.column])
+    let are_amounts = [other, chosen].iter().all(|pair| columns[pair.column].kind == ColumnType::Money);
+    rank(other, columns) == rank(chosen, columns) || are_amounts && !heading_breaks_tie(chosen, &columns[chosen.column])
 }
 
 /// Picks the first match for each field whose column is still unused.
@@ -140,13 +140,13 @@ pub fn assign_code_lists(schema: &DatasetSchema, columns: &mut [Column]) {
         if let Some(Kind::Code(list)) = field.map(|field| &field.kind)
             && let Some(known) = CodeLists::embedded().names().find(|known| *known == list.as_str())
         {
-            columns[pair.column].sort = ColumnType::Code(known);
+            columns[pair.column].kind = ColumnType::Code(known);
         }
     }
 }
 
 /// Returns whether the code list has at least 80% of the column's values. A script would reject rows with any other value.
-fn knows(list: &str, column: &Column) -> bool {
+fn list_has_values(list: &str, column: &Column) -> bool {
     let known = CodeLists::embedded().get(list);
     let found = column.values.iter().filter(|value| known.is_some_and(|list| list.find(value).is_some())).count();
     found * 5 >= column.values.len() * 4
@@ -162,7 +162,7 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
         return 0;
     }
     let heading = column.heading();
-    let by_person = slot.map_or(0, |of| match &column.sort {
+    let by_person = slot.map_or(0, |of| match &column.kind {
         ColumnType::Identity if is(&of.number) => 12,
         ColumnType::Name if is(&of.name) => 10,
         // A few rare surnames can make a name column look like plain text. It should still rank above other people's names.
@@ -184,15 +184,17 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     let similarity = name_similarity(field, column);
     // A workbook stores a month as its first day.
     let has_months =
-        column.sort == ColumnType::Month || matches!(column.sort, ColumnType::Date | ColumnType::Time) && column.hints(MONTH);
+        column.kind == ColumnType::Month || matches!(column.kind, ColumnType::Date | ColumnType::Time) && column.hints(MONTH);
     if is_month(field) && has_months {
         return similarity.max(by_month(field, column));
     }
     // A unique column identifies the record, not its batch, unless the heading says otherwise.
     let numbers_rows = name.ends_with("_no") && field.required && (name != "batch_no" || similarity > 0);
-    let form = match (&field.kind, &column.sort) {
+    let form = match (&field.kind, &column.kind) {
         (Kind::Code(list), ColumnType::Code(found)) if list == found => 8,
-        (Kind::Code(list), ColumnType::Integer | ColumnType::Text | ColumnType::Key) if similarity > 0 && knows(list, column) => {
+        (Kind::Code(list), ColumnType::Integer | ColumnType::Text | ColumnType::Key)
+            if similarity > 0 && list_has_values(list, column) =>
+        {
             0
         }
         (Kind::Money, ColumnType::Money) => 4,

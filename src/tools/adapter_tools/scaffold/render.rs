@@ -25,10 +25,10 @@ const DBF_HEAD: usize = 32;
 pub(super) fn render(form: &FileFormat, rows: &[Value], names: &[FieldPath], original: &[u8]) -> Result<Vec<u8>, Fault> {
     if let Some((extension, original)) = &form.member {
         let inner = render(&FileFormat { member: None, ..form.clone() }, rows, names, original)?;
-        return packed::archive(&format!("sample.{extension}"), &inner).map_err(unwritten);
+        return packed::archive(&format!("sample.{extension}"), &inner).map_err(render_error);
     }
     Ok(match form.format.as_str() {
-        "xlsx" => packed::workbook(form, rows, names).map_err(unwritten)?,
+        "xlsx" => packed::workbook(form, rows, names).map_err(render_error)?,
         "xml" => encoded(form, &tree::xml(form, rows)),
         "csv" => csv(form, rows, names),
         "fixed" => fixed(form, rows),
@@ -42,7 +42,7 @@ pub(super) fn render(form: &FileFormat, rows: &[Value], names: &[FieldPath], ori
     })
 }
 
-fn unwritten<E>(_: E) -> Fault {
+fn render_error<E>(_: E) -> Fault {
     Fault::new(UNKNOWN_FORM, "no sample could be written").hint("put a sample with made-up rows in `samples`")
 }
 

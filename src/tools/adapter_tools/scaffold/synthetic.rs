@@ -29,13 +29,13 @@ const PHONE: &str = "1390000";
 const CARD: &str = "622202000000";
 
 /// Returns whether this module could have generated the value.
-pub(super) fn is_invented(value: &str) -> bool {
+pub(super) fn is_synthetic(value: &str) -> bool {
     ["220171", PHONE, CARD].iter().any(|start| value.starts_with(start)) || NAMES.contains(&value)
 }
 
 /// The synthetic person for one row.
 pub(super) struct SyntheticPerson {
-    place: usize,
+    index: usize,
     birth: Date,
     number: String,
 }
@@ -48,7 +48,7 @@ impl SyntheticPerson {
         let head = format!("220171{:04}{:02}{:02}{:03}", birth.year(), u8::from(birth.month()), birth.day(), 101 + index % 800);
         let sum: u32 = head.bytes().zip(WEIGHTS).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
         let number = format!("{head}{}", CHECKS[(sum % 11) as usize]);
-        Self { place: index, birth, number }
+        Self { index, birth, number }
     }
 
     /// Returns the Unix timestamp to use for a column.
@@ -56,11 +56,11 @@ impl SyntheticPerson {
         if column.hints(BIRTH) {
             return self.birth.midnight().assume_offset(CHINA).unix_timestamp();
         }
-        JUNE + i64::try_from(self.place % 28).unwrap_or_default() * 86_400
+        JUNE + i64::try_from(self.index % 28).unwrap_or_default() * 86_400
     }
 
     fn sex(&self) -> &'static str {
-        if (101 + self.place % 800) % 2 == 1 { "1" } else { "2" }
+        if (101 + self.index % 800) % 2 == 1 { "1" } else { "2" }
     }
 }
 
@@ -107,8 +107,8 @@ fn text_of(real: &str, column: &Column, person: &SyntheticPerson) -> String {
     if real.starts_with(ZERO_DATE) && real.chars().all(|c| "0-:. ".contains(c)) {
         return real.to_owned();
     }
-    let name = NAMES[person.place % NAMES.len()];
-    match &column.sort {
+    let name = NAMES[person.index % NAMES.len()];
+    match &column.kind {
         ColumnType::Identity => person.number.clone(),
         ColumnType::Name => name.to_owned(),
         _ if column.hints(NAME) && !real.is_ascii() => name.to_owned(),
@@ -123,21 +123,21 @@ fn text_of(real: &str, column: &Column, person: &SyntheticPerson) -> String {
             format!("/Date({}000{})/", person.seconds(column), if real.contains('+') { "+0800" } else { "" })
         }
         // A column's type is decided by most of its values, so the rest may contain anything.
-        ColumnType::Money | ColumnType::Integer if has_words(real) => digits_like("100", person.place),
+        ColumnType::Money | ColumnType::Integer if has_words(real) => digits_like("100", person.index),
         ColumnType::Date | ColumnType::Time if has_words(real) => text_of("2017-06-01", column, person),
         ColumnType::Month if has_words(real) => text_of("2017-06", column, person),
         ColumnType::Date | ColumnType::Time | ColumnType::Month if column.hints(BIRTH) => like_date(real, person.birth),
         ColumnType::Date | ColumnType::Time | ColumnType::Month => {
-            like_date(real, date!(2017 - 06 - 01) + Duration::days((person.place % 28) as i64))
+            like_date(real, date!(2017 - 06 - 01) + Duration::days((person.index % 28) as i64))
         }
         ColumnType::Division => county(real),
-        ColumnType::Mobile => format!("{PHONE}{:04}", 1 + person.place),
-        ColumnType::BankCard => card(person.place),
-        ColumnType::Uscc => credit_code(person.place),
+        ColumnType::Mobile => format!("{PHONE}{:04}", 1 + person.index),
+        ColumnType::BankCard => card(person.index),
+        ColumnType::Uscc => credit_code(person.index),
         // A flag must stay 0 or 1.
-        ColumnType::Integer if column.values.iter().all(|value| value == "0" || value == "1") => (person.place % 2).to_string(),
-        ColumnType::Money | ColumnType::Integer => digits_like(real, person.place),
-        ColumnType::Code(_) | ColumnType::Key | ColumnType::Blank | ColumnType::Text => plain(real, person.place),
+        ColumnType::Integer if column.values.iter().all(|value| value == "0" || value == "1") => (person.index % 2).to_string(),
+        ColumnType::Money | ColumnType::Integer => digits_like(real, person.index),
+        ColumnType::Code(_) | ColumnType::Key | ColumnType::Blank | ColumnType::Text => plain(real, person.index),
     }
 }
 

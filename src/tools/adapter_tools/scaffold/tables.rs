@@ -12,13 +12,13 @@ use model::{
 
 pub(super) const MYRIADS: &str =
     "amounts in 万元 and similar units are not mapped: records use yuan (`social-org/org_base.vrl` shows how to convert them)";
-pub(super) const ANOTHER: &str = "the name, ID number or phone number of a spouse, guardian or similar is mapped as the person's own: remove it unless \
+pub(super) const OTHER_PERSON: &str = "the name, ID number or phone number of a spouse, guardian or similar is mapped as the person's own: remove it unless \
      that is correct";
 pub(super) const RIVAL: &str =
     "several columns fit one field, such as two persons' ID numbers or two amounts: see `fits as well` in the mapping script";
-pub(super) const GONE: &str =
+pub(super) const DELETION_MARK: &str =
     "a column seems to mark deleted rows, which the draft delivers like the others: give them `\"op\": \"delete\"`";
-pub(super) const WHOLE: &str =
+pub(super) const WHOLE_AMOUNTS: &str =
     "all amounts are whole numbers and are read as yuan: if the system stores fen, replace `yuan!` with `fen!`";
 pub(super) const ZERO_SEX: &str =
     "sex is coded as 0 and 1, and the hub reads 0 as unknown and 1 as male: define their meanings in `[codes.sex]`";
@@ -86,11 +86,11 @@ pub(super) fn part<'a>(
     if form.format == "xlsx" {
         // Excel loses the last digits of a long number that it stores as numeric.
         let long =
-            columns.iter().filter(|column| matches!(column.sort, columns::ColumnType::Identity | columns::ColumnType::BankCard));
+            columns.iter().filter(|column| matches!(column.kind, columns::ColumnType::Identity | columns::ColumnType::BankCard));
         let long: Vec<toml::Value> = long.map(|column| column.path.to_string().into()).collect();
         form.options.insert("text".to_owned(), long.into());
         // It also drops the trailing zero of 2017.10, which turns October into January.
-        let months = columns.iter().filter(|column| column.sort == columns::ColumnType::Month);
+        let months = columns.iter().filter(|column| column.kind == columns::ColumnType::Month);
         let months: Vec<toml::Value> = months.map(|column| column.path.to_string().into()).collect();
         if !months.is_empty() {
             form.options.insert("dates".to_owned(), months.into());
@@ -105,7 +105,7 @@ pub(super) fn part<'a>(
     let is_dump = ["backslash", "quotes", "null", "report"].iter().any(|name| form.options.contains_key(*name));
     let pairs = propose::pairs(schema, &columns);
     let is_merged_amount =
-        |column: &columns::Column| column.sort == columns::ColumnType::Money && form.merged.contains(column.path.last());
+        |column: &columns::Column| column.kind == columns::ColumnType::Money && form.merged.contains(column.path.last());
     let notes = [
         (form.unnamed > 0, UNNAMED),
         (form.is_hidden, HIDDEN),
@@ -113,10 +113,10 @@ pub(super) fn part<'a>(
         (is_dump, DUMP),
         (emptied, data_keys::EMPTIED),
         (has_dbt, DBT),
-        (column_subject::takes_another(schema, &columns), ANOTHER),
+        (column_subject::takes_another(schema, &columns), OTHER_PERSON),
         (pairs.values().any(|pair| pair.rival.is_some()), RIVAL),
-        (pairs.values().any(|pair| may_be_fen(&columns[pair.column])), WHOLE),
-        (columns.iter().any(|column| column.hints(columns::GONE)), GONE),
+        (pairs.values().any(|pair| may_be_fen(&columns[pair.column])), WHOLE_AMOUNTS),
+        (columns.iter().any(|column| column.hints(columns::DELETION)), DELETION_MARK),
         (columns.iter().any(is_sex_from_zero), ZERO_SEX),
         (has_undated(&columns), UNDATED),
         (program::times_of_change(&columns) > 1, TIMES),
@@ -129,7 +129,7 @@ pub(super) fn part<'a>(
 /// override the date that the row gets later.
 fn has_undated(all: &[columns::Column]) -> bool {
     // Count ID numbers, because unlike other columns they are empty in a totals row.
-    let numbers = all.iter().filter(|column| column.sort == columns::ColumnType::Identity && program::is_outside_arrays(column));
+    let numbers = all.iter().filter(|column| column.kind == columns::ColumnType::Identity && program::is_outside_arrays(column));
     let persons = numbers.map(|column| column.values.len()).max().unwrap_or(0);
     program::change_time_column(all).is_some_and(|time| time.zeros == 0 && time.values.len() < persons)
 }
@@ -139,14 +139,14 @@ fn has_undated(all: &[columns::Column]) -> bool {
 fn may_be_fen(column: &columns::Column) -> bool {
     let are_whole = column.values.iter().all(|value| value.parse::<i64>().is_ok());
     let has_unit = column.in_myriads || column.hints(columns::FEN);
-    column.sort == columns::ColumnType::Money && are_whole && !has_unit && column.path.last().is_ascii()
+    column.kind == columns::ColumnType::Money && are_whole && !has_unit && column.path.last().is_ascii()
 }
 
 /// Returns whether sex is coded 0 and 1. In GB/T 2261.1, 0 means unknown, so a system that uses 0 for women or men would
 /// cause no rejections.
 fn is_sex_from_zero(column: &columns::Column) -> bool {
     let has = |code: &str| column.values.iter().any(|value| value == code);
-    column.sort == columns::ColumnType::Code("sex") && has("0") && !has("2")
+    column.kind == columns::ColumnType::Code("sex") && has("0") && !has("2")
 }
 
 fn choose<'a>(

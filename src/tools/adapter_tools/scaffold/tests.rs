@@ -3,7 +3,7 @@ use std::sync::Arc;
 use rust_xlsxwriter::Workbook;
 
 use super::{
-    tables::{ANOTHER, DUMP, MYRIADS, ZERO_SEX},
+    tables::{DUMP, MYRIADS, OTHER_PERSON, ZERO_SEX},
     *,
 };
 use model::china::codes;
@@ -32,8 +32,8 @@ fn fill<const N: usize>(book: &mut Workbook, name: &str, rows: &[[&str; N]]) {
     }
 }
 
-fn made_from(from: &FilePath, dataset: &str) -> Result<ScaffoldResult, Vec<Fault>> {
-    made_in(from.parent().unwrap(), From::File(from), dataset)
+fn scaffold_from(from: &FilePath, dataset: &str) -> Result<ScaffoldResult, Vec<Fault>> {
+    scaffold_in(from.parent().unwrap(), From::File(from), dataset)
 }
 
 fn registry() -> SchemaRegistry {
@@ -41,7 +41,7 @@ fn registry() -> SchemaRegistry {
     SchemaRegistry::load(schemas, Arc::new(codes::has)).unwrap()
 }
 
-fn made_in(dir: &FilePath, from: From<'_>, dataset: &str) -> Result<ScaffoldResult, Vec<Fault>> {
+fn scaffold_in(dir: &FilePath, from: From<'_>, dataset: &str) -> Result<ScaffoldResult, Vec<Fault>> {
     let request = ScaffoldRequest { slug: "new", from, name: None, owner: None, dataset: Some(dataset), fixed: None };
     make(dir, &registry(), &request)
 }
@@ -50,19 +50,19 @@ fn made_in(dir: &FilePath, from: From<'_>, dataset: &str) -> Result<ScaffoldResu
 fn draft(text: impl AsRef<[u8]>, dataset: &str) -> Result<(String, Vec<&'static str>), Vec<Fault>> {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a.txt"), text).unwrap();
-    let mut made = made_from(&dir.path().join("a.txt"), dataset)?;
+    let mut made = scaffold_from(&dir.path().join("a.txt"), dataset)?;
     Ok((fs::read_to_string(made.dir.join("a.vrl")).unwrap(), made.objects.remove(0).to_do))
 }
 
 /// Scaffolds from a workbook with two unrelated sheets.
-fn made() -> (tempfile::TempDir, ScaffoldResult) {
+fn scaffold_two_sheets() -> (tempfile::TempDir, ScaffoldResult) {
     let dir = tempfile::tempdir().unwrap();
     let mut book = Workbook::new();
     fill(&mut book, "申请", &GRANTS);
     fill(&mut book, "走访", &VISITS);
     let from = dir.path().join("jz20170703.xlsx");
     book.save(&from).unwrap();
-    let made = made_from(&from, "person").unwrap();
+    let made = scaffold_from(&from, "person").unwrap();
     (dir, made)
 }
 
@@ -78,7 +78,7 @@ fn a_count_is_parsed_with_the_figure_function() {
 
 #[test]
 fn every_sheet_becomes_an_object() {
-    let (_dir, made) = made();
+    let (_dir, made) = scaffold_two_sheets();
     assert_eq!(made.objects.len(), 2);
     let text = fs::read_to_string(made.dir.join("adapter.toml")).unwrap();
     let document: toml::Table = text.parse().unwrap();
@@ -92,7 +92,7 @@ fn every_sheet_becomes_an_object() {
 
 #[test]
 fn the_time_of_the_last_change_is_preferred() {
-    let (_dir, made) = made();
+    let (_dir, made) = scaffold_two_sheets();
     let program = fs::read_dir(&made.dir).unwrap().map(|entry| entry.unwrap().path());
     let mut programs: Vec<PathBuf> = program.filter(|path| path.extension().is_some_and(|ending| ending == "vrl")).collect();
     programs.sort();
@@ -103,7 +103,7 @@ fn the_time_of_the_last_change_is_preferred() {
 /// Data in a newly added sheet must not be ignored silently.
 #[test]
 fn reports_a_sheet_that_no_object_reads() {
-    let (dir, made) = made();
+    let (dir, made) = scaffold_two_sheets();
     let mut spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
     let file = dir.path().join("jz20170703.xlsx");
     let unread = |spec: &adapter::spec::AdapterSpec| -> Vec<(bool, String)> {
@@ -117,7 +117,7 @@ fn reports_a_sheet_that_no_object_reads() {
 
 #[test]
 fn a_renamed_workbook_column_is_reported_with_its_new_name() {
-    let (dir, made) = made();
+    let (dir, made) = scaffold_two_sheets();
     let spec = adapter::spec::AdapterSpec::load(&made.dir).unwrap();
     let (mut book, mut rows, file) = (Workbook::new(), GRANTS, dir.path().join("next.xlsx"));
     rows[0][4] = "居住地";
@@ -171,7 +171,7 @@ fn warns_if_the_key_is_only_a_fallback() {
         ("姓名,年龄,村\n郭建军,66,长岭村\n何秀兰,48,长岭村\n".to_owned(), "person"),
         ("乡镇,姓名,金额\n永春镇,郭建军,660.00\n永春镇,何秀兰,480.00\n".to_owned(), "person"),
     ] {
-        assert_eq!(draft(&list, dataset).unwrap().1, [key::UNSURE], "{list}");
+        assert_eq!(draft(&list, dataset).unwrap().1, [key::GUESSED_KEY], "{list}");
     }
 }
 
@@ -205,7 +205,7 @@ fn another_persons_columns_are_avoided_or_reported() {
     assert!(program.contains("key = resident_id!(.SFZH)") && to_do.is_empty(), "{program}");
     assert!(!program.contains(".HZXM") && !program.contains(".POSFZH"), "{program}");
     let (_, to_do) = draft(format!("姓名,配偶身份证号\n郭建军,{a}\n何秀兰,{b}\n"), "person").unwrap();
-    assert!(to_do.len() == 2 && to_do[0] == ANOTHER && to_do[1].starts_with("the key is"), "{to_do:?}");
+    assert!(to_do.len() == 2 && to_do[0] == OTHER_PERSON && to_do[1].starts_with("the key is"), "{to_do:?}");
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn a_deleted_dbf_row_becomes_a_delete() {
 fn dbf_memo_fields_are_read() {
     let dir = tempfile::tempdir().unwrap();
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../adapters/tekun/samples/tk.201708-quirks.zip");
-    let made = made_in(dir.path(), From::File(FilePath::new(sample)), "person").unwrap();
+    let made = scaffold_in(dir.path(), From::File(FilePath::new(sample)), "person").unwrap();
     assert_eq!(made.objects[0].form.option("memo"), Some("fpt"));
     assert!(!fs::read_to_string(made.dir.join("samples/tk.first.expected.ndjson")).unwrap().contains("CH-342"));
 }
@@ -248,7 +248,7 @@ fn live_draft(source: &str, options: &str, key: &[&str], rows: SampleRows) -> (S
     let object = ObjectSample { name: "a".to_owned(), options: options.parse().unwrap(), key, version: None, rows };
     let sample = SourceSample { source: source.parse().unwrap(), variables: Vec::new(), objects: vec![object] };
     let dir = tempfile::tempdir().unwrap();
-    let mut made = made_in(dir.path(), From::Live(&sample), "person").unwrap();
+    let mut made = scaffold_in(dir.path(), From::Live(&sample), "person").unwrap();
     (fs::read_to_string(made.dir.join("a.vrl")).unwrap(), made.objects.remove(0).to_do)
 }
 
@@ -286,7 +286,7 @@ fn since_is_kept_only_for_an_update_time_in_the_same_format() {
         let source = "kind = 'http_pull'\nbase = 'http://127.0.0.1'".parse().unwrap();
         let sample = SourceSample { source, variables: Vec::new(), objects: vec![object_sample] };
         let dir = tempfile::tempdir().unwrap();
-        let object = made_in(dir.path(), From::Live(&sample), "person").unwrap().objects.remove(0);
+        let object = scaffold_in(dir.path(), From::Live(&sample), "person").unwrap().objects.remove(0);
         assert_eq!((object.form.option("since").is_some(), object.form.option("since_like")), (is_kept, None), "{field} {like}");
         assert!(object.to_do.concat().contains(if is_kept { "`since` is a guess" } else { "every poll reads all pages" }));
     }
@@ -320,8 +320,8 @@ fn warns_about_tables_whose_keys_may_collide() {
         let objects = ["a", "b"].into_iter().zip(NUMBERS).map(table).collect();
         let sample = SourceSample { source: SQL.parse().unwrap(), variables: Vec::new(), objects };
         let dir = tempfile::tempdir().unwrap();
-        let made = made_in(dir.path(), From::Live(&sample), "person").unwrap();
-        assert!(made.objects.iter().all(|object| object.to_do.contains(&super::key::TWICE) == is_reported), "{column}");
+        let made = scaffold_in(dir.path(), From::Live(&sample), "person").unwrap();
+        assert!(made.objects.iter().all(|object| object.to_do.contains(&super::key::SHARED_DATASET) == is_reported), "{column}");
     }
 }
 
@@ -377,7 +377,7 @@ fn json_keys_that_are_personal_data_are_removed() {
         };
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("a.json"), serde_json::json!([row(0), row(1)]).to_string()).unwrap();
-        let made = made_from(&dir.path().join("a.json"), "person").unwrap();
+        let made = scaffold_from(&dir.path().join("a.json"), "person").unwrap();
         let names: Vec<String> = made.objects[0].columns.iter().map(|column| column.path.to_string()).collect();
         assert!(["list[].by", "usual.金额"].iter().all(|name| names.iter().any(|known| known == name)), "{names:?}");
         assert_eq!(made.objects[0].to_do, [data_keys::EMPTIED]);
@@ -422,7 +422,7 @@ fn personal_names_in_field_names_and_row_paths_are_removed() {
     };
     let rows = serde_json::json!([row(0), row(1)]);
     fs::write(&file, rows.to_string()).unwrap();
-    let made = made_from(&file, "person").unwrap();
+    let made = scaffold_from(&file, "person").unwrap();
     let kept: Vec<String> = made.objects[0].columns.iter().map(|column| column.path.to_string()).collect();
     assert!(kept.len() == 4 && kept.iter().any(|name| name == "任职"), "{kept:?}");
     assert_eq!(made.objects[0].to_do, [data_keys::EMPTIED]);
@@ -442,7 +442,7 @@ fn machine_timestamps_keep_their_format() {
     let dir = tempfile::tempdir().unwrap();
     let row = serde_json::json!({ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], "birthday": -28_800_000, "gxsj": "/Date(1490000000000+0800)/" });
     fs::write(dir.path().join("a.json"), format!("[{row}]")).unwrap();
-    let made = made_from(&dir.path().join("a.json"), "person").unwrap();
+    let made = scaffold_from(&dir.path().join("a.json"), "person").unwrap();
     let read = |name: &str| fs::read_to_string(made.dir.join(name)).unwrap();
     assert!(read("a.vrl").contains("record.birth_date = cn_date!(unix_ms!(.birthday))"));
     assert!(read("samples/a.first.json").contains("/Date(1496280600000+0800)/"));
@@ -472,7 +472,7 @@ fn samples_of_a_database_dump_keep_the_dump_format() {
     let dir = tempfile::tempdir().unwrap();
     let text = "bh\txm\tsfzh\tbz\nR1\t郭建军\t220171197001010053\t\\N\nR2\t何秀兰\t220171197211050029\t甲\\\n乙\n";
     fs::write(dir.path().join("a.txt"), text).unwrap();
-    let made = made_from(&dir.path().join("a.txt"), "person").unwrap();
+    let made = scaffold_from(&dir.path().join("a.txt"), "person").unwrap();
     assert!(made.objects[0].to_do.contains(&DUMP));
     assert!(fs::read_to_string(made.dir.join("adapter.toml")).unwrap().contains("backslash = true\n"));
     let rows = made.objects[0].form.rows(&fs::read(made.dir.join("samples/a.first.csv")).unwrap()).unwrap();
@@ -484,6 +484,6 @@ fn samples_of_a_report_keep_the_row_count_trailer() {
     let dir = tempfile::tempdir().unwrap();
     let text = "bh,xm,sfzh\nR1,郭建军,220171197001010053\nR2,何秀兰,220171197211050029\n\n(2 rows affected)\n";
     fs::write(dir.path().join("a.txt"), text).unwrap();
-    let made = made_from(&dir.path().join("a.txt"), "person").unwrap();
+    let made = scaffold_from(&dir.path().join("a.txt"), "person").unwrap();
     assert!(fs::read_to_string(made.dir.join("samples/a.first.csv")).unwrap().ends_with("\n(2 rows)\n"));
 }

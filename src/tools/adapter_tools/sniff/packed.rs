@@ -25,7 +25,7 @@ const ROWS: u32 = 40;
 /// The endings of labels that precede the name of a table's signer, as in 审核人 and 分管领导.
 const SIGNERS: [&str; 5] = ["人", "领导", "制表", "审核", "签字"];
 /// The number of leading bytes used to identify a text format.
-const BEGINNING: usize = 64 * 1024;
+const SNIFF_BYTES: usize = 64 * 1024;
 
 pub fn zip(bytes: &[u8]) -> Option<FileFormat> {
     if is_xls(bytes) || is_web(bytes) {
@@ -59,7 +59,7 @@ fn member<R: Read + std::io::Seek>(
 
 /// Returns whether the file is HTML or Excel XML, which office software often exports as a "workbook".
 fn is_web(bytes: &[u8]) -> bool {
-    let text = text(&bytes[..bytes.len().min(BEGINNING)]).to_ascii_lowercase();
+    let text = text(&bytes[..bytes.len().min(SNIFF_BYTES)]).to_ascii_lowercase();
     let start = text.trim_start();
     has_markup_tables(&text) && (start.starts_with("<table") || text.contains("<html") || text.contains("office:spreadsheet"))
 }
@@ -110,7 +110,7 @@ fn captions(rows: &[Vec<String>], header: &[String]) -> BTreeMap<String, String>
 }
 
 /// Removes a signer's name from the header: a label such as 审核人 followed by a name, with nothing below either in `table`.
-fn unsigned(mut names: Vec<String>, table: &[Vec<String>]) -> Vec<String> {
+fn without_signer(mut names: Vec<String>, table: &[Vec<String>]) -> Vec<String> {
     let is_empty = |at: usize| table.iter().all(|row| row.get(at).is_none_or(String::is_empty));
     for at in 1..names.len() {
         // Require a label, because a word such as 高血压 also looks like a name.
@@ -144,7 +144,7 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
         // A title is alone in its row and is not part of the header.
         let two = (filled(above) > 1 && filled(row) > 0).then_some(both);
         let candidates = [Some(row.clone()), two, multi_line_header(&rows[..=at])];
-        let candidates = candidates.into_iter().flatten().map(|names| unsigned(names, &rows[at + 1..]));
+        let candidates = candidates.into_iter().flatten().map(|names| without_signer(names, &rows[at + 1..]));
         for names in candidates.filter(|names| filled(names) > 1 && is_header(names)) {
             if best.as_ref().is_none_or(|best| distinct(best) < distinct(&names)) {
                 best = Some(names);

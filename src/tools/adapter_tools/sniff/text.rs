@@ -16,7 +16,7 @@ const FIXED: usize = 16;
 
 /// Returns the charset name as written in `adapter.toml`.
 pub fn encoding(bytes: &[u8]) -> &'static str {
-    if wide_of(bytes).is_some() {
+    if utf16_encoding(bytes).is_some() {
         return "UTF-16";
     }
     // The examined bytes may end in the middle of a character.
@@ -35,7 +35,7 @@ fn is_mostly_utf8(bytes: &[u8]) -> bool {
 }
 
 /// Detects UTF-16 from its byte order mark, or from the zero bytes in its first ASCII characters.
-fn wide_of(bytes: &[u8]) -> Option<&'static Encoding> {
+fn utf16_encoding(bytes: &[u8]) -> Option<&'static Encoding> {
     let pairs = || bytes.as_chunks::<2>().0.iter().take(64);
     let latin = pairs().filter(|pair| pair[0] != 0 && pair[1] == 0).count();
     detect_utf16(bytes).or_else(|| (latin > 3 && latin * 3 > pairs().count()).then_some(UTF_16LE))
@@ -56,7 +56,7 @@ fn four_bytes(bytes: &[u8]) -> bool {
 }
 
 pub fn text(bytes: &[u8]) -> String {
-    if let Some(wide) = wide_of(bytes) {
+    if let Some(wide) = utf16_encoding(bytes) {
         return wide.decode_with_bom_removal(bytes).0.into_owned();
     }
     let charset = if encoding(bytes) == "UTF-8" { UTF_8 } else { GB18030 };
@@ -78,7 +78,7 @@ struct Table {
     /// The most common number of cells in a record.
     width: usize,
     /// How well the delimiter fits, based on the width and the number of records that have it.
-    worth: usize,
+    score: usize,
     records: Vec<Vec<String>>,
 }
 
@@ -96,14 +96,14 @@ impl Table {
         let width = records.iter().map(Vec::len).max_by_key(|width| (of(*width), *width))?;
         // Titles and a few notes below the table may have other widths.
         let (alike, all) = (of(width), records.len());
-        (width > 1 && alike * 2 > all).then(|| Self { delimiter, dialect, width, worth: alike * (width - 1), records })
+        (width > 1 && alike * 2 > all).then(|| Self { delimiter, dialect, width, score: alike * (width - 1), records })
     }
 
     /// Reads the text as a one-column table, if the column has a name and the lines are not fixed-width records.
     fn of_one_column(bytes: &[u8], text: &str) -> Option<Self> {
         let records: Vec<Vec<String>> = text.lines().map(|line| vec![line.trim().to_owned()]).take(MAX_LINES).collect();
         let named = records.len() > 1 && !records[0][0].contains(' ') && line_length(bytes).is_none();
-        named.then_some(Self { delimiter: b',', dialect: Dialect::PLAIN, width: 1, worth: 0, records })
+        named.then_some(Self { delimiter: b',', dialect: Dialect::PLAIN, width: 1, score: 0, records })
     }
 }
 
@@ -122,7 +122,7 @@ pub fn table(bytes: &[u8]) -> Option<FileFormat> {
     // Skip absent delimiters, because each candidate costs several passes over the text.
     let delimiters = DELIMITERS.into_iter().filter(|delimiter| body.as_bytes().contains(delimiter));
     let tables = delimiters.filter_map(|delimiter| Table::read(body, delimiter));
-    let best = tables.reduce(|best, other| if other.worth > best.worth { other } else { best });
+    let best = tables.reduce(|best, other| if other.score > best.score { other } else { best });
     let table = best.or_else(|| Table::of_one_column(bytes, body))?;
     let form = FileFormat::new("csv", bytes).with("encoding", encoding(bytes));
     let mut form = dump::with(form.with("delimiter", char::from(table.delimiter).to_string()), &table.dialect);

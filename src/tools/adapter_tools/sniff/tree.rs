@@ -11,9 +11,9 @@ use super::{
 };
 
 /// The maximum depth at which to look for rows in JSON.
-const DEEPEST: usize = 6;
+const MAX_JSON_DEPTH: usize = 6;
 /// The maximum depth of XML elements, including elements inside rows.
-const DEEPEST_XML: usize = 32;
+const MAX_XML_DEPTH: usize = 32;
 
 /// Detects a JSON document that contains an array of objects or is a single object.
 pub fn json(bytes: &[u8]) -> Option<FileFormat> {
@@ -21,7 +21,7 @@ pub fn json(bytes: &[u8]) -> Option<FileFormat> {
     let value: Value = serde_json::from_str(text.trim()).ok()?;
     let form = FileFormat::new("json", bytes);
     let mut lists = Vec::new();
-    lists_of(&value, String::new(), DEEPEST, &mut lists);
+    lists_of(&value, String::new(), MAX_JSON_DEPTH, &mut lists);
     // The longest array holds the rows. On a tie, take the first one found.
     let longest = lists.into_iter().reduce(|best, other| if other.1 > best.1 { other } else { best });
     match longest {
@@ -99,7 +99,7 @@ fn rows_of(text: &str) -> Option<String> {
             Ok(Event::Eof) | Err(_) => break,
             Ok(_) => {}
         }
-        if path.len() > DEEPEST_XML {
+        if path.len() > MAX_XML_DEPTH {
             return None;
         }
     }

@@ -24,7 +24,7 @@ pub enum ExpectedOutcome {
 
 impl ExpectedOutcome {
     /// Returns the name used in `truth/faults.csv`.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Rejected => "rejected",
             Self::Fixed => "fixed",
@@ -79,7 +79,7 @@ pub enum DefectKind {
 
 impl DefectKind {
     /// Returns the name used in `truth/faults.csv`.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::WrongCheckDigit => "wrong_check_digit",
             Self::NumberLeftOut => "number_left_out",

@@ -68,7 +68,7 @@ impl RecordedPerson {
         if self.number.contains('*') {
             labels.push("masked_number");
         }
-        labels.extend(self.kind.map(DefectKind::word));
+        labels.extend(self.kind.map(DefectKind::as_str));
         if self.other_name {
             labels.push("name_variant");
         }
@@ -114,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    const HABITS: RecordingQuirks = RecordingQuirks { missing: 600, lower_case_x: true, gbk: true, padded_names: true };
+    const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 600, lower_case_x: true, gbk: true, padded_names: true };
 
     fn elder() -> TrueIdentity {
         let birth = date!(1935 - 03 - 04);
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn defects_occur_near_their_configured_rates() {
         let mut random = Random::new(9, "faults", 0);
-        let rows: Vec<RecordedPerson> = (0..20_000).map(|_| RecordedPerson::draw(&elder(), HABITS, &mut random)).collect();
+        let rows: Vec<RecordedPerson> = (0..20_000).map(|_| RecordedPerson::draw(&elder(), QUIRKS, &mut random)).collect();
         let wrong = rows.iter().filter(|row| row.kind == Some(DefectKind::WrongCheckDigit)).count();
         let missing = rows.iter().filter(|row| row.number.is_empty()).count();
         assert!((150..240).contains(&wrong), "{wrong}");

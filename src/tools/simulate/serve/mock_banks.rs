@@ -103,10 +103,10 @@ impl BankBehaviour {
 /// One simulated bank.
 pub(super) struct Bank {
     pub code: String,
-    pub speech: BankProtocol,
-    pub manner: Arc<BankBehaviour>,
+    pub protocol: BankProtocol,
+    pub behaviour: Arc<BankBehaviour>,
     /// A log with one line per received query, from which requests are counted.
-    seen: Mutex<std::fs::File>,
+    query_log: Mutex<std::fs::File>,
     file: PathBuf,
 }
 
@@ -119,15 +119,15 @@ pub(super) enum BankResponse {
         outcome: &'static str,
         account: Option<(&'static str, String)>,
     },
-    Away,
-    Refuse,
+    Unavailable,
+    Reject,
     Later,
-    Junk,
+    Malformed,
 }
 
 impl Bank {
     pub fn log_query(&self, query: &serde_json::Value) -> std::io::Result<()> {
-        writeln!(self.seen.lock().unwrap_or_else(PoisonError::into_inner), "{query}")
+        writeln!(self.query_log.lock().unwrap_or_else(PoisonError::into_inner), "{query}")
     }
 
     /// Finds a received query by its number in the log.
@@ -139,11 +139,11 @@ impl Bank {
     }
 
     pub fn delay(&self) -> Duration {
-        Duration::from_millis(self.manner.delay.load(Ordering::Relaxed))
+        Duration::from_millis(self.behaviour.delay.load(Ordering::Relaxed))
     }
 
     pub fn is_down(&self) -> bool {
-        self.manner.down.load(Ordering::Relaxed)
+        self.behaviour.down.load(Ordering::Relaxed)
     }
 
     pub fn respond(&self, name: &str, number: &str) -> BankResponse {
@@ -154,13 +154,13 @@ impl Bank {
             "902" => outcome = "MISMATCH",
             "903" => "220171197001010053".clone_into(&mut subject),
             "904" => account = Some(("USD", "100.00".to_owned())),
-            "905" => return BankResponse::Away,
-            "907" => return BankResponse::Refuse,
+            "905" => return BankResponse::Unavailable,
+            "907" => return BankResponse::Reject,
             "908" => return BankResponse::Later,
-            "909" => return BankResponse::Junk,
+            "909" => return BankResponse::Malformed,
             _ => account = Some(("CNY", balance(&self.code, number))),
         }
-        if self.manner.mistaken.load(Ordering::Relaxed) && is_mistaken(number) {
+        if self.behaviour.mistaken.load(Ordering::Relaxed) && is_mistaken(number) {
             "赵他".clone_into(&mut name);
         }
         BankResponse::Answer { name, number: subject, outcome, account }
@@ -181,9 +181,9 @@ pub async fn start(dir: &Path, code: &str, protocol: BankProtocol, behaviour: Ar
     let file = std::fs::OpenOptions::new().create(true).append(true).open(query_log_path(dir, code))?;
     let bank = Arc::new(Bank {
         code: code.to_owned(),
-        speech: protocol,
-        manner: behaviour,
-        seen: Mutex::new(file),
+        protocol,
+        behaviour,
+        query_log: Mutex::new(file),
         file: query_log_path(dir, code),
     });
     match protocol {

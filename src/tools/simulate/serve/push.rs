@@ -35,7 +35,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The first retry delay. It doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// The maximum retry delay, even if the hub asks for longer.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// Counts of the results of a push.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
@@ -153,13 +153,13 @@ async fn deliver(target: &Target, body: &[u8]) -> Result<(bool, u32), Error> {
                 return Err(refused(reply.status));
             }
             Ok(reply) if reply.status.is_client_error() && !is_retryable(reply.status) => return Ok((false, retries)),
-            Ok(reply) => wait = reply.retry_after.unwrap_or(pause).min(LONGEST_PAUSE),
+            Ok(reply) => wait = reply.retry_after.unwrap_or(pause).min(MAX_PAUSE),
             Err(error) => {
                 tracing::debug!(timeout = error.is_timeout(), connect = error.is_connect(), "push failed, trying again")
             }
         }
         tokio::time::sleep(wait).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_PAUSE);
     }
     Err(failed("the hub did not accept a request body after all retries"))
 }

@@ -29,7 +29,7 @@ pub(super) fn start(bank: Arc<Bank>, folder: &Path) -> std::io::Result<String> {
     for name in ["out", "in", "taken"] {
         fs::create_dir_all(folder.join(name))?;
     }
-    let mut file_bank = FileBank { bank, folder: folder.to_owned(), whole: BTreeMap::new(), again: Vec::new() };
+    let mut file_bank = FileBank { bank, folder: folder.to_owned(), complete_files: BTreeMap::new(), follow_ups: Vec::new() };
     let url = format!("file://{}", folder.display());
     tokio::spawn(async move {
         loop {
@@ -45,9 +45,9 @@ struct FileBank {
     bank: Arc<Bank>,
     folder: PathBuf,
     /// The complete content of answer files that were sent truncated.
-    whole: BTreeMap<String, Vec<u8>>,
+    complete_files: BTreeMap<String, Vec<u8>>,
     /// Follow-up answer files that wait until the hub has taken the previous file.
-    again: Vec<(PathBuf, Vec<u8>)>,
+    follow_ups: Vec<(PathBuf, Vec<u8>)>,
 }
 
 impl FileBank {
@@ -55,9 +55,9 @@ impl FileBank {
         if self.bank.is_down() {
             return Ok(());
         }
-        for (path, bytes) in std::mem::take(&mut self.again) {
+        for (path, bytes) in std::mem::take(&mut self.follow_ups) {
             if path.exists() {
-                self.again.push((path, bytes));
+                self.follow_ups.push((path, bytes));
             } else {
                 put(&path, &bytes)?;
             }
@@ -70,7 +70,7 @@ impl FileBank {
             let path = self.folder.join("out").join(&name);
             if name.ends_with(".REQ") {
                 self.request(&name, &fs::read(&path)?).await?;
-            } else if let Some(bytes) = self.whole.remove(&name.replace(".ERR", ".RSP")) {
+            } else if let Some(bytes) = self.complete_files.remove(&name.replace(".ERR", ".RSP")) {
                 // The hub reported the truncated file, so send the complete file under the same name.
                 put(&self.folder.join("in").join(name.replace(".ERR", ".RSP")), &bytes)?;
             }
@@ -92,21 +92,21 @@ impl FileBank {
         put(&into("ACK"), &self.pack(stem, &[]))?;
         tokio::time::sleep(self.bank.delay()).await;
         let answers = self.pack(stem, &queries.iter().filter_map(|query| self.answer(query, None)).collect::<Vec<_>>());
-        let (answer, behaviour) = (into("RSP"), &self.bank.manner);
+        let (answer, behaviour) = (into("RSP"), &self.bank.behaviour);
         let with = |balance: &str| -> Vec<_> { queries.iter().filter_map(|query| self.answer(query, Some(balance))).collect() };
         if behaviour.learning.load(Ordering::Relaxed) {
             let other = self.pack(stem, &with("1.00"));
             put(&answer, &self.pack(stem, &with("much")))?;
-            self.again.extend([(answer.clone(), other), (answer, answers)]);
+            self.follow_ups.extend([(answer.clone(), other), (answer, answers)]);
             return Ok(());
         }
         if behaviour.twice.load(Ordering::Relaxed) {
             let other = self.pack(stem, &with("1.00"));
-            self.again.push((answer.clone(), other));
+            self.follow_ups.push((answer.clone(), other));
         }
         if behaviour.half.load(Ordering::Relaxed) {
             put(&answer, &answers[..answers.len() / 2])?;
-            self.whole.insert(format!("{stem}.RSP"), answers);
+            self.complete_files.insert(format!("{stem}.RSP"), answers);
             return Ok(());
         }
         put(&answer, &answers)
@@ -132,7 +132,7 @@ impl FileBank {
 
     fn fields(&self, widths: &[usize], line: &[u8]) -> Option<Vec<String>> {
         let line = line.strip_suffix(b"\r\n")?;
-        if self.bank.speech == BankProtocol::Csv {
+        if self.bank.protocol == BankProtocol::Csv {
             let (text, _, _) = GB18030.decode(line);
             let fields: Vec<String> = text.split(',').map(|field| field.trim_matches('"').to_owned()).collect();
             return (fields.len() == widths.len()).then_some(fields);
@@ -147,7 +147,7 @@ impl FileBank {
     }
 
     fn line(&self, widths: &[usize], values: &[&str]) -> Vec<u8> {
-        if self.bank.speech == BankProtocol::Csv {
+        if self.bank.protocol == BankProtocol::Csv {
             return GB18030.encode(&format!("{}\r\n", values.join(","))).0.into_owned();
         }
         let mut line = Vec::new();
@@ -171,8 +171,8 @@ impl FileBank {
     /// Builds the answer line for a query, or `None` to omit it. `balance_override` replaces the balance.
     fn answer(&self, query: &[String], balance_override: Option<&str>) -> Option<Vec<u8>> {
         let (name, number, outcome, account) = match self.bank.respond(&query[2], &query[4]) {
-            BankResponse::Away | BankResponse::Refuse | BankResponse::Later => return None,
-            BankResponse::Junk => (query[2].clone(), query[4].clone(), "?", None),
+            BankResponse::Unavailable | BankResponse::Reject | BankResponse::Later => return None,
+            BankResponse::Malformed => (query[2].clone(), query[4].clone(), "?", None),
             BankResponse::Answer { name, number, outcome, account } => (name, number, outcome, account),
         };
         let tail = format!("62280000{}", number.get(10..).unwrap_or_default());

@@ -27,8 +27,8 @@ pub(super) async fn start(bank: Arc<Bank>) -> std::io::Result<String> {
 }
 
 async fn query(State(bank): State<Arc<Bank>>, body: String) -> Response {
-    let read = if bank.speech == BankProtocol::Xml { from_xml(&body) } else { serde_json::from_str(&body).ok() };
-    let learning = bank.manner.learning.load(Ordering::Relaxed);
+    let read = if bank.protocol == BankProtocol::Xml { from_xml(&body) } else { serde_json::from_str(&body).ok() };
+    let learning = bank.behaviour.learning.load(Ordering::Relaxed);
     let refused = body.contains("<AssetRefusal>") || read.as_ref().is_some_and(|read: &Value| read["refused"].is_object());
     let query = match read {
         read if refused && learning => {
@@ -50,10 +50,10 @@ async fn query(State(bank): State<Arc<Bank>>, body: String) -> Response {
     }
     let response = bank.respond(name.as_str().unwrap_or_default(), number);
     let (name, number, outcome, account) = match response {
-        BankResponse::Away => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
-        BankResponse::Refuse => return StatusCode::UNPROCESSABLE_ENTITY.into_response(),
+        BankResponse::Unavailable => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
+        BankResponse::Reject => return StatusCode::UNPROCESSABLE_ENTITY.into_response(),
         BankResponse::Later => return StatusCode::ACCEPTED.into_response(),
-        BankResponse::Junk => return "hello".into_response(),
+        BankResponse::Malformed => return "hello".into_response(),
         BankResponse::Answer { name, number, outcome, account } => (name, number, outcome, account),
     };
     let tail = number.get(10..).unwrap_or_default();
@@ -63,8 +63,8 @@ async fn query(State(bank): State<Arc<Bank>>, body: String) -> Response {
     });
     let answer = json!({ "query_no": query["query_no"], "subject": { "name": name, "id_type": query["subject"]["id_type"], "id_number": number },
         "outcome": outcome, "answers": accounts.into_iter().collect::<Vec<_>>() });
-    let kind = if bank.speech == BankProtocol::Xml { "application/xml" } else { "application/json" };
-    let body = if bank.speech == BankProtocol::Xml { to_xml(&answer) } else { answer.to_string() };
+    let kind = if bank.protocol == BankProtocol::Xml { "application/xml" } else { "application/json" };
+    let body = if bank.protocol == BankProtocol::Xml { to_xml(&answer) } else { answer.to_string() };
     ([(header::CONTENT_TYPE, kind)], body).into_response()
 }
 

@@ -27,7 +27,7 @@ const OBJECT: &str = "accept";
 /// The key under which a person's unfinished request is shared with other simulated systems, as number, item and date.
 pub const OPEN_REQUEST_KEY: &str = "hall-request";
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 20, lower_case_x: true, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 20, lower_case_x: true, gbk: false, padded_names: false };
 /// Rate per 10,000 living adults who applied in the last two months.
 const APPLIES: u64 = 1_800;
 /// The halls' service items with their weights, as codes from the hub's service list.
@@ -54,7 +54,7 @@ impl AssistHall {
     }
 
     fn accept(&mut self, person: &Person, place: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
-        let recorded = RecordedPerson::draw(&person.who, HABITS, random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let day = days_before(self.today, random.between(1, 60));
         let second = working_hour(random);
         let mut item = random.weighted(&ITEMS);

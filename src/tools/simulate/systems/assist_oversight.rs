@@ -28,9 +28,9 @@ use crate::{
 
 /// The system's slug.
 pub const SLUG: &str = "assist-oversight";
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: true };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: true };
 /// Rate per 10,000 dibao families with an adult child that have a filing. `INSPECTED` is the rate of inspections.
-const FILED: u64 = 3_000;
+const FILING_RATE: u64 = 3_000;
 const INSPECTED: u64 = 1_500;
 /// Households per inspection round.
 const ROUND: usize = 3;
@@ -39,14 +39,14 @@ const PROBLEMS: [&str; 4] = ["无", "无", "收入未如实申报", "人户分�
 
 /// The generator for `assist-oversight`.
 pub struct AssistOversight {
-    start: SystemContext,
+    context: SystemContext,
     counties: BTreeMap<&'static str, [Sheet; 2]>,
 }
 
 impl AssistOversight {
     /// Creates the generator with no workbooks yet.
     pub fn open(context: SystemContext) -> Self {
-        Self { start: context, counties: BTreeMap::new() }
+        Self { context, counties: BTreeMap::new() }
     }
 
     fn sheets(&mut self, county: &'static str) -> &mut [Sheet; 2] {
@@ -59,18 +59,18 @@ impl AssistOversight {
     }
 
     fn filing(&mut self, family: &Family, child: &Person, certificate: &str, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, child.who.no);
+        let mut random = Random::new(self.context.seed, SLUG, child.who.no);
         let head = &family.members[0];
-        let recorded = RecordedPerson::draw(&child.who, HABITS, &mut random);
+        let recorded = RecordedPerson::draw(&child.who, QUIRKS, &mut random);
         let offers = [DefectKind::NumberAsNumber, DefectKind::ImpossibleDate, DefectKind::UnknownCode];
         let kind = faults::plant(recorded.kind, &offers, &mut random);
-        let day = days_before(self.start.today, random.between(5, 400));
-        let file = file(family.place.county(), self.start.today);
+        let day = days_before(self.context.today, random.between(5, 400));
+        let file = file(family.place.county(), self.context.today);
         let sheet = &mut self.sheets(family.place.county())[0];
         let row = sheet.push(vec![
             Cell::Number(f64::from(u32::try_from(sheet.rows.len()).unwrap_or(0)) + 1.0),
             Cell::text(&recorded.name),
-            written(&recorded.number, kind),
+            number_cell(&recorded.number, kind),
             Cell::text(random.pick(&OFFICES)),
             Cell::text(&head.who.name),
             Cell::text(certificate),
@@ -95,8 +95,8 @@ impl AssistOversight {
 
     fn inspection(&mut self, family: &Family, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
         let head = &family.members[0];
-        let day = days_before(self.start.today, random.between(10, 60));
-        let file = file(family.place.county(), self.start.today);
+        let day = days_before(self.context.today, random.between(10, 60));
+        let file = file(family.place.county(), self.context.today);
         let problem = random.pick(&PROBLEMS);
         let limit = if problem == "无" { Cell::Blank } else { Cell::Date(days_before(day, -30)) };
         let sheet = &mut self.sheets(family.place.county())[1];
@@ -112,19 +112,19 @@ impl AssistOversight {
 #[async_trait]
 impl SimulatedSystem for AssistOversight {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let today = self.start.today;
-        let rural = status::rural(self.start.seed, family, today).is_some_and(|rural| rural.state == 1);
+        let today = self.context.today;
+        let rural = status::rural(self.context.seed, family, today).is_some_and(|rural| rural.state == 1);
         let urban = family.dibao.as_ref().is_some_and(|dibao| dibao.state == "70");
         let certificate = match (urban, rural) {
             (true, _) => format!("{}{:010}", family.place.county(), family.no),
             (_, true) => format!("ND{}{:08}", family.place.county(), family.no),
             _ => return Ok(()),
         };
-        let mut random = Random::new(self.start.seed, "oversight", family.no);
+        let mut random = Random::new(self.context.seed, "oversight", family.no);
         let grown = |person: &&Person| {
             matches!(person.relation, "20" | "30") && age(person.who.birth, today) >= 22 && person.died.is_none()
         };
-        if let Some(child) = family.members.iter().find(grown).filter(|_| random.chance(FILED)) {
+        if let Some(child) = family.members.iter().find(grown).filter(|_| random.chance(FILING_RATE)) {
             self.filing(family, child, &certificate, truth)?;
         }
         if random.chance(INSPECTED) {
@@ -142,7 +142,7 @@ impl SimulatedSystem for AssistOversight {
                 rounds.merged.extend([(first, last, 0), (first, last, 1)]);
             }
             filings.push(vec![Cell::text("合计")]);
-            xlsx::write(&self.start.folder.join(file(county, self.start.today)), &[filings, rounds])?;
+            xlsx::write(&self.context.folder.join(file(county, self.context.today)), &[filings, rounds])?;
         }
         Ok(())
     }
@@ -153,7 +153,7 @@ fn file(county: &str, today: Date) -> String {
 }
 
 /// Returns the cell for an ID number: text, or for `NumberAsNumber` a numeric cell in which Excel keeps only fifteen digits.
-fn written(number: &str, kind: Option<DefectKind>) -> Cell {
+fn number_cell(number: &str, kind: Option<DefectKind>) -> Cell {
     match kind {
         Some(DefectKind::NumberAsNumber) => Cell::Number(numbers::as_spreadsheet_number(number)),
         _ => Cell::text(number),

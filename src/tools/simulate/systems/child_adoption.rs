@@ -24,8 +24,8 @@ use model::clock::iso_date;
 pub const SLUG: &str = "child-adoption";
 const ADOPTIONS: &str = "queryAdoption";
 const CHILDREN: &str = "queryChild";
-const CHILD_HABITS: RecordingQuirks = RecordingQuirks { missing: 5_000, lower_case_x: false, gbk: false, padded_names: false };
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
+const CHILD_QUIRKS: RecordingQuirks = RecordingQuirks { missing: 5_000, lower_case_x: false, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
 /// Rate per 10,000 children who are adopted.
 const ADOPTED: u64 = 350;
 /// Rate per 10,000 children who get a state allowance. Far above the real rate, so that small demos have some.
@@ -33,7 +33,7 @@ const IN_NEED: u64 = 400;
 
 /// The generator for `child-adoption`.
 pub struct ChildAdoption {
-    start: SystemContext,
+    context: SystemContext,
     adoptions: SoapPageWriter,
     children: SoapPageWriter,
 }
@@ -43,7 +43,7 @@ impl ChildAdoption {
     pub fn open(context: SystemContext) -> Self {
         let pages = |operation| SoapPageWriter::new(&context.folder, operation);
         let (adoptions, children) = (pages(ADOPTIONS), pages(CHILDREN));
-        Self { start: context, adoptions, children }
+        Self { context, adoptions, children }
     }
 
     fn adopted(
@@ -53,12 +53,12 @@ impl ChildAdoption {
         parents: (&Person, &Person),
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, child.who.no);
-        let Some(day) = registered(child, parents, self.start.today, &mut random) else { return Ok(()) };
-        let young = RecordedPerson::draw(&child.who, CHILD_HABITS, &mut random).number_optional();
+        let mut random = Random::new(self.context.seed, SLUG, child.who.no);
+        let Some(day) = registered(child, parents, self.context.today, &mut random) else { return Ok(()) };
+        let young = RecordedPerson::draw(&child.who, CHILD_QUIRKS, &mut random).number_optional();
         let (him, her) = (
-            RecordedPerson::draw(&parents.0.who, HABITS, &mut random),
-            RecordedPerson::draw(&parents.1.who, HABITS, &mut random),
+            RecordedPerson::draw(&parents.0.who, QUIRKS, &mut random),
+            RecordedPerson::draw(&parents.1.who, QUIRKS, &mut random),
         );
         let wrong = [&him, &her].into_iter().find(|recorded| recorded.is_rejected());
         let numbers = wrong.and_then(|recorded| recorded.kind).or(young.kind).or(him.kind).or(her.kind);
@@ -87,13 +87,13 @@ impl ChildAdoption {
     }
 
     fn in_need(&mut self, child: &Person, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, CHILDREN, child.who.no);
-        let recorded = RecordedPerson::draw(&child.who, HABITS, &mut random).number_optional();
+        let mut random = Random::new(self.context.seed, CHILDREN, child.who.no);
+        let recorded = RecordedPerson::draw(&child.who, QUIRKS, &mut random).number_optional();
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], &mut random);
         let key = format!("ET{}{:08}", family.place.county(), child.who.no);
-        let updated = days_before(self.start.today, random.between(1, 50));
+        let updated = days_before(self.context.today, random.between(1, 50));
         let file = self.children.file();
-        let since = compact(days_before(self.start.today, random.between(60, 700)));
+        let since = compact(days_before(self.context.today, random.between(60, 700)));
         let row = self.children.push(&[
             ("registerNo", &key),
             ("adopteeName", &recorded.name),
@@ -114,9 +114,9 @@ impl ChildAdoption {
 #[async_trait]
 impl SimulatedSystem for ChildAdoption {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, "children", family.no);
+        let mut random = Random::new(self.context.seed, "children", family.no);
         for child in family.members.iter().filter(|person| matches!(person.relation, "20" | "30")) {
-            let years = age(child.who.birth, self.start.today);
+            let years = age(child.who.birth, self.context.today);
             let (adopted, needy) = (random.chance(ADOPTED), random.chance(IN_NEED));
             if years < 14
                 && adopted

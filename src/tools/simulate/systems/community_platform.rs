@@ -24,9 +24,9 @@ pub const SLUG: &str = "community-platform";
 /// The file with the request bodies.
 pub const FILE: &str = "status.ndjson";
 const OBJECT: &str = "status";
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: false };
 /// Rate per 10,000 adults in Changchun's communities who made a request in the last two months.
-const ASKS: u64 = 2_500;
+const REQUEST_RATE: u64 = 2_500;
 /// Service item codes. The first two digits are the department.
 const ITEMS: [&str; 10] = ["01001", "01005", "01010", "02001", "02005", "03001", "04002", "05001", "07001", "08001"];
 const STEPS: [&str; 5] = ["已受理", "已分办", "办理中", "已办结", "已评价"];
@@ -52,7 +52,7 @@ impl HallRequest {
 
 /// The generator for `community-platform`.
 pub struct CommunityPlatform {
-    start: SystemContext,
+    context: SystemContext,
     out: LineWriter,
     deliveries: u64,
 }
@@ -64,7 +64,7 @@ impl CommunityPlatform {
     /// The file cannot be created.
     pub fn open(context: SystemContext) -> Result<Self, Error> {
         let out = LineWriter::create(&context.folder, FILE)?;
-        Ok(Self { start: context, out, deliveries: 0 })
+        Ok(Self { context, out, deliveries: 0 })
     }
 
     fn request(
@@ -75,8 +75,8 @@ impl CommunityPlatform {
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let recorded = RecordedPerson::draw(&person.who, HABITS, random).number_optional();
-        let day = days_before(self.start.today, random.between(8, 60));
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, random).number_optional();
+        let day = days_before(self.context.today, random.between(8, 60));
         let second = working_hour(random);
         let item = random.pick(&ITEMS);
         let (day, item) =
@@ -145,14 +145,14 @@ impl SimulatedSystem for CommunityPlatform {
         if !family.place.urban || !family.place.code.starts_with("2201") {
             return Ok(());
         }
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
         for person in &family.members {
-            let able = age(person.who.birth, self.start.today) >= 18 && person.died.is_none();
+            let able = age(person.who.birth, self.context.today) >= 18 && person.died.is_none();
             let before = truth
                 .shared_fact(assist_hall::OPEN_REQUEST_KEY, person.who.no)
                 .and_then(HallRequest::read)
                 .filter(|_| random.chance(REPEATS_HALL_REQUEST));
-            if able && (before.is_some() || random.chance(ASKS)) {
+            if able && (before.is_some() || random.chance(REQUEST_RATE)) {
                 self.request(person, family, before.as_ref(), &mut random, truth)?;
             }
         }

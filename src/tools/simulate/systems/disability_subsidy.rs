@@ -49,11 +49,11 @@ const TABLES: [Table; 1] = [Table {
     indexes: &["updated_at, id"],
 }];
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
 
 /// The generator for `disability-subsidy`.
 pub struct DisabilitySubsidy {
-    start: SystemContext,
+    context: SystemContext,
     tables: Tables,
 }
 
@@ -64,7 +64,7 @@ impl DisabilitySubsidy {
     /// The database cannot be created.
     pub async fn open(context: SystemContext) -> Result<Self, Error> {
         let tables = Tables::create(&context.folder, "disability_subsidy", Dialect::Postgres, &TABLES).await?;
-        Ok(Self { start: context, tables })
+        Ok(Self { context, tables })
     }
 
     fn subsidy(
@@ -77,7 +77,7 @@ impl DisabilitySubsidy {
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
         let key = numbers::uuid(random);
-        let mut recorded = RecordedPerson::draw(&person.who, HABITS, random);
+        let mut recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         if recorded.number.len() == 15 {
             // This system is too new to have 15-digit ID numbers.
             (recorded.number, recorded.kind) = (person.who.number.clone(), None);
@@ -86,16 +86,16 @@ impl DisabilitySubsidy {
             recorded = RecordedPerson::exact(&person.who);
         }
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode], random).filter(|_| !planted);
-        let from = Month::of(days_before(self.start.today, random.between(40, 540))).day(1);
+        let from = Month::of(days_before(self.context.today, random.between(40, 540))).day(1);
         let until = match (person.died, random.below(10)) {
             (Some(day), _) => iso_date(Month::of(day).day(28)),
             _ if planted => "infinity".to_owned(),
             (None, 0..5) => "infinity".to_owned(),
             (None, 5..8) => String::new(),
-            (None, _) => iso_date(days_before(self.start.today, -random.between(100, 900))),
+            (None, _) => iso_date(days_before(self.context.today, -random.between(100, 900))),
         };
         let amount = if subsidy_type == "DL" { "70.00" } else { random.pick(&["80.00", "100.00", "120.00"]) };
-        let changed = days_before(self.start.today, random.between(1, 39));
+        let changed = days_before(self.context.today, random.between(1, 39));
         self.tables.push(
             0,
             vec![
@@ -121,7 +121,7 @@ impl DisabilitySubsidy {
 #[async_trait]
 impl SimulatedSystem for DisabilitySubsidy {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let (seed, today) = (self.start.seed, self.start.today);
+        let (seed, today) = (self.context.seed, self.context.today);
         let poor = family.dibao.is_some() || status::rural(seed, family, today).is_some();
         let has_tekun = status::tekun(seed, family, today).is_some();
         if status::planted(seed, family, today) == Some(PlantedViolation::Care) {

@@ -34,7 +34,7 @@ const OBJECT: &str = "report";
 
 /// One flood is generated per this many persons, up to `MAX_EVENTS`.
 const PERSONS_PER_EVENT: u64 = 5_000;
-const MOST_EVENTS: u64 = 400;
+const MAX_EVENTS: u64 = 400;
 /// Rate per 10,000 bodies that are sent twice, since webhooks are at-least-once.
 const REPEAT: u64 = 200;
 /// Rate per 10,000 bodies that a county re-entered in thousands of hectares.
@@ -44,7 +44,7 @@ const MAX_DELAY_SECS: i64 = 3 * 3_600;
 
 /// The generator for `disaster-report`. It writes everything at the end, because floods do not depend on families.
 pub struct DisasterReport {
-    start: SystemContext,
+    context: SystemContext,
     bodies: Vec<Body>,
     /// Keys of re-entered reports, so that a county re-enters at most one township's report per sequence number.
     reentered: FxHashSet<String>,
@@ -74,14 +74,14 @@ struct Flood<'a> {
 impl DisasterReport {
     /// Creates the generator with no bodies yet.
     pub fn open(context: SystemContext) -> Self {
-        Self { start: context, bodies: Vec::new(), reentered: FxHashSet::default() }
+        Self { context, bodies: Vec::new(), reentered: FxHashSet::default() }
     }
 
     fn event(&mut self, ordinal: u64, places: &Geography) {
-        let mut random = Random::new(self.start.seed, SLUG, ordinal);
+        let mut random = Random::new(self.context.seed, SLUG, ordinal);
         let townships = places.neighbourhood(usize::try_from(random.between(25, 55)).unwrap_or(40), &mut random);
         let hazard = random.weighted(&[("010200", 70), ("010400", 20), ("010600", 10)]);
-        let day = days_before(self.start.today, random.between(8, 40));
+        let day = days_before(self.context.today, random.between(8, 40));
         let began = at(day, random.between(0, 20 * 3_600));
         let first = townships.first().copied().unwrap_or("220102001000");
         let event = format!("{hazard}{}{}{:02}", compact(day), &first[..6], ordinal % 100);
@@ -170,12 +170,12 @@ impl SimulatedSystem for DisasterReport {
     }
 
     async fn finish(mut self: Box<Self>, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
-        let events = (self.start.persons / PERSONS_PER_EVENT).clamp(1, MOST_EVENTS);
+        let events = (self.context.persons / PERSONS_PER_EVENT).clamp(1, MAX_EVENTS);
         for ordinal in 1..=events {
             self.event(ordinal, places);
         }
         self.bodies.sort_by_key(|body| body.arrives);
-        let mut out = LineWriter::create(&self.start.folder, FILE)?;
+        let mut out = LineWriter::create(&self.context.folder, FILE)?;
         for body in &self.bodies {
             let row_ref =
                 RowRef { system: SLUG, object: OBJECT, file: FILE, row: out.push(&body.text)?, key: &body.key, parent: "" };

@@ -31,7 +31,7 @@ const RENEWED: u64 = 5_000;
 
 /// The generator for `disclosure`.
 pub struct Disclosure {
-    start: SystemContext,
+    context: SystemContext,
     files: Vec<(Date, TrailerFile)>,
 }
 
@@ -57,7 +57,7 @@ impl Disclosure {
             let path = context.folder.join(format!("GS_{}.csv", compact(day)));
             files.push((day, TrailerFile::create(&path, ',', &HEADER)?));
         }
-        Ok(Self { start: context, files })
+        Ok(Self { context, files })
     }
 
     fn notice(&mut self, family: &Family, notice: &Notice, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -93,10 +93,10 @@ impl Disclosure {
 #[async_trait]
 impl SimulatedSystem for Disclosure {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
         let urban = family.dibao.as_ref().and_then(|dibao| notice_of(dibao, &mut random));
         let rural = || {
-            let rural = status::rural(self.start.seed, family, self.start.today).filter(|rural| rural.state == 1)?;
+            let rural = status::rural(self.context.seed, family, self.context.today).filter(|rural| rural.state == 1)?;
             Some(Notice { kind: "对象名单公开", covered: rural.covered, fen: rural.quarter * 100 / 3, days: 90 })
         };
         let Some(notice) = urban.or_else(rural) else { return Ok(()) };
@@ -108,7 +108,7 @@ impl SimulatedSystem for Disclosure {
 
     async fn finish(self: Box<Self>, _places: &Geography, _truth: &mut GroundTruth) -> Result<(), Error> {
         for (_, file) in self.files {
-            file.finish(Trailer::Right)?;
+            file.finish(Trailer::Valid)?;
         }
         Ok(())
     }

@@ -65,7 +65,7 @@ const TABLES: [Table; 2] = [
     },
 ];
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
 /// Rate per 10,000 dibao households that were verified in recent months.
 const VERIFIED: u64 = 2_500;
 /// The providers and the data kind that each is queried for.
@@ -78,7 +78,7 @@ const PROVIDERS: [(&str, &str); 14] = [
 
 /// The generator for `econ-verify`.
 pub struct EconVerify {
-    start: SystemContext,
+    context: SystemContext,
     tables: Tables,
     items: u64,
 }
@@ -97,7 +97,7 @@ impl EconVerify {
     /// The database cannot be created.
     pub async fn open(context: SystemContext) -> Result<Self, Error> {
         let tables = Tables::create(&context.folder, "econ_verify", Dialect::Postgres, &TABLES).await?;
-        Ok(Self { start: context, tables, items: 0 })
+        Ok(Self { context, tables, items: 0 })
     }
 
     fn request(
@@ -108,7 +108,7 @@ impl EconVerify {
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let as_of = days_before(self.start.today, random.between(8, 150));
+        let as_of = days_before(self.context.today, random.between(8, 150));
         let second = working_hour(random);
         let request = Request { no: format!("HD{}{:08}", compact(as_of), family.no), as_of, second };
         let kind = faults::plant(None, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], random);
@@ -133,7 +133,7 @@ impl EconVerify {
         let row_ref = RowRef { system: SLUG, object: REQUEST, file: DATABASE, key: &request.no, ..RowRef::default() };
         truth.record_row(&row_ref, None, kind)?;
         for person in &family.members {
-            if age(person.who.birth, self.start.today) >= 18 && person.died.is_none() {
+            if age(person.who.birth, self.context.today) >= 18 && person.died.is_none() {
                 self.person(person, &request, random, truth)?;
             }
         }
@@ -142,7 +142,7 @@ impl EconVerify {
 
     /// Writes one person's row for each queried provider. The ID number is typed once, so a typo appears in all of them.
     fn person(&mut self, person: &Person, request: &Request, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
-        let recorded = RecordedPerson::draw(&person.who, HABITS, random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let first = random.index(PROVIDERS.len());
         for step in 0..random.index(5) + 2 {
             let (provider, code) = PROVIDERS[(first + step) % PROVIDERS.len()];
@@ -189,8 +189,8 @@ impl EconVerify {
 #[async_trait]
 impl SimulatedSystem for EconVerify {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
-        let rural = status::rural(self.start.seed, family, self.start.today).is_some();
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
+        let rural = status::rural(self.context.seed, family, self.context.today).is_some();
         let verified = random.chance(VERIFIED);
         let urban = format!("{}{:010}", family.place.county(), family.no);
         if verified && family.dibao.is_some() {

@@ -29,7 +29,7 @@ pub const ORGS: &str = "orgs.ndjson";
 /// The file of orders that the mock server reads.
 pub const ORDERS: &str = "orders.ndjson";
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: false, gbk: false, padded_names: false };
 /// Rate per 10,000 elderly persons who ordered home care in the last two months.
 const ORDERED: u64 = 1_200;
 /// Rate per 10,000 orders from vendors that mask ID numbers.
@@ -42,7 +42,7 @@ const DONE: u64 = 7_500;
 
 /// The generator for `eldercare`.
 pub struct Eldercare {
-    start: SystemContext,
+    context: SystemContext,
     orgs: LineWriter,
     orders: LineWriter,
 }
@@ -54,18 +54,18 @@ impl Eldercare {
     /// A file cannot be created.
     pub fn open(context: SystemContext) -> Result<Self, Error> {
         let (orgs, orders) = (LineWriter::create(&context.folder, ORGS)?, LineWriter::create(&context.folder, ORDERS)?);
-        Ok(Self { start: context, orgs, orders })
+        Ok(Self { context, orgs, orders })
     }
 
     fn order(&mut self, elder: &Person, place: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, elder.who.no);
-        let mut recorded = RecordedPerson::draw(&elder.who, HABITS, &mut random).number_optional();
+        let mut random = Random::new(self.context.seed, SLUG, elder.who.no);
+        let mut recorded = RecordedPerson::draw(&elder.who, QUIRKS, &mut random).number_optional();
         if random.chance(MASKED) {
             // A defect in a masked number could not be detected, so plant none.
             (recorded.number, recorded.kind) = (masked(&elder.who.number), None);
         }
         let kind = faults::plant(recorded.kind, &[DefectKind::ImpossibleDate, DefectKind::UnknownCode], &mut random);
-        let created = days_before(self.start.today, random.between(2, 60));
+        let created = days_before(self.context.today, random.between(2, 60));
         let second = random.between(8 * 3_600, 15 * 3_600);
         let done = random.chance(DONE);
         let key = format!("YL{}{:08}", iso_date(created).replace('-', ""), elder.who.no);
@@ -75,7 +75,7 @@ impl Eldercare {
         let closed = done || kind == Some(DefectKind::ImpossibleDate);
         let order = json!({
             "orderNo": key,
-            "orgId": org_id(random.below(orgs(self.start.persons))),
+            "orgId": org_id(random.below(orgs(self.context.persons))),
             "elderIdCard": recorded.number,
             "serviceType": if kind == Some(DefectKind::UnknownCode) { "陪聊" } else { random.pick(&SERVICES) },
             "divisionCode": place.code,
@@ -90,14 +90,14 @@ impl Eldercare {
     }
 
     fn org(&mut self, ordinal: u64, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, "elder-home", ordinal);
+        let mut random = Random::new(self.context.seed, "elder-home", ordinal);
         let place = places.home(&mut random);
         let kind = faults::plant(None, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], &mut random);
         let day_care = place.urban && random.chance(5_000);
         let beds = if day_care { 10 + random.below(20) } else { 30 + random.below(200) };
         let key = org_id(ordinal);
         let surname = names::surname(Ethnicity::Han, &mut random);
-        let updated = days_before(self.start.today, random.between(1, 30));
+        let updated = days_before(self.context.today, random.between(1, 30));
         let org = json!({
             "orgId": key,
             "name": format!("{}{}", place.township_name.trim_end_matches("办事处"), if day_care { "日间照料中心" } else { "养老院" }),
@@ -120,9 +120,9 @@ impl Eldercare {
 #[async_trait]
 impl SimulatedSystem for Eldercare {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, "home-care", family.no);
+        let mut random = Random::new(self.context.seed, "home-care", family.no);
         for elder in &family.members {
-            let old = age(elder.who.birth, self.start.today) >= 65 && elder.died.is_none();
+            let old = age(elder.who.birth, self.context.today) >= 65 && elder.died.is_none();
             if old && random.chance(ORDERED) {
                 self.order(elder, family.place, truth)?;
             }
@@ -131,7 +131,7 @@ impl SimulatedSystem for Eldercare {
     }
 
     async fn finish(mut self: Box<Self>, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
-        for ordinal in 0..orgs(self.start.persons) {
+        for ordinal in 0..orgs(self.context.persons) {
             self.org(ordinal, places, truth)?;
         }
         self.orgs.finish()?;

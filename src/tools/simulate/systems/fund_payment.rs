@@ -44,7 +44,7 @@ const SAMPLE: usize = 5;
 
 /// The generator for `fund-payment`.
 pub struct FundPayment {
-    start: SystemContext,
+    context: SystemContext,
     batches: BTreeMap<(&'static str, &'static str, Month), Batch>,
     sample: Vec<Payment>,
 }
@@ -67,11 +67,11 @@ struct Payment {
 impl FundPayment {
     /// Creates the generator with no batches yet.
     pub fn open(context: SystemContext) -> Self {
-        Self { start: context, batches: BTreeMap::new(), sample: Vec::new() }
+        Self { context, batches: BTreeMap::new(), sample: Vec::new() }
     }
 
     fn pay(&mut self, person: &Person, county: &'static str, payment: &Payment, truth: &mut GroundTruth) -> Result<(), Error> {
-        let folder = &self.start.folder;
+        let folder = &self.context.folder;
         let batch = self.batches.entry((county, payment.purpose, payment.month)).or_insert_with(|| {
             let no = format!("{county}{}{}01", payment.purpose, payment.month.text());
             let (pay, ret) = (batch_path(folder, PAY, &no), batch_path(folder, RET, &no));
@@ -90,10 +90,10 @@ impl FundPayment {
         if self.sample.len() < SAMPLE {
             self.sample.push(payment.clone());
         }
-        let mut random = Random::new(self.start.seed, SLUG, person.who.no);
+        let mut random = Random::new(self.context.seed, SLUG, person.who.no);
         let mut random =
             Random::new(random.bits(), payment.purpose, u64::try_from(payment.month.day(1).to_julian_day()).unwrap_or(0));
-        write_return_line(self.start.seed, batch, serial, person, payment, &mut random, truth)
+        write_return_line(self.context.seed, batch, serial, person, payment, &mut random, truth)
     }
 
     /// Writes a payroll file whose header total is one fen more than the sum of its lines.
@@ -101,7 +101,7 @@ impl FundPayment {
         let Some(first) = self.batches.values().next() else { return Ok(()) };
         let Some(payment) = self.sample.first() else { return Ok(()) };
         let no = format!("{}99", &first.no[..14]);
-        let mut batch = BatchFile::new(batch_path(&self.start.folder, PAY, &no));
+        let mut batch = BatchFile::new(batch_path(&self.context.folder, PAY, &no));
         let file = batch.name();
         let whole = RowRef { system: SLUG, object: PAY, file: &file, parent: &no, ..RowRef::default() };
         for (index, payment) in self.sample.iter().enumerate() {
@@ -123,15 +123,15 @@ impl SimulatedSystem for FundPayment {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let county = family.place.county();
         for back in (1..=MONTHS).rev() {
-            let month = Month::of(self.start.today).before(back);
+            let month = Month::of(self.context.today).before(back);
             if let Some(dibao) = family.dibao.as_ref().filter(|dibao| dibao.paid(month)) {
                 let head = &family.members[0];
-                let payment = payment(self.start.seed, head, family, dibao.fen, "UD", month);
+                let payment = payment(self.context.seed, head, family, dibao.fen, "UD", month);
                 self.pay(head, county, &payment, truth)?;
             }
             for elder in &family.members {
                 if let Some(senior) = elder.senior.as_ref().filter(|senior| month <= senior.until) {
-                    let payment = payment(self.start.seed, elder, family, senior.fen, "SA", month);
+                    let payment = payment(self.context.seed, elder, family, senior.fen, "SA", month);
                     self.pay(elder, county, &payment, truth)?;
                 }
             }

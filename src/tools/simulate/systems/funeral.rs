@@ -49,7 +49,7 @@ const SWRQ: usize = 5;
 const HHSJ: usize = 8;
 const GHCL: usize = 9;
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 600, lower_case_x: true, gbk: true, padded_names: true };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 600, lower_case_x: true, gbk: true, padded_names: true };
 /// Rate per 10,000 cremations of an extra mistaken entry, marked as deleted.
 const DELETED: u64 = 100;
 /// Number of unidentified persons per 10,000 identified persons.
@@ -60,7 +60,7 @@ const WRONG_MONTH: u64 = 20;
 
 /// The generator for `funeral`. It buffers rows by day, because serial numbers follow the order within a day.
 pub struct Funeral {
-    start: SystemContext,
+    context: SystemContext,
     days: BTreeMap<Date, Vec<Cremation>>,
 }
 
@@ -70,23 +70,23 @@ struct Cremation {
     minute: i64,
     /// `None` for unidentified persons and mistaken entries.
     who: Option<TrueIdentity>,
-    note: String,
+    truth_labels: String,
     values: [String; 12],
     kind: Option<DefectKind>,
     deleted: bool,
     /// Set if the row is written again, as a duplicate or a stale version.
-    again: Option<DefectKind>,
+    repeat: Option<DefectKind>,
 }
 
 impl Funeral {
     /// Creates the generator with no rows yet.
     pub fn open(context: SystemContext) -> Self {
-        Self { start: context, days: BTreeMap::new() }
+        Self { context, days: BTreeMap::new() }
     }
 
     /// Adds a person's cremation. Returns true if the row is valid and has an ID number.
     fn cremate(&mut self, person: &Person, died: Date, family: &Family, random: &mut Random) -> bool {
-        let recorded = RecordedPerson::draw(&person.who, HABITS, random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let cremated = days_before(died, -random.between(1, 3));
         let relative = relative(family, person);
         let mut row = self.row(family.place, person.who.man, age(person.who.birth, died), (died, cremated), random);
@@ -94,7 +94,7 @@ impl Funeral {
         row.values[4].clone_from(&recorded.number);
         row.values[11] = relative;
         row.who = Some(person.who.clone());
-        row.note = recorded.truth_labels();
+        row.truth_labels = recorded.truth_labels();
         row.kind = recorded.kind;
         plant(&mut row, &recorded, died, random);
         if random.chance(DELETED) {
@@ -136,11 +136,11 @@ impl Funeral {
             county: place.county(),
             minute,
             who: None,
-            note: String::new(),
+            truth_labels: String::new(),
             values,
             kind: None,
             deleted: false,
-            again: None,
+            repeat: None,
         }
     }
 }
@@ -148,7 +148,7 @@ impl Funeral {
 #[async_trait]
 impl SimulatedSystem for Funeral {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
         for person in &family.members {
             if let Some(died) = person.died
                 && self.cremate(person, died, family, &mut random)
@@ -166,7 +166,7 @@ impl SimulatedSystem for Funeral {
             let file = format!("HH{}.DBF", &compact(day)[2..]);
             let table = fill(&file, &mut rows, &mut serials, truth)?;
             let code_page = if day.day() % 2 == 0 { CodePage::Gbk } else { CodePage::Unmarked };
-            table.write(&self.start.folder.join(&file), day, code_page)?;
+            table.write(&self.context.folder.join(&file), day, code_page)?;
         }
         Ok(())
     }
@@ -186,13 +186,13 @@ fn fill(
         row.values[HHH] = format!("{}{serial:06}", row.county);
         put(&mut table, file, row, row.kind, truth)?;
     }
-    for row in rows.iter_mut().filter(|row| row.again.is_some()) {
-        if row.again == Some(DefectKind::Stale) {
+    for row in rows.iter_mut().filter(|row| row.repeat.is_some()) {
+        if row.repeat == Some(DefectKind::Stale) {
             // Simulate the clerk's first draft: an hour earlier, with the ashes not yet placed.
             row.values[HHSJ] = format!("{:02}:{:02}", row.minute / 60 - 1, row.minute % 60);
             "9".clone_into(&mut row.values[GHCL]);
         }
-        put(&mut table, file, row, row.again, truth)?;
+        put(&mut table, file, row, row.repeat, truth)?;
     }
     Ok(table)
 }
@@ -205,7 +205,7 @@ fn put(table: &mut Table, file: &str, row: &Cremation, kind: Option<DefectKind>,
         truth.deleted(&row_ref);
     }
     if let Some(who) = &row.who {
-        truth.record_person(who, &row_ref, &row.note)?;
+        truth.record_person(who, &row_ref, &row.truth_labels)?;
     }
     kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
 }
@@ -222,9 +222,9 @@ fn plant(row: &mut Cremation, recorded: &RecordedPerson, died: Date, random: &mu
         row.values[SWRQ] = format!("{}1301", died.year());
         row.kind = Some(DefectKind::ImpossibleDate);
     } else if random.chance(faults::REPEAT) {
-        row.again = Some(DefectKind::Repeat);
+        row.repeat = Some(DefectKind::Repeat);
     } else if random.chance(faults::STALE) {
-        row.again = Some(DefectKind::Stale);
+        row.repeat = Some(DefectKind::Stale);
     }
 }
 

@@ -30,17 +30,17 @@ const COLUMNS: [&str; 10] =
 
 /// The generator for `grassroots-registry`. It writes everything at the end, because units do not depend on families.
 pub struct GrassrootsRegistry {
-    start: SystemContext,
+    context: SystemContext,
 }
 
 impl GrassrootsRegistry {
     /// Creates the generator.
     pub fn open(context: SystemContext) -> Self {
-        Self { start: context }
+        Self { context }
     }
 
     fn unit(&self, place: Locality, object: &'static str, sheet: &mut Sheet, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, place.code.parse().unwrap_or(0));
+        let mut random = Random::new(self.context.seed, SLUG, place.code.parse().unwrap_or(0));
         let kind = faults::plant(None, &[DefectKind::UnknownDivision, DefectKind::WordsForNumber], &mut random);
         let code = if kind == Some(DefectKind::UnknownDivision) { "229999001001" } else { place.code };
         // Every third county stores its codes as numbers, which is lossless for twelve digits.
@@ -56,10 +56,10 @@ impl GrassrootsRegistry {
             Cell::Number(whole(3 + random.below(7))),
             Cell::Number(whole(380 + random.below(170)) / 10.0),
             share(&mut random),
-            Cell::Date(days_before(self.start.today, -random.between(100, 900))),
+            Cell::Date(days_before(self.context.today, -random.between(100, 900))),
             Cell::text(format!("{}/{}", 1 + random.below(4), 20 + random.below(90))),
         ]);
-        let file = file(place.county(), self.start.today);
+        let file = file(place.county(), self.context.today);
         let row_ref = RowRef { system: SLUG, object, file: &file, row, key: place.code, parent: "" };
         truth.record_row(&row_ref, None, kind)
     }
@@ -73,7 +73,7 @@ impl SimulatedSystem for GrassrootsRegistry {
 
     async fn finish(self: Box<Self>, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
         let all: Vec<&Locality> = places.all().collect();
-        let wanted = usize::try_from(self.start.persons / PERSONS_PER_UNIT).unwrap_or(usize::MAX).clamp(300, all.len());
+        let wanted = usize::try_from(self.context.persons / PERSONS_PER_UNIT).unwrap_or(usize::MAX).clamp(300, all.len());
         let step = all.len().div_ceil(wanted);
         for (county, name) in places.counties() {
             let title = format!("{name}城乡社区台账");
@@ -85,7 +85,7 @@ impl SimulatedSystem for GrassrootsRegistry {
             for sheet in &mut sheets {
                 sheet.push(vec![Cell::Blank, Cell::text("合计")]);
             }
-            xlsx::write(&self.start.folder.join(file(county, self.start.today)), &sheets)?;
+            xlsx::write(&self.context.folder.join(file(county, self.context.today)), &sheets)?;
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ const COMPLAINTS: [&str; 7] = ["01", "02", "03", "04", "06", "07", "09"];
 /// Rate per 10,000 assigned complaints that are about the unit that they are assigned to.
 const OWN_UNIT: u64 = 2_500;
 const STEPS: [&str; 4] = ["已登记", "已转办", "核查中", "已办结"];
-const WORDS: [&str; 4] = [
+const COMPLAINT_TEXTS: [&str; 4] = [
     "反映该户家庭条件较好，不应享受低保，请核实。",
     "反映申请提交后长期未办理，请督促。",
     "反映窗口人员服务态度生硬。",
@@ -39,7 +39,7 @@ const WORDS: [&str; 4] = [
 
 /// The generator for `hotline`.
 pub struct Hotline {
-    start: SystemContext,
+    context: SystemContext,
     out: LineWriter,
 }
 
@@ -50,11 +50,11 @@ impl Hotline {
     /// The file cannot be created.
     pub fn open(context: SystemContext) -> Result<Self, Error> {
         let out = LineWriter::create(&context.folder, FILE)?;
-        Ok(Self { start: context, out })
+        Ok(Self { context, out })
     }
 
     fn call(&mut self, caller: &Person, family: &Family, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
-        let day = days_before(self.start.today, random.between(5, 60));
+        let day = days_before(self.context.today, random.between(5, 60));
         let second = working_hour(random);
         let key = format!("RX{}{:08}", compact(day), caller.who.no);
         let advice = random.chance(8_000);
@@ -64,7 +64,7 @@ impl Hotline {
             "caller": caller.mobile,
             "category": if advice { "08" } else { random.pick(&COMPLAINTS) },
             "divisionCode": family.place.code,
-            "content": if advice { "咨询低保申请条件和所需材料。" } else { random.pick(&WORDS) },
+            "content": if advice { "咨询低保申请条件和所需材料。" } else { random.pick(&COMPLAINT_TEXTS) },
         });
         if !advice {
             // Callers give only the surname of the neighbour they complain about, so invent one.
@@ -73,7 +73,7 @@ impl Hotline {
         let disorder = steps > 1 && random.chance(600);
         let county = format!("{}000000", family.place.county());
         // Plant a complaint about the county's bureau that is assigned to that bureau (rule R10), without other defects.
-        let is_own_unit = steps > 1 && !disorder && Random::new(self.start.seed, "own-unit", caller.who.no).chance(OWN_UNIT);
+        let is_own_unit = steps > 1 && !disorder && Random::new(self.context.seed, "own-unit", caller.who.no).chance(OWN_UNIT);
         if is_own_unit {
             event["divisionCode"] = json!(county);
             // These categories concern a household or a care home. Use favouritism for a complaint about the bureau.
@@ -133,9 +133,9 @@ impl Hotline {
 #[async_trait]
 impl SimulatedSystem for Hotline {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
         for person in &family.members {
-            let able = age(person.who.birth, self.start.today) >= 18 && person.died.is_none();
+            let able = age(person.who.birth, self.context.today) >= 18 && person.died.is_none();
             if able && random.chance(CALLS) {
                 self.call(person, family, &mut random, truth)?;
             }

@@ -48,19 +48,19 @@ const TABLES: [Table; 1] = [Table {
     indexes: &["CZSJ, DJID"],
 }];
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: false };
 /// Rate per 10,000 couples whose marriage is in the system.
-const KNOWN: u64 = 4_500;
+const REGISTERED_RATE: u64 = 4_500;
 /// Rate per 10,000 registered couples who divorced and remarried.
-const AGAIN: u64 = 400;
+const REMARRIED_RATE: u64 = 400;
 /// Rate per 10,000 dibao couples who divorced in recent weeks.
-const PARTED: u64 = 1_000;
+const DIVORCED_RATE: u64 = 1_000;
 /// Rate per 10,000 registered couples who had a certificate reissued.
 const REISSUED: u64 = 900;
 
 /// The generator for `marriage`.
 pub struct Marriage {
-    start: SystemContext,
+    context: SystemContext,
     tables: Tables,
     rows: u64,
 }
@@ -72,7 +72,7 @@ impl Marriage {
     /// The database cannot be created.
     pub async fn open(context: SystemContext) -> Result<Self, Error> {
         let tables = Tables::create(&context.folder, "marriage", Dialect::Oracle, &TABLES).await?;
-        Ok(Self { start: context, tables, rows: 0 })
+        Ok(Self { context, tables, rows: 0 })
     }
 
     fn couple(
@@ -82,11 +82,11 @@ impl Marriage {
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let Some(wedding) = wedding(pair, self.start.today, random) else { return Ok(()) };
+        let Some(wedding) = wedding(pair, self.context.today, random) else { return Ok(()) };
         self.row(family, pair, "IA", wedding, random, truth)?;
-        let years = i64::from(age(wedding, self.start.today));
+        let years = i64::from(age(wedding, self.context.today));
         let later = |years: i64, random: &mut Random| skip_weekend(days_before(wedding, -365 * years - random.between(1, 300)));
-        if years > 12 && random.chance(AGAIN) {
+        if years > 12 && random.chance(REMARRIED_RATE) {
             self.row(family, pair, "IB", later(4, random), random, truth)?;
             self.row(family, pair, "IA", later(6, random), random, truth)?;
         } else if years > 3 && random.chance(REISSUED) {
@@ -97,14 +97,14 @@ impl Marriage {
 
     /// Generates recent divorces for some dibao couples, mostly after their case was last reviewed (rule R4).
     fn recent_divorce(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, "parted", family.no);
+        let mut random = Random::new(self.context.seed, "parted", family.no);
         let Some(head) = family.members.first() else { return Ok(()) };
         let covered = ["urban-case", "rural-case"].iter().any(|case| truth.shared_fact(case, head.who.no).is_some());
         let alive = |pair: &(&Person, &Person)| pair.0.died.is_none() && pair.1.died.is_none();
-        let grown = |pair: &(&Person, &Person)| age(pair.0.who.birth, self.start.today) > 22;
-        match status::couple(family).filter(alive).filter(grown).filter(|_| covered && random.chance(PARTED)) {
+        let grown = |pair: &(&Person, &Person)| age(pair.0.who.birth, self.context.today) > 22;
+        match status::couple(family).filter(alive).filter(grown).filter(|_| covered && random.chance(DIVORCED_RATE)) {
             Some(pair) => {
-                let day = skip_weekend(days_before(self.start.today, random.between(3, 30)));
+                let day = skip_weekend(days_before(self.context.today, random.between(3, 30)));
                 self.row(family, pair, "IB", day, &mut random, truth)
             }
             None => Ok(()),
@@ -122,8 +122,8 @@ impl Marriage {
     ) -> Result<(), Error> {
         self.rows += 1;
         let key = format!("{}{:09}", family.place.county(), self.rows);
-        let his = RecordedPerson::draw(&man.who, HABITS, random);
-        let hers = RecordedPerson::draw(&woman.who, HABITS, random);
+        let his = RecordedPerson::draw(&man.who, QUIRKS, random);
+        let hers = RecordedPerson::draw(&woman.who, QUIRKS, random);
         let wrong = [&his, &hers]
             .into_iter()
             .find(|recorded| recorded.is_rejected())
@@ -163,8 +163,8 @@ impl Marriage {
 #[async_trait]
 impl SimulatedSystem for Marriage {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
-        if let Some(pair) = status::couple(family).filter(|_| random.chance(KNOWN)) {
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
+        if let Some(pair) = status::couple(family).filter(|_| random.chance(REGISTERED_RATE)) {
             self.couple(family, pair, &mut random, truth)?;
         }
         self.recent_divorce(family, truth)?;

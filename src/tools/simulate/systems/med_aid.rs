@@ -26,7 +26,7 @@ const SETTLE: &str = "querySettle";
 const HOSPITAL: &str = "queryHospital";
 /// Number of designated hospitals per county.
 const HOSPITALS: u64 = 4;
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: false };
 /// Rate per 10,000 entitled persons who were in hospital in recent weeks.
 const TREATED: u64 = 1_200;
 const DISEASES: [&str; 8] = ["I63.9", "I25.1", "J18.9", "E11.9", "N18.0", "K80.2", "C34.9", "M51.2"];
@@ -35,7 +35,7 @@ const HOSPITAL_NAMES: [&str; 4] = ["人民医院", "中医院", "第二医院", 
 
 /// The generator for `med-aid`.
 pub struct MedAid {
-    start: SystemContext,
+    context: SystemContext,
     pages: SoapPageWriter,
 }
 
@@ -53,7 +53,7 @@ impl MedAid {
     /// Creates the generator with no pages yet.
     pub fn open(context: SystemContext) -> Self {
         let pages = SoapPageWriter::new(&context.folder, SETTLE);
-        Self { start: context, pages }
+        Self { context, pages }
     }
 
     fn visit(
@@ -64,12 +64,12 @@ impl MedAid {
         planted: bool,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
+        let mut random = Random::new(self.context.seed, SLUG, person.who.no);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random);
         let offers = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::WrongSum];
         let recorded = if planted { RecordedPerson::exact(&person.who) } else { recorded };
         let kind = faults::plant(recorded.kind, &offers, &mut random).filter(|_| !planted);
-        let discharged = days_before(self.start.today, random.between(1, 40));
+        let discharged = days_before(self.context.today, random.between(1, 40));
         let admitted = days_before(discharged, random.between(2, 20));
         let bill = bill(category, &mut random);
         let visit = format!("ZY{}{:08}", compact(admitted), person.who.no);
@@ -157,7 +157,7 @@ impl MedAid {
 #[async_trait]
 impl SimulatedSystem for MedAid {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let (seed, today) = (self.start.seed, self.start.today);
+        let (seed, today) = (self.context.seed, self.context.today);
         let has_tekun = status::tekun(seed, family, today).is_some();
         let poor = family.dibao.as_ref().is_some_and(|dibao| dibao.state == "70")
             || status::rural(seed, family, today).is_some_and(|rural| rural.state == 1);
@@ -181,7 +181,7 @@ impl SimulatedSystem for MedAid {
     }
 
     async fn finish(self: Box<Self>, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
-        let Self { start: context, pages: settlements } = *self;
+        let Self { context, pages: settlements } = *self;
         settlements.finish()?;
         let mut pages = SoapPageWriter::new(&context.folder, HOSPITAL);
         for (county, name) in places.counties() {

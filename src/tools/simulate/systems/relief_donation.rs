@@ -47,7 +47,7 @@ const TABLES: [Table; 1] = [Table {
 }];
 
 /// Rate per 10,000 heads of household who donated.
-const GIVES: u64 = 250;
+const DONOR_RATE: u64 = 250;
 /// One donating company is generated per this many persons.
 const PERSONS_PER_FIRM: u64 = 100;
 const FIRM_PLACES: [&str; 6] = ["吉林省", "长春市", "吉林市", "四平市", "延边州", "白山市"];
@@ -65,7 +65,7 @@ const USES: [&str; 4] = ["2017年7月洪涝灾害救灾", "吉林市永吉县灾
 
 /// The generator for `relief-donation`.
 pub struct ReliefDonation {
-    start: SystemContext,
+    context: SystemContext,
     tables: Tables,
     rows: u64,
 }
@@ -77,7 +77,7 @@ impl ReliefDonation {
     /// The database cannot be created.
     pub async fn open(context: SystemContext) -> Result<Self, Error> {
         let tables = Tables::create(&context.folder, "relief_donation", Dialect::MysqlLatin1, &TABLES).await?;
-        Ok(Self { start: context, tables, rows: 0 })
+        Ok(Self { context, tables, rows: 0 })
     }
 
     fn donation(
@@ -94,7 +94,7 @@ impl ReliefDonation {
         let (goods, worth) = if in_goods { goods(random) } else { (String::new(), money(who.is_some(), random)) };
         let amount = if kind == Some(DefectKind::NegativeAmount) { format!("-{worth}") } else { worth };
         let kind_code = if in_goods { "2" } else { "1" };
-        let day = days_before(self.start.today, random.between(1, 200));
+        let day = days_before(self.context.today, random.between(1, 200));
         self.tables.push(
             0,
             vec![
@@ -117,18 +117,18 @@ impl ReliefDonation {
 #[async_trait]
 impl SimulatedSystem for ReliefDonation {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
         let Some(head) = family.members.first() else { return Ok(()) };
-        let able = age(head.who.birth, self.start.today) >= 18 && head.died.is_none() && family.dibao.is_none();
-        if able && random.chance(GIVES) {
+        let able = age(head.who.birth, self.context.today) >= 18 && head.died.is_none() && family.dibao.is_none();
+        if able && random.chance(DONOR_RATE) {
             self.donation(&names::in_gbk(&head.who.name), Some(&head.who), &mut random, truth)?;
         }
         self.tables.flush_if_full().await
     }
 
     async fn finish(mut self: Box<Self>, _places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
-        for firm in 0..(self.start.persons / PERSONS_PER_FIRM).clamp(20, 20_000) {
-            let mut random = Random::new(self.start.seed, "donating-firm", firm);
+        for firm in 0..(self.context.persons / PERSONS_PER_FIRM).clamp(20, 20_000) {
+            let mut random = Random::new(self.context.seed, "donating-firm", firm);
             let name = [random.pick(&FIRM_PLACES), random.pick(&FIRM_NAMES), random.pick(&FIRM_KINDS)].concat();
             self.donation(&name, None, &mut random, truth)?;
             self.tables.flush_if_full().await?;

@@ -70,16 +70,16 @@ const TABLES: [Table; 2] = [
     },
 ];
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: true };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: true };
 /// Number of past quarters with payments.
 const QUARTERS: i32 = 2;
 /// The names that clerks type for each bank.
-const BANK_WORDS: [(&str, &[&str]); 3] =
+const BANK_NAMES: [(&str, &[&str]); 3] =
     [("JLRCU", &["农信社", "信用社", "农村信用社"]), ("PSBC", &["邮储", "邮政", "邮政储蓄"]), ("ABC", &["农行", "农业银行"])];
 
 /// The generator for `rural-dibao`.
 pub struct RuralDibao {
-    start: SystemContext,
+    context: SystemContext,
     tables: Tables,
     version: u64,
     payments: u64,
@@ -93,7 +93,7 @@ impl RuralDibao {
     pub async fn open(context: SystemContext) -> Result<Self, Error> {
         let tables = Tables::create(&context.folder, "rural_dibao", Dialect::Mssql, &TABLES).await?;
         // Start just below 1,000, so that the counter gains a digit during the run, as real counters eventually do.
-        Ok(Self { start: context, tables, version: 950, payments: 0 })
+        Ok(Self { context, tables, version: 950, payments: 0 })
     }
 
     fn version(&mut self) -> String {
@@ -109,8 +109,8 @@ impl RuralDibao {
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
         let head = &family.members[0];
-        let planted = status::planted(self.start.seed, family, self.start.today).is_some();
-        let recorded = RecordedPerson::draw(&head.who, HABITS, random);
+        let planted = status::planted(self.context.seed, family, self.context.today).is_some();
+        let recorded = RecordedPerson::draw(&head.who, QUIRKS, random);
         let recorded = if planted { RecordedPerson::exact(&head.who) } else { recorded };
         let kind =
             faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], random).filter(|_| !planted);
@@ -119,7 +119,7 @@ impl RuralDibao {
         let key = family.no.to_string();
         // Forms without a date were entered with SQL Server's default date.
         let entered = if random.chance(300) { "1900-01-01 00:00:00.000".to_owned() } else { moment(rural.since, 0) + ".000" };
-        let changed = moment(days_before(self.start.today, random.between(1, 300)), working_hour(random));
+        let changed = moment(days_before(self.context.today, random.between(1, 300)), working_hour(random));
         let version = self.version();
         self.tables.push(
             0,
@@ -165,12 +165,12 @@ impl RuralDibao {
         self.payments += 1;
         let (id, family_key) = (self.payments.to_string(), family.no.to_string());
         let kind = faults::plant(None, &[DefectKind::ImpossibleDate, DefectKind::UnknownCode], random);
-        let quarter = quarter(Month::of(self.start.today).before(3 * back));
+        let quarter = quarter(Month::of(self.context.today).before(3 * back));
         let quarter = if kind == Some(DefectKind::ImpossibleDate) { format!("{}Q5", &quarter[..4]) } else { quarter };
         let bank = if kind == Some(DefectKind::UnknownCode) {
             "某行"
         } else {
-            bank_words(head.bank.code, head.bank.short_name, random)
+            bank_name(head.bank.code, head.bank.short_name, random)
         };
         let state = if random.chance(250) { "3" } else { "2" };
         let version = self.version();
@@ -196,14 +196,14 @@ impl RuralDibao {
 #[async_trait]
 impl SimulatedSystem for RuralDibao {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let (seed, today) = (self.start.seed, self.start.today);
+        let (seed, today) = (self.context.seed, self.context.today);
         let twice = status::planted(seed, family, today) == Some(PlantedViolation::Twice);
         let planted = || {
             let since = days_before(today, 400);
             twice.then_some(RuralStatus { covered: 1, income: 0, quarter: 925, state: 1, since })
         };
         let Some(rural) = status::rural(seed, family, today).or_else(planted) else { return Ok(()) };
-        let mut random = Random::new(self.start.seed, SLUG, family.no);
+        let mut random = Random::new(self.context.seed, SLUG, family.no);
         self.household(family, &rural, &mut random, truth)?;
         if rural.state == 1 {
             for back in (1..=QUARTERS).rev() {
@@ -226,8 +226,8 @@ fn village(name: &str, random: &mut Random) -> String {
     }
 }
 
-fn bank_words(code: &str, short_name: &'static str, random: &mut Random) -> &'static str {
-    let names = BANK_WORDS.iter().find(|(bank, _)| *bank == code).map(|(_, names)| *names);
+fn bank_name(code: &str, short_name: &'static str, random: &mut Random) -> &'static str {
+    let names = BANK_NAMES.iter().find(|(bank, _)| *bank == code).map(|(_, names)| *names);
     names.map_or(short_name, |names| random.pick(names))
 }
 

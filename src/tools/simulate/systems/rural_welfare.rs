@@ -26,13 +26,13 @@ use crate::{
 
 /// The system's slug.
 pub const SLUG: &str = "rural-welfare";
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: true };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: true };
 /// Rate per 10,000 elderly villagers who pay for a bed.
 const PAYING: u64 = 250;
 
 /// The generator for `rural-welfare`.
 pub struct RuralWelfare {
-    start: SystemContext,
+    context: SystemContext,
     counties: BTreeMap<&'static str, County>,
 }
 
@@ -45,7 +45,7 @@ struct County {
 impl RuralWelfare {
     /// Creates the generator with no workbooks yet.
     pub fn open(context: SystemContext) -> Self {
-        Self { start: context, counties: BTreeMap::new() }
+        Self { context, counties: BTreeMap::new() }
     }
 
     fn resident(
@@ -56,8 +56,8 @@ impl RuralWelfare {
         is_tekun: bool,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
+        let mut random = Random::new(self.context.seed, SLUG, person.who.no);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random);
         let kind = faults::plant(recorded.kind, &[DefectKind::NumberAsNumber], &mut random);
         let place = family.place;
         let county = self.counties.entry(place.county()).or_insert_with(|| County {
@@ -80,7 +80,7 @@ impl RuralWelfare {
             Cell::Date(since),
             Cell::Blank,
         ]);
-        let file = file(place.county(), self.start.today);
+        let file = file(place.county(), self.context.today);
         let row_ref = RowRef { system: SLUG, object: "RZ", file: &file, row, key: &recorded.number, parent: "" };
         truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
@@ -88,9 +88,9 @@ impl RuralWelfare {
     fn centres(&self, code: &str, county: &County, truth: &mut GroundTruth) -> Result<Sheet, Error> {
         let columns = ["中心名称", "乡镇", "床位数", "入住人数", "特困人数", "负责人", "备注"];
         let mut sheet = Sheet::new("中心", &["农村社会福利服务中心台账"], &columns);
-        let file = file(code, self.start.today);
+        let file = file(code, self.context.today);
         for (township, (township_name, residents, tekun_count)) in &county.centres {
-            let mut random = Random::new(self.start.seed, "welfare-centre", township.parse().unwrap_or(0));
+            let mut random = Random::new(self.context.seed, "welfare-centre", township.parse().unwrap_or(0));
             let kind = faults::plant(None, &[DefectKind::WordsForNumber], &mut random);
             let beds = residents + 10 + u32::try_from(random.below(50)).unwrap_or(0);
             let surname = names::surname(Ethnicity::Han, &mut random);
@@ -119,14 +119,14 @@ impl RuralWelfare {
 #[async_trait]
 impl SimulatedSystem for RuralWelfare {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
-        let today = self.start.today;
-        if let Some(support) = status::tekun(self.start.seed, family, today).filter(|support| support.housed) {
+        let today = self.context.today;
+        if let Some(support) = status::tekun(self.context.seed, family, today).filter(|support| support.housed) {
             return self.resident(family, &family.members[0], support.since, true, truth);
         }
         if family.place.urban {
             return Ok(());
         }
-        let mut random = Random::new(self.start.seed, "paying-resident", family.no);
+        let mut random = Random::new(self.context.seed, "paying-resident", family.no);
         for person in &family.members {
             let old = age(person.who.birth, today) >= 70 && person.died.is_none();
             if old && random.chance(PAYING) {
@@ -140,7 +140,7 @@ impl SimulatedSystem for RuralWelfare {
         for (code, county) in &self.counties {
             let centres = self.centres(code, county, truth)?;
             let staff = Sheet::new("人员", &["工作人员花名册"], &["姓名", "岗位"]);
-            let path = self.start.folder.join(file(code, self.start.today));
+            let path = self.context.folder.join(file(code, self.context.today));
             xlsx::write(&path, &[centres, county.residents.clone(), staff])?;
         }
         Ok(())

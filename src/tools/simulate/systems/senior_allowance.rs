@@ -35,7 +35,7 @@ const HKDM: usize = 4;
 const JTJE: usize = 5;
 const ZT: usize = 7;
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 50, lower_case_x: false, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 50, lower_case_x: false, gbk: false, padded_names: false };
 /// Number of daily deltas after the full file, ending today.
 const DELTA_DAYS: i64 = 12;
 /// Rate per 10,000 recipients who appear in a delta.
@@ -49,7 +49,7 @@ pub struct SeniorAllowance {
     full: TrailerFile,
     deltas: Vec<TrailerFile>,
     /// Rows to repeat at the end of the full file.
-    again: Vec<([String; 8], String)>,
+    repeated_rows: Vec<([String; 8], String)>,
     /// The first valid rows, reused in the files with a wrong trailer.
     sample: Vec<[String; 8]>,
 }
@@ -65,7 +65,7 @@ impl SeniorAllowance {
         for days_ago in (0..DELTA_DAYS).rev() {
             deltas.push(delta_file(&start.folder, days_before(start.today, days_ago))?);
         }
-        Ok(Self { start, full, deltas, again: Vec::new(), sample: Vec::new() })
+        Ok(Self { start, full, deltas, repeated_rows: Vec::new(), sample: Vec::new() })
     }
 
     fn elder(
@@ -76,7 +76,7 @@ impl SeniorAllowance {
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random);
         let mut row = self.row(person, senior, &recorded, locality, &mut random);
         let changed = random.chance(CHANGED);
         // A new recipient appears only in a delta.
@@ -86,7 +86,7 @@ impl SeniorAllowance {
         let kind = plant(&mut row, &recorded, &mut random);
         self.full_row(person, &row, &recorded, kind, truth)?;
         if kind.is_none() && random.chance(faults::REPEAT) {
-            self.again.push((row.clone(), row[0].clone()));
+            self.repeated_rows.push((row.clone(), row[0].clone()));
         }
         if !changed {
             return Ok(());
@@ -227,15 +227,15 @@ impl SimulatedSystem for SeniorAllowance {
     async fn finish(mut self: Box<Self>, _places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
         self.write_bad_trailer_files(truth)?;
         let file = self.full.name();
-        for (row, key) in &self.again {
+        for (row, key) in &self.repeated_rows {
             let line = self.full.push(row)?;
             let row_ref = RowRef { system: SLUG, object: FULL, file: &file, row: line, key, parent: "" };
             truth.row(&row_ref);
             truth.fault(&row_ref, DefectKind::Repeat)?;
         }
-        self.full.finish(Trailer::Right)?;
+        self.full.finish(Trailer::Valid)?;
         for delta in self.deltas {
-            delta.finish(Trailer::Right)?;
+            delta.finish(Trailer::Valid)?;
         }
         Ok(())
     }

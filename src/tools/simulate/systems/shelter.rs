@@ -21,7 +21,7 @@ use crate::{
 pub const SLUG: &str = "shelter";
 const OPERATION: &str = "queryRescue";
 const OBJECT: &str = "RESCUE";
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 5_500, lower_case_x: true, gbk: true, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 5_500, lower_case_x: true, gbk: true, padded_names: false };
 /// Rate per 10,000 persons who were taken in during recent months.
 const PICKED_UP: u64 = 120;
 const NICKNAMES: [&str; 5] = ["老王", "小李子", "大刘", "哑巴", "不详"];
@@ -41,7 +41,7 @@ impl Shelter {
 
     fn rescue(&mut self, person: &Person, county: &str, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let mut recorded = RecordedPerson::draw(&person.who, HABITS, &mut random).number_optional();
+        let mut recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random).number_optional();
         if recorded.number.is_empty() && random.chance(3_000) {
             random.pick(&NICKNAMES).clone_into(&mut recorded.name);
             recorded.other_name = true;

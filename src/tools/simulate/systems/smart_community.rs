@@ -30,9 +30,9 @@ pub const FILES: [&str; 4] = ["dongzhan.ndjson", "jianguo.ndjson", "fengman.ndjs
 /// Each vendor's webhook path and object name, in the order of [`FILES`].
 pub const DIALECTS: [&str; 4] = ["dongzhan", "jianguo", "fengman", "chuanying"];
 /// Each vendor's subdistrict or district: 二道区东站街道, 临江市建国街道, 丰满区, 船营区.
-const PLACES: [&str; 4] = ["220105004", "220681001", "220211", "220204"];
+const DIVISIONS: [&str; 4] = ["220105004", "220681001", "220211", "220204"];
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 6_000, lower_case_x: false, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 6_000, lower_case_x: false, gbk: false, padded_names: false };
 /// Rate per 10,000 adults in a vendor's area who reported something in the last month.
 const REPORTS: u64 = 6_000;
 /// Each vendor's names for event types.
@@ -79,7 +79,7 @@ impl SmartCommunity {
     fn event(&mut self, dialect: usize, person: &Person, locality: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
         self.rows += 1;
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random).number_optional();
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random).number_optional();
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], &mut random);
         let id = format!("{}{:09}", ["DZ", "JG", "FM", "CY"][dialect], self.rows);
         let community = if kind == Some(DefectKind::UnknownDivision) { "229999001001" } else { locality.code };
@@ -133,7 +133,7 @@ fn lines(start: &SystemContext, file: &'static str) -> Result<LineWriter, Error>
 
 /// Returns the index of the vendor that serves a family's community, if any.
 fn dialect(family: &Family) -> Option<usize> {
-    PLACES.iter().position(|prefix| family.place.urban && family.place.code.starts_with(prefix))
+    DIVISIONS.iter().position(|prefix| family.place.urban && family.place.code.starts_with(prefix))
 }
 
 fn body(dialect: usize, event: &Event<'_>) -> String {

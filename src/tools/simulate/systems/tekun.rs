@@ -40,7 +40,7 @@ const FIELDS: [Field; 11] = [
     Field { name: "XZDM", kind: b'C', length: 9, decimals: 0 },
     Field { name: "BZ", kind: b'M', length: 10, decimals: 0 },
 ];
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: true };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: true };
 const REMARKS: [&str; 4] = ["", "", "无儿无女，由侄子照看。", "视力差，需人搀扶；每月十日领款。"];
 
 /// The generator for `tekun`.
@@ -58,7 +58,7 @@ impl Tekun {
     fn person(&mut self, family: &Family, support: &Support, truth: &mut GroundTruth) -> Result<(), Error> {
         let person = &family.members[0];
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random).number_optional();
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random).number_optional();
         let planted = status::planted(self.start.seed, family, self.start.today).is_some();
         let recorded = if planted { RecordedPerson::exact(&person.who) } else { recorded };
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], &mut random)

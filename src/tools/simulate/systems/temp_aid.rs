@@ -46,7 +46,7 @@ const TABLES: [Table; 1] = [Table {
     indexes: &["updated_at, id"],
 }];
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: false };
 /// Rate per 10,000 living adults who applied in the last year.
 const APPLIES: u64 = 350;
 /// The system's state codes with their weights: 1 entered, 2 in review, 3 approved, 4 rejected, 5 paid.
@@ -74,7 +74,7 @@ impl TempAid {
     fn apply(&mut self, person: &Person, locality: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
         self.rows += 1;
         let key = self.rows.to_string();
-        let recorded = RecordedPerson::draw(&person.who, HABITS, random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], random);
         let applied = days_before(self.start.today, random.between(10, 360));
         let decided = days_before(applied, -random.between(2, 9));

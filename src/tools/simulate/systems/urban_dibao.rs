@@ -41,7 +41,7 @@ const FAMILY: &str = "INSERT INTO DB_FAMILY (FAMILY_ID, DOMICILE_CODE, HEAD_NAME
 const MEMBER: &str = "INSERT INTO DB_MEMBER (MEMBER_ID, FAMILY_ID, NAME, ID_CARD, RELATION, NATION, HEALTH, LABOUR, MOD_TIME) ";
 const PAY: &str = "INSERT INTO DB_PAY (PAY_ID, FAMILY_ID, PAY_MONTH, PAY_MONEY, BANK_CODE, ACCOUNT, PAY_FLAG, MOD_TIME) ";
 
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 150, lower_case_x: true, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 150, lower_case_x: true, gbk: false, padded_names: false };
 /// Number of months with payments, including the current month.
 const MONTHS: i32 = 6;
 /// Payments older than this many months name the bank in Chinese.
@@ -156,7 +156,7 @@ impl UrbanDibao {
             cell(&recorded.name),
             cell(&recorded.number),
             cell(relation),
-            cell(person.people.code()),
+            cell(person.ethnicity.code()),
             cell(health),
             cell(labour),
             cell(&case.modified),
@@ -226,11 +226,11 @@ impl SimulatedSystem for UrbanDibao {
         let mut random = Random::new(self.start.seed, SLUG, family.no);
         let id = format!("{}{:010}", family.place.county(), family.no);
         let case = Case { family, dibao, id, modified: modified(self.start.today, &mut random) };
-        let head = RecordedPerson::draw(&family.members[0].who, HABITS, &mut random);
+        let head = RecordedPerson::draw(&family.members[0].who, QUIRKS, &mut random);
         self.family_row(&case, &head, &mut random, truth)?;
         self.member_row(&case, 0, &head, &mut random, truth)?;
         for (index, member) in family.members.iter().enumerate().skip(1) {
-            let recorded = RecordedPerson::draw(&member.who, HABITS, &mut random);
+            let recorded = RecordedPerson::draw(&member.who, QUIRKS, &mut random);
             self.member_row(&case, index, &recorded, &mut random, truth)?;
         }
         for months_ago in (0..MONTHS).rev() {

@@ -23,7 +23,7 @@ use crate::{
 /// The system's slug.
 pub const SLUG: &str = "veterans-benefit";
 const OBJECT: &str = "YF";
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: true };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: true };
 /// Width of the name in bytes. `WIDTH` is the record width without the line ending.
 const NAME_WIDTH: usize = 20;
 const WIDTH: usize = 107;
@@ -43,7 +43,7 @@ impl VeteransBenefit {
     fn veteran(&mut self, person: &Person, category: &str, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
         let county = family.place.county();
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random);
         let cut = cuts_character(&recorded.name, NAME_WIDTH).then_some(DefectKind::NameCut);
         let candidates = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];
         let kind = faults::plant(recorded.kind.or(cut), &candidates, &mut random);

@@ -22,7 +22,7 @@ use crate::{
 pub const SLUG: &str = "veterans-placement";
 const OBJECT: &str = "TY";
 const HEADER: [&str; 8] = ["XM", "SFZH", "TYRQ", "FYNX", "AZFS", "YCXBZ", "SQDM", "BDRQ"];
-const HABITS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: false };
+const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: false, padded_names: false };
 /// Number of weekly files, ending last week.
 const WEEKS: i64 = 12;
 /// Rate per 10,000 young men who were discharged in these weeks. `SERGEANTS` is the rate for men around forty.
@@ -53,7 +53,7 @@ impl VeteransPlacement {
 
     fn veteran(&mut self, person: &Person, years: i64, locality: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
-        let recorded = RecordedPerson::draw(&person.who, HABITS, &mut random);
+        let recorded = RecordedPerson::draw(&person.who, QUIRKS, &mut random);
         let candidates = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];
         let kind = faults::plant(recorded.kind, &candidates, &mut random);
         let placed = if years >= 12 {
@@ -104,7 +104,7 @@ impl SimulatedSystem for VeteransPlacement {
 
     async fn finish(self: Box<Self>, _places: &Geography, _truth: &mut GroundTruth) -> Result<(), Error> {
         for (_, file) in self.files {
-            file.finish(Trailer::Right)?;
+            file.finish(Trailer::Valid)?;
         }
         Ok(())
     }

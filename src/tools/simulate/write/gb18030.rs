@@ -22,7 +22,7 @@ pub struct TrailerFile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trailer {
     /// The count and digest are correct.
-    Right,
+    Valid,
     /// The digest is wrong, as if a transfer had changed a byte.
     WrongDigest,
     /// The count is too high, as if a transfer had lost a line.

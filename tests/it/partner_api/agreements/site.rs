@@ -15,8 +15,9 @@ use tempfile::TempDir;
 use crate::{
     store::Db,
     support::{
-        eventually, few, http,
-        program::{self, Done, Running},
+        eventually, http,
+        program::{self, CommandOutput, Running},
+        subset,
     },
 };
 
@@ -78,7 +79,7 @@ impl Site {
         }
         fs::write(site.path("adapters/cases/adapter.toml"), ADAPTER).unwrap();
         fs::write(site.path("adapters/cases/case.vrl"), PROGRAM).unwrap();
-        few::schemas(&["assistance-case"], &Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas"), &site.path("schemas"));
+        subset::schemas(&["assistance-case"], &Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas"), &site.path("schemas"));
         let (dir, store) = (site.dir.path().display(), &site.db.url);
         // With one partition, events arrive in the order of the rows.
         let config = format!(
@@ -102,7 +103,7 @@ impl Site {
 
     /// Runs a command, expects this exit code and returns the output.
     pub fn run(&self, code: i32, arguments: &[&str]) -> String {
-        let done = Done::from(self.command(arguments).output().unwrap());
+        let done = CommandOutput::from(self.command(arguments).output().unwrap());
         assert_eq!(done.code, Some(code), "{arguments:?}\n{}\n{}", done.stdout, done.stderr);
         done.stdout
     }

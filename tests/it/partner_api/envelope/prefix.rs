@@ -91,7 +91,7 @@ async fn a_file_that_asks_for_another_envelope_or_no_charset_is_rejected_and_los
     site.run(&["partner", "list"]);
     let outdated = partner_file("finance", "envelope = \"short\"", "kind = \"mailbox\"\ncharset = false", AMOUNT);
     site.write("partners/finance.toml", &outdated);
-    let listed = Done::from(site.command(&["partner", "list"]).output().unwrap());
+    let listed = CommandOutput::from(site.command(&["partner", "list"]).output().unwrap());
     assert_eq!((listed.code, listed.stderr.matches("CH-6625").count()), (Some(1), 2), "{}", listed.stderr);
 
     // Version 0.2 kept that file as the last good one.

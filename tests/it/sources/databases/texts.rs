@@ -2,10 +2,10 @@
 
 use super::*;
 
-pub(super) async fn old_texts_come_as_their_bytes_say(fixture: &Place, db: &Db) {
-    let latin1 = if db.road.server() == Server::MariaDb { "VARCHAR(20) CHARACTER SET latin1" } else { "VARCHAR(20)" };
+pub(super) async fn gbk_stored_in_latin1_columns_is_decoded(fixture: &Fixture, db: &Db) {
+    let latin1 = if db.driver.server() == Server::MariaDb { "VARCHAR(20) CHARACTER SET latin1" } else { "VARCHAR(20)" };
     // 张 and 王€ in GBK: the second holds a byte that ISO 8859-1 and code page 1252 read differently.
-    let bytes = match db.road.server() {
+    let bytes = match db.driver.server() {
         Server::Sqlite => ["CAST(x'D5C5' AS TEXT)", "CAST(x'CDF5A2E3' AS TEXT)", "CAST(x'FF' AS TEXT)"],
         Server::Postgres => {
             ["convert_from('\\xD5C5', 'LATIN1')", "convert_from('\\xCDF5A2E3', 'LATIN1')", "convert_from('\\xFF', 'LATIN1')"]
@@ -26,7 +26,7 @@ pub(super) async fn old_texts_come_as_their_bytes_say(fixture: &Place, db: &Db) 
     assert_eq!(model::china::mojibake::repair(rows[0]["u"].as_str().unwrap()).unwrap(), "张三");
     let wrong = object.replace("['id']", "['g']");
     assert!(fixture.open(&format!("kind = 'sql'\n{}", db.source), &wrong).is_err(), "keys are compared in the database");
-    if db.road.server() == Server::MariaDb {
+    if db.driver.server() == Server::MariaDb {
         // The server has no Unicode mapping for FE9F and would return `王?`.
         db.run("CREATE TABLE r (id INTEGER PRIMARY KEY, g VARCHAR(9) CHARACTER SET gbk, v VARCHAR(14))").await;
         db.run("INSERT INTO r VALUES (1, _gbk x'CDF5FE9F', '20170703090000')").await;
@@ -36,7 +36,7 @@ pub(super) async fn old_texts_come_as_their_bytes_say(fixture: &Place, db: &Db) 
 }
 
 /// The PostgreSQL ODBC driver needs a UTF-8 locale for this.
-pub(super) async fn names_may_be_chinese(fixture: &Place, db: &Db) {
+pub(super) async fn identifiers_may_be_chinese(fixture: &Fixture, db: &Db) {
     db.run("CREATE TABLE 家庭 (编号 VARCHAR(9) PRIMARY KEY, 姓名 VARCHAR(9), v VARCHAR(14))").await;
     db.run("INSERT INTO 家庭 VALUES ('甲', '张伟', '20170703090000')").await;
     let object = "table = '家庭'\nkey = ['编号']\nwatermark = 'v'\nwatermark_format = 'yyyymmddhh24miss'";

@@ -3,7 +3,7 @@
 
 use db::Backend;
 
-use super::{Db, SHARED, SMALL, all_statements, is_listed, may_be_read_whole};
+use super::{Db, LOW_CARDINALITY, SMALL, all_statements, is_listed, may_be_scanned};
 
 /// Files with tables that are scanned only in a generic plan, which expects a range condition to match a third of all rows.
 const BOUNDED: &[(&str, &str)] = &[
@@ -13,7 +13,7 @@ const BOUNDED: &[(&str, &str)] = &[
 ];
 
 /// Further files with tables that they may scan.
-const WHOLE: &[(&str, &str)] = &[
+const ALLOWED_SCANS: &[(&str, &str)] = &[
     // A statement prefix.
     ("services/settlement/processing/reverse.rs", "presettlement"),
     // Runs before the ledger is archived, and scans only if there are very many parked records.
@@ -73,7 +73,7 @@ async fn no_statement_scans_a_growing_table() {
     let store = db.open().await;
     // Use a transaction, so that autovacuum cannot change the statistics.
     let mut tx = store.begin().await.unwrap();
-    tx.execute(&LARGE.replace("{shared}", SHARED).replace("{small}", SMALL), &[]).await.unwrap();
+    tx.execute(&LARGE.replace("{shared}", LOW_CARDINALITY).replace("{small}", SMALL), &[]).await.unwrap();
     tx.execute(READ_WHOLE, &[]).await.unwrap();
     for setting in SETTINGS {
         tx.execute(&format!("SET LOCAL {setting}"), &[]).await.unwrap();
@@ -86,8 +86,8 @@ async fn no_statement_scans_a_growing_table() {
         let Some(tables) = result[0].optional_str(0) else { continue };
         planned += 1;
         for table in tables.split_whitespace() {
-            let is_allowed = is_listed(BOUNDED, &file, table) || is_listed(WHOLE, &file, table);
-            if !is_allowed && !may_be_read_whole(&file, table) {
+            let is_allowed = is_listed(BOUNDED, &file, table) || is_listed(ALLOWED_SCANS, &file, table);
+            if !is_allowed && !may_be_scanned(&file, table) {
                 violations.push(format!("{file} reads all of `{table}`: {sql}"));
             }
         }

@@ -19,7 +19,7 @@ use model::clock;
 
 /// How long a nonce is stored, in milliseconds. It is twice the full signature window, so a signature always expires before
 /// its nonce does.
-const NONCE_KEPT: i64 = 4 * MAX_CLOCK_SKEW * 1000;
+const NONCE_TTL_MS: i64 = 4 * MAX_CLOCK_SKEW * 1000;
 
 pub(super) async fn authenticate(api: &Api, parts: &Parts, body: &[u8]) -> Result<Caller, Problem> {
     let host = parts.headers.get(header::HOST).and_then(|value| value.to_str().ok());
@@ -82,6 +82,6 @@ async fn consume_nonces(api: &Api, partner: &str, found: &[Candidate], now: i64)
     let rows = Value::Array(nonces.iter().map(|nonce| json!([nonce])).collect()).to_string();
     let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT $2, value ->> 0, CAST($3 AS BIGINT) FROM {rows} WHERE true \
                ON CONFLICT DO NOTHING";
-    let inserted = api.hub.store.write(sql, &[rows.into(), partner.into(), (now * 1000 + NONCE_KEPT).into()]).await?;
+    let inserted = api.hub.store.write(sql, &[rows.into(), partner.into(), (now * 1000 + NONCE_TTL_MS).into()]).await?;
     if inserted == nonces.len() as u64 { Ok(()) } else { Err(REPLAY.into()) }
 }

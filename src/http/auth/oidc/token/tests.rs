@@ -75,7 +75,7 @@ fn expected() -> ClaimExpectations<'static> {
     ClaimExpectations { issuer: "https://id.example", client: "hub", now: NOW }
 }
 
-fn judge(provider: &Provider, header: &Value, claims: &Value) -> Result<(), TokenError> {
+fn verify_login(provider: &Provider, header: &Value, claims: &Value) -> Result<(), TokenError> {
     let claims = verify_token(&provider.sign(header, claims), &provider.keys())?;
     expected().login(&claims, "n1")
 }
@@ -93,7 +93,7 @@ fn accepts_rs256_and_es256_and_rejects_forged_tokens() {
         (json!({ "alg": "RS256", "kid": "e" }), Err(TokenError::UnknownKey)),
         (json!({ "alg": "RS256", "kid": "r", "crit": ["b64"] }), Err(TokenError::Malformed)),
     ] {
-        assert_eq!(judge(&provider, &header, &claims()), expected, "{header}");
+        assert_eq!(verify_login(&provider, &header, &claims()), expected, "{header}");
     }
     let another = Provider::new().sign(&json!({ "alg": "RS256", "kid": "r" }), &claims());
     assert_eq!(verify_token(&another, &provider.keys()), Err(TokenError::Signature));

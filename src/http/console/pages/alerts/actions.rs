@@ -8,7 +8,7 @@ use axum::{
 };
 
 use crate::{
-    Console, FORBIDDEN, NOT_THERE,
+    Console, FORBIDDEN, NOT_FOUND,
     access::not_found,
     form::{SubmittedForm, foreign_form_error},
     session::Viewer,
@@ -22,7 +22,7 @@ use supervision::actions::{self, ActionRequest, AlertAction, AlertTask};
 /// Loads an alert if it belongs to, or was delegated to, a division that the viewer may see.
 pub(super) async fn load_visible(console: &Console, viewer: &Viewer, id: &str) -> Result<AlertTask, Fault> {
     let task = actions::task(&console.hub.store, id).await.map_err(|_| not_found())?;
-    let is_delegated = !task.handed.is_empty() && viewer.sees(&task.handed);
+    let is_delegated = !task.delegated_to.is_empty() && viewer.sees(&task.delegated_to);
     if viewer.sees(&task.division) || is_delegated { Ok(task) } else { Err(not_found()) }
 }
 
@@ -45,15 +45,15 @@ fn townships(viewer_division: &str, alert_division: &str) -> Vec<(String, &'stat
 }
 
 /// Builds the form with the actions that the alert's state allows.
-pub(super) fn deeds(viewer: &Viewer, task: &AlertTask) -> Part {
+pub(super) fn action_form(viewer: &Viewer, task: &AlertTask) -> Part {
     let lang = viewer.lang;
     let button = |action: AlertAction, label: &str| Button { name: "deed", value: action.as_str(), label: label.to_owned() };
-    let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
+    let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.delegated_to, task.officer)), Input::reason(lang)];
     inputs.push(Input::hidden("acts", task.acts.to_string()));
     inputs.extend(task.causes.clone().map(|causes| Input::hidden("causes", causes)));
     let buttons = match task.state.as_str() {
         "open" => {
-            let mut buttons = vec![button(AlertAction::Take, lang.t("由我办理", "Assign to me"))];
+            let mut buttons = vec![button(AlertAction::Claim, lang.t("由我办理", "Assign to me"))];
             let towns = townships(&viewer.division, &task.division);
             if !towns.is_empty() {
                 let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
@@ -61,13 +61,13 @@ pub(super) fn deeds(viewer: &Viewer, task: &AlertTask) -> Part {
                 inputs.push(Input::Choice {
                     name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options
                 });
-                buttons.push(button(AlertAction::Hand, lang.t("转办", "Delegate")));
+                buttons.push(button(AlertAction::Delegate, lang.t("转办", "Delegate")));
             }
             buttons.push(button(AlertAction::Close, lang.t("办结", "Close")));
-            buttons.push(button(AlertAction::SetAside, lang.t("忽略", "Suppress")));
+            buttons.push(button(AlertAction::Suppress, lang.t("忽略", "Suppress")));
             buttons
         }
-        _ => vec![button(AlertAction::OpenAgain, lang.t("重新打开", "Reopen"))],
+        _ => vec![button(AlertAction::Reopen, lang.t("重新打开", "Reopen"))],
     };
     let caption = lang.t("处理", "Handle it").to_owned();
     Part::Form(Form { caption, action: format!("/console/alerts/{}", task.id), method: "post", inputs, buttons })
@@ -86,7 +86,7 @@ async fn apply_action(console: &Console, form: &SubmittedForm, id: &str) -> Resu
     let action = AlertAction::parse(form.fields.get("deed")).ok_or_else(foreign_form_error)?;
     let (note, to) = (form.fields.reason()?, form.fields.get("to"));
     let mut task = load_visible(console, &form.viewer, id).await?;
-    if !is_in_charge(&form.viewer, &task.owner, &task.handed) {
+    if !is_in_charge(&form.viewer, &task.owner, &task.delegated_to) {
         return Err(Fault::new(FORBIDDEN, "the alert is assigned to a higher office"));
     }
     // Compare the action count: an alert that was closed and reopened has the same state and assignee as on a stale page.
@@ -95,20 +95,21 @@ async fn apply_action(console: &Console, form: &SubmittedForm, id: &str) -> Resu
     }
     // Use the assignee and causes that the page showed, so that a concurrent change is detected.
     if let Some((handed, officer)) = form.fields.get("hands").split_once('/') {
-        handed.clone_into(&mut task.handed);
+        handed.clone_into(&mut task.delegated_to);
         officer.clone_into(&mut task.officer);
     }
     if !form.fields.get("causes").is_empty() {
         task.causes = Some(form.fields.get("causes").to_owned());
     }
-    if action == AlertAction::Hand && townships(&form.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
+    if action == AlertAction::Delegate && townships(&form.viewer.division, &task.division).iter().all(|(digits, _)| digits != to)
+    {
         return Err(
-            Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county, chosen by an office above it")
+            Fault::new(NOT_FOUND, "no township was chosen").expected("a township of the county, chosen by an office above it")
         );
     }
-    let _guard = console.writing.lock().await;
+    let _guard = console.ledger_lock.lock().await;
     let request =
-        ActionRequest { deed: action, officer: &form.viewer.name, to: if action == AlertAction::Hand { to } else { "" }, note };
+        ActionRequest { action, officer: &form.viewer.name, to: if action == AlertAction::Delegate { to } else { "" }, note };
     actions::apply_action(&console.hub.store, &console.hub.keys, &task, &request).await
 }
 

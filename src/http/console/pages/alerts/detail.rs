@@ -8,7 +8,7 @@ use axum::{
 };
 
 use super::{
-    actions::{deeds, is_in_charge, load_visible},
+    actions::{action_form, is_in_charge, load_visible},
     evidence::evidence,
     severity_cell,
 };
@@ -42,7 +42,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
         let keys = keys_of(store, &task.person_key).await.map_err(failed)?;
         in_scope(console, viewer, &keys).await.map_err(failed)?
     };
-    let delegated_to = if task.handed.is_empty() { String::new() } else { division_name(&task.handed) };
+    let delegated_to = if task.delegated_to.is_empty() { String::new() } else { division_name(&task.delegated_to) };
     let mut page = Page::new(&console.rule(lang, &task.rule)).pairs(
         lang.t("概要", "Summary"),
         [
@@ -62,8 +62,8 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
     page = page.with(evidence(console, viewer, id).await?).width("wide");
     // An alert that its rule resolved can be reopened only by the rule.
     if viewer.may(Permission::Decide) && task.state != "gone" {
-        page = if is_in_charge(viewer, &task.owner, &task.handed) {
-            page.with(deeds(viewer, &task)).width("narrow")
+        page = if is_in_charge(viewer, &task.owner, &task.delegated_to) {
+            page.with(action_form(viewer, &task)).width("narrow")
         } else {
             page.note("", lang.t("这条预警由上级民政部门办理。", "A higher office handles this alert."))
         };
@@ -76,7 +76,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
 
 /// Returns the rule's note about its limitations, if it has one.
 fn note_of<'a>(rules: &'a [Rule], lang: Lang, id: &str) -> Option<&'a str> {
-    let form = &rules.iter().find(|rule| rule.form.id == id)?.form;
+    let form = &rules.iter().find(|rule| rule.definition.id == id)?.definition;
     let note = match lang {
         Lang::Zh => form.note_zh.as_str(),
         Lang::En => form.note.as_str(),

@@ -52,7 +52,7 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
         let step = Step {
             at: at.clone(),
             what: format!("{} · {}", console.system(lang, &fact.text(2)), console.dataset(lang, &dataset)),
-            health: if hit { Health::Bad } else { Health::Well },
+            health: if hit { Health::Bad } else { Health::Healthy },
             lines: with_deletion_notice(
                 lang,
                 fact_lines(console, lang, &dataset, &body),

@@ -38,7 +38,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
         Err(fault) => return view::fault(&viewer, &fault),
     };
     // An export needs the names of all rows. A page needs only those left after pagination.
-    let file = viewer.wish.of(0).file;
+    let file = viewer.table_params.of(0).is_export;
     if file && let Err(fault) = fill_masked_names(&console, &mut page).await {
         return view::fault(&viewer, &fault);
     }
@@ -108,7 +108,7 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
         );
     let search_hint = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "filter by any column except the person");
     page = page.queried_in_database(count, UNSORTABLE_COLUMNS, search_hint);
-    if !viewer.wish.of(0).find.is_empty() && count.unwrap_or(tasks.len()) == MAX_RESULTS {
+    if !viewer.table_params.of(0).find.is_empty() && count.unwrap_or(tasks.len()) == MAX_RESULTS {
         page = page.note(
             "",
             lang.t(

@@ -26,7 +26,7 @@ pub(super) async fn select_alerts(
     viewer: &Viewer,
     filter: &AlertFilter,
 ) -> Result<(Vec<AlertTask>, Option<usize>), db::Error> {
-    let (lang, store, params) = (viewer.lang, &console.hub.store, viewer.wish.of(0));
+    let (lang, store, params) = (viewer.lang, &console.hub.store, viewer.table_params.of(0));
     if !params.find.is_empty() {
         let ids = filter.search_ids(store, &search_filters(console, lang, params.find).await?).await?;
         if params.column.is_some() {
@@ -44,8 +44,8 @@ pub(super) async fn select_alerts(
         Some(3) => SortColumn::Division,
         Some(6) => SortColumn::Officer,
         column => {
-            let order = if column == Some(4) { AlertOrder::Amount } else { AlertOrder::LastDay };
-            return Ok((filter.page(store, order, params.down, rows).await?, usize::try_from(all).ok()));
+            let order = if column == Some(4) { AlertOrder::Amount } else { AlertOrder::DueDate };
+            return Ok((filter.page(store, order, params.descending, rows).await?, usize::try_from(all).ok()));
         }
     };
     let mut names: BTreeMap<String, i64> = BTreeMap::new();
@@ -53,7 +53,7 @@ pub(super) async fn select_alerts(
         SortColumn::Severity => sums.iter().for_each(|sum| *names.entry(sum.severity.clone()).or_default() += sum.alerts),
         SortColumn::Rule => sums.iter().for_each(|sum| *names.entry(sum.rule.clone()).or_default() += sum.alerts),
         SortColumn::Division | SortColumn::Officer => {
-            let cached = if order == SortColumn::Division { console.places(filter).await? } else { None };
+            let cached = if order == SortColumn::Division { console.alerts_by_division(filter).await? } else { None };
             names.extend(match cached {
                 Some(cached) => cached,
                 None => filter.value_counts(store, order).await?,
@@ -70,7 +70,7 @@ pub(super) async fn select_alerts(
         SortColumn::Division => (None, division_name(name)),
         SortColumn::Officer => (None, name.clone()),
     });
-    Ok((filter.page(store, AlertOrder::Names(order, &names), params.down, rows).await?, usize::try_from(all).ok()))
+    Ok((filter.page(store, AlertOrder::Names(order, &names), params.descending, rows).await?, usize::try_from(all).ok()))
 }
 
 /// Translates a search term into filters on the list's columns. Person names are not searched.

@@ -13,7 +13,7 @@ use model::{china::date, clock};
 use runtime::agreement_audit;
 
 /// Maximum number of rows read per chain. Older rows are reached with the date filter.
-const MOST: usize = 2_000;
+const MAX_ROWS_PER_CHAIN: usize = 2_000;
 
 /// The audit log filter: a date range and optionally one officer.
 pub(super) struct AuditFilter {
@@ -93,8 +93,8 @@ pub(super) async fn rows(
     filter: &AuditFilter,
     table: usize,
 ) -> Result<(Vec<AuditRow>, Option<usize>), db::Error> {
-    let params = viewer.wish.of(table);
-    let limit = if params.file { MAX_EXPORT_ROWS } else { MOST };
+    let params = viewer.table_params.of(table);
+    let limit = if params.is_export { MAX_EXPORT_ROWS } else { MAX_ROWS_PER_CHAIN };
     // `Continued` entries describe the chain itself, and are checked by the verification.
     let all = format!("kind <> '{}'", Kind::Continued.as_str());
     let is_seen = format!("kind = '{}'", Kind::Seen.as_str());
@@ -116,7 +116,7 @@ pub(super) async fn rows(
     let (log, by) = (format!("FROM ({parts}) AS log WHERE {wanted}"), filter.by.each_ref().map(|text| text.as_str().into()));
     let count = store.read(&format!("SELECT COUNT(*) {log}"), &by).await?.first().map_or(0, |row| row.int(0));
     let count = usize::try_from(count).unwrap_or_default();
-    let needs_all = params.column.is_some() || !params.find.is_empty() || params.file;
+    let needs_all = params.column.is_some() || !params.find.is_empty() || params.is_export;
     let (range, total) = if needs_all { (0..count, None) } else { (params.row_range(count), Some(count)) };
     let sql = format!(
         "SELECT at, kind, event_id, body, chain, seq, system {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",

@@ -20,9 +20,9 @@ use identity::stewardship::citizen::CitizenReport;
 use model::clock;
 
 /// Maximum number of rows per section.
-const MOST: i64 = 200;
+const MAX_ROWS: i64 = 200;
 /// Maximum number of rows in the list of deliveries.
-const MOST_DELIVERIES: usize = 500;
+const MAX_DELIVERIES: usize = 500;
 
 pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &CitizenReport) -> Page {
     let golden = citizen.golden.iter().map(|(name, attribute)| {
@@ -58,7 +58,7 @@ async fn facts(store: &Store, keys: &str) -> Result<Vec<Row>, db::Error> {
                (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
                JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
                AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
-    let mut facts = store.read(sql, &[keys.into(), MOST.into()]).await?;
+    let mut facts = store.read(sql, &[keys.into(), MAX_ROWS.into()]).await?;
     facts.sort_by_key(|fact| std::cmp::Reverse(fact.int(5)));
     Ok(facts)
 }
@@ -86,7 +86,7 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
     });
     let heads = [lang.t("业务", "what"), lang.t("内容", "says"), lang.t("来源系统", "system"), lang.t("数据记录", "record")];
     let none = lang.t("没有救助、福利或发放记录。", "There are no assistance, welfare or payment records.");
-    Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+    Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MAX_ROWS))
 }
 
 /// Returns whether a record may be shown unmasked, and the cell that links to it. A record of another division stays masked
@@ -102,7 +102,7 @@ fn record_access(viewer: &Viewer, division: &str, plain: bool, href: String) -> 
 
 /// Adds the table of partners that received the person's data. An unfetched delivery shows how long it has been waiting.
 pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &CitizenReport) -> Result<Page, db::Error> {
-    let newest = || citizen.deliveries.iter().rev().take(MOST_DELIVERIES);
+    let newest = || citizen.deliveries.iter().rev().take(MAX_DELIVERIES);
     let unfetched = pickup_status::unfetched(&console.hub.store, newest().map(|delivery| delivery.delivery_id.as_str())).await?;
     let state = |id: &str| match (lang, unfetched.get(id)) {
         (_, None) => lang.t("已接收", "received").to_owned(),
@@ -130,7 +130,7 @@ pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citiz
     let caption =
         lang.t("数据共享记录（最近的在前，不含核对查询）", "Data sharing, newest first (excluding verification queries)");
     let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none);
-    Ok(page.note_limit_if(lang, citizen.deliveries.len() > MOST_DELIVERIES))
+    Ok(page.note_limit_if(lang, citizen.deliveries.len() > MAX_DELIVERIES))
 }
 
 /// Adds the table of users who opened the person's file or unmasked the person's records.
@@ -138,20 +138,20 @@ pub(super) async fn access_history(console: &Console, lang: Lang, page: Page, ke
     let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
                (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
                WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT $2";
-    let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
+    let rows = console.hub.store.read(sql, &[keys.into(), MAX_ROWS.into()]).await?;
     let rows = rows.iter().map(|row| {
         let proof = console.proof(lang, &format!("{}#{}", row.str(2), row.int(3)));
         super::super::audit_log::access_row(lang, row.int(0), row.str(1), &proof)
     });
     let heads = super::super::audit_log::access_headings(lang);
     let none = lang.t("没有人查阅过该人员的信息。", "Nobody has accessed this person's data.");
-    Ok(page.table_or(lang.t("查阅记录", "Access history"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+    Ok(page.table_or(lang.t("查阅记录", "Access history"), &heads, rows.collect(), none).note_limit_at(lang, MAX_ROWS))
 }
 
 pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, db::Error> {
     let sql = "SELECT id, system, dataset, pointer, state, due_on FROM dispute WHERE event_id IN \
                (SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at DESC LIMIT $2";
-    let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
+    let rows = console.hub.store.read(sql, &[keys.into(), MAX_ROWS.into()]).await?;
     let rows = rows.iter().map(|row| {
         let schema = console.hub.registry.latest(&row.text(2).as_str().into());
         vec![
@@ -163,7 +163,7 @@ pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys:
     });
     let heads = [lang.t("字段", "field"), lang.t("来源系统", "system"), lang.t("状态", "state"), lang.t("期限", "until")];
     let none = lang.t("没有更正申请。", "Nothing is disputed.");
-    Ok(page.table_or(lang.t("数据更正", "Corrections"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+    Ok(page.table_or(lang.t("数据更正", "Corrections"), &heads, rows.collect(), none).note_limit_at(lang, MAX_ROWS))
 }
 
 #[cfg(test)]
@@ -197,7 +197,7 @@ mod tests {
             .await
             .unwrap();
         let shown: Vec<i64> = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.int(5)).collect();
-        assert_eq!(shown, (542 - MOST..541).rev().chain([0]).collect::<Vec<_>>());
+        assert_eq!(shown, (542 - MAX_ROWS..541).rev().chain([0]).collect::<Vec<_>>());
     }
 
     /// The facts of one batch share a timestamp, and both databases must order them the same way.

@@ -18,9 +18,9 @@ use super::{
         session::Viewer,
         view::{self, Button, Cell, Form, Input, Page, Part, format_timestamp, render},
     },
-    DisasterScope, MAIN_INDICATORS, entry, head,
+    DisasterScope, MAIN_INDICATORS, entry, figure_cell, head, load_scope,
     names::{self, place_in},
-    office, scene, stated,
+    office,
 };
 use auth::role::Permission;
 use disaster::{
@@ -32,13 +32,13 @@ use errors::Fault;
 use model::clock;
 
 /// Maximum number of reports handled per form submission.
-const MOST: usize = 200;
+const MAX_REPORTS: usize = 200;
 
 /// The reports pending at the viewer's office, each with its number of plausibility warnings.
 pub(super) struct PendingReports<'a> {
     reports: Vec<(&'a Report, usize)>,
     /// Whether the office reviews reports at all. Townships do not.
-    checks: bool,
+    reviews_reports: bool,
 }
 
 pub(super) fn waiting<'a>(viewer: &Viewer, scope: &'a DisasterScope) -> PendingReports<'a> {
@@ -49,7 +49,7 @@ pub(super) fn waiting<'a>(viewer: &Viewer, scope: &'a DisasterScope) -> PendingR
     let mut reports: Vec<(&Report, usize)> = pending.map(|report| (report, warnings(report))).collect();
     // Reports with the most warnings first, then the newest.
     reports.sort_by_key(|(report, warnings)| (Reverse(*warnings), Reverse(report.as_of)));
-    PendingReports { reports, checks: level(&office) < 4 }
+    PendingReports { reports, reviews_reports: level(&office) < 4 }
 }
 
 impl PendingReports<'_> {
@@ -59,7 +59,7 @@ impl PendingReports<'_> {
         if clear.len() < 2 || !viewer.may(Permission::Decide) {
             return None;
         }
-        let (all, with_warnings, count) = (self.reports.len(), self.reports.len() - clear.len(), clear.len().min(MOST));
+        let (all, with_warnings, count) = (self.reports.len(), self.reports.len() - clear.len(), clear.len().min(MAX_REPORTS));
         let (caption, label) = match viewer.lang {
             Lang::Zh => (
                 format!("待本单位审核的报告 {all} 份，其中数据有疑问的 {with_warnings} 份"),
@@ -77,7 +77,7 @@ impl PendingReports<'_> {
     }
 
     pub fn table(&self, lang: Lang, page: Page, scope: &DisasterScope) -> Page {
-        if !self.checks {
+        if !self.reviews_reports {
             return page;
         }
         let row = |(report, warnings): &(&Report, usize)| {
@@ -158,14 +158,14 @@ async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: 
         "none" => return Ok(None),
         _ => return Err(foreign_form_error()),
     };
-    let scope = scene(console, viewer, event, fields.non_empty("division")).await?;
+    let scope = load_scope(console, viewer, event, fields.non_empty("division")).await?;
     let questions = plausibility::questions(&scope.reports);
     let find_report = |token: &str| {
         let (key, revision) = token.split_once('@')?;
         let report = scope.reports.iter().find(|report| report.key == key)?;
         Some((report, revision.parse::<i64>().ok()?))
     };
-    let chosen: Vec<(&Report, i64)> = fields.get("reports").split(' ').filter_map(find_report).take(MOST).collect();
+    let chosen: Vec<(&Report, i64)> = fields.get("reports").split(' ').filter_map(find_report).take(MAX_REPORTS).collect();
     if chosen.is_empty() {
         return Err(not_found());
     }
@@ -176,7 +176,7 @@ async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: 
         return Ok(Some(confirm(viewer.lang, &scope, action, &chosen, reason)));
     }
     let mut failed = Vec::new();
-    let _guard = console.writing.lock().await;
+    let _guard = console.ledger_lock.lock().await;
     for (report, revision) in &chosen {
         let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: Some(*revision) };
         let step = Step { act: action, office: &office, reason, at: clock::millis(), officer: Some(officer) };
@@ -217,7 +217,7 @@ fn confirm(lang: Lang, scope: &DisasterScope, report_action: ReportAction, chose
         let figures = trend::stated(report);
         [Cell::from(place_in(&scope.of, &report.division)), kind(lang, report).into(), names::format_cutoff(report.as_of).into()]
             .into_iter()
-            .chain(MAIN_INDICATORS.iter().map(|code| stated(&figures, code)))
+            .chain(MAIN_INDICATORS.iter().map(|code| figure_cell(&figures, code)))
             .collect()
     };
     let names: Vec<String> = MAIN_INDICATORS.iter().map(|code| head(lang, code)).collect();
@@ -264,7 +264,7 @@ pub(super) fn failures_page(lang: Lang, scope: &DisasterScope, all: usize, faile
 
 #[cfg(test)]
 mod tests {
-    use super::{super::tests::Stored, *};
+    use super::{super::tests::ReportRow, *};
     use db::Store;
 
     /// A township must be able to find a returned report and read the reason.
@@ -273,10 +273,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for (status, seq) in [("COUNTY_CHECKED", 1_i64), ("RETURNED", 2), ("ENTERED", 3)] {
-            Stored { key: status, status, seq, ..Stored::first("e") }.put(&store).await;
+            ReportRow { key: status, status, seq, ..ReportRow::first("e") }.put(&store).await;
         }
         let scope = DisasterScope::of(&store, "e", "220221000000".to_owned()).await.unwrap();
-        let waiting = PendingReports { reports: vec![(&scope.reports[2], 0)], checks: true };
+        let waiting = PendingReports { reports: vec![(&scope.reports[2], 0)], reviews_reports: true };
         let page = waiting.rest(Lang::Zh, Page::new(""), &scope);
         let Some(Part::Table(table)) = page.parts.last() else { panic!("no table") };
         let rows: Vec<(&str, &str)> = table.rows.iter().map(|row| (row[0].href.as_str(), row[4].text.as_str())).collect();

@@ -10,7 +10,7 @@ use super::{
 use disaster::view::{CasualtyShortfall, View};
 
 /// Maximum number of places named per category. Beyond that, only the count is shown.
-const NAMED: usize = 12;
+const MAX_NAMED: usize = 12;
 
 /// Adds the table of townships with a missing report, longest overdue first.
 pub(super) fn missing(lang: Lang, page: Page, summary: &View, at: i64) -> Page {
@@ -43,8 +43,8 @@ pub(super) fn missing(lang: Lang, page: Page, summary: &View, at: i64) -> Page {
 pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page {
     let places = &summary.places;
     let named = |codes: &[String]| {
-        let more = codes.len().saturating_sub(NAMED);
-        let names: Vec<String> = codes.iter().take(NAMED).map(|code| place_of(code)).collect();
+        let more = codes.len().saturating_sub(MAX_NAMED);
+        let names: Vec<String> = codes.iter().take(MAX_NAMED).map(|code| place_of(code)).collect();
         let rest = match lang {
             _ if more == 0 => String::new(),
             Lang::Zh => format!("等 {} 处", codes.len()),

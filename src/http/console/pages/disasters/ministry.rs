@@ -18,7 +18,7 @@ use super::{
         session::Viewer,
         view::{Cell, Form, Input, Page, Part, format_duration, format_timestamp, show, thousands},
     },
-    DisasterScope, MAIN_INDICATORS, actions, entry, gaps, indicator, names, office, scene, stated, unit,
+    DisasterScope, MAIN_INDICATORS, actions, entry, figure_cell, gaps, indicator, load_scope, names, office, unit,
 };
 use auth::role::Permission;
 use disaster::{
@@ -39,7 +39,7 @@ const PURPOSE: &str = "national-report";
 pub(super) fn link(viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
     let office = office(viewer);
     let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &office, scope.at);
-    if !overview.may || office != scope.of {
+    if !overview.may_report || office != scope.of {
         return None;
     }
     let ready = overview.ready.len();
@@ -67,14 +67,14 @@ pub(in super::super::super) async fn page(
 
 async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page, Fault> {
     let (lang, office) = (viewer.lang, office(viewer));
-    let scope = scene(console, viewer, event, None).await?;
+    let scope = load_scope(console, viewer, event, None).await?;
     let event = scope.event.as_str();
     let overview = ministry_report::ministry_overview(event, &scope.reports, &office, scope.at);
     let store = &console.hub.store;
     let sent = ministry_report::sent(store, event, stem(&office)).await.map_err(|error| error.fault())?;
     let fetched = pickup_summary(console, lang, event, stem(&office)).await.map_err(|error| error.fault())?;
     let mut page = Page::new(&title(lang, &office));
-    page = match (overview.may, overview.ready.is_empty()) {
+    page = match (overview.may_report, overview.ready.is_empty()) {
         (false, _) if level(&office) == 3 => page.note(
             "",
             lang.t(
@@ -94,18 +94,18 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page
         };
         let note = Input::line("reason", lang.t("说明（可不填）", "Remark (optional)"), "");
         let inputs = vec![Input::hidden("seen", fingerprint(&overview.ready)), note];
-        page = page.with(Form::post(lang.t("报送", "Send"), address(event), inputs, &button));
+        page = page.with(Form::post(lang.t("报送", "Send"), page_url(event), inputs, &button));
     }
     page = gaps::higher(lang, figures(lang, page, &overview), &overview.verified);
     page = page.with(Part::Link {
         text: lang.t("导出报送数据（工作簿）", "Export as a workbook").to_owned(),
-        href: format!("{}?book=1", address(event)),
+        href: format!("{}?book=1", page_url(event)),
     });
     page = submission_history(lang, page, &sent);
     Ok(left_out(lang, page, &scope, &overview))
 }
 
-pub(super) fn address(event: &str) -> String {
+pub(super) fn page_url(event: &str) -> String {
     format!("/console/disasters/{event}/ministry")
 }
 
@@ -154,9 +154,9 @@ fn figures(lang: Lang, page: Page, overview: &MinistryOverview<'_>) -> Page {
     let (now, before) = (&overview.verified.totals, &overview.reported.totals);
     let codes: BTreeSet<&str> = now.keys().chain(before.keys()).map(String::as_str).chain(MAIN_INDICATORS).collect();
     let row = |code: &&str| {
-        let cell = stated(now, code);
+        let cell = figure_cell(now, code);
         let cell = if now.get(*code) == before.get(*code) { cell } else { cell.with_style("number new") };
-        vec![indicator(lang, code).into(), unit(lang, code).into(), cell, stated(before, code)]
+        vec![indicator(lang, code).into(), unit(lang, code).into(), cell, figure_cell(before, code)]
     };
     let heads = lang.t("指标|单位|本次报送（已审核）|上次已报送", "indicator|unit|verified|reported before");
     let caption = lang.t("报送数据", "Figures");

@@ -45,7 +45,7 @@ use disaster::{
 };
 use errors::Fault;
 use model::{china::division, clock};
-use names::{MAIN_INDICATORS, entry, head, indicator, stated, time_of, unit};
+use names::{MAIN_INDICATORS, entry, figure_cell, head, indicator, time_of, unit};
 
 /// Handles `GET /console/disasters`: lists the disasters reported in the viewer's division.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
@@ -97,7 +97,7 @@ impl DisasterScope {
 
 /// Loads a disaster for the `requested` division, or for the viewer's own. Fails with not-found if the viewer may not see the
 /// division or it has no reports.
-async fn scene(console: &Console, viewer: &Viewer, event: &str, requested: Option<String>) -> Result<DisasterScope, Fault> {
+async fn load_scope(console: &Console, viewer: &Viewer, event: &str, requested: Option<String>) -> Result<DisasterScope, Fault> {
     let of = pad_division_code(&requested.unwrap_or_else(|| office(viewer)));
     if !viewer.sees(&of) || division::normalise(&of).is_err() {
         return Err(not_found());
@@ -123,7 +123,7 @@ pub(in super::super) async fn one(
 }
 
 async fn summary_page(console: &Console, viewer: &Viewer, event: &str, requested: Option<String>) -> Result<Page, Fault> {
-    let (lang, scope) = (viewer.lang, scene(console, viewer, event, requested).await?);
+    let (lang, scope) = (viewer.lang, load_scope(console, viewer, event, requested).await?);
     let (event, of, at) = (scope.event.as_str(), scope.of.as_str(), scope.at);
     let summary = view::roll_up(event, &scope.reports, of, at);
     let published = agency_figures::load_figures(&console.hub.store, event, at).await.map_err(|error| error.fault())?;
@@ -195,7 +195,7 @@ fn alarms(lang: Lang, mut page: Page, summary: &View) -> Page {
 
 fn below(lang: Lang, page: Page, event: &str, summary: &View) -> Page {
     let row = |name: Cell, counted: usize, totals: &BTreeMap<String, Value>| {
-        let numbers = MAIN_INDICATORS.iter().map(|code| stated(totals, code));
+        let numbers = MAIN_INDICATORS.iter().map(|code| figure_cell(totals, code));
         [name, Cell::number(counted)].into_iter().chain(numbers).collect::<Vec<_>>()
     };
     let line = |line: &SubdivisionTotals| {
@@ -218,9 +218,9 @@ fn totals(lang: Lang, page: Page, summary: &View, published: &[AgencyFigures]) -
     let of_others = published.iter().flat_map(|one| one.figures.keys()).filter(|code| code.starts_with(char::is_uppercase));
     let codes: BTreeSet<&String> = summary.totals.keys().chain(of_others).collect();
     let row = |code: &String| {
-        let total = stated(&summary.totals, code);
+        let total = figure_cell(&summary.totals, code);
         let total = if conflicts.contains(code) { total.with_style("number bad") } else { total };
-        let others = published.iter().map(|one| stated(&one.figures, code));
+        let others = published.iter().map(|one| figure_cell(&one.figures, code));
         let missing = summary.not_stated.get(code).copied().unwrap_or_default();
         [indicator(lang, code).into(), unit(lang, code).into(), total, Cell::number(missing)].into_iter().chain(others).collect()
     };
@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     /// The fields of a `disaster_report` row that tests vary. Each row has six dead, and a reason in case it is returned.
-    pub(super) struct Stored<'a> {
+    pub(super) struct ReportRow<'a> {
         pub key: &'a str,
         pub event: &'a str,
         pub place: &'a str,
@@ -256,7 +256,7 @@ mod tests {
         pub as_of: i64,
     }
 
-    impl<'a> Stored<'a> {
+    impl<'a> ReportRow<'a> {
         /// The first report of a township in 220221, just entered. Its key is the event number.
         pub fn first(event: &'a str) -> Self {
             Self { key: event, event, place: "220221100000", status: "ENTERED", seq: 1, as_of: 0 }
@@ -279,7 +279,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         for (event, place) in [("a", "220221100000"), ("b", "220221101000")] {
-            Stored { place, ..Stored::first(event) }.put(&store).await;
+            ReportRow { place, ..ReportRow::first(event) }.put(&store).await;
             disaster::report_actions::merge(&store, event, "c", "one flood", ledger::actor::Actor::unrecorded("")).await.unwrap();
         }
         for event in ["a", "b", "c"] {

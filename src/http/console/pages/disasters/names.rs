@@ -25,7 +25,7 @@ pub(super) fn figure(value: &Value) -> Cell {
 }
 
 /// Returns the cell for an indicator's figure. An unreported figure is shown as a dash, not as zero.
-pub(super) fn stated(figures: &BTreeMap<String, Value>, code: &str) -> Cell {
+pub(super) fn figure_cell(figures: &BTreeMap<String, Value>, code: &str) -> Cell {
     figures.get(code).map_or_else(|| Cell::from("–").with_style("number none"), figure)
 }
 

@@ -17,7 +17,7 @@ use super::{
         session::Viewer,
         view::{Button, Cell, Form, Input, Page, Part, division_name, format_duration, format_timestamp, show},
     },
-    DisasterScope, actions, entry, indicator, names, office, scene, stated, unit,
+    DisasterScope, actions, entry, figure_cell, indicator, load_scope, names, office, unit,
 };
 use auth::role::Permission;
 use disaster::{
@@ -40,7 +40,7 @@ pub(in super::super::super) async fn one(
 async fn report_page(console: &Console, viewer: &Viewer, event: &str, key: &str) -> Result<Page, Fault> {
     let lang = viewer.lang;
     let division = key.split('-').nth(1).unwrap_or_default().to_owned();
-    let scope = scene(console, viewer, event, Some(division)).await?;
+    let scope = load_scope(console, viewer, event, Some(division)).await?;
     let report = scope.reports.iter().find(|report| report.key == key).ok_or_else(not_found)?;
     let warnings = plausibility::questions(&scope.reports).remove(key).unwrap_or_default();
     let late = report.seconds_late();
@@ -114,9 +114,9 @@ fn figures(lang: Lang, page: Page, scope: &DisasterScope, report: &Report, warni
         warnings.iter().any(|fault| fault.place.pointer.as_deref() == Some(pointer.as_str()))
     };
     let row = |code: &&String| {
-        let cell = stated(&now, code);
+        let cell = figure_cell(&now, code);
         let cell = if doubtful(code) { cell.with_style("number bad") } else { cell };
-        vec![indicator(lang, code).into(), unit(lang, code).into(), cell, stated(&earlier, code)]
+        vec![indicator(lang, code).into(), unit(lang, code).into(), cell, figure_cell(&earlier, code)]
     };
     let heads = lang.t("指标|单位|本次|上次", "indicator|unit|this report|the one before");
     let none = lang.t("本次为零报告：与上次相比无变化。", "This is a zero report: nothing has changed since the previous one.");
@@ -152,7 +152,7 @@ fn form(lang: Lang, scope: &DisasterScope, inputs: Vec<Input>, approves: bool) -
 
 /// Localizes a plausibility warning, replacing indicator codes by their names on the township's form.
 fn localize_warning(lang: Lang, message: &str) -> String {
-    const WORDS: [(&str, &str); 12] = [
+    const PHRASES: [(&str, &str); 12] = [
         (" and is not stated", "，本次未填报"),
         (" and is ", "，本次为 "),
         (" was ", "上次为 "),
@@ -168,7 +168,7 @@ fn localize_warning(lang: Lang, message: &str) -> String {
     ];
     let mut text = message.to_owned();
     if lang == Lang::Zh {
-        text = WORDS.iter().fold(text, |text, (en, zh)| text.replace(en, zh));
+        text = PHRASES.iter().fold(text, |text, (en, zh)| text.replace(en, zh));
     }
     let list = CodeLists::embedded().get("disaster_indicators");
     let entries = list.iter().flat_map(|list| &list.entries);

@@ -15,9 +15,9 @@ use super::{
         i18n::Lang,
         view::{self, Form, Input, Page, Part, render},
     },
-    DisasterScope, MAIN_INDICATORS, actions, indicator,
-    ministry::{address, fingerprint, title},
-    names, office, scene, stated, unit,
+    DisasterScope, MAIN_INDICATORS, actions, figure_cell, indicator, load_scope,
+    ministry::{fingerprint, page_url, title},
+    names, office, unit,
 };
 use auth::role::Permission;
 use disaster::{
@@ -36,7 +36,7 @@ pub(in super::super::super) async fn send(
 ) -> Response {
     match confirm_or_submit(&console, &submitted, &event).await {
         Ok(Some(page)) => render(&submitted.viewer, &page, StatusCode::OK),
-        Ok(None) => Redirect::to(&address(&event)).into_response(),
+        Ok(None) => Redirect::to(&page_url(&event)).into_response(),
         Err(fault) => view::fault(&submitted.viewer, &fault),
     }
 }
@@ -48,8 +48,8 @@ async fn confirm_or_submit(console: &Console, form: &form::SubmittedForm, event:
     if fields.get("deed") == "none" {
         return Ok(None);
     }
-    let (scope, office) = (scene(console, viewer, event, None).await?, office(viewer));
-    let _guard = console.writing.lock().await;
+    let (scope, office) = (load_scope(console, viewer, event, None).await?, office(viewer));
+    let _guard = console.ledger_lock.lock().await;
     let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &office, scope.at);
     if fields.get("seen").is_empty() {
         return Err(foreign_form_error());
@@ -72,7 +72,8 @@ async fn confirm_or_submit(console: &Console, form: &form::SubmittedForm, event:
 }
 
 fn confirm(lang: Lang, scope: &DisasterScope, overview: &MinistryOverview<'_>, fields: &Fields) -> Page {
-    let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), stated(&overview.verified.totals, code)];
+    let row =
+        |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), figure_cell(&overview.verified.totals, code)];
     let heading = match lang {
         Lang::Zh => format!("以下数据将由{}报送民政部，共 {} 份报告", names::bureau(&scope.of), overview.ready.len()),
         Lang::En => format!("These figures, from {} reports, will be sent to the ministry", overview.ready.len()),
@@ -100,5 +101,5 @@ fn confirm(lang: Lang, scope: &DisasterScope, overview: &MinistryOverview<'_>, f
     let button = |value, label: &str| view::Button { name: "deed", value, label: label.to_owned() };
     let buttons = vec![button("send", lang.t("确认报送", "Send them")), button("none", lang.t("不报送，返回", "Cancel"))];
     let caption = lang.t("确认", "Confirm").to_owned();
-    page.with(Part::Form(Form { caption, action: address(&scope.event), method: "post", inputs, buttons }))
+    page.with(Part::Form(Form { caption, action: page_url(&scope.event), method: "post", inputs, buttons }))
 }

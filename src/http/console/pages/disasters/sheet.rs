@@ -16,7 +16,7 @@ use super::{
         session::Viewer,
         view::{self, Form, Input, Page, Part, format_timestamp, show},
     },
-    DisasterScope, MAIN_INDICATORS, below, entry, gaps, indicator, names, scene, stated, unit,
+    DisasterScope, MAIN_INDICATORS, below, entry, figure_cell, gaps, indicator, load_scope, names, unit,
 };
 use disaster::{
     Report, trend,
@@ -41,7 +41,7 @@ pub(in super::super::super) async fn sheet(
 }
 
 async fn compose(console: &Console, viewer: &Viewer, event: &str, fields: &Fields) -> Result<Page, Fault> {
-    let (lang, scope) = (viewer.lang, scene(console, viewer, event, fields.non_empty("division")).await?);
+    let (lang, scope) = (viewer.lang, load_scope(console, viewer, event, fields.non_empty("division")).await?);
     let event = scope.event.as_str();
     let ends: Vec<i64> = trend::days(&scope.reports, &scope.of, scope.at).iter().map(|day| day.end).collect();
     let chosen = ends.iter().copied().find(|end| names::day(*end) == fields.get("until"));
@@ -109,7 +109,7 @@ pub(super) fn period(reports: &[Report], summary: &View, end: i64) -> (i64, i64)
 /// Adds the table of all reported indicators, always including the main ones.
 fn figures(lang: Lang, page: Page, summary: &View) -> Page {
     let codes: BTreeSet<&str> = summary.totals.keys().map(String::as_str).chain(MAIN_INDICATORS).collect();
-    let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), stated(&summary.totals, code)];
+    let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), figure_cell(&summary.totals, code)];
     let heads = [lang.t("指标名称", "indicator"), lang.t("计量单位", "unit"), lang.t("数量", "figure")];
     page.table(lang.t("损失情况", "Losses"), &heads, codes.iter().map(row).collect())
 }

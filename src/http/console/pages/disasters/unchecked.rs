@@ -36,7 +36,7 @@ pub(crate) async fn unchecked(store: &Store, lang: Lang, office: &str) -> Result
 
 #[cfg(test)]
 mod tests {
-    use super::{super::tests::Stored, *};
+    use super::{super::tests::ReportRow, *};
     use disaster::pad_division_code;
 
     #[tokio::test]
@@ -54,7 +54,7 @@ mod tests {
             ("7", hail, "PREF_CHECKED"),
         ] {
             let as_of = clock::millis() - if event == old { DAYS + 1 } else { DAYS - 1 } * clock::DAY_MS;
-            Stored { key, status, as_of, ..Stored::first(event) }.put(&store).await;
+            ReportRow { key, status, as_of, ..ReportRow::first(event) }.put(&store).await;
         }
         for (office, expected) in [
             ("220221", vec![(flood, 2_i64), (hail, 1)]),

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::{
     super::{
         super::{
-            Console, NOT_THERE,
+            Console, NOT_FOUND,
             access::{divisions, not_found},
             form::{SubmittedForm, foreign_form_error},
             i18n::Lang,
@@ -19,7 +19,7 @@ use super::{
         },
         record_trace::name,
     },
-    books, find,
+    dispute_store, find,
 };
 use auth::role::Permission;
 use disputes::{
@@ -32,8 +32,8 @@ use ledger::line;
 use model::event::without_groups;
 
 /// Returns the dispute service with the acting officer set, for the audit log.
-fn books_of(console: &Console, form: &SubmittedForm) -> DisputeStore {
-    DisputeStore { officer: Some(form.viewer.name.clone()), ..books(console) }
+fn dispute_store_for(console: &Console, form: &SubmittedForm) -> DisputeStore {
+    DisputeStore { officer: Some(form.viewer.name.clone()), ..dispute_store(console) }
 }
 
 /// Handles `POST /console/disputes/{id}`: upholds or rejects a dispute.
@@ -47,7 +47,7 @@ pub(in super::super::super) async fn reply(
         let decision = match form.fields.get("answer") {
             "uphold" => Answer::Upheld,
             "reject" => Answer::Rejected,
-            "" => return Err(Fault::new(NOT_THERE, "no answer was chosen")),
+            "" => return Err(Fault::new(NOT_FOUND, "no answer was chosen")),
             _ => return Err(foreign_form_error()),
         };
         let dispute = find(&console, &form.viewer, &id).await?;
@@ -59,8 +59,8 @@ pub(in super::super::super) async fn reply(
         if decision == Answer::Upheld && dispute.newer_record == "unknown" && form.fields.get("newer").is_empty() {
             return Err(Fault::new(db::WRITE_CONFLICT, "a newer record has arrived in the meantime").hint("reload the page"));
         }
-        let disputes = books_of(&console, &form);
-        let _guard = console.writing.lock().await;
+        let disputes = dispute_store_for(&console, &form);
+        let _guard = console.ledger_lock.lock().await;
         answer::answer_loaded(&disputes, &console.hub.agreements, &dispute, decision, &form.viewer.name, form.fields.reason()?)
             .await
             .map(drop)
@@ -115,10 +115,10 @@ async fn open_dispute(console: &Console, form: &SubmittedForm) -> Result<String,
     let proposed = form.fields.non_empty("proposed").map(Value::String);
     let claim = Claim { pointer: form.fields.get("field").to_owned(), problem: form.fields.reason()?.to_owned(), proposed };
     let days = console.hub.config.exchange.dispute_workdays;
-    let disputes = books_of(console, form);
-    let _guard = console.writing.lock().await;
+    let disputes = dispute_store_for(console, form);
+    let _guard = console.ledger_lock.lock().await;
     let opened = open::open(&disputes, &console.hub.agreements, &Disputant::Office, &target, &claim, days).await?;
-    if !opened.fresh {
+    if !opened.created {
         return Ok(format!("/console/disputes/{}?known=1", opened.id));
     }
     Ok(format!("/console/disputes/{}", opened.id))

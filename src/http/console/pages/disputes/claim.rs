@@ -11,7 +11,7 @@ use super::{
         session::Viewer,
         view::{Cell, Form, Input, Page, Part},
     },
-    books,
+    dispute_store,
 };
 use auth::role::Permission;
 use disputes::list::{self, Dispute};
@@ -33,7 +33,7 @@ pub(super) async fn add_claim(
         page = page
             .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log."));
     }
-    let claim = list::claim(&books(console), dispute).unwrap_or_default();
+    let claim = list::claim(&dispute_store(console), dispute).unwrap_or_default();
     let schema = console.hub.registry.latest(&dispute.dataset.as_str().into());
     let rows = rows(lang, schema, &dispute.pointer, &claim, reason.is_some());
     let caption = lang.t("查看完整信息", "Show unmasked");

@@ -32,9 +32,9 @@ use disputes::{
 };
 use errors::Fault;
 
-pub(super) const MOST: i64 = 1_000;
+pub(super) const MAX_DISPUTES: i64 = 1_000;
 
-fn books(console: &Console) -> DisputeStore {
+fn dispute_store(console: &Console) -> DisputeStore {
     console.hub.disputes()
 }
 
@@ -42,7 +42,8 @@ fn books(console: &Console) -> DisputeStore {
 /// not closed.
 pub(super) async fn list_visible(console: &Console, viewer: &Viewer, state: &str) -> Result<Vec<Dispute>, db::Error> {
     let state = Some(state.to_owned()).filter(|state| !state.is_empty());
-    list::list(&console.hub.store, &Filter { state, division: viewer.division.clone(), limit: MOST, ..Filter::default() }).await
+    list::list(&console.hub.store, &Filter { state, division: viewer.division.clone(), limit: MAX_DISPUTES, ..Filter::default() })
+        .await
 }
 
 /// Handles `GET /console/disputes`: lists the open disputes, or all of them.
@@ -74,7 +75,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
                 disputes.iter().zip(list::workdays_left(&disputes)).map(row).collect(),
                 none,
             )
-            .note_limit_at(lang, MOST)
+            .note_limit_at(lang, MAX_DISPUTES)
             .with(Part::Link {
                 text: lang.t("查看全部（含已办结）", "Show all, including closed ones").to_owned(),
                 href: "/console/disputes?state=all".to_owned(),

@@ -19,7 +19,7 @@ use supervision::actions::AlertTask;
 /// Number of rows shown in the work list. `MAX_LOADED` is the number of items loaded for it, except for alerts, which the
 /// database counts.
 pub(super) const SHOWN: usize = 12;
-pub(super) const MOST: i64 = 500;
+pub(super) const MAX_LOADED: i64 = 500;
 
 /// Deadline of an identity review task, in workdays.
 const REVIEW_DAYS: u32 = 10;
@@ -27,7 +27,7 @@ const REVIEW_DAYS: u32 = 10;
 /// An item of the work list.
 pub(super) struct ToDo {
     pub(super) due_on: String,
-    grave: Cell,
+    severity: Cell,
     what: String,
     about: String,
     amount: i64,
@@ -50,7 +50,7 @@ pub(super) fn todo_table(lang: Lang, page: Page, caption: &str, todo: Vec<ToDo>,
         let due = if one.due_on == today { lang.t("今日", "today").to_owned() } else { one.due_on.clone() };
         let amount = if one.amount == 0 { Cell::number("–") } else { Cell::number(super::super::audit_log::yuan(one.amount)) };
         vec![
-            one.grave,
+            one.severity,
             Cell::link(one.what, one.href.as_str()),
             one.about.into(),
             amount,
@@ -72,7 +72,7 @@ pub(super) async fn soonest(console: &Console, lang: Lang, tasks: &[AlertTask]) 
         let name = names.get(&task.person_key).map(|name| format!("{name} · ")).unwrap_or_default();
         ToDo {
             due_on: task.due_on.clone(),
-            grave: super::super::alerts::severity_cell(lang, &task.severity),
+            severity: super::super::alerts::severity_cell(lang, &task.severity),
             what: console.rule(lang, &task.rule),
             about: format!("{name}{}", division_name(&task.division)),
             amount: task.amount,
@@ -99,13 +99,13 @@ pub(super) async fn reviews_due(store: &Store, division: &str, by: &str) -> Resu
 pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
     let Ok(service) = console.stewardship() else { return Ok(Vec::new()) };
-    let items = service.index.oldest_reviews_in(&viewer.division, MOST).await?;
+    let items = service.index.oldest_reviews_in(&viewer.division, MAX_LOADED).await?;
     let names = service.index.masked_names(items.iter().map(|item| item.person_key.as_str())).await?;
     Ok(items
         .iter()
         .map(|item| ToDo {
             due_on: review_due_date(item.opened_at),
-            grave: super::super::alerts::severity_cell(lang, "low"),
+            severity: super::super::alerts::severity_cell(lang, "low"),
             what: super::super::reviews::reason_label(lang, &item.reason),
             about: names.get(item.person_key.as_str()).cloned().unwrap_or_default(),
             amount: 0,
@@ -118,7 +118,7 @@ pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<To
 pub(super) fn dispute(console: &Console, lang: Lang, one: &Dispute) -> ToDo {
     ToDo {
         due_on: one.due_on.clone(),
-        grave: super::super::alerts::severity_cell(lang, "medium"),
+        severity: super::super::alerts::severity_cell(lang, "medium"),
         what: lang.t("数据更正", "A correction").to_owned(),
         about: console.system(lang, &one.system),
         amount: 0,
@@ -136,7 +136,7 @@ pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Re
         .into_iter()
         .map(|one| ToDo {
             due_on: today.to_owned(),
-            grave: super::super::alerts::severity_cell(lang, "high"),
+            severity: super::super::alerts::severity_cell(lang, "high"),
             what: match lang {
                 Lang::Zh => format!("灾情报告待审核 {} 份", thousands(one.reports)),
                 Lang::En => format!("Disaster reports to review: {}", thousands(one.reports)),
@@ -157,14 +157,14 @@ pub(super) async fn failures(console: &Console, viewer: &Viewer) -> Result<Vec<T
     Ok(open
         .map(|group| ToDo {
             due_on: clock::iso_date(workday::add_workdays(deadlines::day(group.first), 1)),
-            grave: super::super::alerts::severity_cell(lang, "medium"),
+            severity: super::super::alerts::severity_cell(lang, "medium"),
             what: super::super::super::error_text::title(lang, &group.code),
             about: match group.subscription.is_empty() {
                 true => console.system(lang, &group.system),
                 false => console.receiver(lang, &group.subscription),
             },
             amount: 0,
-            href: super::super::failures::address(&group, Some(viewer.division.as_str()).filter(|digits| !digits.is_empty())),
+            href: super::super::failures::group_url(&group, Some(viewer.division.as_str()).filter(|digits| !digits.is_empty())),
             verb: lang.t("去处理", "Handle it"),
         })
         .collect())
@@ -189,10 +189,12 @@ mod tests {
         let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
                    closed_at, division) SELECT value ->> 0, '', 'open', '', '', '', '', '', '', $2, 0, '220105' FROM {rows}";
         let tuesday = clock::beginning_of("2017-07-04").unwrap();
-        for (at, count) in [(tuesday - 1, MOST + 1), (tuesday, 1)] {
+        for (at, count) in [(tuesday - 1, MAX_LOADED + 1), (tuesday, 1)] {
             store.write(sql, &[Arg::rows((0..count).map(|one| format!("{at}-{one}"))), Arg::Int(at)]).await.unwrap();
         }
-        for (division, by, late) in [("2201", "2017-07-17", MOST + 1), ("", "2017-07-18", MOST + 2), ("2202", "2017-07-18", 0)] {
+        for (division, by, late) in
+            [("2201", "2017-07-17", MAX_LOADED + 1), ("", "2017-07-18", MAX_LOADED + 2), ("2202", "2017-07-18", 0)]
+        {
             assert_eq!(reviews_due(&store, division, by).await.unwrap(), late, "{division} {by}");
         }
     }

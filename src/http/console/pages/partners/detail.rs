@@ -47,12 +47,12 @@ async fn detail_page(console: &Console, viewer: &Viewer, partner: &Partner) -> R
     let mut page = Page::new(lang.t(&partner.name, &partner.slug));
     page.counted = format_timestamp(snapshot.at);
     if status.health < Health::Idle {
-        page = page.note("bad", status.why.as_str());
+        page = page.note("bad", status.reason.as_str());
     }
     if let Some(reason) = &partner.unreachable {
         page = page.note("", lang.t("尚未约定接收地址或访问凭证，数据暂存待领取", &reason.to_string()));
     }
-    let (queue, pickup) = (snapshot.queue(&partner.slug), snapshot.fetch.get(&partner.slug));
+    let (queue, pickup) = (snapshot.queue(&partner.slug), snapshot.pickups.get(&partner.slug));
     page = page.pairs(
         lang.t("现状", "Now"),
         [
@@ -99,7 +99,7 @@ fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
     let row = |key: &Key| {
         let health = match key.valid_to {
             _ if !key.is_valid(now) => Health::Idle,
-            0 => Health::Well,
+            0 => Health::Healthy,
             _ => Health::Warn,
         };
         let left = if key.valid_to == 0 { Cell::number("–") } else { Cell::count((key.valid_to - now).max(0) / clock::DAY_MS) };
@@ -144,7 +144,7 @@ async fn certificate_table(console: &Console, lang: Lang, page: Page, partner: &
     let mut rows: Vec<Vec<Cell>> = findings.iter().map(row).collect();
     if partner.conformance.is_some() {
         let text = lang.t("新密钥需要沙箱的一致性证书", "a new key needs a conformance certificate from the sandbox");
-        rows.push(vec![Cell::health(lang, Health::Well), text.into(), "".into()]);
+        rows.push(vec![Cell::health(lang, Health::Healthy), text.into(), "".into()]);
     }
     let heads = [lang.t("状态", "state"), lang.t("发现", "finding"), lang.t("怎么办", "what to do")];
     let none = lang.t("没有专用证书；运行检查会检查其服务器。", "It has no dedicated certificate. The doctor checks its server.");

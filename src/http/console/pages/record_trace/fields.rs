@@ -50,7 +50,7 @@ pub(super) fn compare(
     columns.sort_by_key(|(name, _)| name.starts_with('→'));
     let all: BTreeSet<&String> = columns.iter().flat_map(|(_, fields)| fields.keys()).collect();
     let before = columns.first().filter(|(name, _)| !name.starts_with('→')).map(|(_, fields)| fields);
-    let is_partial = payloads.first().is_some_and(|payload| payload.side == PayloadSide::Before && !payload.whole);
+    let is_partial = payloads.first().is_some_and(|payload| payload.side == PayloadSide::Before && !payload.is_complete);
     let row = |pointer: &&String| {
         let source_values = before.and_then(|fields| fields.get(*pointer));
         let cell = |(index, (_, fields)): (usize, &(String, BTreeMap<String, Vec<Value>>))| {

@@ -15,7 +15,7 @@ use super::{
         i18n::Lang,
         view::{self, Button, Cell, Form, Input, Page, Part, show},
     },
-    page_with_lapse_warning, sides,
+    page_with_obsolete_warning, sides,
 };
 use errors::Fault;
 use identity::index::review::{Answer, ObsoleteReason, ReviewSides};
@@ -23,7 +23,7 @@ use identity::index::review::{Answer, ObsoleteReason, ReviewSides};
 /// The result of submitting a decision.
 enum DecisionOutcome {
     /// The decision needs confirmation on this page.
-    Asked(Page),
+    NeedsConfirmation(Page),
     /// The decision was applied. Holds the ID of the resulting merge, or is empty if there was none.
     Done(String),
 }
@@ -35,7 +35,7 @@ pub(in super::super::super) async fn answer(
     form: SubmittedForm,
 ) -> Response {
     match decide(&console, &form, &id).await {
-        Ok(DecisionOutcome::Asked(page)) => show(&form.viewer, Ok(page)),
+        Ok(DecisionOutcome::NeedsConfirmation(page)) => show(&form.viewer, Ok(page)),
         Ok(DecisionOutcome::Done(change)) if change.is_empty() => Redirect::to("/console/reviews").into_response(),
         // Show the merge's page, where it can be undone.
         Ok(DecisionOutcome::Done(change)) => Redirect::to(&super::super::changes::change_url(&change)).into_response(),
@@ -105,7 +105,7 @@ fn confirm(lang: Lang, sides: &ReviewSides, answer: Answer, reason: &str, obsole
         buttons: vec![Button { name: "answer", value, label: button.to_owned() }],
     };
     let heads = [lang.t("人员", "person"), lang.t("姓名", "name"), lang.t("人员编号", "person key")];
-    page_with_lapse_warning(lang, obsolete).table(caption, &heads, rows).with(Part::Form(form))
+    page_with_obsolete_warning(lang, obsolete).table(caption, &heads, rows).with(Part::Form(form))
 }
 
 async fn decide(console: &Console, form: &SubmittedForm, id: &str) -> Result<DecisionOutcome, Fault> {
@@ -128,10 +128,16 @@ async fn decide(console: &Console, form: &SubmittedForm, id: &str) -> Result<Dec
         let merges = accepts && (!sides.item.is_about_one() || sides.item.is_renumbering());
         let is_revised = sides.item.other_answer() == Some(answer);
         if merges || is_revised || obsolete == Some(ObsoleteReason::Withdrawn) {
-            return Ok(DecisionOutcome::Asked(confirm(form.viewer.lang, &sides, answer, form.fields.reason()?, obsolete)));
+            return Ok(DecisionOutcome::NeedsConfirmation(confirm(
+                form.viewer.lang,
+                &sides,
+                answer,
+                form.fields.reason()?,
+                obsolete,
+            )));
         }
     }
-    let _guard = console.writing.lock().await;
+    let _guard = console.ledger_lock.lock().await;
     console
         .stewardship()?
         .answer_if_unchanged(id, answer, &reason, &sides.stamp)

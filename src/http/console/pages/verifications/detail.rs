@@ -43,7 +43,7 @@ pub(crate) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Pat
 
 /// Adds a note if the report is partial because of foreign currency assets, even though all providers may have answered. An
 /// unreadable report does not fail the page.
-async fn with_foreign_money(page: Page, console: &Console, lang: Lang, request: &str) -> Page {
+async fn with_foreign_currency_note(page: Page, console: &Console, lang: Lang, request: &str) -> Page {
     let books = console.hub.books();
     match report::newest(&books, request).await {
         Ok(Some(newest)) if newest["result_of_answers"] == "PARTIAL" => page.note(
@@ -81,7 +81,7 @@ async fn statuses_with_access(
     let mut all = provider_statuses(store, request).await?;
     for partner in partners {
         let Some(one) = partner.answers.as_ref().and_then(|answers| all.get_mut(&answers.code)) else { continue };
-        one.is_cut_off = one.lying > 0
+        one.lacks_access = one.unfetched > 0
             && partner.query.is_none()
             && has_no_token(partner)
             && keys::load_all(store, &partner.slug).await?.is_empty();
@@ -100,7 +100,7 @@ fn has_no_token(partner: &Partner) -> bool {
 
 /// Returns the reason why a provider has not answered, or an empty string.
 fn obstacle(lang: Lang, one: &ProviderStatus) -> String {
-    if one.is_cut_off {
+    if one.lacks_access {
         lang.t("未约定地址、访问凭证或密钥，对方收不到查询", "it has no URL, token or key, and cannot receive the query")
             .to_owned()
     } else if one.fault.is_empty() {
@@ -130,7 +130,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
     if is_refused && let Some(reason) = refusal(&console.hub.store, lang, request).await {
         page = page.note("bad", reason);
     }
-    let page = with_foreign_money(page, console, lang, request).await;
+    let page = with_foreign_currency_note(page, console, lang, request).await;
     let none = ProviderStatus::default();
     let row = |source: &ProviderConfig| {
         let one = statuses.get(source.code()).unwrap_or(&none);
@@ -143,7 +143,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
             reason.into(),
         ]
     };
-    let rows = console.hub.books().roll.iter().map(row).collect();
+    let rows = console.hub.books().providers.iter().map(row).collect();
     let heads = [lang.t("单位", "who"), lang.t("状态", "state"), lang.t("答复期限", "until"), lang.t("原因", "why")];
     let page = page.table(lang.t("银行和其他单位", "Banks and others"), &heads, rows);
     if !viewer.may(Permission::Decide) || statuses.values().all(|one| one.waiting == 0) {
@@ -155,8 +155,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
 }
 
 /// Handles `POST /console/checks/{request}`: resends all unanswered queries now, with the same query numbers.
-pub(crate) async fn remind(State(console): State<Arc<Console>>, Path(request): Path<String>,
-    form: SubmittedForm) -> Response {
+pub(crate) async fn remind(State(console): State<Arc<Console>>, Path(request): Path<String>, form: SubmittedForm) -> Response {
     match send_reminders(&console, &form, &request).await {
         Ok(()) => Redirect::to(&format!("/console/checks/{request}")).into_response(),
         Err(fault) => view::fault(&form.viewer, &fault),
@@ -177,7 +176,7 @@ async fn send_reminders(console: &Console, form: &SubmittedForm, request: &str) 
         dataset: "asset-query".to_owned(),
         body,
     };
-    let _guard = console.writing.lock().await;
+    let _guard = console.ledger_lock.lock().await;
     let mut tx = console.hub.store.begin().await.map_err(failed)?;
     if outstanding::remind(&mut tx, request, clock::millis()).await.map_err(failed)? == 0 {
         let message = "no answer is outstanding, or the authorisation has ended";

@@ -14,9 +14,9 @@ const KINSHIP_HINTS: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友
 const SHORT: &str = "兄哥弟姐妹叔伯舅姑姨婶嫂侄甥爹娘爷奶姥婆";
 /// Kinship terms that follow or precede a name in Latin letters. Some are surnames, so only a comparison with the bare name
 /// shows their meaning.
-const BEHIND_LETTERS: &str =
+const LATIN_SUFFIXES: &str =
     "BABY BB NB INFANT NEWBORN CHILD SON DAUGHTER BOY GIRL BABYBOY BABYGIRL TWIN WIFE HUSBAND ZHIZI ZHINV";
-const BEFORE_LETTERS: &str = "BABY BABYOF BABYBOY BABYGIRL BO NB SONOF DAUGHTEROF CHILDOF WIFEOF";
+const LATIN_PREFIXES: &str = "BABY BABYOF BABYBOY BABYGIRL BO NB SONOF DAUGHTEROF CHILDOF WIFEOF";
 
 /// Returns whether the suffix `rest` of a longer name may denote a relative, as in 王丽婴 compared with 王丽.
 pub fn may_denote_relative(rest: &[char]) -> bool {
@@ -35,7 +35,7 @@ pub fn adds_a_relative(long: &[char], short: &[char]) -> bool {
     let is_one = |rest: Option<&[char]>, words: &str| {
         rest.is_some_and(|rest| words.split(' ').any(|word| word.chars().eq(rest.iter().copied())))
     };
-    is_one(long.strip_prefix(short), BEHIND_LETTERS) || is_one(long.strip_suffix(short), BEFORE_LETTERS)
+    is_one(long.strip_prefix(short), LATIN_SUFFIXES) || is_one(long.strip_suffix(short), LATIN_PREFIXES)
 }
 
 /// Returns whether the suffix after a name suggests another person, as in 王丽监护人 or 王丽华宝, instead of continuing the name or

@@ -4,10 +4,10 @@
 use std::{iter::successors, ops::Range};
 
 use super::{
-    LONGEST,
+    MAX_CHARS,
     relation::{LAST, parse_term},
 };
-use crate::linkage::value::{characters, hash, join, remark::before};
+use crate::linkage::value::{characters, hash, join, remark::strip_word_suffix};
 
 /// Words that may appear between a name and its ordinal, longest first: 双胎之大, 老二, 第1, T2.
 const BETWEEN: [&str; 17] =
@@ -29,13 +29,13 @@ pub struct OrdinalMark {
     /// The mark is a plain numeral, which each source may assign to its own namesakes.
     pub is_counter: bool,
     /// The mark is like A, 甲 or T1, as hospitals number a mother's twins. 丁 more often ends a real name.
-    is_wards: bool,
+    is_ward_mark: bool,
 }
 
 impl OrdinalMark {
     /// Returns all marks in a normalised name.
     pub fn all(chars: &[char]) -> Box<[Self]> {
-        let chars = &chars[..chars.len().min(LONGEST)];
+        let chars = &chars[..chars.len().min(MAX_CHARS)];
         let name = before_remarks(chars);
         let mut marks = Vec::new();
         for (stem, order) in endings(name).filter(|(stem, _)| name.len() > 2 && !stem.is_empty()) {
@@ -66,12 +66,12 @@ impl OrdinalMark {
 
     fn of(stem: &[char], order: u16) -> Self {
         let sounds = stem.iter().filter(|c| !matches!(c, ' ' | '·')).map(|c| u64::from(characters::sound(*c, false)));
-        Self { stem: sounds.fold(0, join), order, is_yi: false, is_counter: false, is_wards: false }
+        Self { stem: sounds.fold(0, join), order, is_yi: false, is_counter: false, is_ward_mark: false }
     }
 
     fn written(stem: &[char], order: u16, notation: &[char]) -> Self {
         let is_ward_mark = notation.iter().any(|c| matches!(c, 'A'..='D' | 'T' | '甲' | '乙' | '丙'));
-        Self { is_counter: is_numeral(notation), is_wards: is_ward_mark, ..Self::of(stem, order) }
+        Self { is_counter: is_numeral(notation), is_ward_mark, ..Self::of(stem, order) }
     }
 
     /// For a `(男)` or `(女)` mark, returns the code of that sex and of the opposite sex.
@@ -87,7 +87,7 @@ impl OrdinalMark {
     /// Returns whether a hospital could have used this mark for a baby of the person called `name`. Compared with 曾士琛, the C
     /// in 曾士C is an initial.
     pub fn may_count_twins_of(self, name: &[char]) -> bool {
-        self.is_wards && self.stem == Self::of(name, 0).stem
+        self.is_ward_mark && self.stem == Self::of(name, 0).stem
     }
 
     /// Returns whether two marks give the same ordinal for the same name, in any notation.
@@ -131,7 +131,7 @@ fn order_in(remark: &[char]) -> Option<u16> {
 
 /// Returns each possible stem before a trailing mark, with the ordinal. The shortest mark comes first.
 fn endings(chars: &[char]) -> impl Iterator<Item = (&[char], u16)> {
-    successors(ordinal(chars), |&(rest, order)| Some((BETWEEN.iter().find_map(|word| before(rest, word))?, order)))
+    successors(ordinal(chars), |&(rest, order)| Some((BETWEEN.iter().find_map(|word| strip_word_suffix(rest, word))?, order)))
 }
 
 /// Splits off a trailing ordinal, and returns the preceding characters and its number.
@@ -160,9 +160,9 @@ fn ordinal(chars: &[char]) -> Option<(&[char], u16)> {
     };
     // The end of a bed number or syllable is not an ordinal, nor is an initial. Adapters drop spaces, so the result must not
     // depend on them.
-    let word = before(rest, " ").unwrap_or(rest);
+    let word = strip_word_suffix(rest, " ").unwrap_or(rest);
     let continues = |is: fn(&char) -> bool| word.last().is_some_and(is) && chars.last().is_some_and(is);
-    let is_baby = || ["BB", "BABY", "TWIN"].iter().any(|baby| before(word, baby).is_some());
+    let is_baby = || ["BB", "BABY", "TWIN"].iter().any(|baby| strip_word_suffix(word, baby).is_some());
     let is_part = continues(char::is_ascii_digit) || (continues(char::is_ascii_alphabetic) && !is_baby());
     (!is_part).then_some((rest, order))
 }
@@ -219,7 +219,7 @@ mod tests {
                 .map(|name| of(name, number, "1982-03-15").map(|text| (!text.is_empty()).then(|| text.to_owned())));
             let mut engine = check(&[], &[]).engine;
             engine.counts_terms = true;
-            let records = texts.map(|texts| Record::of(&engine.judge.rules, &texts));
+            let records = texts.map(|texts| Record::of(&engine.scorer.rules, &texts));
             let [plain, elder, younger] = records.map(|record| engine.link(&record).person).map(|person| engine.root(person));
             assert!(plain == elder && elder != younger, "{number}");
         }

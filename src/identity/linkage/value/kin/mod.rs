@@ -12,14 +12,14 @@ pub use mark::OrdinalMark;
 pub use relation::Kinship;
 
 use super::{
-    remark::behind,
+    remark::strip_word_prefix,
     title::{FREQUENT, begins_with_surname, is_compound},
 };
 use model::china::text::is_ideograph;
 use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WIFE, WOMAN, distant, numbered, parse_term, trim_connector, unlisted_relation};
 
 /// Maximum number of characters parsed, including remarks. Each bracket rescans the rest of the string.
-const LONGEST: usize = 200;
+const MAX_CHARS: usize = 200;
 /// Characters after 之 in Japanese given names, as in 芥川龙之介.
 const JAPANESE: &str = "介助进丞";
 /// Words for a newborn that hospitals write before the mother's name.
@@ -38,7 +38,7 @@ const CALLED: &str = "大二三四五六七八九小老黑白胖";
 /// Splits a name into the characters of the named person and the relation of the person meant. All brackets must already be
 /// normalised to `(` and `)`.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
-    chars.truncate(LONGEST);
+    chars.truncate(MAX_CHARS);
     let counted = mark::mark_readings(&chars).find_map(|(range, order)| {
         let (name, kin) = without_order([&chars[..range.start], &chars[range.end..]].concat());
         (kin.with_ordinal(order) != kin).then(|| (name, kin.with_ordinal(order)))
@@ -95,7 +95,7 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
 /// Returns whether a remark names another person as the record's subject. It is then unclear whose ID number is given, and a
 /// death must not end the benefits of the person who reported it.
 fn is_about_another(name: &[char], remark: &[char]) -> bool {
-    let mut named = ABOUT.iter().filter_map(|label| behind(remark, label));
+    let mut named = ABOUT.iter().filter_map(|label| strip_word_prefix(remark, label));
     !name.is_empty()
         && named.any(|other| is_plain_name(other) && !matches!(other.strip_prefix(name), Some([] | ['领' | '办' | '签'])))
 }

@@ -28,7 +28,7 @@ impl Name {
     /// A placeholder for a lost character matches only within a complete name, because 王? may be all of 王建夫.
     pub fn split_after_prefix(&self, short: &Self) -> Option<(&[char], &[char])> {
         let length = short.sounds.len();
-        if self.in_letters || length < 2 || length >= self.chars.len() {
+        if self.latin || length < 2 || length >= self.chars.len() {
             return None;
         }
         let (name, rest) = self.chars.split_at(length);

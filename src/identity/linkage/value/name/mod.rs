@@ -12,7 +12,7 @@ use super::{
     remark::{former, with_former_in_brackets, without_remarks},
     title::{begins_with_surname, sex_of, without_title},
 };
-use model::china::unnamed::{Unnamed, nameless};
+use model::china::placeholder_name::{Unnamed, nameless};
 
 mod letters;
 mod normalise;
@@ -49,7 +49,7 @@ pub struct Name {
     pub marks: Box<[OrdinalMark]>,
     /// The sex implied by a title, so that 王女士 does not match 王建国.
     pub sex: Option<&'static str>,
-    in_letters: bool,
+    latin: bool,
 }
 
 impl Name {
@@ -95,18 +95,7 @@ impl Name {
         let sounds: SmallVec<u16, 8> = runs.flat_map(characters::syllables).take(LONGEST).collect();
         let chars = folded.iter().copied().filter(char::is_ascii_alphabetic).collect();
         let (term, sorted) = (hash(&("letters", &sounds[..])), sorted(&sounds));
-        Self {
-            chars,
-            sounds,
-            term,
-            sorted,
-            former: 0,
-            ends: 0,
-            kin: Kinship::OWN,
-            marks: Box::default(),
-            sex: None,
-            in_letters: true,
-        }
+        Self { chars, sounds, term, sorted, former: 0, ends: 0, kin: Kinship::OWN, marks: Box::default(), sex: None, latin: true }
     }
 
     fn in_characters(folded: &[char]) -> Self {
@@ -114,18 +103,7 @@ impl Name {
         let has_pinyin_part = chars.iter().zip(&sounds).any(|(c, sound)| *c == WILD && *sound != UNREAD);
         let term = if has_pinyin_part { hash(&(&chars, &sounds)) } else { hash(&chars) };
         let sorted = if sounds.contains(&UNREAD) { 0 } else { sorted(&sounds) };
-        Self {
-            chars,
-            sounds,
-            term,
-            sorted,
-            former: 0,
-            ends,
-            kin: Kinship::OWN,
-            marks: Box::default(),
-            sex: None,
-            in_letters: false,
-        }
+        Self { chars, sounds, term, sorted, former: 0, ends, kin: Kinship::OWN, marks: Box::default(), sex: None, latin: false }
     }
 
     /// Sets the relation of the record's subject to the named person.
@@ -167,14 +145,14 @@ impl Name {
     }
 
     /// Returns whether the name is written only in Latin letters.
-    pub fn is_in_letters(&self) -> bool {
-        self.in_letters
+    pub fn is_latin(&self) -> bool {
+        self.latin
     }
 
     /// Returns an order-independent hash of the letters of a non-pinyin name. Its syllables are unreliable, because they
     /// change when spaces are dropped.
     pub fn letters(&self) -> Option<u64> {
-        (self.in_letters && !self.sounds.iter().copied().all(is_pinyin)).then(|| {
+        (self.latin && !self.sounds.iter().copied().all(is_pinyin)).then(|| {
             let mut letters = self.chars.clone();
             letters.sort_unstable();
             hash(&letters)
@@ -193,7 +171,7 @@ impl Name {
 
     /// Returns the two differing characters in ascending order, if the names differ in exactly one position.
     pub fn other_character(&self, other: &Self) -> Option<[char; 2]> {
-        let are_alike = self.chars.len() == other.chars.len() && self.kin == other.kin && !self.in_letters && !other.in_letters;
+        let are_alike = self.chars.len() == other.chars.len() && self.kin == other.kin && !self.latin && !other.latin;
         let mut differing = self.chars.iter().zip(&other.chars).filter(|(one, other)| one != other);
         let (one, other) = differing.next().filter(|_| are_alike && differing.next().is_none())?;
         (*one != WILD && *other != WILD).then(|| [*one.min(other), *one.max(other)])
@@ -223,8 +201,8 @@ impl Name {
         let (one, another) = (&self.sounds[..], &other.sounds[..]);
         let same = one.iter().zip(another).take_while(|(one, other)| one == other).count();
         let is_rotated = |from: usize, to: usize| one[to..] == another[to..] && is_rotation(&one[from..to], &another[from..to]);
-        let has_no_surname = |it: &Self| !it.in_letters && !it.has_parts() && !begins_with_surname(&it.chars);
-        match self.own_length().max(other.own_length()) {
+        let has_no_surname = |it: &Self| !it.latin && !it.has_parts() && !begins_with_surname(&it.chars);
+        match self.length_before_dot().max(other.length_before_dot()) {
             _ if one.len() != another.len() || same == one.len() => false,
             given_length @ 1.. if is_rotated(0, given_length) => true,
             _ if same > 0 => is_rotated(same, one.len()),
@@ -239,7 +217,7 @@ impl Name {
     }
 
     /// Returns the number of characters before the first dot, or 0 if there is no dot.
-    pub fn own_length(&self) -> usize {
+    pub fn length_before_dot(&self) -> usize {
         if self.has_parts() { self.ends.trailing_zeros() as usize + 1 } else { 0 }
     }
 
@@ -315,7 +293,7 @@ mod tests {
             assert_eq!(Name::read(text).unwrap().term, plain.term, "{text}");
         }
         let letters = Name::read("Zhang Guoqiang").unwrap();
-        assert!(letters.is_in_letters());
+        assert!(letters.is_latin());
         assert_eq!((letters.sounds.clone(), letters.sorted), (plain.sounds.clone(), plain.sorted));
         assert_eq!(Name::read("GUOQIANG, ZHANG").unwrap().sorted, plain.sorted);
         for brackets in ["（户主）", "[户主]", "【户主】", "〔户主〕", "<户主>", "《户主》", "｛户主｝", "(户主"]
@@ -375,7 +353,7 @@ mod tests {
             assert_eq!(Name::read(text), Name::read("WANG FANG"), "{text}");
         }
         for text in ["WANG FANG2", "WANG FANG_", "WANG_", "王_芳", "A1 B2"] {
-            assert!(!Name::read(text).unwrap().is_in_letters(), "{text}");
+            assert!(!Name::read(text).unwrap().is_latin(), "{text}");
         }
         assert!(!Name::read("WANG_FANG_BABY").unwrap().kin.is_own());
         assert!(["NO_NAME", "JOHN_DOE", "BABY_BOY"].iter().all(|text| placeholder_kind(text).is_some()));

@@ -6,16 +6,16 @@ use unicode_normalization::UnicodeNormalization;
 use super::{LONGEST, UNREAD, WILD, is_pinyin};
 use crate::linkage::value::{characters, kin::is_relation, title::without_title};
 use model::china::{
+    placeholder_name::nameless,
     private_use,
     text::{is_dot, is_ideograph},
-    unnamed::nameless,
 };
 
 /// Pinyin tone digits, typed instead of accents. 5 is the neutral tone.
 pub(super) const TONES: [char; 5] = ['1', '2', '3', '4', '5'];
 
 /// Characters that form a Japanese surname when followed by 口.
-const BEFORE_MOUTH: &str = "山川野谷井出原坂滝樋関浜堀溝沢森矢";
+const BEFORE_KOU: &str = "山川野谷井出原坂滝樋関浜堀溝沢森矢";
 
 /// Returns whether every syllable has a tone digit, as in `wang2 fang1`. The digit in `WANG FANG2` numbers namesakes instead.
 pub(super) fn is_toned(text: &str) -> bool {
@@ -150,7 +150,7 @@ pub(super) fn with_sex_in_brackets(text: &str) -> Option<String> {
 /// a surname such as 山口.
 pub(super) fn replace_box_characters(mut folded: Vec<char>) -> Vec<char> {
     for at in 1..folded.len().min(3) {
-        let is_surname = || at == 1 && (folded.len() > 3 || BEFORE_MOUTH.contains(folded[0]));
+        let is_surname = || at == 1 && (folded.len() > 3 || BEFORE_KOU.contains(folded[0]));
         if matches!(folded[at], '口' | '囗') && !is_surname() {
             folded[at] = WILD;
         }

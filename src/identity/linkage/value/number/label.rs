@@ -67,7 +67,7 @@ impl Number {
 #[cfg(test)]
 mod tests {
     use crate::{
-        index::number::{Class, classify, uncut},
+        index::number::{Class, classify, with_genuine_zeros},
         linkage::tests::{HOME, check},
     };
 
@@ -87,7 +87,9 @@ mod tests {
             assert!(class(form).is_evidence(), "{form}");
         }
         assert_eq!(class("220171197001010053(女)"), Class::Odd);
-        assert!(uncut("220171195006013000(本人)").is_some() && uncut("220171195006013000(母亲)").is_none());
+        assert!(
+            with_genuine_zeros("220171195006013000(本人)").is_some() && with_genuine_zeros("220171195006013000(母亲)").is_none()
+        );
     }
 
     #[test]

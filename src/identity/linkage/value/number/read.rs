@@ -35,7 +35,7 @@ impl Number {
             [] | [b'1'..=b'7', b'1'..=b'4'] => Self::of_resident(&run[..18]),
             _ => None,
         });
-        let mut good = runs.filter(|number| number.class == Class::Strong || number.may_be_uncut);
+        let mut good = runs.filter(|number| number.class == Class::Strong || number.zeros_may_be_genuine);
         good.next().filter(|first| good.all(|other| other == *first))
     }
 
@@ -52,7 +52,15 @@ impl Number {
         let mut chars = [0; LONGEST];
         chars[..document.plain.len()].copy_from_slice(document.plain.as_bytes());
         let length = u8::try_from(document.plain.len()).unwrap_or_default();
-        Self { chars, length, class: Class::Document, birth: None, form: document.form, may_be_uncut: false, is_filled: false }
+        Self {
+            chars,
+            length,
+            class: Class::Document,
+            birth: None,
+            form: document.form,
+            zeros_may_be_genuine: false,
+            is_padded: false,
+        }
     }
 
     fn of_resident(text: &str) -> Option<Self> {
@@ -119,14 +127,30 @@ impl Number {
             let is_filled = chars[14] == b'0' && chars[..14].iter().all(u8::is_ascii_digit) && date(&chars).is_some();
             let known_digits = if is_filled { 14 } else { 15 };
             chars[known_digits..18].fill(HIDDEN);
-            return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid, is_filled };
+            return Self {
+                chars,
+                length: 18,
+                class: Class::Bad,
+                birth: None,
+                form: 0,
+                zeros_may_be_genuine: is_valid,
+                is_padded: is_filled,
+            };
         }
         if !is_valid && birth.is_some() && is_made_up(&chars[6..18]) {
             chars[14..18].fill(HIDDEN);
             return Self::of_any(chars, 18);
         }
         let class = if is_valid { Class::Strong } else { Class::Bad };
-        Self { chars, length: u8::try_from(length).unwrap_or(0), class, birth, form: 0, may_be_uncut: false, is_filled: false }
+        Self {
+            chars,
+            length: u8::try_from(length).unwrap_or(0),
+            class,
+            birth,
+            form: 0,
+            zeros_may_be_genuine: false,
+            is_padded: false,
+        }
     }
 
     fn of_15(old: [u8; LONGEST]) -> Self {
@@ -142,14 +166,14 @@ impl Number {
                 class: Class::Bad,
                 birth: None,
                 form: 0,
-                may_be_uncut: false,
-                is_filled: false,
+                zeros_may_be_genuine: false,
+                is_padded: false,
             };
         }
         chars[17] = check(&chars);
         // Sequences 996 to 999 marked persons born in the 19th century (GB 11643-1989), so the century is unknown.
         let class = if matches!(&chars[14..17], b"996" | b"997" | b"998" | b"999") { Class::Odd } else { Class::Old };
-        Self { chars, length: 18, class, birth, form: 0, may_be_uncut: false, is_filled: false }
+        Self { chars, length: 18, class, birth, form: 0, zeros_may_be_genuine: false, is_padded: false }
     }
 }
 

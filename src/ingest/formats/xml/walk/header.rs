@@ -80,7 +80,7 @@ impl Header {
     }
 
     /// Records that the open branch repeats the structure of the row path, like `all/removed/item` beside `all/added/item`.
-    pub fn note_rows_in_branch(&mut self) {
+    pub fn record_rows_in_branch(&mut self) {
         self.branch_has_rows = true;
     }
 
@@ -94,7 +94,7 @@ impl Header {
     }
 
     /// Returns the metadata of the next row.
-    pub fn facts(&mut self) -> RowMetadata {
+    pub fn metadata(&mut self) -> RowMetadata {
         let current = &self.current;
         let build = || if current.is_empty() { empty_metadata() } else { json!({ "header": current }).into() };
         Arc::clone(self.shared.get_or_insert_with(build))

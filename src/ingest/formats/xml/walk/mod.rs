@@ -27,7 +27,7 @@ pub struct Walker {
     buffer: Vec<u8>,
     rules: Arc<XmlRules>,
     /// Whether row values are stored. Otherwise rows are only validated.
-    keeps: bool,
+    stores_values: bool,
     begun: bool,
     rooted: bool,
     /// The number of open elements outside rows. `matched` counts how many of them, from the root, are on the row path.
@@ -38,20 +38,20 @@ pub struct Walker {
     other_row: Option<usize>,
     /// Whether a row was found. `near_miss` means that an element would have been one but for its depth or letter case.
     found: bool,
-    nearly: bool,
+    near_miss: bool,
     /// Whether the document is an HTTP body. The caller then handles rows embedded in a string and interprets a body without
     /// rows.
     is_body: bool,
     /// Whether the sender reported an error in an element beside the row path.
     failed: bool,
     /// The qualified name of the last non-row element in the rows' position.
-    aside: String,
+    last_non_row: String,
     /// Whether that element repeats the name of the previous one and no object reads it. `renamed` means that such an element
     /// had fields like a row.
     repeats: bool,
     renamed: bool,
     /// The key fields that this row-like element has not shown yet. `keyed` means that such an element had them all.
-    lacks: Vec<String>,
+    missing_keys: Vec<String>,
     keyed: bool,
     number: u64,
     header: Header,
@@ -60,13 +60,13 @@ pub struct Walker {
     /// The name and text of the innermost element outside rows, while it has no children.
     leaf: Option<(String, String)>,
     /// The number of rows with non-ASCII text. `undecodable_rows` counts those that are invalid in the charset.
-    chinese: u64,
-    misfits: u64,
+    non_ascii_rows: u64,
+    undecodable_rows: u64,
     /// The start tag of the next row.
-    first: Option<BytesStart<'static>>,
+    row_start: Option<BytesStart<'static>>,
     usual: UsualFields,
     references: ReferenceResolver,
-    over: bool,
+    ended: bool,
 }
 
 /// The action to take after an event outside the rows.
@@ -74,7 +74,7 @@ enum Step {
     More,
     Row,
     /// An element among the rows with their name in another case, or a pending row of ADO.
-    Stray,
+    MisplacedRow,
     /// An element that holds neither rows nor header values.
     Skip,
     End,
@@ -86,17 +86,17 @@ impl Walker {
             buffer: Vec::new(),
             parent_seen: rules.path.len() == 1,
             rules,
-            keeps: true,
+            stores_values: true,
             begun: false,
             rooted: false,
             found: false,
-            nearly: false,
+            near_miss: false,
             is_body: false,
             failed: false,
-            aside: String::new(),
+            last_non_row: String::new(),
             repeats: false,
             renamed: false,
-            lacks: Vec::new(),
+            missing_keys: Vec::new(),
             keyed: false,
             depth: 0,
             matched: 0,
@@ -105,19 +105,19 @@ impl Walker {
             header: Header::default(),
             in_sibling_list: false,
             leaf: None,
-            chinese: 0,
-            misfits: 0,
-            first: None,
+            non_ascii_rows: 0,
+            undecodable_rows: 0,
+            row_start: None,
             usual: UsualFields::default(),
             references: ReferenceResolver::default(),
-            over: false,
+            ended: false,
         }
     }
 
     /// Makes the walker only validate. It reports the same errors, but its rows are empty.
     #[must_use]
     pub fn validate_only(mut self) -> Self {
-        self.keeps = false;
+        self.stores_values = false;
         self
     }
 
@@ -152,18 +152,18 @@ impl Walker {
     /// # Errors
     /// The rest of the document is rejected.
     pub fn step<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Option<Result<DecodedRow, BadRow>>, Fault> {
-        while !self.over {
+        while !self.ended {
             match self.next_outside_event(events)? {
                 Step::More => {}
                 Step::Row => return self.row(events).map(Some),
-                Step::Stray => {
+                Step::MisplacedRow => {
                     if let Some(bad) = self.read_misplaced_row(events)? {
                         return Ok(Some(Err(bad)));
                     }
                 }
                 Step::Skip => self.skip(events)?,
                 Step::End => {
-                    self.over = true;
+                    self.ended = true;
                     return Ok(self.missing_rows_error().map(Err));
                 }
             }
@@ -173,7 +173,7 @@ impl Walker {
 
     /// Returns an error if the whole document is in another charset. Valid once it has ended.
     pub fn charset_mismatch_error(&self, is_utf8_after_all: bool) -> Option<Fault> {
-        let all_undecodable = self.misfits > 0 && self.misfits == self.chinese;
+        let all_undecodable = self.undecodable_rows > 0 && self.undecodable_rows == self.non_ascii_rows;
         (all_undecodable || is_utf8_after_all).then(|| wrong_charset_error(self.rules.charset))
     }
 }

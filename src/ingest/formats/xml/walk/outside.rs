@@ -77,7 +77,7 @@ impl Walker {
         let expected = self.rules.charset;
         // .NET programs declare UTF-16 and write something else. A declaration that could be parsed here is not in UTF-16.
         let wide = ["utf-16", "utf16", "ucs-2", "unicode"].iter().any(|wide| name.to_ascii_lowercase().starts_with(wide));
-        if self.rules.declared_lies || wide || Charset::from_name(Some(&name)) == Ok(expected) {
+        if self.rules.ignore_declared || wide || Charset::from_name(Some(&name)) == Ok(expected) {
             return Ok(());
         }
         let fault = Fault::new(DECLARED, "the document declares a different charset than the adapter expects");
@@ -99,15 +99,15 @@ impl Walker {
         let wanted = self.rules.path[self.matched].as_str();
         let (is_child, is_named) = (self.matched == self.depth, wanted.eq_ignore_ascii_case(name));
         let is_last = self.matched + 1 == self.rules.path.len();
-        if is_last && is_named && (is_child || PENDING.contains(&self.aside.as_str())) {
+        if is_last && is_named && (is_child || PENDING.contains(&self.last_non_row.as_str())) {
             let is_row = is_child && wanted == name;
             self.leaf = None;
-            self.first = Some(start.to_owned());
-            return Ok(if is_row { Step::Row } else { Step::Stray });
+            self.row_start = Some(start.to_owned());
+            return Ok(if is_row { Step::Row } else { Step::MisplacedRow });
         }
-        if is_child && self.rules.in_answer && self.is_about_diffgram(name) {
+        if is_child && self.rules.is_response && self.is_about_diffgram(name) {
             self.leaf = None;
-            self.first = Some(start.to_owned());
+            self.row_start = Some(start.to_owned());
             return Ok(Step::Skip);
         }
         if is_last && !self.found && !self.rules.key.is_empty() {
@@ -115,24 +115,24 @@ impl Walker {
         }
         self.renamed |= is_last && !is_child && self.repeats;
         if is_last && is_child {
-            let previous = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
+            let previous = std::mem::replace(&mut self.last_non_row, start.name().as_ref().to_owned());
             // PHP numbers the elements of a list: `row0`, `row1`.
             let is_numbered = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()) == self.rules.path[self.matched];
-            let is_alike = previous == self.aside || is_numbered(&previous) && is_numbered(name);
+            let is_alike = previous == self.last_non_row || is_numbered(&previous) && is_numbered(name);
             self.repeats = is_alike && self.is_unread(name) && !has_part(name, &MESSAGE_NAMES);
             self.renamed |= self.repeats && start.attributes().next().is_some();
         } else if is_last && is_named {
-            self.nearly |= !has_part(&self.aside, &DELETION_LIST_NAMES);
+            self.near_miss |= !has_part(&self.last_non_row, &DELETION_LIST_NAMES);
         } else if is_named && is_child {
             self.matched += 1;
-            if self.keeps {
+            if self.stores_values {
                 self.header.enter_parent();
             }
-            self.aside.clear();
+            self.last_non_row.clear();
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
         }
         if !is_child && self.rules.path.get(self.depth).is_some_and(|step| step.eq_ignore_ascii_case(name)) {
-            self.header.note_rows_in_branch();
+            self.header.record_rows_in_branch();
             self.in_sibling_list = self.matched + 2 == self.rules.path.len();
         }
         self.enter(start, name).map(|()| Step::More)
@@ -148,11 +148,11 @@ impl Walker {
         let level = self.depth - self.matched;
         if level == 0 {
             let may_be_row = self.is_unread(name) && !has_part(name, &HEARTBEAT_NAMES) && !name.eq_ignore_ascii_case("ping");
-            self.lacks = if may_be_row { self.rules.key.clone() } else { Vec::new() };
+            self.missing_keys = if may_be_row { self.rules.key.clone() } else { Vec::new() };
         }
-        if !self.lacks.is_empty() {
-            self.lacks.retain(|field| !provides_field(start, name, level, field));
-            self.keyed |= self.lacks.is_empty();
+        if !self.missing_keys.is_empty() {
+            self.missing_keys.retain(|field| !provides_field(start, name, level, field));
+            self.keyed |= self.missing_keys.is_empty();
         }
     }
 
@@ -220,7 +220,7 @@ impl Walker {
         if let Some((name, text)) = self.leaf.take() {
             // A sender that serializes twice has its rows inside a string.
             let holds_rows = |row: &String| text.trim_start().starts_with('<') && text.contains(&format!("<{row}"));
-            self.nearly |= !self.is_body && self.rules.path.last().is_some_and(holds_rows);
+            self.near_miss |= !self.is_body && self.rules.path.last().is_some_and(holds_rows);
             let is_among = |value: &str, values: &[&str]| values.iter().any(|known| known.eq_ignore_ascii_case(value.trim()));
             self.failed |= self.matched == self.depth && is_among(&name, &FAILURES) && !is_among(&text, &NO_FAILURE);
             self.header.set(scope, name, text);
@@ -253,8 +253,8 @@ impl Walker {
             return Err(Fault::new(SYNTAX, "the document ends unexpectedly")
                 .hint("it is truncated or empty, ask the sender to resend it"));
         }
-        let is_path_missing = !self.parent_seen || ((self.rules.path.len() == 1 || self.nearly) && !self.found);
-        if is_path_missing && !self.rules.in_answer {
+        let is_path_missing = !self.parent_seen || ((self.rules.path.len() == 1 || self.near_miss) && !self.found);
+        if is_path_missing && !self.rules.is_response {
             let fault = Fault::new(PATH, "the document has no rows where the adapter expects them");
             return Err(fault
                 .expected(format!("elements `{}`", self.rules.path.join("/")))

@@ -24,7 +24,7 @@ impl Walker {
         self.number += 1;
         self.found = true;
         let rules = Arc::clone(&self.rules);
-        let mut builder = RowBuilder::new(&rules, self.keeps, &self.usual);
+        let mut builder = RowBuilder::new(&rules, self.stores_values, &self.usual);
         self.fill(&mut builder, events)?;
         Ok(self.finish(builder).map_err(|fault| BadRow::new(self.number, vec![fault], events.tape())))
     }
@@ -34,8 +34,8 @@ impl Walker {
     ///
     /// An element without fields becomes a header value instead, such as a return code.
     pub(super) fn read_misplaced_row<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Option<BadRow>, Fault> {
-        self.nearly = true;
-        let name: String = self.first.as_ref().map(|start| start.local_name().as_ref().to_owned()).unwrap_or_default();
+        self.near_miss = true;
+        let name: String = self.row_start.as_ref().map(|start| start.local_name().as_ref().to_owned()).unwrap_or_default();
         let (rules, mut usual) = (Arc::clone(&self.rules), UsualFields::default());
         let mut builder = RowBuilder::new(&rules, true, &usual);
         self.fill(&mut builder, events)?;
@@ -61,7 +61,7 @@ impl Walker {
     /// Feeds the events of one element to `builder`, up to its end tag.
     fn fill<'a>(&mut self, builder: &mut RowBuilder<'_>, events: &mut impl Events<'a>) -> Result<(), Fault> {
         let rules = Arc::clone(&self.rules);
-        if let Some(start) = self.first.take() {
+        if let Some(start) = self.row_start.take() {
             builder.open(&start);
         }
         let begin = events.given();
@@ -123,12 +123,12 @@ impl Walker {
         let beyond_ascii = builder.beyond_ascii;
         let row = builder.finish(&mut self.usual);
         let is_undecodable = row.as_ref().is_err_and(|fault| fault.code == ENCODING);
-        self.chinese += u64::from(beyond_ascii || is_undecodable);
-        self.misfits += u64::from(is_undecodable);
+        self.non_ascii_rows += u64::from(beyond_ascii || is_undecodable);
+        self.undecodable_rows += u64::from(is_undecodable);
         let data = row?;
-        if !self.keeps {
+        if !self.stores_values {
             return Ok(DecodedRow { number: self.number, data, meta: empty_metadata() });
         }
-        Ok(DecodedRow { number: self.number, data, meta: self.header.facts() })
+        Ok(DecodedRow { number: self.number, data, meta: self.header.metadata() })
     }
 }

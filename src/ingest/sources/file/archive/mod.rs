@@ -98,7 +98,7 @@ impl Archive {
         let members: Vec<(String, usize)> = entries.iter().filter(|(name, _)| wanted(name)).cloned().collect();
         let sidecar_extension = self.inner.companion();
         let sidecars = sidecar_extension.map(|ending| sidecar_indexes(&entries, &members, ending)).unwrap_or_default();
-        Ok(OpenArchive { zip, members, seconds: sidecars, budget: InflateBudget::new(limits), second: sidecar_extension })
+        Ok(OpenArchive { zip, members, sidecars, budget: InflateBudget::new(limits), sidecar_extension })
     }
 }
 
@@ -141,7 +141,7 @@ impl Format for Archive {
             inner: Arc::clone(&self.inner),
             at: 0,
             rows: None,
-            passed_over: 0,
+            skipped: 0,
             hidden: 0,
             seems_renamed: false,
         }))
@@ -161,18 +161,18 @@ struct OpenArchive<R> {
     /// by index.
     members: Vec<(String, usize)>,
     /// The entry index of each member's sidecar file. Empty if the format has no sidecars.
-    seconds: Vec<Option<usize>>,
+    sidecars: Vec<Option<usize>>,
     budget: InflateBudget,
-    second: Option<&'static str>,
+    sidecar_extension: Option<&'static str>,
 }
 
 impl<R: Read + Seek> OpenArchive<R> {
     /// Inflates a member and its sidecar file.
     fn load(&mut self, index: usize) -> Result<Member, Fault> {
-        let (entry, sidecar) = (self.members[index].1, self.seconds.get(index).copied().flatten());
+        let (entry, sidecar) = (self.members[index].1, self.sidecars.get(index).copied().flatten());
         let bytes = Cursor::new(Bytes::from(self.inflate(entry)?));
         let sidecar = sidecar.map(|entry| self.inflate(entry)).transpose()?.map(Bytes::from);
-        Ok(Member { bytes, second: self.second.zip(sidecar) })
+        Ok(Member { bytes, sidecar: self.sidecar_extension.zip(sidecar) })
     }
 
     fn inflate(&mut self, entry: usize) -> Result<Vec<u8>, Fault> {
@@ -185,7 +185,7 @@ impl<R: Read + Seek> OpenArchive<R> {
 /// One archive member inflated into memory, with its sidecar file.
 struct Member {
     bytes: Cursor<Bytes>,
-    second: Option<(&'static str, Bytes)>,
+    sidecar: Option<(&'static str, Bytes)>,
 }
 
 impl Read for Member {
@@ -202,7 +202,7 @@ impl Seek for Member {
 
 impl Input for Member {
     fn beside(&self, extension: &str) -> io::Result<Option<Box<dyn Input>>> {
-        let sidecar = self.second.as_ref().filter(|(sidecar, _)| *sidecar == extension);
+        let sidecar = self.sidecar.as_ref().filter(|(sidecar, _)| *sidecar == extension);
         Ok(sidecar.map(|(_, bytes)| Box::new(Cursor::new(bytes.clone())) as Box<dyn Input>))
     }
 }
@@ -214,7 +214,7 @@ struct Rows {
     /// The number of members started so far.
     at: usize,
     rows: Option<Box<dyn RowReader>>,
-    passed_over: u64,
+    skipped: u64,
     hidden: u64,
     seems_renamed: bool,
 }
@@ -241,7 +241,7 @@ impl RowReader for Rows {
                 return Some(row);
             }
             if let Some(ended) = self.rows.take() {
-                self.passed_over += ended.passed_over();
+                self.skipped += ended.passed_over();
                 self.hidden += ended.hidden();
                 self.seems_renamed |= ended.seems_renamed();
             }
@@ -260,7 +260,7 @@ impl RowReader for Rows {
     }
 
     fn passed_over(&self) -> u64 {
-        self.passed_over
+        self.skipped
     }
 
     fn hidden(&self) -> u64 {

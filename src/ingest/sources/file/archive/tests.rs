@@ -63,9 +63,9 @@ fn macos_and_office_junk_files_are_skipped() {
 }
 
 /// A format that reports resource exhaustion for an empty file.
-struct Short;
+struct ExhaustedOnEmpty;
 
-impl Format for Short {
+impl Format for ExhaustedOnEmpty {
     fn verify(&self, input: &mut dyn Input) -> Result<u64, Vec<Fault>> {
         if input.seek(SeekFrom::End(0)).unwrap() == 0 { Err(vec![resource_exhaustion::exhaustion_error()]) } else { Ok(1) }
     }
@@ -79,7 +79,7 @@ impl Format for Short {
 #[test]
 fn resource_exhaustion_in_one_member_fails_the_archive() {
     let limits = ArchiveLimits::take(&mut toml::Table::new(), true).unwrap();
-    let format: Arc<dyn Format> = Arc::new(Archive::new(Arc::new(Short), vec!["*".to_owned()], limits));
+    let format: Arc<dyn Format> = Arc::new(Archive::new(Arc::new(ExhaustedOnEmpty), vec!["*".to_owned()], limits));
     assert_eq!(verify(&format, &pack(&[("a.xlsx", b"x"), ("b.xlsx", b"")])), Err(vec![resource_exhaustion::RESOURCES_EXHAUSTED]));
 }
 
@@ -88,7 +88,7 @@ fn resource_exhaustion_in_one_member_fails_the_archive() {
 fn blank_padding_is_not_a_zip_bomb() {
     let format = |options: &str| -> Arc<dyn Format> {
         let limits = ArchiveLimits::take(&mut options.parse().unwrap(), true).unwrap();
-        Arc::new(Archive::new(Arc::new(Short), vec!["*".to_owned()], limits))
+        Arc::new(Archive::new(Arc::new(ExhaustedOnEmpty), vec!["*".to_owned()], limits))
     };
     let rows: Vec<String> = (0..2200).map(|number| format!("{number:<4000}")).collect();
     let padded = pack(&[("a.txt", rows.concat().as_bytes())]);

@@ -17,7 +17,7 @@ pub struct FinishedFile {
     pub digest: String,
     pub stamp: FileStamp,
     /// The size and mtime of its sidecar file, if it had one.
-    pub second: Option<SizeAndMtime>,
+    pub sidecar: Option<SizeAndMtime>,
 }
 
 /// A file that was moved to a subfolder: its new path, and its size and mtime after the move.
@@ -26,7 +26,7 @@ pub struct MovedFile {
     pub file: PathBuf,
     pub as_read: SizeAndMtime,
     /// The path, size and mtime of its sidecar file.
-    pub second: Option<(PathBuf, SizeAndMtime)>,
+    pub sidecar: Option<(PathBuf, SizeAndMtime)>,
 }
 
 impl DropFolder {
@@ -46,7 +46,7 @@ impl DropFolder {
 
     /// Returns a handle on the subfolder `name`, with the same globs.
     pub fn child_folder(&self, name: &str) -> Self {
-        Self::new(self.path.join(name), self.globs.clone(), Duration::ZERO).with_sidecar(self.companion)
+        Self::new(self.path.join(name), self.globs.clone(), Duration::ZERO).with_sidecar(self.sidecar_extension)
     }
 
     /// Returns the sidecar and the file in the order of moving, with size and mtime. Returns `None` if either has changed
@@ -55,7 +55,7 @@ impl DropFolder {
         let mut pair = Vec::new();
         if let Some(name) = self.sidecar_name(&file.name)? {
             match self.stamp(&name).map(|stamp| stamp.written()) {
-                Ok(now) if file.second.is_none_or(|read| read == now) => pair.push((name, now)),
+                Ok(now) if file.sidecar.is_none_or(|read| read == now) => pair.push((name, now)),
                 Ok(_) => return Ok(None),
                 // An interrupted earlier attempt has already moved it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -87,7 +87,7 @@ impl DropFolder {
         let is_read = stamps().all(|(read, now)| read == now)
             || (stamps().all(|(read, now)| read.0 == now.0) && names.last().is_some_and(has_content));
         if is_read {
-            return Ok(moved.pop().map(|(file, as_read)| MovedFile { file, as_read, second: moved.pop() }));
+            return Ok(moved.pop().map(|(file, as_read)| MovedFile { file, as_read, sidecar: moved.pop() }));
         }
         // If the name is taken again, the sender has replaced this file too.
         for ((name, _), (target, _)) in pair.iter().zip(&moved) {
@@ -109,7 +109,7 @@ impl DropFolder {
 
     /// Moves a file from this subfolder back to the drop folder, its sidecar first. Returns false if either name is taken
     /// there.
-    pub fn send_back(&self, name: &str) -> io::Result<bool> {
+    pub fn move_back(&self, name: &str) -> io::Result<bool> {
         let drop_folder = self.path().parent().unwrap_or_else(|| self.path());
         let names: Vec<String> = self.sidecar_name(name)?.into_iter().chain([name.to_owned()]).collect();
         let original_path = |name: &String| drop_folder.join(original_name(Path::new(name)));
@@ -158,9 +158,9 @@ fn error_report_name(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn handled(drop: &DropFolder, name: &str, digest: &str) -> FinishedFile {
+    fn finished_file(drop: &DropFolder, name: &str, digest: &str) -> FinishedFile {
         let sidecar = drop.sidecar_name(name).unwrap().map(|sidecar| drop.stamp(&sidecar).unwrap().written());
-        FinishedFile { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap(), second: sidecar }
+        FinishedFile { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap(), sidecar }
     }
 
     /// Otherwise the new file would be archived unread, and reconciliation would show no gap.
@@ -174,7 +174,7 @@ mod tests {
             for file in &files {
                 fs::write(file, "old").unwrap();
             }
-            let read = [handled(&drop, "a.dbf", "1111111111111111")];
+            let read = [finished_file(&drop, "a.dbf", "1111111111111111")];
             let pair = drop.pair_if_unchanged(&read[0]).unwrap().unwrap();
             for (file, text) in files.iter().zip(newer).filter(|(_, text)| *text != "old") {
                 fs::write(file, text).unwrap();
@@ -201,7 +201,7 @@ mod tests {
             write("a.dbf", "old", 1);
             write("a.fpt", "old", 1);
             let (_, digest) = reader::stamp_and_digest(&drop, "a.dbf").unwrap();
-            let pair = drop.pair_if_unchanged(&handled(&drop, "a.dbf", &digest)).unwrap().unwrap();
+            let pair = drop.pair_if_unchanged(&finished_file(&drop, "a.dbf", &digest)).unwrap().unwrap();
             write("a.dbf", "old", 2);
             write("a.fpt", memo, 2);
             drop.ensure_subfolder(".done").unwrap();
@@ -222,7 +222,7 @@ mod tests {
         let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
         for (names, digest) in [(vec!["a.dbf"], "1111111111111111"), (vec!["a.dbf", "a.fpt"], "2222222222222222")] {
             names.iter().for_each(|name| fs::write(folder.path().join(name), digest).unwrap());
-            drop.move_to_subfolder(&[handled(&drop, "a.dbf", digest)], ".done").unwrap();
+            drop.move_to_subfolder(&[finished_file(&drop, "a.dbf", digest)], ".done").unwrap();
         }
         let sidecars = ["a.dbf", "a.dbf.2222222222222222"].map(|name| drop.child_folder(".done").sidecar_name(name).unwrap());
         assert_eq!(sidecars, [None, Some("a.fpt.2222222222222222".to_owned())]);
@@ -234,7 +234,7 @@ mod tests {
         let drop = DropFolder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
         for digest in ["1111111111111111", "2222222222222222"] {
             fs::write(folder.path().join("a.csv"), digest).unwrap();
-            drop.move_to_subfolder(&[handled(&drop, "a.csv", digest)], ".done").unwrap();
+            drop.move_to_subfolder(&[finished_file(&drop, "a.csv", digest)], ".done").unwrap();
         }
         assert_eq!(fs::read_to_string(folder.path().join(".done/a.csv")).unwrap(), "1111111111111111");
         assert!(folder.path().join(".done/a.csv.2222222222222222").exists());
@@ -249,7 +249,7 @@ mod tests {
         for digest in ["1111111111111111", "2222222222222222"] {
             fs::write(folder.path().join(&name), digest).unwrap();
             drop.write_error_report(".quarantine", &name, "[]").unwrap();
-            let moved = drop.move_to_subfolder(&[handled(&drop, &name, digest)], ".quarantine").unwrap();
+            let moved = drop.move_to_subfolder(&[finished_file(&drop, &name, digest)], ".quarantine").unwrap();
             assert!(drop.wants(&original_name(&moved[0].file)));
         }
         assert_eq!(fs::read_dir(folder.path().join(".quarantine")).unwrap().count(), 3);
@@ -261,7 +261,7 @@ mod tests {
         let drop = DropFolder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
         let archive = |name: &str| {
             fs::write(folder.path().join(name), "").unwrap();
-            drop.move_to_subfolder(&[handled(&drop, name, "")], ".done").is_ok()
+            drop.move_to_subfolder(&[finished_file(&drop, name, "")], ".done").is_ok()
         };
         std::os::unix::fs::symlink(elsewhere.path(), folder.path().join(".done")).unwrap();
         assert!(archive("a.csv"));

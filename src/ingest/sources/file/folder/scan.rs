@@ -24,7 +24,7 @@ pub struct ScanResult {
     pub ready: Vec<String>,
     pub wait: Option<Duration>,
     /// The number of files that match no object of the system.
-    pub strays: usize,
+    pub unmatched: usize,
     /// Files that have settled, and that a process still has open for writing.
     pub open: Vec<String>,
 }
@@ -34,7 +34,7 @@ impl DropFolder {
     pub fn scan(&mut self) -> io::Result<ScanResult> {
         permissions::folder_in(&self.path)?;
         let (names, unmatched) = self.first_matching_names()?;
-        let extension = self.companion.filter(|_| !names.is_empty());
+        let extension = self.sidecar_extension.filter(|_| !names.is_empty());
         let sidecar_names = match extension {
             Some(extension) => self.list_sidecars(&names, extension)?,
             None => Vec::new(),
@@ -45,23 +45,22 @@ impl DropFolder {
         for name in &names {
             let Some(stamp) = stamp_of(name) else { continue };
             let sidecar = sidecars.find(name).and_then(|sidecar| Some((sidecar.to_owned(), stamp_of(sidecar)?)));
-            let previous = self.looked.get(name).filter(|previous| previous.stamp == stamp && previous.second == sidecar);
+            let previous = self.scanned.get(name).filter(|previous| previous.stamp == stamp && previous.sidecar == sidecar);
             scanned.push((name.clone(), previous.map(|previous| previous.since), stamp, sidecar));
         }
         let ready = self.handle_stat_failures(failed, scanned.is_empty())?;
         // New files get the same start time, so that they settle together and keep their name order.
         let now = Instant::now();
-        let entry =
-            |(name, since, stamp, sidecar)| (name, ScannedFile { stamp, second: sidecar, since: Option::unwrap_or(since, now) });
-        self.looked = Arc::new(scanned.into_iter().map(entry).collect());
-        let mut scan = ScanResult { ready, wait: None, strays: unmatched, open: Vec::new() };
-        for (name, entry) in &*self.looked {
+        let entry = |(name, since, stamp, sidecar)| (name, ScannedFile { stamp, sidecar, since: Option::unwrap_or(since, now) });
+        self.scanned = Arc::new(scanned.into_iter().map(entry).collect());
+        let mut scan = ScanResult { ready, wait: None, unmatched, open: Vec::new() };
+        for (name, entry) in &*self.scanned {
             match self.settle.checked_sub(now.duration_since(entry.since)).filter(|left| !left.is_zero()) {
                 None => scan.ready.push(name.clone()),
                 Some(left) => scan.wait = Some(scan.wait.map_or(left, |wait| wait.min(left))),
             }
         }
-        let sidecar = |name: &str| self.looked.get(name)?.second.as_ref().map(|(sidecar, _)| sidecar.as_str());
+        let sidecar = |name: &str| self.scanned.get(name)?.sidecar.as_ref().map(|(sidecar, _)| sidecar.as_str());
         let settled = scan.ready.iter().flat_map(|name| sidecar(name).into_iter().chain([name.as_str()]));
         let written = self.open_for_writing(&settled.collect());
         let is_written = |name: &str| written.contains(name) || sidecar(name).is_some_and(|sidecar| written.contains(sidecar));
@@ -196,7 +195,7 @@ mod tests {
         );
         drop.count_unmatched(vec!["*.dbf".into()]);
         let first = drop.scan().unwrap();
-        assert_eq!(first.strays, 1);
+        assert_eq!(first.unmatched, 1);
         assert!(first.ready.is_empty() && first.wait.is_some());
         tokio::time::sleep(Duration::from_millis(70)).await;
         put("b.csv", "xx");

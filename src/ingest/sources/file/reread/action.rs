@@ -19,11 +19,11 @@ use formats::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FileAction {
     Read,
-    Pass,
+    Skip,
     /// Move the file back to the drop folder.
-    Back,
+    MoveBack,
     /// Move the file back and treat it as a change. It was a suspected duplicate, and an operator has requested it by name.
-    Meant,
+    MoveBackAsChange,
 }
 
 impl FileRereader {
@@ -32,7 +32,7 @@ impl FileRereader {
     pub(super) async fn start_file(&mut self, entry: &ArchivedFile, opens: bool) -> Result<Option<NextFile>, Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
-        let dry_run = self.asked.look;
+        let dry_run = self.scope.dry_run;
         let identify = move || match reader::stamp_and_digest(&folder, &name) {
             // A file that the hub may not read is not missing. Report the error to the requester.
             Err(error) if !dry_run && is_disk_failure(&error) => Err(error),
@@ -41,21 +41,21 @@ impl FileRereader {
         let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, identify).await?;
         let Some((stamp, content)) = found else { return Ok(Some(NextFile::Nothing)) };
         let original = entry.original_name();
-        let digest = self.files.seen.digest(&original, &content).await.map_err(|error| database_error(&error))?;
-        let last = self.files.seen.previous_read(&original, &digest).await.map_err(|error| database_error(&error))?;
+        let digest = self.files.history.digest(&original, &content).await.map_err(|error| database_error(&error))?;
+        let last = self.files.history.previous_read(&original, &digest).await.map_err(|error| database_error(&error))?;
         let action = match &last {
             Some(last) => self.choose_action(entry, &original, &digest, last).await?,
-            None => FileAction::Back,
+            None => FileAction::MoveBack,
         };
         let is_unknown = last.is_none() && entry.folder == DONE;
-        let repeat = last.filter(|last| last.digest == digest).map_or(0, |last| last.turns);
+        let repeat = last.filter(|last| last.digest == digest).map_or(0, |last| last.repeats);
         let start = FilePosition::at_start(entry.name.clone(), digest, &stamp);
-        if matches!(action, FileAction::Back | FileAction::Meant) && !self.asked.look {
+        if matches!(action, FileAction::MoveBack | FileAction::MoveBackAsChange) && !self.scope.dry_run {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
-            let moved = blocking(&self.inbox, STEP_TIMEOUT, move || folder.send_back(&name)).await;
+            let moved = blocking(&self.inbox, STEP_TIMEOUT, move || folder.move_back(&name)).await;
             // A full or inaccessible drop folder is not the file's fault, so the reread waits and does not skip it.
-            if moved.inspect_err(|_| self.taken = None)? {
-                if action == FileAction::Meant {
+            if moved.inspect_err(|_| self.current = None)? {
+                if action == FileAction::MoveBackAsChange {
                     self.mark_as_intended(&original, &start).await?;
                 }
                 return Ok(Some(NextFile::Nothing));
@@ -65,7 +65,7 @@ impl FileRereader {
                 return Ok(None);
             }
         }
-        if !opens || matches!(action, FileAction::Pass | FileAction::Meant) {
+        if !opens || matches!(action, FileAction::Skip | FileAction::MoveBackAsChange) {
             return Ok(Some(NextFile::Nothing));
         }
         self.files.verify(FilePosition { turn: repeat, ..start }, stamp).await.map(Some)
@@ -79,11 +79,11 @@ impl FileRereader {
         digest: &str,
         last: &FileRecord,
     ) -> Result<FileAction, Error> {
-        let (history, requested) = (&self.files.seen, self.asked.file.as_deref());
+        let (history, requested) = (&self.files.history, self.scope.file.as_deref());
         if entry.folder == QUARANTINE {
             let check = history.check_duplicate(original, digest, &[]).await.map_err(|error| database_error(&error))?;
-            if check.verdict == DuplicateVerdict::Doubt {
-                return Ok(if requested == Some(original) { FileAction::Meant } else { FileAction::Pass });
+            if check.verdict == DuplicateVerdict::Ambiguous {
+                return Ok(if requested == Some(original) { FileAction::MoveBackAsChange } else { FileAction::Skip });
             }
         }
         if last.file == original {
@@ -91,17 +91,18 @@ impl FileRereader {
         }
         // After a restore, the files between the two copies have already been moved back to the drop folder.
         let drop_folder = DropFolder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
-        let mut waiting =
-            blocking(&self.inbox, STEP_TIMEOUT, move || drop_folder.matching_names()).await.inspect_err(|_| self.taken = None)?;
+        let mut waiting = blocking(&self.inbox, STEP_TIMEOUT, move || drop_folder.matching_names())
+            .await
+            .inspect_err(|_| self.current = None)?;
         // Files of later days are read after this one and do not affect the decision.
         waiting.retain(|file| compare_dates(file, original) != Some(Ordering::Greater));
         let case = history.build_case(original, digest, last, &waiting).await.map_err(|error| database_error(&error))?;
         Ok(match case.verdict() {
-            DuplicateVerdict::News => FileAction::Back,
+            DuplicateVerdict::Change => FileAction::MoveBack,
             // Its rows would get the date in its name, under which they were never read.
-            _ if case.is_renamed => FileAction::Pass,
-            DuplicateVerdict::Old | DuplicateVerdict::Doubt if requested.is_none_or(|file| matches(file, &last.file)) => {
-                FileAction::Pass
+            _ if case.is_renamed => FileAction::Skip,
+            DuplicateVerdict::Stale | DuplicateVerdict::Ambiguous if requested.is_none_or(|file| matches(file, &last.file)) => {
+                FileAction::Skip
             }
             _ => FileAction::Read,
         })

@@ -136,7 +136,7 @@ mod tests {
             fs::write(inbox.path().join(&name), &digest).unwrap();
             read_times.add_file(&name, &digest, at);
             let stamp = folder.stamp(&name).unwrap();
-            folder.move_to_subfolder(&[FinishedFile { name: name.clone(), digest, stamp, second: None }], DONE).unwrap();
+            folder.move_to_subfolder(&[FinishedFile { name: name.clone(), digest, stamp, sidecar: None }], DONE).unwrap();
         }
         let mut found = list_folder(inbox.path(), DONE, &globs, &read_times).unwrap();
         found.sort();

@@ -46,7 +46,7 @@ impl ElementRowParser {
     pub fn document(&self, bytes: &[u8]) -> Result<Document, Fault> {
         let mut document = xml::document(bytes, &self.rules)?;
         if self.list.iter().any(|name| name.eq_ignore_ascii_case(DIFFGRAM)) {
-            document.rows.iter_mut().flatten().for_each(|row| drop_notes(&mut row.data));
+            document.rows.iter_mut().flatten().for_each(|row| strip_diffgram_attributes(&mut row.data));
         }
         Ok(document)
     }
@@ -128,7 +128,7 @@ pub fn is_row(row: &Result<DecodedRow, BadRow>) -> bool {
 }
 
 /// Removes the diffgram attributes from a row and from the rows of nested tables.
-fn drop_notes(value: &mut Value) {
+fn strip_diffgram_attributes(value: &mut Value) {
     match value {
         Value::Object(members) => {
             if members.contains_key("@rowOrder") {

@@ -56,7 +56,7 @@ fn targets(text: &str) -> Option<Targets<'_>> {
         let offset = byte_offset(&reader);
         match reader.read_event().ok()? {
             Event::Start(start) => {
-                is_encoded |= attribute(&start, STYLE).is_some_and(|style| !style.is_empty()) || is_of_wcf(&start);
+                is_encoded |= attribute(&start, STYLE).is_some_and(|style| !style.is_empty()) || declares_wcf_namespace(&start);
                 wanted.extend(reference(&start));
                 open.push((start, byte_offset(&reader)));
             }
@@ -79,7 +79,7 @@ fn targets(text: &str) -> Option<Targets<'_>> {
 }
 
 /// Returns whether an element declares WCF's namespace, which WCF does on the first element with an id.
-fn is_of_wcf(start: &BytesStart<'_>) -> bool {
+fn declares_wcf_namespace(start: &BytesStart<'_>) -> bool {
     let mut attributes = start.attributes();
     attribute(start, "Id").is_some()
         && attributes.with_checks(false).map_while(Result::ok).any(|attr| attr.value == WCF_NAMESPACE)

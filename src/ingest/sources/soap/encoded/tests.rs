@@ -25,26 +25,26 @@ fn read(options: &str, style: &str, response: &str, siblings: &str) -> Value {
     }
 }
 
-fn kept(id: usize, content: &str) -> String {
+fn multi_ref(id: usize, content: &str) -> String {
     format!("<multiRef id='id{id}' enc:root='0' {ENCODED} xsi:type='n:T' xmlns:n='urn:n'>{content}</multiRef>")
 }
 
 #[test]
 fn axis_references_are_resolved() {
     let siblings = [
-        kept(0, "<total href='#id3'/><rows enc:arrayType='n:T[2]'><item href='#id1'/><item href='#id2'/></rows>"),
-        kept(2, "<no xsi:type='xsd:string'>2</no><name xsi:type='xsd:string' xsi:nil='true'/><total href='#id4'/>"),
-        kept(3, "2"),
-        kept(4, "480.10"),
-        kept(5, "<name>李&amp;&#x56DB;</name><home href='#id1'/>"),
-        kept(1, "<no xsi:type='xsd:string'>1</no><total href='#id4'/><member href='#id5'/>"),
+        multi_ref(0, "<total href='#id3'/><rows enc:arrayType='n:T[2]'><item href='#id1'/><item href='#id2'/></rows>"),
+        multi_ref(2, "<no xsi:type='xsd:string'>2</no><name xsi:type='xsd:string' xsi:nil='true'/><total href='#id4'/>"),
+        multi_ref(3, "2"),
+        multi_ref(4, "480.10"),
+        multi_ref(5, "<name>李&amp;&#x56DB;</name><home href='#id1'/>"),
+        multi_ref(1, "<no xsi:type='xsd:string'>1</no><total href='#id4'/><member href='#id5'/>"),
     ];
     let first = json!({ "no": "1", "total": "480.10", "member": { "name": "李&四", "home": null } });
     let expected = json!([[first, { "no": "2", "name": null, "total": "480.10" }], "2"]);
     assert_eq!(read(ELEMENTS, ENCODED, "<return href='#id0'/>", &siblings.concat()), expected);
-    let empty = kept(0, "<rows enc:arrayType='n:T[0]' xsi:type='enc:Array'/>");
+    let empty = multi_ref(0, "<rows enc:arrayType='n:T[0]' xsi:type='enc:Array'/>");
     assert_eq!(read(ELEMENTS, ENCODED, "<return href='#id0'/>", &empty), json!([[], null]));
-    let text = kept(0, "&lt;D>&lt;r no='1'/>&lt;/D>");
+    let text = multi_ref(0, "&lt;D>&lt;r no='1'/>&lt;/D>");
     assert_eq!(read("rows = 'D/r'", ENCODED, "<return href='#id0'/>", &text), json!([[{ "@no": "1" }], null]));
 }
 
@@ -72,10 +72,10 @@ fn wcf_references_are_resolved() {
 #[test]
 fn dangling_deep_and_exploding_references_are_rejected() {
     let code = |siblings: &str| read(ELEMENTS, ENCODED, "<return href='#id0'/>", siblings);
-    assert_eq!((code(""), code(&kept(0, "1").repeat(2))), (json!("CH-3463"), json!("CH-3463")));
+    assert_eq!((code(""), code(&multi_ref(0, "1").repeat(2))), (json!("CH-3463"), json!("CH-3463")));
     let chain = |length: usize, times: usize| {
-        let links = (0..length).map(|id| kept(id, &format!("<a href='#id{}'/>", id + 1).repeat(times)));
-        links.chain([kept(length, &"x".repeat(100_000))]).collect::<String>()
+        let links = (0..length).map(|id| multi_ref(id, &format!("<a href='#id{}'/>", id + 1).repeat(times)));
+        links.chain([multi_ref(length, &"x".repeat(100_000))]).collect::<String>()
     };
     assert_eq!((code(&chain(200, 1)), code(&chain(40, 2))), (json!("CH-3454"), json!("CH-2081")));
 }

@@ -6,7 +6,7 @@ const ROOT: &str = "Content-Type: application/xop+xml; charset=UTF-8; type=\"tex
 /// Contains a line that starts like a boundary, and ends with a line break.
 const PHOTO: &[u8] = b"\xff\x00\r\n--uuid:7+id=10\r\n\r\n";
 
-fn answer(boundary: &str, parts: &[(&str, &[u8])]) -> Vec<u8> {
+fn multipart_body(boundary: &str, parts: &[(&str, &[u8])]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (head, body) in parts {
         bytes.extend_from_slice(format!("\r\n--{boundary}\r\n{head}\r\n\r\n").as_bytes());
@@ -50,8 +50,8 @@ fn mtom_attachments_are_inlined_into_the_envelope() {
         let (root, photo, text) = (format!("{ROOT}\r\nContent-ID: <{root}>"), format!("Content-Id: <{photo}>"), around(include));
         let (root, photo) = ((root.as_str(), text.as_bytes()), (photo.as_str(), PHOTO));
         let (content_type, expected) = (format!("multipart/related; {parameters}"), around(&STANDARD.encode(PHOTO)));
-        assert_eq!(read(&content_type, &answer(boundary, &[photo, root])), expected, "{boundary}");
-        assert_eq!(read("", &answer(boundary, &[root, photo])), expected, "{boundary}, from a file");
+        assert_eq!(read(&content_type, &multipart_body(boundary, &[photo, root])), expected, "{boundary}");
+        assert_eq!(read("", &multipart_body(boundary, &[root, photo])), expected, "{boundary}, from a file");
     }
 }
 
@@ -59,12 +59,12 @@ fn mtom_attachments_are_inlined_into_the_envelope() {
 fn root_part_has_its_own_charset_and_transfer_encoding() {
     let (gbk, _, _) = encoding_rs::GBK.encode("<?xml version='1.0' encoding='GBK'?><r>王一</r>");
     let head = "Content-Type: application/xop+xml; type=\"text/xml; charset=utf-8\";\r\n\tcharset=GBK";
-    assert_eq!(read("", &answer("b", &[(head, &*gbk)])), "<r>王一</r>");
+    assert_eq!(read("", &multipart_body("b", &[(head, &*gbk)])), "<r>王一</r>");
     let late = [b"\r\n".as_slice(), &*gbk].concat();
-    assert_eq!(read("", &answer("b", &[(head, late.as_slice())])), "<r>王一</r>");
-    assert_eq!(read("", &answer("b", &[(head, "<r>王一</r>".as_bytes())])), formats::ENCODING.to_string());
+    assert_eq!(read("", &multipart_body("b", &[(head, late.as_slice())])), "<r>王一</r>");
+    assert_eq!(read("", &multipart_body("b", &[(head, "<r>王一</r>".as_bytes())])), formats::ENCODING.to_string());
     let wide: Vec<u8> = "\u{feff}<r>王一</r>".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    assert_eq!(read("", &answer("b", &[("Content-Type: text/xml;charset=utf-16", wide.as_slice())])), "<r>王一</r>");
+    assert_eq!(read("", &multipart_body("b", &[("Content-Type: text/xml;charset=utf-16", wide.as_slice())])), "<r>王一</r>");
     assert_eq!(read("a/b; boundary=b", b"preamble\n--b\nContent-Transfer-Encoding: BASE64\n\nPHIv\nPg==\n--b--\n"), "<r/>");
     // Python's `email` writes a long line this way.
     let printable = b"--b\nContent-Transfer-Encoding: quoted-printable\n\n<r =\na=3D'1'>=E7=8E=8B=E4=B8=80</=\r\nr>=\n--b--\n";
@@ -79,7 +79,7 @@ fn missing_or_oversized_parts_are_rejected() {
     let include = "<p><Include href='cid:1'/></p>";
     let with = |times: usize, head: &str, photo: &[u8]| {
         let text = format!("<r>{}</r>", include.repeat(times));
-        answer("b", &[(ROOT, text.as_bytes()), (head, photo)])
+        multipart_body("b", &[(ROOT, text.as_bytes()), (head, photo)])
     };
     let whole = with(1, "Content-ID: <1>", b"abc");
     assert_eq!(read("", &whole), "<r><p>YWJj</p></r>");

@@ -58,7 +58,7 @@ mod worker_login {
         pub text: String,
         pub dialect: Dialect,
         /// Whether the dialect is detected from the driver.
-        pub finds_out: bool,
+        pub detects_dialect: bool,
     }
 }
 
@@ -76,7 +76,7 @@ impl Odbc {
         Ok(Self {
             #[cfg(feature = "odbc")]
             account: Account::new(user(&text), &[text.as_str()], |fault| fault.code == super::connection::LOGIN_REFUSED),
-            login: Arc::new(worker_login::Login { text, dialect, finds_out: detects_dialect }),
+            login: Arc::new(worker_login::Login { text, dialect, detects_dialect }),
             #[cfg(feature = "odbc")]
             worker: Arc::default(),
             #[cfg(feature = "odbc")]
@@ -146,7 +146,7 @@ impl Odbc {
 
     async fn call(&self, work: worker::Work) -> Result<QueryResult, Error> {
         let (send, receive) = tokio::sync::oneshot::channel();
-        self.send(worker::Job { work, answer: send })?;
+        self.send(worker::Job { work, reply: send })?;
         match tokio::time::timeout(worker::CALL_TIMEOUT, receive).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => {

@@ -58,7 +58,7 @@ pub enum Work {
 
 pub struct Job {
     pub work: Work,
-    pub answer: tokio::sync::oneshot::Sender<Result<QueryResult, Error>>,
+    pub reply: tokio::sync::oneshot::Sender<Result<QueryResult, Error>>,
 }
 
 /// The handle of a worker thread. Dropping it ends the thread after its last call.
@@ -103,7 +103,7 @@ fn run(login: &Login, jobs: &Receiver<Job>) {
                 if was_open && began.elapsed() < STALE_CONNECTION_WINDOW && matches!(result, Err(Error::Unreachable(_))) {
                     result = attempt(&mut connection, login, &job.work);
                 }
-                let _ = job.answer.send(result);
+                let _ = job.reply.send(result);
             }
             Err(RecvTimeoutError::Timeout) => connection = None,
             Err(RecvTimeoutError::Disconnected) => return,
@@ -127,7 +127,7 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
         let environment = environment().map_err(|error| classify(&error))?;
         let connection =
             environment.connect_with_connection_string(&login.text, options).map_err(|error| classify_connect_error(&error))?;
-        let detected = if login.finds_out { Dialect::from_product_name(&name(&connection)?) } else { None };
+        let detected = if login.detects_dialect { Dialect::from_product_name(&name(&connection)?) } else { None };
         let dialect = detected.unwrap_or(login.dialect);
         let version = if matches!(dialect, Dialect::MySql | Dialect::OldMySql) {
             fetch(&connection, &Query { sql: catalogue::VERSION.to_owned(), args: Vec::new() }, 1)?

@@ -20,7 +20,7 @@ use model::clock;
 /// The server returned a status that a retry cannot fix.
 pub const STATUS: Code = Code::new(2080);
 /// The response exceeds the size limit.
-pub const ANSWER_TOO_LARGE: Code = Code::new(2081);
+pub const RESPONSE_TOO_LARGE: Code = Code::new(2081);
 
 /// The hint for a failure to build the client. Loading the CA certificates is its only machine-dependent step.
 const NO_CA_HINT: &str =
@@ -72,9 +72,9 @@ pub struct HttpRequest<'a> {
 pub enum ResponseOutcome<T> {
     Done(T),
     /// A permanent error that a retry cannot fix.
-    Lasting(Fault),
+    Permanent(Fault),
     /// A transient error. The request is retried after a backoff.
-    Passing(Fault),
+    Transient(Fault),
 }
 
 /// A callback that parses a response from its status, headers and body. The body is `None` if it exceeds [`BODY_LIMIT`].
@@ -100,7 +100,7 @@ impl<T> Reply<T> {
 enum AttemptOutcome<T> {
     Done(Reply<T>),
     /// Retry, after the server's `Retry-After` if it gave one.
-    Again(Option<Duration>, Fault),
+    Retry(Option<Duration>, Fault),
 }
 
 /// An HTTP client with retries and without authentication.
@@ -150,7 +150,7 @@ impl RetryingClient {
         loop {
             let (requested_pause, fault) = match self.attempt(request, token, read).await? {
                 AttemptOutcome::Done(reply) => return Ok(reply),
-                AttemptOutcome::Again(requested_pause, fault) => (requested_pause, fault),
+                AttemptOutcome::Retry(requested_pause, fault) => (requested_pause, fault),
             };
             let Some(backoff) = pauses.next() else {
                 retry_after::block_path(self.pause_key(request), requested_pause.unwrap_or_default());
@@ -175,10 +175,10 @@ impl RetryingClient {
         token: Option<&AuthHeader>,
         read: &ResponseReader<'_, T>,
     ) -> Result<AttemptOutcome<T>, Error> {
-        let retry = |pause, reason: &str| Ok(AttemptOutcome::Again(pause, Fault::new(UNREACHABLE, reason)));
+        let retry = |pause, reason: &str| Ok(AttemptOutcome::Retry(pause, Fault::new(UNREACHABLE, reason)));
         let response = match self.send(request, token).await {
             Ok(response) => response,
-            Err(Error::Unreachable(fault) | Error::AwaitsTurn(fault)) => return Ok(AttemptOutcome::Again(None, fault)),
+            Err(Error::Unreachable(fault) | Error::AwaitsPoll(fault)) => return Ok(AttemptOutcome::Retry(None, fault)),
             // The proxy rejected the login and the server was never reached. This must not count as the server's rejection or
             // as the end of the rows.
             Err(Error::Refused(fault)) => return Err(Error::Unreachable(fault.in_file(request.shown))),
@@ -191,8 +191,8 @@ impl RetryingClient {
             let Ok(bytes) = body(response).await else { return retry(None, "the response was interrupted") };
             return match read(status.as_u16(), &headers, bytes) {
                 ResponseOutcome::Done(value) => Ok(AttemptOutcome::Done(Reply::Read(value))),
-                ResponseOutcome::Lasting(fault) => Err(Error::Refused(fault.in_file(request.shown))),
-                ResponseOutcome::Passing(fault) => Ok(AttemptOutcome::Again(pause, fault)),
+                ResponseOutcome::Permanent(fault) => Err(Error::Refused(fault.in_file(request.shown))),
+                ResponseOutcome::Transient(fault) => Ok(AttemptOutcome::Retry(pause, fault)),
             };
         }
         match status {
@@ -259,7 +259,7 @@ pub fn status_error(status: u16) -> Fault {
 
 /// Builds the error for a response larger than [`BODY_LIMIT`].
 pub fn too_large() -> Fault {
-    let fault = Fault::new(ANSWER_TOO_LARGE, format!("the response is larger than {BODY_LIMIT} bytes"));
+    let fault = Fault::new(RESPONSE_TOO_LARGE, format!("the response is larger than {BODY_LIMIT} bytes"));
     fault.hint("reduce `page_size`")
 }
 

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     /// Returns the error for a proxy that responds to a tunnel request with `status`.
-    async fn behind(status: u16) -> Fault {
+    async fn proxy_error(status: u16) -> Fault {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         std::thread::spawn(move || {
@@ -79,8 +79,8 @@ mod tests {
 
     #[tokio::test]
     async fn proxy_and_certificate_errors_differ_from_an_unavailable_server() {
-        assert_eq!(behind(407).await.message, "the proxy asked for a login");
-        assert_eq!(behind(403).await.message, "the proxy did not connect to the server");
+        assert_eq!(proxy_error(407).await.message, "the proxy asked for a login");
+        assert_eq!(proxy_error(403).await.message, "the proxy did not connect to the server");
         let explained = |message: &str| explain_error(&io::Error::other(message.to_owned())).message;
         assert_eq!(explained("invalid peer certificate: UnknownIssuer"), "the certificate of the server is not trusted");
         assert_eq!(explained("connection refused"), "the server did not answer");

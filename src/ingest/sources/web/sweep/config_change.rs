@@ -11,7 +11,7 @@ impl<P: PageFetcher> Sweep<P> {
     /// accepted as it is.
     pub(super) fn decode_position(&self, position: &Position) -> SweepPosition {
         let (plan, stored) = (&self.plan, serde_json::from_value::<SweepPosition>(position.0.clone()).unwrap_or_default());
-        let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, plan.first_page, &plan.asks));
+        let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, plan.first_page, &plan.query_options));
         let pages = fingerprint("", &(plan.page_size, plan.cursor));
         let is_mid_sweep = stored.page.is_some() || stored.cursor.is_some();
         let is_invalid = stored.of.is_some_and(|previous| previous.0 != list || (is_mid_sweep && previous.1 != pages));
@@ -38,12 +38,12 @@ mod tests {
     const ROWS: u64 = 50;
 
     /// A fake API with one row per second and the given page size.
-    struct Seconds(u64);
+    struct RowPerSecond(u64);
 
     #[async_trait]
-    impl PageFetcher for Seconds {
+    impl PageFetcher for RowPerSecond {
         async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
-            let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
+            let PageRef::Number(page) = page_ref else { return Ok(Page::PastEnd) };
             let all = (0..ROWS).map(|no| (no, format!("2017-07-03 09:00:{no:02}")));
             let matching = all.filter(|(_, at)| since.is_none_or(|since| at.as_str() >= since));
             let shown = matching.zip(0_u64..).filter(|(_, index)| index / self.0 + 1 == *page);
@@ -54,7 +54,7 @@ mod tests {
 
     /// Reads until the poll ends, at most `reads` times. Returns the number of rows and of full rereads requested.
     async fn read(plan: PagingPlan, position: &mut Position, reads: usize) -> (u64, u64) {
-        let pages = Seconds(plan.page_size);
+        let pages = RowPerSecond(plan.page_size);
         let (mut sweep, mut rows, mut rereads) = (Sweep::new(plan, pages), 0, 0);
         for _ in 0..reads {
             let batch = sweep.read(position, 1000).await.unwrap();
@@ -84,7 +84,7 @@ mod tests {
             (PagingPlan { overlap: 1, ..plan() }, 0),
             (PagingPlan { shown: "all".to_owned(), ..plan() }, 1),
             (PagingPlan { updated: "changed".to_owned(), ..plan() }, 1),
-            (PagingPlan { asks: json!(["changedAfter"]), ..plan() }, 1),
+            (PagingPlan { query_options: json!(["changedAfter"]), ..plan() }, 1),
         ] {
             let mut position = Position::default();
             assert_eq!(read(plan(), &mut position, 9).await, (ROWS, 0));

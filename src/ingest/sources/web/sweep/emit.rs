@@ -17,11 +17,11 @@ impl<P: PageFetcher> Sweep<P> {
         let key = fingerprint(&item.key, &Value::Null);
         Row {
             object: self.plan.object.clone(),
-            origin: format!("{}/{key:016x}/{:08x}", item.updated, item.print >> 32),
+            origin: format!("{}/{key:016x}/{:08x}", item.updated, item.fingerprint >> 32),
             file: self.plan.shown.clone(),
             number: 0,
             data: item.data.into(),
-            meta: item.facts,
+            meta: item.metadata,
         }
     }
 
@@ -43,8 +43,8 @@ impl<P: PageFetcher> Sweep<P> {
         let has_gaps = run.at.unsettled || run.at.hides_rows;
         let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps, ..loads.changes() });
         let is_below_total = std::mem::take(&mut run.is_below_total);
-        let again = self.states.wanted.clone();
-        let mut batch = Batch { load, again, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
+        let again = self.fingerprints.pending_reread.clone();
+        let mut batch = Batch { load, reread_from: again, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
         let mut position = run.at.clone();
         let mut window = DedupWindow::from_json(&position.window);
         for (print, bad) in std::mem::take(&mut run.bad) {
@@ -63,13 +63,13 @@ impl<P: PageFetcher> Sweep<P> {
             // as a change.
             let later =
                 run.rows.iter().rev().take(MAX_PASSES).take_while(|next| next.key == item.key && next.updated == item.updated);
-            let states = later.fold(item.print, |states, next| states ^ next.print);
-            let has_changed = self.states.has_changed(&item.updated, std::slice::from_ref(&item.key), states);
-            if window.insert(units, item.print) {
+            let states = later.fold(item.fingerprint, |states, next| states ^ next.fingerprint);
+            let has_changed = self.fingerprints.has_changed(&item.updated, std::slice::from_ref(&item.key), states);
+            if window.insert(units, item.fingerprint) {
                 batch.rows.push(self.row(item));
-            } else if has_changed && batch.again.is_none() {
-                batch.again = self.reread_since(&item);
-                self.states.wanted.clone_from(&batch.again);
+            } else if has_changed && batch.reread_from.is_none() {
+                batch.reread_from = self.reread_since(&item);
+                self.fingerprints.pending_reread.clone_from(&batch.reread_from);
             }
         }
         batch.more = !run.rows.is_empty() || run.next.is_some();
@@ -82,7 +82,7 @@ impl<P: PageFetcher> Sweep<P> {
             // only changes.
             position.is_sought = batch.more;
             let again = (!batch.more).then(String::new);
-            batch = Batch { more: batch.more, load: batch.load.take(), again, ..Batch::default() };
+            batch = Batch { more: batch.more, load: batch.load.take(), reread_from: again, ..Batch::default() };
         }
         window.shrink();
         position.window = window.to_json();

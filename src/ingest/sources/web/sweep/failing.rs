@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{NextPage, Page, PageFetcher, PageRef, Sweep};
 use crate::{
     Batch, Error, Position, Source,
-    load::Loads,
+    load::LoadConfig,
     web::{client::status_error, plan::PagingPlan, tests::plan},
 };
 use errors::Fault;
@@ -19,7 +19,7 @@ struct Numbered<F>(F);
 #[async_trait]
 impl<F: Fn(u64) -> Result<Page, Error> + Send + Sync> PageFetcher for Numbered<F> {
     async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
-        if let PageRef::Number(page) = page_ref { (self.0)(*page) } else { Ok(Page::Beyond) }
+        if let PageRef::Number(page) = page_ref { (self.0)(*page) } else { Ok(Page::PastEnd) }
     }
 }
 
@@ -30,7 +30,7 @@ fn page(number: u64, rows: u64, total: Option<u64>) -> Page {
 }
 
 async fn read(pages: impl Fn(u64) -> Result<Page, Error> + Send + Sync) -> Batch {
-    let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+    let loads = LoadConfig::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
     Sweep::new(PagingPlan { page_size: 10, loads, ..plan() }, Numbered(pages)).read(&Position::default(), 1000).await.unwrap()
 }
 
@@ -49,7 +49,7 @@ async fn error_after_a_short_page_deletes_only_if_the_total_is_reached() {
 #[tokio::test]
 async fn skips_unreadable_pages_until_the_total_is_reached() {
     for (total, rows, is_reported) in [(Some(60), 40, false), (None, 10, true)] {
-        let unreadable = || Page::Spoiled(vec![Fault::new(jsonfile::SHAPE, "no list")]);
+        let unreadable = || Page::Unreadable(vec![Fault::new(jsonfile::SHAPE, "no list")]);
         let batch = read(|at| Ok(if matches!(at, 2 | 3) { unreadable() } else { page(at, 60, total) })).await;
         assert_eq!((batch.rows.len(), batch.bad.len()), (rows, 2));
         assert_eq!(batch.bad.iter().any(|bad| bad.faults[0].message.contains("later pages")), is_reported);
@@ -62,7 +62,7 @@ async fn reports_an_unreadable_row_with_its_content_and_page() {
     let unread = || Err(BadRow::new(4, vec![Fault::new(xml::PATH, "unread")], b"<r>A&B</r>"));
     let rows = || vec![(1, unread()), (2, Ok(json!({ "no": 7 })))];
     let batch =
-        read(|at| Ok(if at == 1 { Page::Rows(rows(), NextPage::Numbered { total: Some(2) }) } else { Page::Beyond })).await;
+        read(|at| Ok(if at == 1 { Page::Rows(rows(), NextPage::Numbered { total: Some(2) }) } else { Page::PastEnd })).await;
     let raw: Vec<&str> = batch.bad.iter().map(|bad| bad.raw.as_str()).collect();
     assert_eq!(raw, [STANDARD.encode("<r>A&B</r>"), STANDARD.encode(r#"{"no":7}"#)]);
     assert!(batch.bad.iter().all(|bad| bad.faults[0].message.ends_with("(on page 1)")));

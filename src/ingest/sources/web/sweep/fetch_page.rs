@@ -15,10 +15,10 @@ impl<P: PageFetcher> Sweep<P> {
     pub(super) async fn log_in_and_fetch(&self, position: &SweepPosition) -> Result<PageRun, Error> {
         let fetching = Box::pin(self.fetch(position));
         let Some(account) = &self.account else { return fetching.await };
-        self.is_let_in.store(false, Ordering::Relaxed);
+        self.is_logged_in.store(false, Ordering::Relaxed);
         let login = async move {
             match fetching.await {
-                Err(Error::Refused(fault)) if self.is_let_in.load(Ordering::Relaxed) && !is_auth_failure(&fault) => {
+                Err(Error::Refused(fault)) if self.is_logged_in.load(Ordering::Relaxed) && !is_auth_failure(&fault) => {
                     Ok(Err(Error::Refused(fault)))
                 }
                 run => run.map(Ok),
@@ -42,9 +42,9 @@ impl<P: PageFetcher> Sweep<P> {
         // A later run starts with a page that existed a moment ago.
         let existed = position.page.is_some_and(|first| *page_ref == PageRef::Number(first));
         let page = match self.pages.page(since, page_ref).await? {
-            Page::Spoiled(_) => self.pages.page(since, page_ref).await?,
+            Page::Unreadable(_) => self.pages.page(since, page_ref).await?,
             // Request the first page too. If the server is unavailable that fails, and the sweep keeps its position.
-            Page::Beyond if existed => {
+            Page::PastEnd if existed => {
                 self.pages.page(since, &PageRef::Number(self.plan.first_page)).await?;
                 self.pages.page(since, page_ref).await?
             }
@@ -60,7 +60,7 @@ impl<P: PageFetcher> Sweep<P> {
     /// more rows.
     pub(super) fn missing_pages(&self, position: &SweepPosition, pass: &PassResult) -> Vec<u64> {
         // After an unreadable page the sweep is repeated anyway.
-        if pass.spoiled {
+        if pass.has_unreadable {
             return Vec::new();
         }
         let last = pass.answered.last().copied();
@@ -99,7 +99,7 @@ impl<P: PageFetcher> Sweep<P> {
     /// Confirms the end of cursor paging, which has no second pass. A response without rows or a cursor is the end if it
     /// repeats after the first page has shown that the server is available.
     async fn confirm_end(&self, since: Option<&str>, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
-        let is_unavailable = |page: &Page| is_blank(page) || matches!(page, Page::Spoiled(_));
+        let is_unavailable = |page: &Page| is_blank(page) || matches!(page, Page::Unreadable(_));
         let mut first = self.pages.page(since, &PageRef::Cursor(None)).await?;
         if is_unavailable(&first) {
             first = self.pages.page(since, &PageRef::Cursor(None)).await?;
@@ -108,13 +108,13 @@ impl<P: PageFetcher> Sweep<P> {
             return Ok(first);
         }
         if is_unavailable(&first) {
-            pass.spoiled = true;
-            return Ok(Page::Beyond);
+            pass.has_unreadable = true;
+            return Ok(Page::PastEnd);
         }
         // Some servers discard a cursor that has reached its end.
         match self.pages.page(since, page_ref).await {
-            Ok(Page::Expired) => Ok(Page::Beyond),
-            Err(Error::Refused(fault)) if !is_auth_failure(&fault) => Ok(Page::Beyond),
+            Ok(Page::Expired) => Ok(Page::PastEnd),
+            Err(Error::Refused(fault)) if !is_auth_failure(&fault) => Ok(Page::PastEnd),
             page => page,
         }
     }
@@ -123,10 +123,10 @@ impl<P: PageFetcher> Sweep<P> {
 /// Returns whether a response has neither rows nor a cursor.
 fn is_blank(page: &Page) -> bool {
     match page {
-        Page::Rows(rows, next) | Page::WithFacts(rows, _, next) => {
-            rows.is_empty() && matches!(next, NextPage::Cursor(None) | NextPage::Last { .. } | NextPage::InDoubt { .. })
+        Page::Rows(rows, next) | Page::WithMetadata(rows, _, next) => {
+            rows.is_empty() && matches!(next, NextPage::Cursor(None) | NextPage::Last { .. } | NextPage::NullList { .. })
         }
-        Page::Beyond => true,
-        Page::Spoiled(_) | Page::Expired => false,
+        Page::PastEnd => true,
+        Page::Unreadable(_) | Page::Expired => false,
     }
 }

@@ -102,9 +102,9 @@ pub struct Sweep<P> {
     /// The account for login backoff, if every request carries credentials.
     account: Option<Account>,
     /// Whether the server has returned a page of the run being fetched.
-    is_let_in: AtomicBool,
+    is_logged_in: AtomicBool,
     run: Option<PageRun>,
-    states: RowFingerprints,
+    fingerprints: RowFingerprints,
     /// Whether the warning about fewer rows than the total has been logged.
     has_warned: AtomicBool,
 }
@@ -137,16 +137,16 @@ struct PassResult {
     unexpected_null: Option<u64>,
     bytes: usize,
     /// Whether a page or row was unreadable, so that the sweep must not advance past it.
-    spoiled: bool,
+    has_unreadable: bool,
     expired: bool,
     /// Whether a page was empty or missing, which may also come from a busy server or its gateway.
     has_blank: bool,
     /// Whether the pages ended on a full page although the total indicates more.
     is_cut: bool,
     /// Whether the pages ended with a rejection, and no total confirms that it came after the last page.
-    is_broken_off: bool,
+    is_interrupted: bool,
     is_below_total: bool,
-    doubles: RepeatedRows,
+    repeats: RepeatedRows,
     /// The total, if repeated rows count twice towards it.
     total: Option<u64>,
     next: Option<PageRef>,
@@ -159,17 +159,17 @@ struct FetchedRow {
     updated: String,
     key: String,
     /// When its page arrived. Of two states of a row with the same timestamp, the one seen last wins.
-    seen: Instant,
-    print: u64,
+    seen_at: Instant,
+    fingerprint: u64,
     data: Value,
     /// The row's metadata. It is not part of `fingerprint`, because a response's totals and times change while its rows do not.
-    facts: RowMetadata,
+    metadata: RowMetadata,
 }
 
 impl<P: PageFetcher> Sweep<P> {
     pub fn new(plan: PagingPlan, pages: P) -> Self {
         let (is_logged_in, has_warned) = (AtomicBool::new(false), AtomicBool::new(false));
-        Self { plan, pages, account: None, is_let_in: is_logged_in, run: None, states: RowFingerprints::default(), has_warned }
+        Self { plan, pages, account: None, is_logged_in, run: None, fingerprints: RowFingerprints::default(), has_warned }
     }
 
     /// Enables login backoff for rejected runs. It does not apply to single pages, because their rejection may mean the end
@@ -212,7 +212,7 @@ impl<P: PageFetcher> Sweep<P> {
             let next_pass = self.pass(state).await?;
             let row_count = all.rows.len();
             is_joined = next_pass.overlaps_previous_run(state);
-            hidden = next_pass.total.filter(|_| next_pass.doubles.hide_rows(&all.doubles));
+            hidden = next_pass.total.filter(|_| next_pass.repeats.hide_rows(&all.repeats));
             all.rows.extend(next_pass.rows);
             // Compare the page counts too, because a pass that ended early also shows nothing new.
             settled = all.pages == next_pass.pages && (all.rows.len() == row_count || is_single(all.pages));
@@ -221,8 +221,8 @@ impl<P: PageFetcher> Sweep<P> {
             all.unexpected_null = next_pass.unexpected_null;
             all.bad.extend(next_pass.bad);
             (all.next, all.expired, all.is_cut) = (next_pass.next, next_pass.expired, next_pass.is_cut);
-            (all.is_below_total, all.edge, all.doubles) = (next_pass.is_below_total, next_pass.edge, next_pass.doubles);
-            (all.spoiled, all.is_broken_off) = (all.spoiled || next_pass.spoiled, next_pass.is_broken_off);
+            (all.is_below_total, all.edge, all.repeats) = (next_pass.is_below_total, next_pass.edge, next_pass.repeats);
+            (all.has_unreadable, all.is_interrupted) = (all.has_unreadable || next_pass.has_unreadable, next_pass.is_interrupted);
         }
         if all.expired {
             return Ok(None);
@@ -239,8 +239,8 @@ impl<P: PageFetcher> Sweep<P> {
         // Two passes also agree if the server fails on every page, or the list has shrunk into the previous run. A run may be
         // legitimately empty only after a cursor.
         let is_silent = all.pages == 0 && all.next.is_none() && state.cursor.is_none();
-        let unsettled = state.unsettled || !settled || all.spoiled || retries || is_silent;
-        let hides_rows = state.hides_rows || all.is_broken_off || (hidden.is_some() && all.doubles.are_tied());
+        let unsettled = state.unsettled || !settled || all.has_unreadable || retries || is_silent;
+        let hides_rows = state.hides_rows || all.is_interrupted || (hidden.is_some() && all.repeats.are_explained_by_ties());
         let at = SweepPosition { unsettled, retried, hides_rows, ..state.clone() };
         let is_below_total = self.warn_of_total(hidden) || all.is_below_total;
         Ok(Some(PageRun { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total, has_shifted: !settled }))
@@ -255,16 +255,16 @@ impl<P: PageFetcher> Source for Sweep<P> {
         let first = self.first_page_of(&state);
         match self.pages.page(self.plan.start.as_deref(), &first).await? {
             Page::Rows(rows, _) => self.collect_rows(&mut pass, &first, rows, &[]),
-            Page::WithFacts(rows, metadata, _) => self.collect_rows(&mut pass, &first, rows, &metadata),
-            Page::Spoiled(faults) => self.report_unreadable_page(&mut pass, &first, faults),
-            Page::Beyond | Page::Expired => {}
+            Page::WithMetadata(rows, metadata, _) => self.collect_rows(&mut pass, &first, rows, &metadata),
+            Page::Unreadable(faults) => self.report_unreadable_page(&mut pass, &first, faults),
+            Page::PastEnd | Page::Expired => {}
         }
         let rows = pass.rows.into_values().collect();
         Ok(self.emit(&mut PageRun { at: state, rows, bad: pass.bad, ..PageRun::default() }, max.max(1)))
     }
 
     fn ordered(&mut self) {
-        self.states.wanted = None;
+        self.fingerprints.pending_reread = None;
     }
 
     fn since(&self, since: &str, poll_position: &Position) -> Option<Position> {
@@ -291,7 +291,7 @@ impl<P: PageFetcher> Source for Sweep<P> {
         let mut run = match self.run.take().filter(|run| run.at == state && !run.rows.is_empty()) {
             Some(run) => run,
             None => {
-                self.states.start_page();
+                self.fingerprints.start_page();
                 self.log_in_and_fetch(&state).await?
             }
         };

@@ -23,11 +23,11 @@ pub type PageRow = (u64, Result<Value, BadRow>);
 pub enum Page {
     Rows(Vec<PageRow>, NextPage),
     /// Like `Rows`, with the metadata of each row in the same order.
-    WithFacts(Vec<PageRow>, Vec<RowMetadata>, NextPage),
+    WithMetadata(Vec<PageRow>, Vec<RowMetadata>, NextPage),
     /// The page does not exist, because it is past the last one.
-    Beyond,
+    PastEnd,
     /// The whole page is unreadable.
-    Spoiled(Vec<Fault>),
+    Unreadable(Vec<Fault>),
     /// The cursor has expired.
     Expired,
 }
@@ -41,7 +41,7 @@ pub enum NextPage {
     },
     /// Like `Numbered`, after a response with null in place of its list. Servers use that both for "no rows" and for
     /// failures.
-    InDoubt {
+    NullList {
         total: Option<u64>,
     },
     /// The next number, which the response announces with a link. The pages go on even if this one is short or empty.

@@ -46,7 +46,7 @@ impl FetchedRow {
         // The fraction may be finer than the watermark units.
         let decimals = self.updated.split_once('.').and_then(|(_, rest)| rest.split(|sign: char| !sign.is_ascii_digit()).next());
         let finer = if self.units.is_some() { decimals.unwrap_or_default().trim_end_matches('0') } else { self.updated.as_str() };
-        (self.units, finer, self.key.as_str(), self.seen, self.print)
+        (self.units, finer, self.key.as_str(), self.seen_at, self.fingerprint)
     }
 }
 
@@ -69,15 +69,16 @@ impl<P: PageFetcher> Sweep<P> {
             requested += 1;
             let page = match self.page(position, &page_ref, &mut pass).await {
                 Err(Error::Refused(fault)) if end.may_mean_end(&fault) => {
-                    (pass.spoiled, pass.is_broken_off) = (pass.spoiled || end.is_in_doubt(), !end.is_total_reached());
-                    Page::Beyond
+                    (pass.has_unreadable, pass.is_interrupted) =
+                        (pass.has_unreadable || end.is_in_doubt(), !end.is_total_reached());
+                    Page::PastEnd
                 }
                 page => page?,
             };
             let (rows, metadata, next) = match page {
                 Page::Rows(rows, next) => (rows, Vec::new(), next),
-                Page::WithFacts(rows, metadata, next) => (rows, metadata, next),
-                Page::Beyond => {
+                Page::WithMetadata(rows, metadata, next) => (rows, metadata, next),
+                Page::PastEnd => {
                     (pass.next, pass.has_blank) = (None, true);
                     break;
                 }
@@ -85,7 +86,7 @@ impl<P: PageFetcher> Sweep<P> {
                     pass.expired = true;
                     break;
                 }
-                Page::Spoiled(faults) => {
+                Page::Unreadable(faults) => {
                     let consecutive = std::mem::replace(&mut previous_unreadable, true).then_some(&end);
                     self.skip_unreadable_page(&mut pass, &page_ref, faults, consecutive);
                     let Some(next) = pass.next.clone() else { break };
@@ -94,7 +95,7 @@ impl<P: PageFetcher> Sweep<P> {
                 }
             };
             previous_unreadable = false;
-            self.is_let_in.store(true, Ordering::Relaxed);
+            self.is_logged_in.store(true, Ordering::Relaxed);
             if self.ends_by_repeating(&page_ref, &rows, &next, &mut end)? {
                 pass.next = None;
                 break;
@@ -112,7 +113,7 @@ impl<P: PageFetcher> Sweep<P> {
             }
             page_ref = next;
         }
-        if pass.next.is_none() && (!pass.spoiled || pass.is_broken_off) {
+        if pass.next.is_none() && (!pass.has_unreadable || pass.is_interrupted) {
             // With cursors, a full page without a next cursor is a valid end regardless of the total. It only deserves a
             // warning.
             pass.is_cut = end.is_cut() && !self.plan.cursor;
@@ -178,7 +179,7 @@ impl<P: PageFetcher> Sweep<P> {
         end: &LastPageDetector,
     ) {
         pass.answered.extend(definite_page_number(page_ref, next));
-        if is_empty && matches!(next, NextPage::InDoubt { total } if !end.may_be_null(*total)) {
+        if is_empty && matches!(next, NextPage::NullList { total } if !end.may_be_null(*total)) {
             match page_ref {
                 PageRef::Number(page) => pass.unexpected_null = pass.unexpected_null.or(Some(*page)),
                 PageRef::Cursor(_) => self.report_null_page(pass, page_ref),
@@ -233,7 +234,7 @@ impl<P: PageFetcher> Sweep<P> {
                 end.observe(1, (rows, self.plan.page_size), Some(total));
                 None
             }
-            (PageRef::Number(page), NextPage::Numbered { total } | NextPage::InDoubt { total }) => {
+            (PageRef::Number(page), NextPage::Numbered { total } | NextPage::NullList { total }) => {
                 let (number, after_empty) = ((page + 1).saturating_sub(self.plan.first_page), end.empty);
                 end.observe(number, (rows, self.plan.page_size), total);
                 // Totals change, so they can only cause another request. An empty page is the end if the next one is empty
@@ -258,7 +259,15 @@ impl<P: PageFetcher> Sweep<P> {
                 match self.key_and_time(&data) {
                     Ok((key, updated)) => {
                         let (print, facts) = (fingerprint(&key, &data), facts.get(index).map_or_else(empty_metadata, Arc::clone));
-                        Ok(FetchedRow { units: self.plan.units(&updated), updated, key, seen, print, data, facts })
+                        Ok(FetchedRow {
+                            units: self.plan.units(&updated),
+                            updated,
+                            key,
+                            seen_at: seen,
+                            fingerprint: print,
+                            data,
+                            metadata: facts,
+                        })
                     }
                     Err(mut fault) => {
                         fault.place.pointer = self.plan.pointer.as_ref().map(|pointer| format!("{pointer}/{index}"));
@@ -270,11 +279,11 @@ impl<P: PageFetcher> Sweep<P> {
                 Ok(item) => {
                     let identity = item.identity();
                     pass.edge.extend((index >= edge).then_some(identity));
-                    pass.doubles.observe(identity, &item.updated, pass.pages);
-                    pass.rows.insert((item.key.clone(), item.print), item);
+                    pass.repeats.observe(identity, &item.updated, pass.pages);
+                    pass.rows.insert((item.key.clone(), item.fingerprint), item);
                 }
                 Err(formats::BadRow { mut faults, raw, .. }) => {
-                    pass.spoiled |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
+                    pass.has_unreadable |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
                     if let (PageRef::Number(page), Some(first)) = (page_ref, faults.first_mut()) {
                         first.message = format!("{} (on page {page})", first.message);
                     }
@@ -295,7 +304,7 @@ impl<P: PageFetcher> Sweep<P> {
     /// Records an unreadable page as a bad row. It is reported once a day and requested again in every sweep.
     pub(super) fn report_unreadable_page(&self, pass: &mut PassResult, page_ref: &PageRef, faults: Vec<Fault>) {
         pass.pages += 1;
-        pass.spoiled = true;
+        pass.has_unreadable = true;
         let code = faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
         let page = match page_ref {
             PageRef::Number(page) => page.to_string(),

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{NextPage, Page, PageFetcher, PageRef, PassResult, Sweep};
 use crate::{
     Error, Position, Source, UNREACHABLE,
-    load::Loads,
+    load::LoadConfig,
     web::{plan::PagingPlan, tests::plan},
 };
 use errors::Fault;
@@ -23,15 +23,15 @@ struct Busy {
     calls: AtomicUsize,
     failing: Range<usize>,
     /// Whether a failing call returns status 204 instead of `null` for the rows.
-    is_bare: bool,
+    no_content: bool,
 }
 
 #[async_trait]
 impl PageFetcher for Busy {
     async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         let fails = self.failing.contains(&self.calls.fetch_add(1, Ordering::Relaxed));
-        if fails && self.is_bare {
-            return Ok(Page::Beyond);
+        if fails && self.no_content {
+            return Ok(Page::PastEnd);
         }
         let page: u64 = match page_ref {
             PageRef::Number(page) => *page,
@@ -48,11 +48,11 @@ impl PageFetcher for Busy {
 }
 
 fn busy(rows: u64, failing: Range<usize>, no_content: bool) -> Busy {
-    Busy { rows, calls: AtomicUsize::new(0), failing, is_bare: no_content }
+    Busy { rows, calls: AtomicUsize::new(0), failing, no_content }
 }
 
 fn sweep<P: PageFetcher>(cursor: bool, pages: P) -> Sweep<P> {
-    let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+    let loads = LoadConfig::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
     Sweep::new(PagingPlan { page_size: 2, cursor, loads, ..plan() }, pages)
 }
 
@@ -73,7 +73,7 @@ async fn poll<P: PageFetcher>(sweep: &mut Sweep<P>, position: &mut Position) -> 
 }
 
 /// Checks that a single empty response loses no rows, and that a poll with repeated empty responses is not treated as complete.
-async fn no_failure_is_the_end(cursor: bool) {
+async fn assert_failures_do_not_end_paging(cursor: bool) {
     // Lists of 38 and 40 rows end at a run boundary.
     for (rows, no_content) in [(1, true), (3, false), (38, false), (40, false), (43, false), (43, true)] {
         for first in [0, 1, 2, 5, 18, 19, 20, 21, 25, 39, 40, 41, 42, 43, 99] {
@@ -90,20 +90,20 @@ async fn no_failure_is_the_end(cursor: bool) {
 
 #[tokio::test]
 async fn empty_responses_do_not_end_numbered_paging() {
-    no_failure_is_the_end(false).await;
+    assert_failures_do_not_end_paging(false).await;
 }
 
 /// Cursor paging has no second pass that could correct the mistake.
 #[tokio::test]
 async fn empty_responses_do_not_end_cursor_paging() {
-    no_failure_is_the_end(true).await;
+    assert_failures_do_not_end_paging(true).await;
 }
 
 /// Serves two rows and an empty page, after which the cursor has expired.
-struct Forgetting(AtomicUsize);
+struct ExpiringCursor(AtomicUsize);
 
 #[async_trait]
-impl PageFetcher for Forgetting {
+impl PageFetcher for ExpiringCursor {
     async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         if *page_ref != PageRef::Cursor(None) && self.0.fetch_add(1, Ordering::Relaxed) > 0 {
             return Ok(Page::Expired);
@@ -114,7 +114,7 @@ impl PageFetcher for Forgetting {
 
 #[tokio::test]
 async fn a_cursor_that_expires_after_the_last_page_ends_the_poll() {
-    assert_eq!(poll(&mut sweep(true, Forgetting(AtomicUsize::new(0))), &mut Position::default()).await, (2, true));
+    assert_eq!(poll(&mut sweep(true, ExpiringCursor(AtomicUsize::new(0))), &mut Position::default()).await, (2, true));
 }
 
 /// The position must not advance to the newest row of an interrupted poll.
@@ -197,7 +197,7 @@ struct Moving(u64);
 #[async_trait]
 impl PageFetcher for Moving {
     async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
-        let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
+        let PageRef::Number(page) = page_ref else { return Ok(Page::PastEnd) };
         let row = |at: u64| {
             let time = if at + self.0 < 60 { "2017-07-03 09:00:00" } else { "2017-07-04 09:00:00" };
             (at, Ok(json!({ "no": (at + self.0) % 60, "at": time, "line": at })))
@@ -228,7 +228,7 @@ struct Strict {
 #[async_trait]
 impl PageFetcher for Strict {
     async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
-        let PageRef::Number(page) = page_ref else { return Ok(Page::Beyond) };
+        let PageRef::Number(page) = page_ref else { return Ok(Page::PastEnd) };
         let first = (page - 1) * self.length;
         if first > self.rows {
             return Err(Error::Unreachable(Fault::new(UNREACHABLE, "the server failed")));
@@ -253,25 +253,25 @@ async fn a_short_page_ends_paging_if_configured() {
 }
 
 /// One page of two rows, each with its own header.
-struct Headed;
+struct WithHeaders;
 
 #[async_trait]
-impl PageFetcher for Headed {
+impl PageFetcher for WithHeaders {
     async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         if *page_ref != PageRef::Number(1) {
-            return Ok(Page::Beyond);
+            return Ok(Page::PastEnd);
         }
         let rows = (1..=2_u64).map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" })))).collect();
         let metadata = (1..=2_u64).map(|no| std::sync::Arc::new(json!({ "header": { "of": no } }))).collect();
-        Ok(Page::WithFacts(rows, metadata, NextPage::Numbered { total: None }))
+        Ok(Page::WithMetadata(rows, metadata, NextPage::Numbered { total: None }))
     }
 }
 
 /// `%header` must be available in real polls as well as in samples.
 #[tokio::test]
 async fn rows_keep_the_metadata_of_their_page() {
-    let polled = sweep(false, Headed).read(&Position::default(), 10).await.unwrap();
-    let previewed = sweep(false, Headed).glance(10).await.unwrap();
+    let polled = sweep(false, WithHeaders).read(&Position::default(), 10).await.unwrap();
+    let previewed = sweep(false, WithHeaders).glance(10).await.unwrap();
     for batch in [polled, previewed] {
         assert_eq!(batch.rows.len(), 2);
         assert!(batch.rows.iter().all(|row| row.meta["header"]["of"] == row.data["no"]));
@@ -279,21 +279,21 @@ async fn rows_keep_the_metadata_of_their_page() {
 }
 
 /// Endless pages, each larger than the byte limit of a run.
-struct Heavy;
+struct Oversized;
 
 #[async_trait]
-impl PageFetcher for Heavy {
+impl PageFetcher for Oversized {
     async fn page(&self, _: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         let page = if let PageRef::Number(page) = page_ref { *page } else { 0 };
         let rows = (page * 2..page * 2 + 2).map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" })))).collect();
         let metadata = std::sync::Arc::new(json!({ "header": { "annex": "x".repeat(33 << 20) } }));
-        Ok(Page::WithFacts(rows, vec![metadata; 2], NextPage::Numbered { total: None }))
+        Ok(Page::WithMetadata(rows, vec![metadata; 2], NextPage::Numbered { total: None }))
     }
 }
 
 /// A run that ended at its first page would repeat that page forever.
 #[tokio::test]
 async fn advances_past_an_oversized_page() {
-    let batch = sweep(false, Heavy).read(&Position::default(), 10).await.unwrap();
+    let batch = sweep(false, Oversized).read(&Position::default(), 10).await.unwrap();
     assert_eq!(batch.next.0["page"], 2);
 }

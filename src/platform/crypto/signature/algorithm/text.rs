@@ -8,7 +8,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use rand::{TryRng, rngs::SysRng};
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{Algorithm, BAD_KEY, Sign, Verify, bad, public_of, secret_of};
+use super::{Algorithm, BAD_KEY, Sign, Verify, invalid_key, public_of, secret_of};
 use crate::signature::pem;
 use errors::Fault;
 
@@ -22,15 +22,15 @@ pub fn public(text: &str) -> Result<Box<dyn Verify>, Fault> {
             .hint("it may have been exposed in transit: generate a new key pair and send its public key"));
     }
     if let Some(der) = pem::block(text, "PUBLIC KEY") {
-        return from_der(&der).ok_or_else(bad);
+        return from_der(&der).ok_or_else(invalid_key);
     }
     if pem::block(text, "CERTIFICATE").is_some() {
-        return Err(bad().hint("this is a certificate: extract its key with `openssl x509 -in FILE -pubkey -noout`"));
+        return Err(invalid_key().hint("this is a certificate: extract its key with `openssl x509 -in FILE -pubkey -noout`"));
     }
-    let (name, encoded) = text.split_once(':').ok_or_else(bad)?;
-    let algorithm = Algorithm::parse(name).ok_or_else(bad)?;
-    let bytes = STANDARD.decode(encoded).map_err(|_| bad())?;
-    public_of(algorithm, &bytes).ok_or_else(bad)
+    let (name, encoded) = text.split_once(':').ok_or_else(invalid_key)?;
+    let algorithm = Algorithm::parse(name).ok_or_else(invalid_key)?;
+    let bytes = STANDARD.decode(encoded).map_err(|_| invalid_key())?;
+    public_of(algorithm, &bytes).ok_or_else(invalid_key)
 }
 
 /// The DER prefixes of SubjectPublicKeyInfo for each algorithm. The raw key follows them.
@@ -62,7 +62,7 @@ fn from_der(der: &[u8]) -> Option<Box<dyn Verify>> {
 /// Reads a secret key.
 pub fn secret(text: &SecretString) -> Result<Box<dyn Sign>, Fault> {
     let (algorithm, bytes) = parts(text)?;
-    secret_of(algorithm, &bytes).ok_or_else(bad)
+    secret_of(algorithm, &bytes).ok_or_else(invalid_key)
 }
 
 fn parts(text: &SecretString) -> Result<(Algorithm, [u8; 32]), Fault> {
@@ -70,9 +70,9 @@ fn parts(text: &SecretString) -> Result<(Algorithm, [u8; 32]), Fault> {
     if text.contains("-----BEGIN") {
         return pem::read(text);
     }
-    let (name, encoded) = text.split_once("-secret:").ok_or_else(bad)?;
-    let algorithm = Algorithm::parse(name).ok_or_else(bad)?;
-    let bytes = STANDARD.decode(encoded).ok().and_then(|bytes| bytes.try_into().ok()).ok_or_else(bad)?;
+    let (name, encoded) = text.split_once("-secret:").ok_or_else(invalid_key)?;
+    let algorithm = Algorithm::parse(name).ok_or_else(invalid_key)?;
+    let bytes = STANDARD.decode(encoded).ok().and_then(|bytes| bytes.try_into().ok()).ok_or_else(invalid_key)?;
     Ok((algorithm, bytes))
 }
 
@@ -82,7 +82,7 @@ fn parts(text: &SecretString) -> Result<(Algorithm, [u8; 32]), Fault> {
 /// The key cannot be parsed.
 pub fn as_pem(text: &SecretString) -> Result<SecretString, Fault> {
     let (algorithm, bytes) = parts(text)?;
-    pem::write(algorithm, &bytes).ok_or_else(bad)
+    pem::write(algorithm, &bytes).ok_or_else(invalid_key)
 }
 
 /// Generates a key pair. Returns the secret key's text and the public key.
@@ -96,5 +96,5 @@ pub fn generate(algorithm: Algorithm) -> Result<(SecretString, Box<dyn Verify>),
             return Ok((SecretString::from(text), key.public()));
         }
     }
-    Err(bad())
+    Err(invalid_key())
 }

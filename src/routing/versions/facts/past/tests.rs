@@ -8,14 +8,14 @@ use db::Store;
 use model::{china::keyed_hash::KeyedHash, event::Event};
 
 /// Builds a version dated the first of a month in 2017.
-fn word(dataset: &str, month: u8, record: Value) -> Fact {
+fn version(dataset: &str, month: u8, record: Value) -> Fact {
     let mut event = Event::new("toy", "e".into(), dataset, record);
     event.time = format!("2017-{month:02}-01T00:00:00+08:00");
     event.data.quality = serde_json::from_value(event.data.record["quality"].clone()).unwrap_or_default();
     Fact::of(&event, "o", &["p".to_owned()], &KeyedHash::new(b"key")).unwrap()
 }
 
-fn gone(fact: Fact) -> Fact {
+fn deleted(fact: Fact) -> Fact {
     Fact { deleted: true, ..fact }
 }
 
@@ -36,16 +36,16 @@ async fn check<const N: usize>(batches: [(Vec<Fact>, &str); N], read: fn(Value) 
 #[tokio::test]
 async fn known_from_survives_updates_but_not_a_delete() {
     let remarks = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
-    let of = |month| word("assistance-case", month, json!({ "quality": remarks }));
+    let of = |month| version("assistance-case", month, json!({ "quality": remarks }));
     let batches = [
         (vec![of(1), of(2)], "2017-01-01"),
         (vec![of(3)], "2017-01-01"),
-        (vec![of(4), gone(of(5)), of(6)], "2017-06-01"),
-        (vec![gone(of(7))], "2017-06-01"),
+        (vec![of(4), deleted(of(5)), of(6)], "2017-06-01"),
+        (vec![deleted(of(7))], "2017-06-01"),
         (vec![of(8)], "2017-08-01"),
         // The same holds when half a year's files are read in one batch.
-        (vec![of(9), gone(of(10))], "2017-08-01"),
-        (vec![of(11), of(12), gone(of(12))], "2017-11-01"),
+        (vec![of(9), deleted(of(10))], "2017-08-01"),
+        (vec![of(11), of(12), deleted(of(12))], "2017-11-01"),
     ];
     check(batches, |body| vec![body[KNOWN_FROM].clone()]).await;
 }
@@ -54,7 +54,7 @@ async fn known_from_survives_updates_but_not_a_delete() {
 async fn reapplication_keeps_one_ended_case_per_application() {
     let of = |status: &str, applied: &str| {
         let history = [json!({ "step": status, "at": format!("{applied}-12-01T09:00:00+08:00") })];
-        word("assistance-case", 1, json!({ "status": status, "apply_date": format!("{applied}-01-01"), "history": history }))
+        version("assistance-case", 1, json!({ "status": status, "apply_date": format!("{applied}-01-01"), "history": history }))
     };
     let other_person = Fact { links: vec![(PERSON, "q".to_owned())], ..of("IN_BENEFIT", "2020") };
     let batches = [
@@ -66,7 +66,7 @@ async fn reapplication_keeps_one_ended_case_per_application() {
         (vec![of("TERMINATED", "2018"), of("REJECTED", "2018")], "2015-01-01 2016-01-01"),
         (vec![of("TERMINATED", "2019"), of("TERMINATED", "2016")], "2015-01-01"),
         (vec![other_person], ""),
-        (vec![of("TERMINATED", "2021"), gone(of("TERMINATED", "2021")), of("IN_BENEFIT", "2022")], ""),
+        (vec![of("TERMINATED", "2021"), deleted(of("TERMINATED", "2021")), of("IN_BENEFIT", "2022")], ""),
     ];
     check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
 }
@@ -76,7 +76,7 @@ async fn reapplication_keeps_one_ended_case_per_application() {
 async fn ended_case_survives_a_new_head_and_a_backdated_application() {
     let of = |status: &str, applied: &str, changed: &str| {
         let history = [json!({ "step": status, "at": format!("{changed}T09:00:00+08:00") })];
-        word("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
+        version("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
     };
     let of_the_widow = |fact: Fact| Fact { links: vec![(PERSON, "q".to_owned())], ..fact };
     let batches = [
@@ -93,13 +93,13 @@ async fn ended_case_survives_a_new_head_and_a_backdated_application() {
 async fn only_a_new_application_ends_a_suspended_case() {
     let of = |status: &str, applied: &str, changed: &str| {
         let history = [json!({ "step": status, "at": format!("{changed}T09:00:00+08:00") })];
-        word("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
+        version("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
     };
     let suspended = || of("SUSPENDED", "2010-01-01", "2016-03-10");
     let batches = [
         (vec![suspended(), of("IN_BENEFIT", "2010-01-01", "2016-04-01")], ""),
         (vec![suspended(), of("IN_BENEFIT", "2010-02-01", "2016-04-01")], ""),
-        (vec![suspended(), of("TERMINATED", "2016-04-01", "2016-04-01"), gone(suspended())], ""),
+        (vec![suspended(), of("TERMINATED", "2016-04-01", "2016-04-01"), deleted(suspended())], ""),
         (vec![suspended(), of("SUBMITTED", "2016-09-01", "2016-09-01")], "2010-01-01 TERMINATED"),
         (vec![of("IN_BENEFIT", "2016-09-01", "2016-10-01")], "2010-01-01 TERMINATED"),
     ];
@@ -111,11 +111,12 @@ async fn only_a_new_application_ends_a_suspended_case() {
 
 #[tokio::test]
 async fn ended_case_records_whether_and_until_when_it_was_granted() {
-    let of =
-        |month, status: &str, applied: &str| word("assistance-case", month, json!({ "status": status, "apply_date": applied }));
+    let of = |month, status: &str, applied: &str| {
+        version("assistance-case", month, json!({ "status": status, "apply_date": applied }))
+    };
     let (old, new) = ("2014-01-01", "2017-01-01");
     let with_begin_month =
-        word("assistance-case", 3, json!({ "status": "TERMINATED", "apply_date": new, "begin_month": "201702" }));
+        version("assistance-case", 3, json!({ "status": "TERMINATED", "apply_date": new, "begin_month": "201702" }));
     let batches = [
         (vec![of(1, "TERMINATED", old)], ""),
         (vec![of(2, "SURVEYING", new), of(3, "TERMINATED", new)], "refused"),
@@ -134,13 +135,13 @@ async fn ended_case_records_whether_and_until_when_it_was_granted() {
 
 #[tokio::test]
 async fn allowance_keeps_former_accounts_while_its_person_is_the_same() {
-    let of = |month, account: &str| word("welfare-entitlement", month, json!({ "account_ref": format!("account:{account}") }));
+    let of = |month, account: &str| version("welfare-entitlement", month, json!({ "account_ref": format!("account:{account}") }));
     let other_person = Fact { links: vec![(PERSON, "q".to_owned())], ..of(6, "d") };
     let batches = [
         (vec![of(1, "a"), of(2, "a")], ""),
         (vec![of(3, "b"), of(4, "c")], "a 201703 b 201704"),
         (vec![of(5, "a")], "b 201704 c 201705"),
-        (vec![of(6, "e"), gone(of(7, "e"))], "b 201704 c 201705 a 201706"),
+        (vec![of(6, "e"), deleted(of(7, "e"))], "b 201704 c 201705 a 201706"),
         (vec![of(8, "a")], "b 201704 c 201705 e 201708"),
         (vec![other_person], ""),
     ];
@@ -149,7 +150,7 @@ async fn allowance_keeps_former_accounts_while_its_person_is_the_same() {
 
 #[tokio::test]
 async fn allowance_ends_on_the_day_of_the_first_inactive_version() {
-    let of = |month, status: &str| word("welfare-entitlement", month, json!({ "status": status }));
+    let of = |month, status: &str| version("welfare-entitlement", month, json!({ "status": status }));
     let batches = [
         (vec![of(1, "ended"), of(2, "ended")], ""),
         (vec![of(3, "active"), of(4, "suspended")], "2017-04-01"),
@@ -174,7 +175,7 @@ fn future_end_date_is_capped_at_today() {
 /// An orphan who was adopted before the first load must not stay entitled until coming of age.
 #[tokio::test]
 async fn ended_allowance_does_not_run_to_its_planned_last_month() {
-    let of = |month, to: &str| word("welfare-entitlement", month, json!({ "status": "ended", "to_month": to }));
+    let of = |month, to: &str| version("welfare-entitlement", month, json!({ "status": "ended", "to_month": to }));
     let batches = [(vec![of(2, "201702")], ""), (vec![of(3, "203301")], "2017-03-01"), (vec![of(4, "203301")], "2017-03-01")];
     check(batches, |body| vec![body["ended_on"].clone()]).await;
 }
@@ -182,7 +183,7 @@ async fn ended_allowance_does_not_run_to_its_planned_last_month() {
 #[tokio::test]
 async fn renewal_keeps_earlier_terms_but_correction_or_delete_does_not() {
     let with = |status: &str, from: &str, to: &str| {
-        word("institution", 1, json!({ "designated": true, "status": status, "contract_from": from, "contract_to": to }))
+        version("institution", 1, json!({ "designated": true, "status": status, "contract_from": from, "contract_to": to }))
     };
     let of = |from: &str, to: &str| with("open", from, to);
     let year = |year: u16| of(&format!("{year}-01-01"), &format!("{year}-12-31"));
@@ -196,7 +197,7 @@ async fn renewal_keeps_earlier_terms_but_correction_or_delete_does_not() {
         (vec![of("2016-07-01", "")], "2015-01-01 2016-07-01"),
         (vec![of("2017-02-01", "")], "2015-01-01 2016-07-01 2017-02-01"),
         (vec![Fact { day: "2018-01-03".to_owned(), ..year(2018) }], "2015-01-01 2016-07-01 2017-02-01 2018-01-01"),
-        (vec![year(2019), gone(year(2019)), year(2020)], "2020-01-01"),
+        (vec![year(2019), deleted(year(2019)), year(2020)], "2020-01-01"),
         (vec![with("closed", "2021-01-01", "2021-12-31"), year(2022)], "2020-01-01 2022-01-01"),
     ];
     check(batches, |body| terms(&body).into_iter().map(|[from, _]| from.into()).collect()).await;

@@ -22,14 +22,14 @@ type Years = FxHashMap<(String, i64), (i64, i64)>;
 impl InstitutionApi {
     pub(super) async fn process_sales(&self, till: &OfflineTerminal<'_>, sales: &[OfflineSale]) -> Result<(), Error> {
         let queries: Vec<_> = sales.iter().map(|sale| (sale.number.clone(), sale.sold_on)).collect();
-        let snapshots = self.desk.register.look_up_all(&queries).await?;
+        let snapshots = self.settlements.register.look_up_all(&queries).await?;
         let numbers: Vec<&str> = sales.iter().map(|sale| sale.number.as_str()).collect();
         let holders: FxHashMap<&str, _> =
-            self.desk.usage_row_keys(&numbers).await?.into_iter().zip(numbers).map(|(all, one)| (one, all)).collect();
+            self.settlements.usage_row_keys(&numbers).await?.into_iter().zip(numbers).map(|(all, one)| (one, all)).collect();
         let usage_keys = |sale: &OfflineSale| -> Vec<_> {
             holders[sale.number.as_str()].iter().map(|holder| (holder.clone(), i64::from(sale.sold_on.year()))).collect()
         };
-        let mut tx = self.desk.store.begin().await?;
+        let mut tx = self.settlements.store.begin().await?;
         let claimed = self.claim_sale_numbers(&mut tx, till, sales).await?;
         let new_sales: Vec<(&OfflineSale, &Snapshot)> =
             sales.iter().zip(snapshots.iter().map(AsRef::as_ref)).filter(|(sale, _)| claimed.contains(&sale.seq)).collect();
@@ -39,11 +39,11 @@ impl InstitutionApi {
         let mut years = self.lock_years(&mut tx, new_sales.iter().flat_map(|(sale, _)| usage_keys(sale)).collect()).await?;
         let before = years.clone();
         let mut unsynced = self.unsynced_sales(&mut tx, till, &new_sales).await?;
-        let now = till.first_heard.unwrap_or_else(clock::millis);
+        let now = till.first_received_at.unwrap_or_else(clock::millis);
         let limit = i64::from(till.policy.pharmacy.must_sync_within_hours) * 3_600_000;
         let (mut outcomes, mut buyers) = (Vec::new(), Vec::new());
         for (sale, snapshot) in new_sales {
-            let person = self.desk.hash.hex(&sale.number);
+            let person = self.settlements.hash.hex(&sale.number);
             let history = unsynced.entry(person.clone()).or_default();
             let mut outcome = match self.limit_violation(till, sale, peak_unsynced_aid(history, sale.sold_at, now)) {
                 Some(reason) => SaleOutcome { state: "refused", reason: reason.to_owned(), ..SaleOutcome::default() },
@@ -59,7 +59,7 @@ impl InstitutionApi {
             outcome.late = now - sale.sold_at > limit;
             // If the buyer's county is unknown, the pharmacy's county pays.
             outcome.county = snapshot.home.get(..6).unwrap_or(&till.contract.county).to_owned();
-            history.push(SyncedSale { sold_at: sale.sold_at, heard_at: now, given: outcome.aid + outcome.loss, is_own: true });
+            history.push(SyncedSale { sold_at: sale.sold_at, received_at: now, given: outcome.aid + outcome.loss, is_own: true });
             outcomes.push((sale.seq, outcome));
             buyers.push(snapshot);
         }
@@ -82,7 +82,7 @@ impl InstitutionApi {
         let rows: Vec<Value> = sales
             .iter()
             .map(|sale| {
-                let (person, day) = (self.desk.hash.hex(&sale.number), clock::iso_date(sale.sold_on));
+                let (person, day) = (self.settlements.hash.hex(&sale.number), clock::iso_date(sale.sold_on));
                 json!([sale.seq, sale.content, person, day, sale.sold_at, i64::from(numbers.contains(&(sale.seq - 1)))])
             })
             .collect();
@@ -97,7 +97,7 @@ impl InstitutionApi {
             till.caller.institution.as_str().into(),
             till.name.into(),
             till.contract.county.as_str().into(),
-            till.first_heard.unwrap_or_else(clock::millis).into(),
+            till.first_received_at.unwrap_or_else(clock::millis).into(),
         ];
         Ok(tx.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
     }
@@ -120,7 +120,8 @@ impl InstitutionApi {
         new_sales: &[(&OfflineSale, &Snapshot)],
     ) -> Result<FxHashMap<String, Vec<SyncedSale>>, Error> {
         let first = new_sales.iter().map(|(sale, _)| sale.sold_at).min().unwrap_or_default();
-        let persons: BTreeSet<[String; 1]> = new_sales.iter().map(|(sale, _)| [self.desk.hash.hex(&sale.number)]).collect();
+        let persons: BTreeSet<[String; 1]> =
+            new_sales.iter().map(|(sale, _)| [self.settlements.hash.hex(&sale.number)]).collect();
         let sql = "SELECT person, sold_at, at, aid + loss, till FROM aid_sale WHERE institution = $2 AND at > $3 AND state IN ('settled', 'loss') \
                    AND person IN (SELECT value ->> 0 FROM {rows}) \
                    AND COALESCE((SELECT l.status FROM settlement l WHERE l.settle_no = aid_sale.settle_no), '') <> 'REVERSED'";
@@ -128,7 +129,7 @@ impl InstitutionApi {
         let mut unsynced: FxHashMap<String, Vec<SyncedSale>> = FxHashMap::default();
         for row in tx.read(sql, &args).await? {
             let synced =
-                SyncedSale { sold_at: row.int(1), heard_at: row.int(2), given: row.int(3), is_own: row.str(4) == till.name };
+                SyncedSale { sold_at: row.int(1), received_at: row.int(2), given: row.int(3), is_own: row.str(4) == till.name };
             unsynced.entry(row.text(0)).or_default().push(synced);
         }
         Ok(unsynced)

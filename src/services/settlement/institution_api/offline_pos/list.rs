@@ -37,7 +37,7 @@ impl InstitutionApi {
         if !contract.pharmacy {
             return Err(Fault::new(NO_CONTRACT, "eligibility lists are only available to pharmacies").into());
         }
-        self.desk.policy_for(today).await?;
+        self.settlements.policy_for(today).await?;
         // Concurrent callers wait for one build. Otherwise each would hold a database connection that hospitals need, for
         // seconds.
         let mut cached = self.lists.get_with((contract.county.clone(), today), Arc::default).lock_owned().await;
@@ -58,9 +58,9 @@ impl InstitutionApi {
         rand::rng().fill_bytes(&mut salt);
         let salt = hex::encode(salt);
         let mut persons = Map::new();
-        let policy = self.desk.policy()?;
+        let policy = self.settlements.policy()?;
         let codes = policy.codes_of(county);
-        for numbers in self.desk.register.residents(&codes).await?.chunks(BATCH) {
+        for numbers in self.settlements.register.residents(&codes).await?.chunks(BATCH) {
             for (number, left) in self.offline_allowances(numbers, &codes).await? {
                 persons.insert(salted_hash(&salt, &number), format!("{left:.2}").into());
             }
@@ -77,7 +77,7 @@ impl InstitutionApi {
             "persons": persons,
         })
         .to_string();
-        let key = SigningKey::from_bytes(&self.desk.keys.derive("till"));
+        let key = SigningKey::from_bytes(&self.settlements.keys.derive("till"));
         let text = |bytes: &[u8]| format!("ed25519:{}", STANDARD.encode(bytes));
         let signature = text(&key.sign(list.as_bytes()).to_bytes());
         Ok(json!({ "list": list, "signature": signature, "public_key": text(key.verifying_key().as_bytes()) }))
@@ -86,15 +86,15 @@ impl InstitutionApi {
     /// Returns the remaining offline allowance of each ID number that is entitled in the county. People who have moved away
     /// still have records there and are filtered out.
     async fn offline_allowances(&self, numbers: &[String], county: &[String]) -> Result<Vec<(String, Decimal)>, Error> {
-        let (today, policy) = (clock::today(), self.desk.policy()?);
+        let (today, policy) = (clock::today(), self.settlements.policy()?);
         let queries: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
-        let snapshots = self.desk.register.look_up_all(&queries).await?;
-        let holders = self.desk.usage_row_keys(&numbers.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        let snapshots = self.settlements.register.look_up_all(&queries).await?;
+        let holders = self.settlements.usage_row_keys(&numbers.iter().map(String::as_str).collect::<Vec<_>>()).await?;
         let sql = "SELECT person, aid FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) \
                    AND year = $2 AND COALESCE(service = 'pharmacy', FALSE)";
         let args = [db::Arg::rows(holders.iter().flatten()), i64::from(today.year()).into()];
         let used: FxHashMap<String, i64> =
-            self.desk.store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+            self.settlements.store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
         let left = |((number, snapshot), holders): ((&String, &Arc<Snapshot>), &Vec<String>)| {
             county.iter().find(|code| snapshot.home.starts_with(code.as_str()))?;
             let rule = policy.rule(snapshot.category?, "pharmacy", Some(&snapshot.home), today).ok()?;

@@ -21,5 +21,5 @@ struct OfflineTerminal<'a> {
     contract: &'a Contract,
     policy: &'a Policy,
     /// For a batch re-entered after a restore, when it first arrived, in Unix milliseconds.
-    first_heard: Option<i64>,
+    first_received_at: Option<i64>,
 }

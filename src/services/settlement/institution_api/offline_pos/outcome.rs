@@ -86,7 +86,7 @@ impl InstitutionApi {
             personal,
             deductible,
             day,
-            self.desk.keys.seal(body.to_string().as_bytes()),
+            self.settlements.keys.seal(body.to_string().as_bytes()),
         ]);
         let loss = sale.given - aid;
         let (state, reason) =
@@ -98,7 +98,7 @@ impl InstitutionApi {
     /// person's other unreported aid in fen.
     pub(super) fn limit_violation(&self, till: &OfflineTerminal<'_>, sale: &OfflineSale, open: i64) -> Option<&'static str> {
         let rules = &till.policy.pharmacy;
-        if !till.contract.holds(sale.sold_on) {
+        if !till.contract.is_valid_on(sale.sold_on) {
             Some("not under contract on this day")
         } else if self.is_too_old(sale.sold_on) {
             Some("the day of the sale is too long ago")

@@ -54,8 +54,10 @@ impl InstitutionApi {
         })?;
         let (mut valid, mut results) = (BTreeMap::new(), Vec::new());
         for (index, sale) in sent.iter().enumerate() {
-            match OfflineSale::read(sale, &self.desk.hash, first_received_at.unwrap_or_else(clock::millis)) {
-                Ok(sale) if valid.contains_key(&sale.seq) => results.push(json!({ "seq": sale.seq, "error": twice(index) })),
+            match OfflineSale::read(sale, &self.settlements.hash, first_received_at.unwrap_or_else(clock::millis)) {
+                Ok(sale) if valid.contains_key(&sale.seq) => {
+                    results.push(json!({ "seq": sale.seq, "error": duplicate_seq(index) }))
+                }
                 Ok(sale) => drop(valid.insert(sale.seq, sale)),
                 Err(mut fault) => {
                     let field = fault.place.pointer.take().unwrap_or_default();
@@ -68,16 +70,16 @@ impl InstitutionApi {
         let sales: Vec<OfflineSale> = valid.into_values().collect();
         // Reject the whole batch before storing anything, so that the terminal resends it. A sale that is too old or outside
         // the contract uses no cap, and must not block the others.
-        let policy = self.desk.policy()?;
+        let policy = self.settlements.policy()?;
         for sale in &sales {
-            if contract.holds(sale.sold_on) && !self.is_too_old(sale.sold_on) {
-                self.desk.policy_for(sale.sold_on).await?;
+            if contract.is_valid_on(sale.sold_on) && !self.is_too_old(sale.sold_on) {
+                self.settlements.policy_for(sale.sold_on).await?;
             }
         }
-        let till = OfflineTerminal { caller, name: &name, contract: &contract, policy, first_heard: first_received_at };
+        let till = OfflineTerminal { caller, name: &name, contract: &contract, policy, first_received_at };
         self.process_sales(&till, &sales).await?;
         results.extend(self.outcomes(&till, &sales).await?);
-        Ok(json!({ "results": results, "missing": gaps(&self.desk.store, caller.institution.as_str(), &name).await? }))
+        Ok(json!({ "results": results, "missing": gaps(&self.settlements.store, caller.institution.as_str(), &name).await? }))
     }
 
     /// Loads the outcomes from the database, so that new and repeated sales get the same response.
@@ -89,7 +91,7 @@ impl InstitutionApi {
         let sent: BTreeMap<i64, &OfflineSale> = sales.iter().map(|sale| (sale.seq, sale)).collect();
         let shown = |row: &db::Row| {
             let seq = row.int(0);
-            if sent.get(&seq).is_none_or(|sale| !sale.matches_hash(row.str(1), &self.desk.hash)) {
+            if sent.get(&seq).is_none_or(|sale| !sale.matches_hash(row.str(1), &self.settlements.hash)) {
                 tracing::error!(code = %KEY_REUSED, "a terminal reused a sequence number for a different sale");
                 let fault = Fault::new(KEY_REUSED, "the sequence number was already used for a different sale")
                     .hint("a terminal that restarts its numbering needs a new name in `till`");
@@ -104,7 +106,7 @@ impl InstitutionApi {
             }
             line
         };
-        Ok(self.desk.store.read(sql, &args).await?.iter().map(shown).collect())
+        Ok(self.settlements.store.read(sql, &args).await?.iter().map(shown).collect())
     }
 }
 
@@ -127,7 +129,7 @@ async fn gaps(store: &Store, institution: &str, till: &str) -> Result<BTreeSet<[
     Ok(gaps)
 }
 
-fn twice(index: usize) -> Fault {
+fn duplicate_seq(index: usize) -> Fault {
     Fault::new(processing::BAD_REQUEST, "the batch contains a sequence number twice").at_pointer(format!("/sales/{index}/seq"))
 }
 

@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SyncedSale {
     pub sold_at: i64,
-    pub heard_at: i64,
+    pub received_at: i64,
     /// The cost to the county, in fen.
     pub given: i64,
     /// True if the sale is from the terminal whose batch is being processed.
@@ -19,9 +19,9 @@ pub(super) fn peak_unsynced_aid(synced: &[SyncedSale], sold_at: i64, now: i64) -
     let sold_at = sold_at.min(now - 1);
     let mut steps = Vec::new();
     for other in synced {
-        let from = other.sold_at.min(other.heard_at - 1);
-        if other.heard_at > sold_at && (other.is_own || from <= sold_at) {
-            steps.extend([(from, other.given), (other.heard_at, -other.given)]);
+        let from = other.sold_at.min(other.received_at - 1);
+        if other.received_at > sold_at && (other.is_own || from <= sold_at) {
+            steps.extend([(from, other.given), (other.received_at, -other.given)]);
         }
     }
     steps.sort_unstable();
@@ -48,7 +48,7 @@ mod tests {
             ("heard between", [(10, 20), (20, 30)], true, 1, 100),
             ("another till, later", [(3, 50), (2, 60)], false, 1, 0),
         ] {
-            let synced = others.map(|(sold_at, received_at)| SyncedSale { sold_at, heard_at: received_at, given: 100, is_own });
+            let synced = others.map(|(sold_at, received_at)| SyncedSale { sold_at, received_at, given: 100, is_own });
             assert_eq!(peak_unsynced_aid(&synced, sold_at, 100), open, "{case}");
         }
     }

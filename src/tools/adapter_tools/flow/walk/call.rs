@@ -71,7 +71,7 @@ impl Walker {
                 self.variables.insert(last.clone(), value.clone());
             }
             if let (2, Some(first)) = (names.len(), names.first()) {
-                self.variables.insert(first.clone(), Shape::made(collection.from.clone()));
+                self.variables.insert(first.clone(), Shape::derived(collection.from.clone()));
             }
             let result = self.block(block.clone());
             mapped.join(&result);
@@ -114,7 +114,7 @@ fn result(name: &str, arguments: &[Argument]) -> Shape {
     match name {
         name if PASS_THROUGH_FUNCTIONS.contains(&name) => first,
         // The length of an array is not derived from its contents.
-        name if INSPECTING_FUNCTIONS.contains(&name) => Shape::made(first.from),
+        name if INSPECTING_FUNCTIONS.contains(&name) => Shape::derived(first.from),
         "push" => {
             let mut list = first;
             list.push(second);
@@ -128,7 +128,7 @@ fn result(name: &str, arguments: &[Argument]) -> Shape {
         "get" => descend(first, &literal_path(&second).unwrap_or_else(|| vec![ANY.to_owned()])),
         "set" => set_result(first, &second, arguments),
         "remove" => first,
-        _ => Shape::made_of(arguments.iter().map(|(_, shape, _)| shape)),
+        _ => Shape::derived_from(arguments.iter().map(|(_, shape, _)| shape)),
     }
 }
 

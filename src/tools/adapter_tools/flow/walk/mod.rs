@@ -70,7 +70,7 @@ impl Walker {
             Expr::Unary(unary) => {
                 let vrl::parser::ast::Unary::Not(not) = unary.into_inner();
                 let shape = self.used(*not.into_inner().take().1);
-                Shape::made_of([&shape])
+                Shape::derived_from([&shape])
             }
             Expr::Abort(abort) => {
                 if let Some(message) = abort.into_inner().message {
@@ -96,7 +96,7 @@ impl Walker {
     }
 
     fn use_all(&mut self, shape: &Shape, span: &Range<usize>) {
-        for path in &shape.is {
+        for path in &shape.copy_of {
             self.flow.reads.entry(path.clone()).or_insert_with(|| span.clone());
         }
         for member in shape.fields.values() {
@@ -124,7 +124,7 @@ impl Walker {
                 from.extend(shape.all());
             }
         }
-        Shape::made(from)
+        Shape::derived(from)
     }
 
     fn container(&mut self, container: Container) -> Shape {
@@ -177,15 +177,15 @@ impl Walker {
             shape.join(&other);
         }
         self.merge(after);
-        self.owe(&mut shape);
+        self.attribute_to_conditions(&mut shape);
         self.control.pop();
         shape
     }
 
     /// Attributes a value that no field flows into to the fields in the enclosing conditions.
-    fn owe(&self, shape: &mut Shape) {
+    fn attribute_to_conditions(&self, shape: &mut Shape) {
         if shape.from.is_empty() && shape.fields.is_empty() && shape.items.is_empty() {
-            shape.by.extend(self.control.iter().flatten().cloned());
+            shape.chosen_by.extend(self.control.iter().flatten().cloned());
         }
     }
 
@@ -197,7 +197,7 @@ impl Walker {
             left.join(&right);
             return left;
         }
-        Shape::made_of([&left, &right])
+        Shape::derived_from([&left, &right])
     }
 }
 

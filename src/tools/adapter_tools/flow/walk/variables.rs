@@ -30,12 +30,12 @@ impl Walker {
             Assignment::Infallible { ok, err, op, expr } => (ok, Some(err), op, expr),
         };
         let mut shape = self.expr(*expr);
-        self.owe(&mut shape);
+        self.attribute_to_conditions(&mut shape);
         if let Some(error) = error {
-            self.assign(error, Shape::made(shape.all()));
+            self.assign(error, Shape::derived(shape.all()));
         }
         if op == vrl::parser::ast::AssignmentOp::Merge {
-            let mut old = target_place(target.as_ref()).map(|(name, path)| self.at(&name, &path)).unwrap_or_default();
+            let mut old = assignment_target(target.as_ref()).map(|(name, path)| self.at(&name, &path)).unwrap_or_default();
             old.join(&shape);
             shape = old;
         }
@@ -45,7 +45,7 @@ impl Walker {
 
     fn assign(&mut self, target: Node<AssignmentTarget>, shape: Shape) {
         let span = range(&target);
-        if let Some((name, path)) = target_place(target.as_ref()) {
+        if let Some((name, path)) = assignment_target(target.as_ref()) {
             self.variables.entry(name).or_default().set(&path, shape, &span);
         }
     }
@@ -83,7 +83,7 @@ fn names(path: &OwnedValuePath) -> Vec<String> {
 }
 
 /// Returns the variable and path that an assignment writes to.
-fn target_place(target: &AssignmentTarget) -> Option<(String, Vec<String>)> {
+fn assignment_target(target: &AssignmentTarget) -> Option<(String, Vec<String>)> {
     match target {
         AssignmentTarget::Noop => None,
         AssignmentTarget::Internal(name, path) => Some((name.to_string(), path.as_ref().map(names).unwrap_or_default())),

@@ -1,7 +1,7 @@
 //! Tests with lists in the formats that offices use, for which a draft could run and still be wrong.
 
 use super::*;
-use crate::scaffold::tables::{GONE, HIDDEN, MERGED, RIVAL, UNDATED, UNNAMED, WHOLE};
+use crate::scaffold::tables::{DELETION_MARK, HIDDEN, MERGED, RIVAL, UNDATED, UNNAMED, WHOLE_AMOUNTS};
 
 #[test]
 fn the_unit_of_amounts_is_found_in_or_above_the_header() {
@@ -73,7 +73,7 @@ fn a_row_number_or_household_number_is_not_a_person_key() {
         let (program, _) = draft(format!("{heading},姓名,身份证号\n{one},郭建军,{a}\n{two},何秀兰,{b}\n"), "person").unwrap();
         assert!(program.lines().any(|line| line.starts_with("key = ") && line.contains(key)), "{program}");
     }
-    assert_eq!(draft("编号,姓名\n1,郭建军\n2,何秀兰\n", "person").unwrap().1, [key::UNSURE]);
+    assert_eq!(draft("编号,姓名\n1,郭建军\n2,何秀兰\n", "person").unwrap().1, [key::GUESSED_KEY]);
 }
 
 /// Events mask such a key, so the reference must not reveal the ID number either.
@@ -90,7 +90,7 @@ fn two_persons_of_a_row_differ_in_the_samples() {
     let [a, b] = NUMBERS;
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a.txt"), format!("姓名,身份证号,监护人姓名,监护人身份证号\n郭建军,{a},何秀兰,{b}\n")).unwrap();
-    let made = made_from(&dir.path().join("a.txt"), "person").unwrap();
+    let made = scaffold_from(&dir.path().join("a.txt"), "person").unwrap();
     let row = made.objects[0].form.rows(&fs::read(made.dir.join("samples/a.first.csv")).unwrap()).unwrap().remove(0);
     assert!(row["姓名"] != row["监护人姓名"] && row["身份证号"] != row["监护人身份证号"], "{row}");
 }
@@ -110,8 +110,8 @@ fn a_group_caption_determines_whose_column_it_is() {
     ];
     fill(&mut book, "名册", &rows);
     book.save(dir.path().join("a.xlsx")).unwrap();
-    let made = made_from(&dir.path().join("a.xlsx"), "person").unwrap();
-    assert_eq!(made.objects[0].left, ["配偶/姓名", "配偶/身份证号", "民族"]);
+    let made = scaffold_from(&dir.path().join("a.xlsx"), "person").unwrap();
+    assert_eq!(made.objects[0].unmapped, ["配偶/姓名", "配偶/身份证号", "民族"]);
     assert!(fs::read_to_string(made.dir.join("adapter.toml")).unwrap().contains("\n\"序号\" = \"counts the rows"));
 }
 
@@ -137,13 +137,13 @@ fn a_payment_key_maps_to_payment_no_unless_named_as_a_batch() {
 #[test]
 fn warns_about_deletion_marks_and_amounts_that_may_be_fen() {
     for (head, row, expected) in [
-        ("amount,note", "52300,0", Some(WHOLE)),
-        ("amount,del_flag", "523.00,0", Some(GONE)),
+        ("amount,note", "52300,0", Some(WHOLE_AMOUNTS)),
+        ("amount,del_flag", "523.00,0", Some(DELETION_MARK)),
         ("amount_fen,note", "52300,0", None),
         ("金额,备注", "523,0", None),
     ] {
         let (_, to_do) = draft(format!("payment_no,{head}\nFF001,{row}\nFF002,{row}\n"), "assistance-payment").unwrap();
-        assert_eq!(to_do.into_iter().find(|text| [WHOLE, GONE].contains(text)), expected, "{head}");
+        assert_eq!(to_do.into_iter().find(|text| [WHOLE_AMOUNTS, DELETION_MARK].contains(text)), expected, "{head}");
     }
 }
 
@@ -185,16 +185,16 @@ fn a_two_line_header_keeps_its_order_or_is_reported() {
     let mut book = Workbook::new();
     fill(&mut book, "名册", &rows);
     book.save(dir.path().join("a.xlsx")).unwrap();
-    let object = made_from(&dir.path().join("a.xlsx"), "person").unwrap().objects.remove(0);
+    let object = scaffold_from(&dir.path().join("a.xlsx"), "person").unwrap().objects.remove(0);
     assert_eq!(object.columns[1].path.to_string(), "姓名");
     assert_eq!(object.form.options["dates"][0].as_str(), Some("发放月份"));
     assert!(draft(rows.map(|row| row.join(",")).join("\n"), "person").unwrap().1.contains(&UNNAMED));
 }
 
-fn made_of(book: &mut Workbook, dataset: &str) -> (tempfile::TempDir, Result<ScaffoldResult, Vec<Fault>>) {
+fn scaffold_workbook(book: &mut Workbook, dataset: &str) -> (tempfile::TempDir, Result<ScaffoldResult, Vec<Fault>>) {
     let dir = tempfile::tempdir().unwrap();
     book.save(dir.path().join("a.xlsx")).unwrap();
-    let made = made_from(&dir.path().join("a.xlsx"), dataset);
+    let made = scaffold_from(&dir.path().join("a.xlsx"), dataset);
     (dir, made)
 }
 
@@ -210,7 +210,7 @@ fn warns_about_an_amount_in_a_merged_cell() {
         ];
         fill(&mut book, "发放", &rows);
         book.worksheet_from_index(0).unwrap().merge_range(1, column, 2, column, text, &rust_xlsxwriter::Format::new()).unwrap();
-        let to_do = made_of(&mut book, "assistance-payment").1.unwrap().objects.remove(0).to_do;
+        let to_do = scaffold_workbook(&mut book, "assistance-payment").1.unwrap().objects.remove(0).to_do;
         assert_eq!(to_do.contains(&MERGED), is_reported, "{text}");
     }
 }
@@ -219,13 +219,13 @@ fn warns_about_an_amount_in_a_merged_cell() {
 #[test]
 fn warns_about_hidden_sheets_and_sheets_with_colliding_keys() {
     for (head, is_hidden, expected) in
-        [("姓名", true, vec![HIDDEN]), ("人员姓名", false, vec![key::TWICE]), ("姓名", false, vec![])]
+        [("姓名", true, vec![HIDDEN]), ("人员姓名", false, vec![key::SHARED_DATASET]), ("姓名", false, vec![])]
     {
         let mut book = Workbook::new();
         fill(&mut book, "城市", &[["人员编号", "姓名"], ["A001", "郭建军"], ["A002", "何秀兰"]]);
         fill(&mut book, "农村", &[["人员编号", head], ["A003", "马志强"], ["A004", "林秀英"]]);
         book.worksheet_from_index(1).unwrap().set_hidden(is_hidden);
-        assert_eq!(made_of(&mut book, "person").1.unwrap().objects[0].to_do, expected, "{head}");
+        assert_eq!(scaffold_workbook(&mut book, "person").1.unwrap().objects[0].to_do, expected, "{head}");
     }
 }
 
@@ -241,14 +241,14 @@ fn names_of_signers_and_per_person_columns_stay_out_of_the_draft() {
         ["2", "何秀兰", b, "", ""],
     ];
     fill(&mut book, "名册", &rows);
-    let (_dir, made) = made_of(&mut book, "person");
+    let (_dir, made) = scaffold_workbook(&mut book, "person");
     let made = made.unwrap();
     for file in ["adapter.toml", "README.md", "a.vrl"] {
         assert!(!fs::read_to_string(made.dir.join(file)).unwrap().contains("罗文静"), "{file}");
     }
     let mut book = Workbook::new();
     fill(&mut book, "名册", &[["项目", "郭建军", "何秀兰", "马志强"], ["编号", "A1", "A2", "A3"], ["金额", "1", "2", "3"]]);
-    assert_eq!(made_of(&mut book, "person").1.err().unwrap()[0].code, sniff::UNKNOWN_FORM);
+    assert_eq!(scaffold_workbook(&mut book, "person").1.err().unwrap()[0].code, sniff::UNKNOWN_FORM);
 }
 
 /// Names of goods and illnesses may begin with a surname.
@@ -257,7 +257,7 @@ fn columns_that_only_look_like_persons_stay() {
     let mut book = Workbook::new();
     let head = ["姓名", "白面", "毛毯", "毛巾", "高血压"];
     fill(&mut book, "名册", &[head, ["郭建军", "1", "2", "1", ""], ["何秀兰", "2", "1", "1", ""]]);
-    assert_eq!(made_of(&mut book, "person").1.unwrap().objects[0].form.header, head);
+    assert_eq!(scaffold_workbook(&mut book, "person").1.unwrap().objects[0].form.header, head);
 }
 
 /// If one cell is empty, pandas writes `1001.0`, which must give the same key as `1001`.

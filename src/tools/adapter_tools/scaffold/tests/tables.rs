@@ -37,6 +37,6 @@ fn warns_about_an_update_time_that_new_rows_lack() {
 fn warns_if_a_declared_key_collides_after_trimming() {
     for (other, is_reported) in [("R1 ", true), ("R2", false)] {
         let rows = ["R1", other].map(|key| json!({ "BH": key, "XM": "郭建军", "GXRQ": "2017-07-03" }));
-        assert_eq!(drafted(rows.into()).1.contains(&key::SHARED), is_reported, "{other}");
+        assert_eq!(drafted(rows.into()).1.contains(&key::DUPLICATE_KEY), is_reported, "{other}");
     }
 }

@@ -59,7 +59,7 @@ impl ColumnType {
 type Fits<'a> = &'a dyn Fn(&str) -> bool;
 
 /// Returns the first type that enough values match, with the percentage that match.
-pub(super) fn sort(column: &Column) -> (ColumnType, usize) {
+pub(super) fn infer_type(column: &Column) -> (ColumnType, usize) {
     if column.values.is_empty() {
         return (ColumnType::Blank, 0);
     }

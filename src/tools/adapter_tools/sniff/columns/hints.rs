@@ -23,7 +23,7 @@ pub const CHANGED: Hint = Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "TIM
 pub const UPDATED: Hint =
     Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "GXRQ", "XGRQ", "BGSJ", "更新", "修改", "变更", "GENGXIN", "XIUGAI"], &[]);
 pub const CREATED: Hint = Hint(&["CREATE", "CJSJ", "LRSJ", "DJSJ", "INSERT", "创建", "录入", "登记"], &[]);
-pub const GONE: Hint = Hint(&["DELETE", "DEL_FLAG", "DELFLAG", "SCBZ", "删除", "作废"], &["IS_DEL", "ISDEL"]);
+pub const DELETION: Hint = Hint(&["DELETE", "DEL_FLAG", "DELFLAG", "SCBZ", "删除", "作废"], &["IS_DEL", "ISDEL"]);
 pub const KEY: Hint = Hint(&["BH", "ID", "NO", "编号", "序号", "主键", "流水号", "BIANHAO", "XUHAO"], &["BH", "ID", "NO", "XH"]);
 pub const HOUSEHOLD: Hint = Hint(&["家庭", "户编号", "户主", "JTBH", "JTID", "FAMILY", "HOUSEHOLD"], &[]);
 pub const NATION: Hint = Hint(&["MZ", "NATION", "ETHNIC", "民族", "MINZU"], &["MZ"]);

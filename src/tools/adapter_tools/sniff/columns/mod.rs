@@ -10,11 +10,11 @@ use model::china::text;
 mod column_type;
 mod hints;
 
-use column_type::sort;
+use column_type::infer_type;
 pub use column_type::{ColumnType, is_name};
 pub use hints::{
-    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, FEN, FIRST, GONE, HOUSEHOLD, HUKOU, Hint, KEY, LAST, MONEY, MONTH, MYRIADS, NAME,
-    NATION, NET, PAID, PERIOD, PHONE, PLACE, SEX, UPDATED,
+    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, DELETION, FEN, FIRST, HOUSEHOLD, HUKOU, Hint, KEY, LAST, MONEY, MONTH, MYRIADS,
+    NAME, NATION, NET, PAID, PERIOD, PHONE, PLACE, SEX, UPDATED,
 };
 
 /// The percentage of values that must match a type.
@@ -28,7 +28,7 @@ pub const ZERO_DATE: &str = "0000-00-00";
 #[derive(Debug, Clone)]
 pub struct Column {
     pub path: FieldPath,
-    pub sort: ColumnType,
+    pub kind: ColumnType,
     /// The percentage of non-blank values that match the type.
     pub share: usize,
     /// The non-blank values.
@@ -84,9 +84,9 @@ fn column(path: FieldPath, rows: &[Value]) -> Column {
         all.iter().filter(|value| !text::is_blank(value)).cloned().partition(|value| value.starts_with(ZERO_DATE));
     let unique = !all.is_empty() && values.iter().collect::<BTreeSet<_>>().len() == all.len();
     let (zeros, caption) = (zeros.len(), String::new());
-    let mut column = Column { path, sort: ColumnType::Text, share: 100, values, zeros, unique, in_myriads: false, caption };
+    let mut column = Column { path, kind: ColumnType::Text, share: 100, values, zeros, unique, in_myriads: false, caption };
     column.in_myriads = column.hints(MYRIADS);
-    (column.sort, column.share) = sort(&column);
+    (column.kind, column.share) = infer_type(&column);
     column
 }
 
@@ -102,7 +102,7 @@ mod tests {
             json!({"BH": "RZ1", "XM": "张三", "SFZH": "220171197001010053", "RZSJ": "2017-07-03 09:00:00", "HKDM": "220105", "JE": "12.50", "XB": "1", "DH": "13900000001", "CSRQ": "19700101", "CH": 12}),
             json!({"BH": "RZ2", "XM": "李四", "SFZH": "", "RZSJ": "2017-07-03 10:00:00", "HKDM": "220104", "JE": "3.00", "XB": "2", "DH": "13900000002", "CSRQ": "19700202", "CH": 12}),
         ];
-        let found: Vec<_> = of(&rows).into_iter().map(|column| (column.path.to_string(), column.sort)).collect();
+        let found: Vec<_> = of(&rows).into_iter().map(|column| (column.path.to_string(), column.kind)).collect();
         let sort = |name: &str| found.iter().find(|(path, _)| path == name).map(|(_, sort)| sort.clone()).unwrap();
         let expected = [
             ("BH", ColumnType::Key),
@@ -124,7 +124,7 @@ mod tests {
             (json!({"SFZH": "'220171197001010054"}), ColumnType::Identity),
             (json!({"DM": "'51220000500187342L"}), ColumnType::Uscc),
         ] {
-            assert_eq!(of(&[row])[0].sort, expected);
+            assert_eq!(of(&[row])[0].kind, expected);
         }
     }
 
@@ -144,7 +144,7 @@ mod tests {
         ];
         for (name, values, expected) in cases {
             let rows = values.map(|value| json!({ name: value }));
-            assert_eq!(of(&rows)[0].sort, expected, "{name}");
+            assert_eq!(of(&rows)[0].kind, expected, "{name}");
         }
     }
 
@@ -162,7 +162,7 @@ mod tests {
             ("runtime", ["1234567890", "1034567891"], None),
         ] {
             let column = of(&values.map(|value| json!({ name: value }))).remove(0);
-            assert_eq!((column.epoch(), column.sort == ColumnType::Time), (expected, expected.is_some()), "{name}");
+            assert_eq!((column.epoch(), column.kind == ColumnType::Time), (expected, expected.is_some()), "{name}");
         }
     }
 }

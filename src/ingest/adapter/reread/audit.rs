@@ -1,0 +1,231 @@
+//! Audits a source against the records that arrived from it, on demand and once a night.
+//!
+//! Reconciliation only covers rows that were read. The audit scans the source from the start, and every row must have left a
+//! trace in the hub: a record, another version of its object, or a dead letter. For a table, the hub must have the row's current
+//! version.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use rustc_hash::FxHasher;
+use serde_json::{Value, json};
+
+use super::{
+    dry_run::{DryRunReport, look},
+    job::{RereadRequest, request_reread},
+};
+use crate::{
+    ingest::AdapterContext,
+    spec::{AdapterSpec, SourceKind},
+};
+use control::PauseTarget;
+use db::{Error, Store};
+use errors::{Fault, Faults};
+use model::clock;
+use settings::keys::Keys;
+use sources::{BELOW_TOTAL, SourceContext, load};
+use telemetry::log::redact_numbers;
+
+/// How many times to check for missing records, which may still be in transit.
+const MAX_CHECKS: usize = 4;
+const RECHECK_DELAY: Duration = Duration::from_secs(3);
+/// Nightly audits start at 01:00 and are spread over three hours.
+const WINDOW_START_SECS: u64 = 3600;
+const WINDOW_SECS: u64 = 3 * 3600;
+
+/// The latest audit result of one object.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct AuditResult {
+    pub system: String,
+    pub object: String,
+    pub at: i64,
+    pub seen: i64,
+    pub missing: i64,
+    pub reason: String,
+}
+
+impl AuditResult {
+    /// Whether the source reports a total that includes rows its pages do not return. Such rows cannot be audited.
+    pub fn is_below_total(&self) -> bool {
+        self.reason == BELOW_TOTAL.to_string()
+    }
+}
+
+/// Scans a source and stores how many of its rows never arrived.
+///
+/// # Errors
+/// The source or the database could not be read.
+pub async fn audit(
+    spec: &Arc<AdapterSpec>,
+    object: Option<String>,
+    store: &Store,
+    keys: &Keys,
+    context: &SourceContext,
+) -> Result<Vec<DryRunReport>, Vec<Fault>> {
+    let request = RereadRequest { object, ..RereadRequest::default() };
+    let mut reports = look(spec, &request, store, keys, context).await?;
+    for _ in 1..MAX_CHECKS {
+        if reports.iter().all(|report| report.missing == 0) {
+            break;
+        }
+        tokio::time::sleep(RECHECK_DELAY).await;
+        for report in &mut reports {
+            report.recheck_missing(store).await.map_err(|error| vec![error.fault()])?;
+        }
+    }
+    let reason = |report: &DryRunReport| if report.is_below_total { BELOW_TOTAL.to_string() } else { String::new() };
+    let rows = reports.iter().map(|report| json!([report.object, report.rows, report.missing, reason(report)])).collect();
+    save_results(store, spec.slug.as_str(), rows).await.map_err(|error| vec![error.fault()])?;
+    if request.object.is_none() {
+        delete_stale_results(store, spec.slug.as_str(), &reports).await.map_err(|error| vec![error.fault()])?;
+    }
+    Ok(reports)
+}
+
+/// After a full audit, deletes the results of objects that no longer exist, and any failed nightly audit (stored with an empty
+/// object name).
+async fn delete_stale_results(store: &Store, system: &str, reports: &[DryRunReport]) -> Result<(), Error> {
+    let objects: Vec<Value> = reports.iter().map(|report| json!([report.object])).collect();
+    let sql = "DELETE FROM audit WHERE system = $2 AND object NOT IN (SELECT value ->> 0 FROM {rows})";
+    store.write(sql, &[Value::Array(objects).to_string().into(), system.into()]).await.map(drop)
+}
+
+async fn save_results(store: &Store, system: &str, rows: Vec<Value>) -> Result<(), Error> {
+    let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) \
+               SELECT $2, value ->> 0, $3, CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
+               ON CONFLICT (system, object) DO UPDATE SET at = excluded.at, seen = excluded.seen, missing = excluded.missing, reason = excluded.reason";
+    store.write(sql, &[Value::Array(rows).to_string().into(), system.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// Records that a poll returned fewer rows than the server's total. The finding stays until an audit of the object clears it.
+pub(crate) async fn record_below_total(store: &Store, system: &str, object: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) VALUES ($1, $2, $3, 0, 0, $4) \
+               ON CONFLICT (system, object) DO UPDATE SET reason = excluded.reason";
+    store.write(sql, &[system.into(), object.into(), clock::millis().into(), BELOW_TOTAL.to_string().into()]).await.map(drop)
+}
+
+/// Returns the latest audit results of all sources.
+///
+/// # Errors
+/// The database failed.
+pub async fn latest_results(store: &Store) -> Result<Vec<AuditResult>, Error> {
+    let rows = store.read("SELECT system, object, at, seen, missing, reason FROM audit ORDER BY system, object", &[]).await?;
+    let to_result = |row: &db::Row| AuditResult {
+        system: row.text(0),
+        object: row.text(1),
+        at: row.int(2),
+        seen: row.int(3),
+        missing: row.int(4),
+        reason: row.text(5),
+    };
+    Ok(rows.iter().map(to_result).collect())
+}
+
+/// Audits a system every night until cancelled. The audit runs alongside normal polling and changes no records.
+pub async fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContext) {
+    let Some(slug) = dir.file_name().map(|name| name.to_string_lossy().into_owned()) else { return };
+    loop {
+        clock::pause(until_next(&slug), &shared.cancel).await;
+        if shared.cancel.is_cancelled() {
+            return;
+        }
+        let folder = dir.clone();
+        let spec = tokio::task::spawn_blocking(move || AdapterSpec::load(&folder)).await;
+        let Ok(Ok(spec)) = spec else { continue };
+        let spec = Arc::new(spec);
+        let has_loads = has_polled_full_loads(&spec);
+        let paused = shared.control.is_paused(PauseTarget::Adapter, &slug);
+        if spec.kind == SourceKind::HttpPush || paused || !(spec.audited || has_loads) {
+            continue;
+        }
+        let audited = tokio::select! {
+            () = shared.cancel.cancelled() => return,
+            audited = audit(&spec, None, &shared.store, &shared.keys, &context) => audited,
+        };
+        if let Err(faults) = audited {
+            let reason = Faults(faults).to_string();
+            tracing::warn!(system = %slug, reason, "the nightly source audit failed");
+            let rows = vec![json!(["", 0, 0, redact_numbers(&reason)])];
+            if let Err(error) = save_results(&shared.store, &slug, rows).await {
+                tracing::debug!(%error, "cannot save the audit result");
+            }
+        }
+        if has_loads {
+            request_deletion_scan(&shared.store, &shared.keys, &spec).await;
+        }
+    }
+}
+
+/// Requests last night's deletion scan if it was missed. Otherwise a hub that is off at night would never delete anything. The
+/// audit is not caught up, because it changes nothing and would restart on every startup.
+pub async fn catch_up_deletion_scan(spec: &AdapterSpec, shared: &AdapterContext) {
+    let slug = spec.slug.as_str();
+    if !has_polled_full_loads(spec) || shared.control.is_paused(PauseTarget::Adapter, slug) {
+        return;
+    }
+    match is_deletion_scan_missed(&shared.store, slug, clock::millis()).await {
+        Ok(true) => request_deletion_scan(&shared.store, &shared.keys, spec).await,
+        Ok(false) => {}
+        Err(error) => {
+            tracing::warn!(system = slug, %error, "cannot check for a missed deletion scan, deleted rows will be detected later")
+        }
+    }
+}
+
+/// Whether last night's deletion scan was missed. A system that was first read after its nightly slot waits for the next night.
+async fn is_deletion_scan_missed(store: &Store, slug: &str, now: i64) -> Result<bool, Error> {
+    let today = clock::midnight(clock::second_of(now).date()) + i64::try_from(second_of_night(slug)).unwrap_or_default() * 1000;
+    let last = if today <= now { today } else { today - clock::DAY_MS };
+    let sql = "SELECT 1 FROM source_turn WHERE system = $1 AND at > 0 AND since < $2 \
+               AND NOT EXISTS (SELECT 1 FROM reread WHERE system = $1 AND listing = 1 AND asked_at >= $2)";
+    Ok(!store.read(sql, &[slug.into(), last.into()]).await?.is_empty())
+}
+
+fn has_polled_full_loads(spec: &AdapterSpec) -> bool {
+    !matches!(spec.kind, SourceKind::File | SourceKind::HttpPush)
+        && spec.objects.iter().any(|object| load::has_options(&object.options))
+}
+
+/// Requests a reread that records all keys, in order to detect deleted rows.
+async fn request_deletion_scan(store: &Store, keys: &Keys, spec: &AdapterSpec) {
+    let request = RereadRequest { deletions: true, ..RereadRequest::default() };
+    if let Err(fault) = request_reread(store, keys, spec, &request, "the hub").await {
+        tracing::warn!(system = %spec.slug, code = %fault.code, "cannot start the deletion scan, retrying tomorrow");
+    }
+}
+
+/// Returns the system's nightly slot, in seconds after midnight.
+fn second_of_night(slug: &str) -> u64 {
+    use std::hash::{Hash, Hasher};
+    let mut hasher = FxHasher::default();
+    slug.hash(&mut hasher);
+    WINDOW_START_SECS + hasher.finish() % WINDOW_SECS
+}
+
+/// Returns the time until the next nightly audit.
+fn until_next(slug: &str) -> Duration {
+    let (now, day) = (clock::in_china(clock::now()), 86_400);
+    let second = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
+    let at = second_of_night(slug);
+    Duration::from_secs(if at > second { at - second } else { at + day - second })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A hub that is off at night, or runs as a job, must still detect deleted rows.
+    #[tokio::test]
+    async fn missed_nightly_deletion_scan_is_caught_up_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = |hour: i64| clock::beginning_of("2017-07-03").unwrap() + hour * 3_600_000;
+        let is_missed = async |hour: i64| is_deletion_scan_missed(&store, "toy", at(hour)).await.unwrap();
+        assert!(!is_missed(8).await, "it was never read");
+        store.write("INSERT INTO source_turn VALUES ('toy', $1, $1, '')", &[at(8).into()]).await.unwrap();
+        assert_eq!([is_missed(17).await, is_missed(24).await, is_missed(32).await], [false, false, true]);
+        let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
+                   refused, reason, asked_at, at) VALUES ('r', 'toy', 'PAY', 0, '', '', 0, 1, 'done', 'null', 0, 0, 0, 0, '', $1, $1)";
+        store.write(sql, &[at(32).into()]).await.unwrap();
+        assert_eq!([is_missed(33).await, is_missed(48).await, is_missed(72).await], [false, false, true]);
+    }
+}

@@ -1,0 +1,336 @@
+//! Loads the stored state of a batch's records: arrivals, latest versions and dead letters.
+
+mod rejected;
+pub(super) mod ties;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::{Value, json};
+
+use super::classify::{LatestVersion, RereadAction};
+use db::{Arg, Error, Store};
+use dead_letters::json_ids;
+use ledger::line;
+use model::event::{Event, EventId, Occurrence};
+use rejected::Rejected;
+use settings::keys::Keys;
+use versions::latest::{self, WITHOUT_BODY};
+
+/// Counted values below this are timestamps in milliseconds, not order keys.
+const MIN_ORDER_KEY: i64 = 1_000_000_000_000_000;
+
+/// A record to look up: its occurrence at the original read, and the event that it maps to now.
+pub struct RecordLookup<'a> {
+    pub first: &'a str,
+    pub event: &'a Event,
+    pub object: &'a str,
+    /// Later versions may not follow this row in the reread, because it comes from a dead letter or from a superseded file.
+    pub is_out_of_order: bool,
+}
+
+/// The dead letter of a row.
+pub struct RowDeadLetter {
+    pub bookdate: String,
+    /// When the row arrived, in nanoseconds since 1970.
+    pub order_key: i64,
+}
+
+/// The stored state of the records and rows of a batch.
+#[derive(Default)]
+pub struct PriorState {
+    arrived: FxHashSet<String>,
+    /// Occurrences that a lane has counted but no router has, each with its book date.
+    early: FxHashMap<String, String>,
+    versions: FxHashMap<String, LatestVersion>,
+    /// Objects with a version that is deferred until the end of this reread, and when that version's file was first read.
+    deferred: FxHashMap<String, i64>,
+    pub rejected: Rejected,
+    /// The event and occurrences of the latest version, for objects where a tie has to be resolved.
+    latest_occurrences: FxHashMap<String, (EventId, Vec<String>)>,
+    /// The order key of the latest version: when it was last published or, if that is unknown, received.
+    order_keys: FxHashMap<String, i64>,
+    /// Open dead letters of rows, by id.
+    pub dead_letters: FxHashMap<String, RowDeadLetter>,
+    /// Payments whose only version is their payment line.
+    pub awaiting_answer: FxHashSet<String>,
+}
+
+/// Returns the occurrence that a ledger entry records.
+pub fn occurrence_of(line: &line::LedgerRow) -> Option<String> {
+    line.body_json()["occurrence"].as_str().map(str::to_owned)
+}
+
+/// Returns the event id of each object's latest version.
+async fn latest_event_ids(store: &Store, objects: Vec<&str>) -> Result<FxHashMap<String, String>, Error> {
+    if objects.is_empty() {
+        return Ok(FxHashMap::default());
+    }
+    let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[json_ids(objects.into_iter()).into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+}
+
+impl PriorState {
+    /// `reread_id` identifies this reread. `rows` are the ids that dead letters of the batch's rows would have.
+    pub async fn look_up(
+        store: &Store,
+        keys: &Keys,
+        reread_id: &str,
+        lookups: &[RecordLookup<'_>],
+        rows: impl Iterator<Item = &str>,
+    ) -> Result<Self, Error> {
+        let mut prior = Self::default();
+        prior.load_dead_letters(store, rows).await?;
+        let ids = lookups.iter().map(|lookup| {
+            json!([lookup.first, lookup.event.occurrence.as_str(), lookup.object, lookup.event.partitionkey.as_str()])
+        });
+        let ids = Value::Array(ids.collect()).to_string();
+        let zero = "CAST(0 AS BIGINT)";
+        let sql = format!(
+            "SELECT CASE WHEN state = 'early' THEN state ELSE 'arrived' END, occurrence, bookdate, {zero}, {zero} FROM arrival \
+             WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
+             UNION ALL SELECT CASE WHEN {WITHOUT_BODY} THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
+             FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
+             UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
+             WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \
+             UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {zero}, {zero} FROM dead \
+             WHERE partition_key IN (SELECT value ->> 3 FROM {{rows}}) AND stage = 'route' AND state = 'rejected'"
+        );
+        let mut rejected = FxHashSet::default();
+        for row in store.read(&sql, &[ids.into(), reread_id.into()]).await? {
+            let (kind, name) = (row.text(0), row.text(1));
+            match kind.as_str() {
+                "arrived" => drop(prior.arrived.insert(name)),
+                "early" => drop(prior.early.insert(name, row.text(2))),
+                "rejected" => drop(rejected.insert(name)),
+                kind => {
+                    if kind == "doubted" {
+                        prior.deferred.insert(name.clone(), row.int(4));
+                    }
+                    let (from_reread, hash_only) = (!matches!(kind, "word" | "bare"), kind == "bare");
+                    let (at, area) = if from_reread { (row.int(4), 0) } else { (0, row.int(4)) };
+                    prior.word(
+                        name,
+                        LatestVersion { content_key: row.text(2), sequence: row.int(3), at, from_reread, hash_only, area },
+                    );
+                }
+            }
+        }
+        prior.load_failed_replays(store, lookups).await?;
+        if !rejected.is_empty() {
+            let objects: FxHashSet<&str> = lookups.iter().map(|lookup| lookup.object).collect();
+            prior.rejected = Rejected::look_up(store, keys, &rejected, &objects).await?;
+        }
+        // These versions are ordered only by arrival. Check the archive too, or one whose arrival row has expired would count as
+        // the later version.
+        let unordered = lookups.iter().filter(|lookup| prior.tie(lookup).is_some() || prior.is_early_answer(lookup));
+        let not_arrived = unordered
+            .filter(|lookup| !prior.has_arrived(lookup.first))
+            .map(|lookup| lookup.event.id.as_str().to_owned())
+            .collect();
+        prior.arrived.extend(line::archived_occurrences(store, not_arrived).await?);
+        let out_of_order = lookups
+            .iter()
+            .filter(|lookup| lookup.is_out_of_order && prior.tie(lookup).is_some())
+            .map(|lookup| lookup.object)
+            .collect();
+        let events = latest_event_ids(store, out_of_order).await?;
+        let objects: FxHashMap<String, String> = events.into_iter().map(|(object, event)| (event, object)).collect();
+        let entries = line::received(store, objects.keys()).await?;
+        prior.load_arrival_times(store, &objects, entries).await?;
+        Ok(prior)
+    }
+
+    /// A replay removes a record's first occurrence from `arrival`. A record that was dead-lettered again, and perhaps discarded,
+    /// still counts as arrived.
+    async fn load_failed_replays(&mut self, store: &Store, lookups: &[RecordLookup<'_>]) -> Result<(), Error> {
+        let not_arrived: Vec<&str> =
+            lookups.iter().filter(|lookup| !self.has_arrived(lookup.first)).map(|lookup| lookup.event.id.as_str()).collect();
+        if not_arrived.is_empty() {
+            return Ok(());
+        }
+        let sql = "SELECT event_id, occurrence, state FROM dead WHERE event_id IN (SELECT value ->> 0 FROM {rows}) \
+                   AND COALESCE(stage = 'route', FALSE)";
+        let dead_letters = store.read(sql, &[json_ids(not_arrived.into_iter()).into()]).await?;
+        let failed = dead_letters.iter().filter(|row| !matches!(row.str(2), "replayed" | "rejected"));
+        let failed: FxHashSet<&str> = failed.map(|row| row.str(0)).collect();
+        self.arrived.extend(dead_letters.iter().filter(|row| failed.contains(row.str(0))).map(|row| row.text(1)));
+        Ok(())
+    }
+
+    /// Returns the latest version if it has the record's sequence but different content.
+    fn tie(&self, lookup: &RecordLookup<'_>) -> Option<&LatestVersion> {
+        self.latest_version(lookup.object)
+            .filter(|last| last.sequence == lookup.event.sequence && !last.is_repeated_by(lookup.event))
+    }
+
+    /// Whether the record is a bank answer dated before the latest version. The router may still order it after that version.
+    fn is_early_answer(&self, lookup: &RecordLookup<'_>) -> bool {
+        lookup.event.is_bank_answer()
+            && self.latest_version(lookup.object).is_some_and(|last| last.sequence > lookup.event.sequence)
+    }
+
+    /// Treats deferred versions from files read after `read_at` as already published. Objects are reread one at a time, and rows
+    /// of an earlier file must not override those versions.
+    pub fn apply_later_deferred(&mut self, read_at: i64) {
+        for (object, at) in self.deferred.iter().filter(|(_, at)| **at > read_at) {
+            if let Some(version) = self.versions.get_mut(object) {
+                *version = LatestVersion { sequence: version.sequence, at: *at, from_reread: true, ..LatestVersion::default() };
+            }
+        }
+    }
+
+    /// Loads when each object's latest version was received, from the routers' counts of its event. `objects` is keyed by event
+    /// id.
+    async fn load_arrival_times(
+        &mut self,
+        store: &Store,
+        objects: &FxHashMap<String, String>,
+        entries: Vec<line::LedgerRow>,
+    ) -> Result<(), Error> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let occurrences: Vec<String> = entries.iter().filter_map(occurrence_of).collect();
+        let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
+        let counted = store.read(sql, &[Arg::rows(occurrences), MIN_ORDER_KEY.into()]).await?;
+        let order_keys: FxHashMap<String, i64> = counted.iter().map(|row| (row.text(0), row.int(1))).collect();
+        for line in entries {
+            let Some(object) = objects.get(&line.event_id) else { continue };
+            if let Some(version) = self.versions.get_mut(object).filter(|version| !version.from_reread) {
+                version.at = version.at.max(line.at);
+                let arrivals =
+                    self.latest_occurrences.entry(object.clone()).or_insert_with(|| (line.event_id.as_str().into(), Vec::new()));
+                let (occurrence, received_at) = (occurrence_of(&line), line.at.saturating_mul(1_000_000));
+                let order_key = occurrence.as_ref().and_then(|one| order_keys.get(one)).copied().unwrap_or(received_at);
+                arrivals.1.extend(occurrence);
+                let last = self.order_keys.entry(object.clone()).or_default();
+                *last = order_key.max(*last);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the object's latest version arrived after `order_key`. Breaks a tie with a dead-lettered row.
+    pub fn arrived_after(&self, object: &str, order_key: i64) -> bool {
+        self.latest_version(object).is_some_and(|last| !last.from_reread)
+            && self.order_keys.get(object).is_some_and(|last| *last > order_key)
+    }
+
+    /// Whether the object's latest version arrived as one of the occurrences that a row would have given its event.
+    pub fn arrived_as(&self, object: &str, occurrences_of: impl Fn(&EventId) -> Vec<Occurrence>) -> bool {
+        let Some((event, arrivals)) =
+            self.latest_occurrences.get(object).filter(|_| self.latest_version(object).is_some_and(|last| !last.from_reread))
+        else {
+            return false;
+        };
+        occurrences_of(event).iter().any(|one| arrivals.iter().any(|arrivals| arrivals == one.as_str()))
+    }
+
+    /// Keeps the newer version. Versions that this reread published may not have reached the router yet.
+    fn word(&mut self, object: String, version: LatestVersion) {
+        let version = LatestVersion { content_key: latest::strip_redelivery_marker(&version.content_key).to_owned(), ..version };
+        let newer = |previous: &LatestVersion| {
+            version.sequence > previous.sequence || (version.sequence == previous.sequence && version.from_reread)
+        };
+        if !version.content_key.is_empty() && self.versions.get(&object).is_none_or(newer) {
+            self.versions.insert(object, version);
+        }
+    }
+
+    async fn load_dead_letters(&mut self, store: &Store, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
+        let sql = "SELECT id, bookdate, place FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows}) \
+                   AND COALESCE(state = 'rejected' AND stage IN ('decode', 'map'), FALSE)";
+        let found = store.read(sql, &[json_ids(ids).into()]).await?;
+        self.dead_letters =
+            found.iter().map(|row| (row.text(0), RowDeadLetter { bookdate: row.text(1), order_key: row.int(2) })).collect();
+        Ok(())
+    }
+
+    /// Records the action taken for a record, so that later records of the batch see it.
+    pub fn apply_action(&mut self, object: &str, event: &Event, action: RereadAction, at: i64) {
+        match action {
+            Fate::Publish => {
+                let version = LatestVersion {
+                    sequence: event.sequence,
+                    content_key: event.content_key(),
+                    from_reread: true,
+                    at,
+                    hash_only: false,
+                    area: event.area(),
+                };
+                self.versions.insert(object.to_owned(), version);
+            }
+            Fate::Defer => drop(self.deferred.insert(object.to_owned(), at)),
+            Fate::Skip | Fate::PublishLate | Fate::AlreadyPublished => {}
+        }
+    }
+
+    /// Whether a version of the object is deferred until the end of this reread.
+    pub fn is_deferred(&self, object: &str) -> bool {
+        self.deferred.contains_key(object)
+    }
+
+    pub fn has_arrived(&self, occurrence: &str) -> bool {
+        self.arrived.contains(occurrence)
+    }
+
+    /// Returns the book date of a record that a receiver has but no router has committed. After a restore, no router will.
+    pub fn half_routed(&self, occurrence: &str) -> Option<&String> {
+        self.early.get(occurrence)
+    }
+
+    /// Returns the latest version of an object.
+    pub fn latest_version(&self, object: &str) -> Option<&LatestVersion> {
+        self.versions.get(object)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use model::{clock, event::event::placeholder_event};
+
+    /// The audit must not report such a record as missing, and a reread must not deliver it.
+    #[tokio::test]
+    async fn record_discarded_after_a_replay_counts_as_arrived() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let event = placeholder_event(b"");
+        let object = event.object_id();
+        let lookups =
+            ["first", "elsewhere"].map(|first| RecordLookup { first, event: &event, object: &object, is_out_of_order: false });
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+                   faults, body, at, note, place) VALUES ($1, $2, 'route', '', '', $3, $1, '', '', '', '', '', '', 1, '', 1)";
+        for (occurrence, state, has_arrived) in [("first", "replayed", false), ("replay", "discarded", true)] {
+            store.write(sql, &[occurrence.into(), state.into(), event.id.as_str().into()]).await.unwrap();
+            let prior = PriorState::look_up(&store, &keys, "reading", &lookups, std::iter::empty()).await.unwrap();
+            assert_eq!((prior.has_arrived("first"), prior.has_arrived("elsewhere")), (has_arrived, false), "{state}");
+        }
+    }
+
+    /// After `retention.receipts`, a return that the bank has corrected must not become the latest version again.
+    #[tokio::test]
+    async fn archived_early_bank_answer_counts_as_arrived() {
+        use ledger::{Entry, Kind, archive, chain::Chain};
+        let (dir, keys) = (tempfile::tempdir().unwrap(), Keys::dry_run());
+        let store = Store::scratch(dir.path()).await.unwrap().with_archive(Arc::new(archive::Folder(dir.path().join("archive"))));
+        let event = Event::new(
+            "toy",
+            placeholder_event(b"").id,
+            "assistance-payment",
+            json!({ "status": "RETURNED", "return_code": "1001" }),
+        );
+        let (mut chain, mut tx) = (Chain::open(&store, "router.0", Arc::clone(&keys.ledger)).await.unwrap(), store.draft());
+        chain.append(&mut tx, &[Entry::of(Kind::Received, &event, json!({ "occurrence": "first" }))]).await.unwrap();
+        tx.commit().await.unwrap();
+        let (later, cancel) = (clock::millis() + 400 * clock::DAY_MS, tokio_util::sync::CancellationToken::new());
+        assert_eq!(archive::close::close(&store, &keys, later, &cancel).await.unwrap(), 1);
+        let object = event.object_id();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, $2, 'upsert:paid', 'later')";
+        store.write(sql, &[object.as_str().into(), (event.sequence + 2).into()]).await.unwrap();
+        let lookups = [RecordLookup { first: "first", event: &event, object: &object, is_out_of_order: false }];
+        assert!(PriorState::look_up(&store, &keys, "reading", &lookups, std::iter::empty()).await.unwrap().has_arrived("first"));
+    }
+}

@@ -1,0 +1,101 @@
+//! Records that the router rejected, which a reread row may replace.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use db::{Arg, Error, Pages, Store};
+use dead_letters::json_ids;
+use model::event::{Event, Occurrence};
+use settings::keys::Keys;
+
+/// Dead letters read per query.
+const PAGE_SIZE: i64 = 5_000;
+
+/// The dead letters of each object, in order.
+#[derive(Default)]
+pub struct Rejected(FxHashMap<String, Vec<RejectedRecord>>);
+
+struct RejectedRecord {
+    /// `None` once a row has replaced it.
+    id: Option<String>,
+    bookdate: String,
+    sequence: i64,
+    occurrence: Occurrence,
+}
+
+impl RejectedRecord {
+    fn is_before(&self, event: &Event) -> bool {
+        self.sequence <= event.sequence && self.occurrence != event.occurrence
+    }
+}
+
+impl Rejected {
+    /// Loads the rejected records of `objects`. Reads in pages, because their partitions may hold years of rejected payments.
+    pub(super) async fn look_up(
+        store: &Store,
+        keys: &Keys,
+        partitions: &FxHashSet<String>,
+        objects: &FxHashSet<&str>,
+    ) -> Result<Self, Error> {
+        let sql = "SELECT id, bookdate, body, place FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows}) \
+                   AND stage = 'route' AND state = 'rejected' AND (place, id) > ($2, $3) ORDER BY place, id LIMIT $4";
+        let args = [Arg::from(json_ids(partitions.iter().map(String::as_str)))];
+        let mut pages = Pages::new(store, sql, &args, vec![(3, Arg::Int(i64::MIN)), (0, Arg::from(""))], PAGE_SIZE);
+        let mut rejected = Self::default();
+        while let Some(rows) = pages.read().await? {
+            for row in rows {
+                let Ok(event) = serde_json::from_slice::<Event>(&db::sealed::open(keys, row.str(2))?) else { continue };
+                let object = event.object_id();
+                if objects.contains(object.as_str()) {
+                    let (sequence, occurrence) = (event.sequence, event.occurrence);
+                    let record = RejectedRecord { id: Some(row.text(0)), bookdate: row.text(1), sequence, occurrence };
+                    rejected.0.entry(object).or_default().push(record);
+                }
+            }
+        }
+        Ok(rejected)
+    }
+
+    /// Returns the book date of the object's first rejected record that precedes this event.
+    pub fn first_bookdate_before(&self, object: &str, event: &Event) -> Option<&String> {
+        self.0.get(object)?.iter().find(|record| record.is_before(event)).map(|record| &record.bookdate)
+    }
+
+    /// Takes the ids of all rejected records that precede this event. Each id is returned once, because thousands of rows may
+    /// share a key.
+    pub fn replace(&mut self, object: &str, event: &Event) -> Vec<String> {
+        let open = self.0.get_mut(object).into_iter().flatten().filter(|record| record.id.is_some());
+        open.filter(|record| record.is_before(event)).filter_map(|record| record.id.take()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{PriorState, RecordLookup},
+        *,
+    };
+    use model::event::event::placeholder_event;
+
+    #[tokio::test]
+    async fn rejected_record_beyond_the_first_page_is_replaced_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let payment = |month: &str| Event { subject: month.to_owned(), ..placeholder_event(b"") };
+        let (other, mut june) = (payment("201705"), payment("201706"));
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+                   faults, body, at, note, place) SELECT value ->> 0, 'rejected', 'route', '', $2, '', '', '', '', '', '', '', $3, 1, '', $4 \
+                   FROM {rows}";
+        for (event, order_keys) in [(&other, 0..PAGE_SIZE), (&june, PAGE_SIZE..PAGE_SIZE + 1)] {
+            let (order_key, body) = (order_keys.start, keys.seal(&serde_json::to_vec(event).unwrap()));
+            let ids = Arg::rows(order_keys.map(|order_key| format!("d{order_key}")));
+            store.write(sql, &[ids, june.partitionkey.as_str().into(), body.into(), order_key.into()]).await.unwrap();
+        }
+        june.occurrence = Occurrence::derive(&june.id, "again");
+        let object = june.object_id();
+        let lookups = [RecordLookup { first: "", event: &june, object: &object, is_out_of_order: false }];
+        let mut rejected = PriorState::look_up(&store, &keys, "reading", &lookups, std::iter::empty()).await.unwrap().rejected;
+        assert_eq!(rejected.0.len(), 1, "records of other objects are not kept");
+        assert_eq!(rejected.replace(&object, &june), [format!("d{PAGE_SIZE}")]);
+        assert!(rejected.replace(&object, &june).is_empty() && rejected.first_bookdate_before(&object, &june).is_some());
+    }
+}

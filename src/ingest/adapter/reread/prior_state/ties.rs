@@ -1,0 +1,60 @@
+//! Resolves ties between a file's row and a latest version with the same sequence: which row produced that version, and when it
+//! arrived. Applies when all later files are reread too.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{PriorState, RecordLookup, latest_event_ids};
+use db::{Error, Store};
+use dead_letters::json_ids;
+use ledger::{Kind, line};
+use model::event::{EventId, Occurrence};
+
+/// The latest version of an object, which a row that never arrived would override.
+pub struct TiedVersion {
+    pub object: String,
+    pub event: EventId,
+    /// The occurrences under which that row itself would have produced this version.
+    pub row_occurrences: Vec<Occurrence>,
+}
+
+impl PriorState {
+    /// Returns the index of each record that never arrived and ties with the router's latest version, with the event id of that
+    /// version.
+    pub async fn unreceived_ties(&self, store: &Store, lookups: &[RecordLookup<'_>]) -> Result<Vec<(usize, EventId)>, Error> {
+        let mut ties = Vec::new();
+        for (index, lookup) in lookups.iter().enumerate() {
+            if self.tie(lookup).is_some_and(|last| !last.from_reread) && !self.has_arrived(lookup.first) {
+                ties.push((index, lookup.object));
+            }
+        }
+        let objects: Vec<&str> = ties.iter().map(|tie| tie.1).collect();
+        let events = latest_event_ids(store, objects).await?;
+        Ok(ties.into_iter().filter_map(|(index, object)| Some((index, EventId::from(events.get(object)?.as_str())))).collect())
+    }
+
+    /// Loads the arrival times of tied versions that came from another row. After a mapping fix, nearly every row ties with its
+    /// own version, which has a ledger entry for each full load that repeated it, so those are skipped. The archive is not
+    /// queried: it would be unpacked for every batch, and may be unavailable.
+    pub async fn load_tie_times(&mut self, store: &Store, ties: Vec<TiedVersion>) -> Result<(), Error> {
+        if ties.is_empty() {
+            return Ok(());
+        }
+        let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
+        let ids = json_ids(ties.iter().flat_map(|tie| &tie.row_occurrences).map(Occurrence::as_str));
+        let rows = store.read(sql, &[ids.into()]).await?;
+        let arrived: FxHashSet<String> = rows.iter().map(|row| row.text(0)).collect();
+        let mut objects = FxHashMap::default();
+        for tie in ties {
+            if !tie.row_occurrences.iter().any(|one| arrived.contains(one.as_str())) {
+                objects.insert(tie.event.as_str().to_owned(), tie.object);
+            }
+        }
+        let events: BTreeSet<String> = objects.keys().cloned().collect();
+        let mut entries =
+            if events.is_empty() { Vec::new() } else { line::stored(store, &events, line::may_contain_received).await? };
+        entries.retain(|line| line.is(Kind::Received));
+        self.load_arrival_times(store, &objects, entries).await
+    }
+}

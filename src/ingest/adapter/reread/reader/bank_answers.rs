@@ -1,0 +1,25 @@
+//! Handles bank answers dated before their payment lines. The router accepts these during its version check.
+
+use rustc_hash::FxHashSet;
+
+use crate::reread::{classified::Item, prior_state::PriorState};
+use db::{Arg, Error, Store};
+
+/// Gives answers that are already the latest version the sequence that the router assigned. Returns the objects whose only
+/// version is their payment line.
+pub(super) async fn awaiting_answer(store: &Store, items: &mut [Item], prior: &PriorState) -> Result<FxHashSet<String>, Error> {
+    let mut early = Vec::new();
+    for Item { event, object, .. } in items.iter_mut().filter(|item| item.event.is_bank_answer()) {
+        match prior.latest_version(object).filter(|last| last.sequence > event.sequence) {
+            Some(last) if last.is_repeated_by(event) => event.sequence = last.sequence,
+            Some(_) => early.push(object.as_str()),
+            None => {}
+        }
+    }
+    if early.is_empty() {
+        return Ok(FxHashSet::default());
+    }
+    let sql = "SELECT f.object_id FROM {rows} CROSS JOIN fence f WHERE f.object_id = value ->> 0 AND f.state LIKE 'SENT %' \
+               AND NOT EXISTS (SELECT 1 FROM object_past p WHERE p.object_id = f.object_id AND p.sequence < f.sequence)";
+    Ok(store.read(sql, &[Arg::rows(early)]).await?.iter().map(|row| row.text(0)).collect())
+}

@@ -1,0 +1,218 @@
+//! Processes a reread batch: publishes its records, then updates the position, counts and dead letters in one transaction.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use rustc_hash::FxHashSet;
+use serde_json::{Value, json};
+
+use super::{classified::ClassifiedBatch, classify::RereadAction, job::RereadJob, reader::Reader};
+use crate::{
+    ingest::{AdapterContext, Ingestor, insert_new_occurrences, rejection_entry},
+    row_dead_letters,
+    spec::AdapterSpec,
+};
+use db::{Error, Tx};
+use dead_letters::{
+    DeadLetter, json_ids,
+    replayed::{self, CloseReason, ClosedDeadLetter},
+};
+use ledger::{Entry, Kind, source_counts};
+use model::{clock, event::Event};
+use sources::{
+    Batch,
+    load::{key_store, tombstone_outbox},
+};
+use telemetry::record;
+use versions::latest::REDELIVERY_MARKER;
+
+mod await_routers;
+mod deferred;
+
+/// The reason stored in the ledger and with closed dead letters.
+const CLOSE_REASON: &str = "its source was read again";
+
+/// Counts of records and rejected rows, by book date.
+type DailyCounts = BTreeMap<String, (i64, i64)>;
+
+/// Publishes and commits the results of one reread.
+pub struct BatchProcessor {
+    reader: Reader,
+    ingestor: Ingestor,
+}
+
+impl BatchProcessor {
+    pub async fn new(spec: Arc<AdapterSpec>, job: &RereadJob, shared: AdapterContext) -> Result<Self, Error> {
+        let (store, keys) = (shared.store.clone(), shared.keys.clone());
+        let ingestor = Ingestor::new(Arc::clone(&spec), "again", shared).await?;
+        Ok(Self { reader: Reader::new(spec, store, keys, &job.id, job.deliver), ingestor })
+    }
+
+    /// Processes a batch and advances the job's position. Returns `false` if cancelled first.
+    pub async fn process(&mut self, job: &RereadJob, batch: &Batch, next: &Value) -> Result<bool, Error> {
+        if job.position.is_null() && !job.deletions && !self.republish_deletions(job).await? {
+            return Ok(false);
+        }
+        record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
+        let Some(mut parts) = Box::pin(self.read_after_routers(batch)).await? else { return Ok(false) };
+        self.reader.record_present_keys(&job.object, batch, &mut parts);
+        self.mark_for_redelivery(job, &parts).await?;
+        let outgoing = parts.items.iter().filter(|item| matches!(item.action, Fate::Publish | Fate::PublishLate));
+        if !self.ingestor.publish(outgoing.clone().map(|item| item.event.clone()).collect()).await? {
+            return Ok(false);
+        }
+        self.ingestor.columns.observe_rows(&batch.rows);
+        let result = self.commit(job, batch, &parts, next).await;
+        let result = self.sync_chain(result).await;
+        if matches!(result, Err(Error::Conflict(_))) {
+            let sent: Vec<_> = outgoing
+                .filter(|item| !item.is_resumed())
+                .map(|item| (&item.event, item.order_key.unwrap_or_else(dead_letters::next_ordinal)))
+                .collect();
+            self.count_separately(&sent).await?;
+        }
+        result.map(|()| true)
+    }
+
+    /// Counts published records in a separate transaction, because a stopped reread will not process them again.
+    async fn count_separately(&self, sent: &[(&Event, i64)]) -> Result<(), Error> {
+        let (mut tx, mut days) = (self.reader.store.begin().await?, DailyCounts::new());
+        count(&mut tx, sent, &mut days).await?;
+        for (day, counts) in days {
+            source_counts::add(&mut tx, self.reader.spec.slug.as_str(), &day, counts).await?;
+        }
+        tx.commit().await
+    }
+
+    /// Republishes the deletions of full loads that no router has counted. This runs before any row that they would undo, but
+    /// after a deletion scan, which shows which keys have returned. Reconciliation already includes them. Returns `false` if
+    /// cancelled first.
+    async fn republish_deletions(&self, job: &RereadJob) -> Result<bool, Error> {
+        tombstone_outbox::sweep(&self.reader.store, &job.system).await?;
+        let mut after = String::new();
+        loop {
+            let kept = tombstone_outbox::pending_tombstones(&self.reader.store, &self.reader.keys, &job.system, &after).await?;
+            let Some((last, _)) = kept.last() else { return Ok(true) };
+            after.clone_from(last);
+            let total = to_i64(kept.len());
+            let events: Vec<Event> = kept.into_iter().filter_map(|(_, event)| event).collect();
+            let sent = to_i64(events.len());
+            // Skip damaged rows. Nothing else removes them, and they would block every reread of the system.
+            if sent < total {
+                let (system, code) = (job.system.as_str(), db::sealed::UNDECRYPTABLE);
+                tracing::warn!(system, code = %code, rows = total - sent, "stored deletions cannot be decrypted");
+            }
+            if !self.ingestor.publish(events).await? {
+                return Ok(false);
+            }
+            let mut tx = self.reader.store.begin().await?;
+            job.advance(&mut tx, &job.position, false, [0, sent, 0, total - sent]).await?;
+            tx.commit().await?;
+        }
+    }
+
+    async fn sync_chain(&mut self, result: Result<(), Error>) -> Result<(), Error> {
+        match result {
+            Ok(()) => self.ingestor.chain.committed(),
+            Err(_) => self.ingestor.chain.reload(&self.reader.store).await?,
+        }
+        result
+    }
+
+    /// Marks the latest version of unchanged records that must be redelivered, so that the router treats the repeat as a change.
+    async fn mark_for_redelivery(&self, job: &RereadJob, parts: &ClassifiedBatch) -> Result<(), Error> {
+        let outgoing = parts.items.iter().filter(|item| job.deliver && item.action == Fate::Publish);
+        let rows: Vec<Value> = outgoing.map(|item| json!([item.object, item.event.content_key(), REDELIVERY_MARKER])).collect();
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let sql = "UPDATE fence SET said = fence.said || (value ->> 2) FROM {rows} \
+                   WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
+        self.reader.store.write(sql, &[Value::Array(rows).to_string().into()]).await.map(drop)
+    }
+
+    async fn commit(&mut self, job: &RereadJob, batch: &Batch, parts: &ClassifiedBatch, next: &Value) -> Result<(), Error> {
+        let system = self.reader.spec.slug.clone();
+        let dead_letters = self.dead_letters(batch, parts);
+        let mut tx = self.reader.store.begin().await?;
+        let mut days = DailyCounts::new();
+        let counted = parts.items.iter().filter(|item| !matches!(item.action, Fate::Skip | Fate::Defer) && !item.is_resumed());
+        let counted: Vec<(&Event, i64)> =
+            counted.map(|item| (&item.event, item.order_key.unwrap_or_else(dead_letters::next_ordinal))).collect();
+        count(&mut tx, &counted, &mut days).await?;
+        let mut entries =
+            row_dead_letters::close(&mut tx, &system, parts.resolved.iter().map(String::as_str), CLOSE_REASON).await?;
+        entries.extend(replace(&mut tx, &parts.replaced, &mut days).await?);
+        let resolved = entries.len();
+        let inserted = dead_letters::file(&mut tx, &self.reader.keys, &dead_letters).await?;
+        days.entry(clock::iso_date(clock::today())).or_default().1 += to_i64(inserted.new);
+        entries.extend(dead_letters.iter().filter(|dead_letter| inserted.ids.contains(&dead_letter.id)).map(rejection_entry));
+        for (day, counts) in days {
+            source_counts::add(&mut tx, system.as_str(), &day, counts).await?;
+        }
+        if let Some(load) = &batch.load {
+            let book = key_store::KeyStore { system: &system, object: &job.object, load, keys: &self.reader.keys };
+            book.record_batch(&mut tx, &parts.batch_keys, batch.bad.len()).await?;
+        }
+        self.save_versions(&mut tx, job, parts, batch.first_read.map_or(0, |first| first.at)).await?;
+        if batch.skipped_file.is_some() {
+            // The skipped file may hold later versions than the deferred ones, and publishing those would undo them. The
+            // exception is an object for which this reread already published an earlier version, which the deferred one must
+            // override.
+            let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> '' AND said = ''";
+            tx.execute(sql, &[job.id.as_str().into()]).await?;
+        }
+        self.ingestor.columns.persist(&mut tx, &system).await?;
+        self.ingestor.chain.append(&mut tx, &entries).await?;
+        let sent = parts.items.iter().filter(|item| matches!(item.action, Fate::Publish | Fate::PublishLate)).count();
+        let counts = [batch.rows.len() + batch.bad.len(), sent, resolved, dead_letters.len()].map(to_i64);
+        job.advance(&mut tx, next, false, counts).await?;
+        tx.commit().await
+    }
+
+    fn dead_letters(&self, batch: &Batch, parts: &ClassifiedBatch) -> Vec<DeadLetter> {
+        let today = clock::iso_date(clock::today());
+        let rejected = parts.rejected.iter();
+        let mapped = rejected
+            .map(|(row, faults)| self.ingestor.mapping_dead_letter(&batch.rows[*row], faults.clone(), clock::now(), &today));
+        mapped.chain(batch.bad.iter().map(|bad| self.ingestor.decode_dead_letter(bad, &today))).collect()
+    }
+}
+
+/// Counts records that were not counted before, each on its book date.
+async fn count(tx: &mut Tx, records: &[(&Event, i64)], days: &mut DailyCounts) -> Result<(), Error> {
+    let mut inserted: FxHashSet<String> = insert_new_occurrences(tx, records).await?.into_iter().collect();
+    for (event, _) in records {
+        if inserted.remove(event.occurrence.as_str()) {
+            days.entry(event.bookdate.clone()).or_default().0 += 1;
+        }
+    }
+    Ok(())
+}
+
+/// Closes the dead letters of records that the router rejected. Their replacements are counted instead.
+async fn replace(tx: &mut Tx, dead_letter_ids: &[String], days: &mut DailyCounts) -> Result<Vec<Entry>, Error> {
+    if dead_letter_ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let ids: Vec<&str> = dead_letter_ids.iter().map(String::as_str).collect();
+    let closed = replayed::close(tx, &ids, CloseReason::Replaced(CLOSE_REASON)).await?;
+    let occurrences: Vec<String> = closed.iter().map(|dead_letter| dead_letter.occurrence.clone()).collect();
+    let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) \
+               AND COALESCE(state = 'rejected', FALSE) RETURNING bookdate";
+    for row in tx.read(sql, &[json_ids(occurrences.iter().map(String::as_str)).into()]).await? {
+        days.entry(row.text(0)).or_default().0 -= 1;
+    }
+    let entry = |dead_letter: ClosedDeadLetter| Entry {
+        kind: Kind::Replayed,
+        event_id: dead_letter.event_id,
+        system: dead_letter.system,
+        bookdate: dead_letter.bookdate,
+        dataset: dead_letter.dataset,
+        body: json!({ "occurrence": dead_letter.occurrence, "stage": dead_letter.stage, "reason": CLOSE_REASON }),
+    };
+    Ok(closed.into_iter().map(entry).collect())
+}
+
+fn to_i64(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,57 @@
+//! Waits until an upload to the SFTP server is [complete](crate::file::complete), where a partial file would do harm.
+//!
+//! SFTP does not show whether a file is still open, and the server's clock cannot be trusted. The quiet period therefore counts from
+//! the moment at which this fetch first saw the file.
+
+use std::time::Duration;
+
+use super::{RemoteStat, SettledFile, SftpConnection, SftpFetcher};
+use crate::{
+    Error,
+    file::complete::{MARKER, POLL, UploadOutcome, quiet_period},
+};
+use formats::glob::matches;
+use model::clock;
+
+impl SftpFetcher {
+    pub(super) fn may_be_cut(&self, name: &str) -> bool {
+        self.may_be_cut.iter().any(|glob| matches(glob, name))
+    }
+
+    /// Returns whether a partial file would lose data: the rest of a removed file is gone, and a full load deletes the keys
+    /// that it lacks.
+    pub(super) fn must_be_complete(&self, name: &str) -> bool {
+        let is_full = self.loads.iter().any(|(globs, loads)| globs.iter().any(|glob| matches(glob, name)) && loads.is_full(name));
+        self.target.remove || (is_full && self.may_be_cut(name))
+    }
+
+    /// Waits until a file has its marker, or has kept the size and time of `stat` for the quiet period.
+    pub(super) async fn await_complete(
+        &self,
+        connection: &SftpConnection,
+        file: &SettledFile,
+        stat: RemoteStat,
+    ) -> Result<UploadOutcome, Error> {
+        loop {
+            // The marker is checked first, so that the file cannot grow between the two requests.
+            let marker = match connection.stat(&format!("{}{MARKER}", file.path)).await {
+                Err(Error::Refused(_)) => None,
+                marker => marker?,
+            };
+            match connection.stat(&file.path).await? {
+                None => return Ok(UploadOutcome::Removed),
+                Some(now) if now != stat => return Ok(UploadOutcome::Changed),
+                Some(_) => {}
+            }
+            let remaining = quiet_period(self.settle).saturating_sub(file.found.since.elapsed());
+            if remaining.is_zero() || marker.is_some_and(|marker| marker.modified >= stat.modified) {
+                return Ok(UploadOutcome::Complete);
+            }
+            // The requests also keep the session alive.
+            clock::pause(remaining.min(self.settle.clamp(POLL, Duration::from_secs(10))), &self.stop).await;
+            if self.stop.is_cancelled() {
+                return Ok(UploadOutcome::Undecided);
+            }
+        }
+    }
+}

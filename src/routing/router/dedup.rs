@@ -1,0 +1,418 @@
+//! Deduplication and version check: drops records that repeat an object's latest version or are older than it.
+
+mod bank_response;
+mod future_dated;
+mod sequence_scale;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{BLOCKED_BY_EARLIER, Item, RouteOutcome};
+use db::{Arg, Error, Store};
+use dead_letters::{
+    hold::{self, BatchDeadLetters, KeyedDeadLetter},
+    replay::replay_occurrence,
+};
+use errors::Fault;
+use model::{
+    cases,
+    event::{Event, Occurrence, Quality, event::QualityLevel},
+};
+use versions::latest::{self, WITHOUT_BODY};
+
+/// The latest accepted version of an object.
+struct LatestVersion {
+    sequence: i64,
+    content_key: String,
+    area: i64,
+    ordinal: i64,
+}
+
+/// The stored state of a batch's objects, occurrences and partition keys.
+#[derive(Default)]
+pub(crate) struct BatchState {
+    latest: FxHashMap<String, LatestVersion>,
+    /// The ordinal of the newest dead letter of these keys, or 0 if they have none.
+    newest_ordinal: i64,
+    /// The case state of each object that has one.
+    states: FxHashMap<String, cases::CaseState>,
+    /// Objects whose latest version is stored only as a hash, or in a damaged pack.
+    hash_only: FxHashSet<String>,
+    /// For payments: the highest known sequence below that of the latest version.
+    previous_sequences: FxHashMap<String, i64>,
+    seen: FxHashSet<Occurrence>,
+    dead_letters: BatchDeadLetters,
+    /// The partition keys for which a record of this batch was parked.
+    parked: FxHashSet<String>,
+}
+
+/// Loads the state of a batch in one query. More are needed only if a key has dead letters, or a bank response is dated before
+/// its payment.
+pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState, Error> {
+    let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
+    let sql = format!(
+        "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {{rows}} CROSS JOIN arrival \
+         WHERE occurrence = value ->> 0 AND state <> 'early' \
+         UNION ALL SELECT CASE WHEN {WITHOUT_BODY} AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, \
+         object_id, said, sequence, state, county, turn FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
+         UNION ALL SELECT 'p', k.name, '', 0, '', 0, 0 FROM (SELECT DISTINCT value ->> 2 AS name FROM {{rows}}) AS k \
+         WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'route' AND subscription = '' \
+         ORDER BY state, place LIMIT 1) IS NOT NULL"
+    );
+    let (mut batch_state, mut blocked_keys) = (BatchState::default(), FxHashSet::default());
+    for row in store.read(&sql, &[keys]).await? {
+        match row.str(0) {
+            "o" => drop(batch_state.seen.insert(row.str(1).into())),
+            "f" | "b" => {
+                if row.str(0) == "b" {
+                    batch_state.hash_only.insert(row.text(1));
+                }
+                batch_state.states.extend(cases::CaseState::read(row.str(4)).map(|state| (row.text(1), state)));
+                batch_state.latest.insert(
+                    row.text(1),
+                    LatestVersion { sequence: row.int(3), content_key: row.text(2), area: row.int(5), ordinal: row.int(6) },
+                );
+            }
+            _ => drop(blocked_keys.insert(row.text(1))),
+        }
+    }
+    batch_state.load_previous_sequences(store, items).await?;
+    if !blocked_keys.is_empty() {
+        let batch = items.iter().map(|item| (item.event.partitionkey.as_str(), item.event.id.as_str()));
+        let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| blocked_keys.contains(*key)).collect();
+        batch_state.newest_ordinal = hold::newest_routed(store, &blocked_keys).await?;
+        batch_state.dead_letters = BatchDeadLetters::look_up(store, "route", "", &batch).await?;
+    }
+    Ok(batch_state)
+}
+
+/// Decides, in batch order, which records are new versions.
+pub(crate) fn deduplicate(items: &mut [Item], state: &mut BatchState) {
+    state.seen.reserve(items.len());
+    state.latest.reserve(items.len());
+    // A record needs an ordinal only if there are dead letters to order it against.
+    let needs_ordinals = state.newest_ordinal > 0 || items.iter().any(|item| !matches!(item.outcome, RouteOutcome::Open));
+    for (item, ordinal) in items.iter_mut().zip(dead_letters::next_ordinal().max(state.newest_ordinal + 1)..) {
+        if !state.seen.insert(item.event.occurrence.clone()) || state.was_replayed(&item.event) {
+            item.outcome = RouteOutcome::Seen;
+            continue;
+        }
+        item.dead_letter = state.replayed_dead_letter(&item.event);
+        item.ordinal =
+            item.dead_letter.as_ref().map(|dead_letter| dead_letter.ordinal).or_else(|| needs_ordinals.then_some(ordinal));
+        if item.dead_letter.as_ref().is_some_and(|dead_letter| !dead_letter.is_underway()) {
+            // Its replay was stopped after the message was published.
+            item.outcome = RouteOutcome::Seen;
+            continue;
+        }
+        if item.event.backfill.is_some() {
+            if matches!(item.outcome, RouteOutcome::Open) && !state.is_latest(item) {
+                item.outcome = RouteOutcome::Superseded;
+            }
+            continue;
+        }
+        let key = item.event.partitionkey.clone();
+        let key = key.as_str();
+        if matches!(item.outcome, RouteOutcome::Open) {
+            let mut is_raised = false;
+            item.outcome = if state.parked.contains(key) || state.dead_letters.is_held(key, item.dead_letter.as_ref()) {
+                blocked_outcome()
+            } else {
+                item.had_hash_only = state.hash_only.contains(&item.object);
+                is_raised = state.raise_early_response(item);
+                let (outcome, is_update) = state.check_version(item);
+                item.is_update = is_update;
+                outcome
+            };
+            if matches!(item.outcome, RouteOutcome::Open) {
+                state.check_case_transition(item);
+                item.annotated_body = (is_raised || !item.flags.is_empty()).then(|| item.event.to_bytes());
+            }
+        }
+        if let Some(dead_letter) = &item.dead_letter {
+            state.dead_letters.mark_replayed(key, dead_letter);
+        }
+        // A parked record blocks the later records with its key. A rejected one does not.
+        if matches!(item.outcome, RouteOutcome::Parked(_)) {
+            state.parked.insert(key.to_owned());
+        }
+    }
+}
+
+/// Returns the outcome for a record whose key is blocked by a dead letter.
+pub(crate) fn blocked_outcome() -> RouteOutcome {
+    let hint = "it is routed once the earlier record is replayed or discarded";
+    RouteOutcome::Parked(Fault::new(BLOCKED_BY_EARLIER, "an earlier record with the same key is dead-lettered").hint(hint))
+}
+
+impl BatchState {
+    /// Returns whether this occurrence was dead-lettered and has since been replayed. It now counts under the occurrence of its
+    /// replay instead.
+    fn was_replayed(&self, event: &Event) -> bool {
+        let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        dead_letters
+            .iter()
+            .any(|dead_letter| dead_letter.state == "replayed" && dead_letter.occurrence == event.occurrence.as_str())
+    }
+
+    /// Returns the dead letter that this record is a replay of.
+    fn replayed_dead_letter(&self, event: &Event) -> Option<KeyedDeadLetter> {
+        let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        dead_letters.iter().find(|dead_letter| replay_occurrence(&event.id, &dead_letter.occurrence) == event.occurrence).cloned()
+    }
+
+    /// Checks a new version of a case against its previous state. Findings are attached to the record and stored with its batch.
+    fn check_case_transition(&mut self, item: &mut Item) {
+        let (object, event) = (&item.object, &mut item.event);
+        if event.is_deletion() {
+            self.states.remove(object);
+            return;
+        }
+        let day = || event.moment().date();
+        let (state, mut flags) = cases::watch(event.dataset_name(), &event.data.record, day, self.states.get(object));
+        flags.retain(|flag| !event.data.quality.iter().any(|remark| flag.is_excused_by(&remark.rule)));
+        event.data.quality.extend(flags.iter().map(|flag| Quality {
+            rule: flag.rule.to_owned(),
+            level: QualityLevel::Warn,
+            field: flag.field.to_owned(),
+        }));
+        item.state = state.as_ref().map(cases::CaseState::text);
+        item.flags = flags;
+        self.states.extend(state.map(|state| (object.clone(), state)));
+    }
+
+    /// Returns whether a backfilled record is still its object's latest version. A later duplicate does not count, because it is
+    /// delivered to nobody.
+    fn is_latest(&self, Item { event, object, .. }: &Item) -> bool {
+        self.latest.get(object).is_some_and(|version| {
+            latest::strip_redelivery_marker(&version.content_key) == event.content_key() && !event.moves_from(version.area)
+        })
+    }
+
+    /// Compares a record with its object's latest version. Returns the outcome, and whether the object already had a version.
+    fn check_version(&mut self, Item { event, object, dead_letter, ordinal, .. }: &Item) -> (RouteOutcome, bool) {
+        let incoming = LatestVersion {
+            sequence: event.sequence,
+            content_key: event.content_key(),
+            area: event.area(),
+            ordinal: ordinal.unwrap_or(0),
+        };
+        let before = self.latest.get(object);
+        let is_update = before.is_some();
+        let outcome = match before {
+            Some(last) if last.content_key == incoming.content_key && !event.moves_from(last.area) => {
+                // A later duplicate raises the sequence, so anything older than it is stale too. If only a hash was stored, the
+                // duplicate is stored in full now.
+                let area = last.area;
+                let later = incoming.sequence > last.sequence
+                    || incoming.sequence == last.sequence && self.hash_only.remove(object) && latest::keeps(event);
+                if later {
+                    self.latest.insert(object.clone(), LatestVersion { area, ..incoming });
+                }
+                RouteOutcome::Duplicate { later }
+            }
+            Some(last) if last.sequence > incoming.sequence => sequence_scale::lower_sequence_outcome(last.sequence, event),
+            Some(last) if event.is_delete_in_other_county(last.area, last.sequence) => RouteOutcome::Superseded,
+            // It was dead-lettered before the latest version arrived.
+            Some(last) if last.sequence == incoming.sequence && dead_letter.is_some() && last.ordinal > incoming.ordinal => {
+                RouteOutcome::Superseded
+            }
+            // An equal sequence with different content is a second change within one tick of the source's clock. The later
+            // arrival wins.
+            _ => {
+                self.latest.insert(object.clone(), incoming);
+                RouteOutcome::Open
+            }
+        };
+        (outcome, is_update)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use proptest::prelude::*;
+
+    use super::*;
+    use model::event::{ContentHash, EventId, event::placeholder_event};
+
+    /// A version of an object: its number, sequence, content, and whether it is a deletion.
+    type TestVersion = (u8, i64, u8, bool);
+
+    pub(super) fn item(n: usize, (object, sequence, content, deleted): TestVersion) -> Item {
+        let mut event = placeholder_event(b"");
+        event.source = "/systems/tekun".to_owned();
+        event.kind = format!("person.{}", if deleted { "delete" } else { "upsert" });
+        event.subject = format!("k{object}");
+        event.sequence = sequence;
+        event.contenthash = ContentHash::new(format!("c{content}"));
+        event.id = EventId::new(format!("e{object}{content}{deleted}"));
+        event.occurrence = Occurrence::new(format!("o{n}"));
+        event.partitionkey = format!("p{object}").into();
+        Item::new(event, &Bytes::new(), RouteOutcome::Open)
+    }
+
+    fn outcome_char(outcome: &RouteOutcome) -> char {
+        match outcome {
+            RouteOutcome::Open => 'o',
+            RouteOutcome::Seen => 's',
+            RouteOutcome::Duplicate { .. } => 'd',
+            RouteOutcome::Superseded => 'u',
+            RouteOutcome::Parked(_) => 'p',
+            _ => '?',
+        }
+    }
+
+    fn outcomes(versions: &[TestVersion], state: &mut BatchState) -> String {
+        let mut items: Vec<Item> = versions.iter().enumerate().map(|(n, versions)| item(n, *versions)).collect();
+        deduplicate(&mut items, state);
+        items.iter().map(|item| outcome_char(&item.outcome)).collect()
+    }
+
+    #[test]
+    fn classifies_new_duplicate_and_stale_versions() {
+        for (versions, expected) in [
+            // Older, duplicate, newer, and back to the earlier content.
+            (&[(0, 2, 1, false), (0, 1, 2, false), (0, 3, 1, false), (0, 4, 2, false), (0, 5, 1, false)][..], "oudoo"),
+            // After a later duplicate, a version with a sequence in between is stale.
+            (&[(0, 1, 1, false), (0, 5, 1, false), (0, 3, 2, false), (0, 6, 2, false)], "oduo"),
+            // With an equal sequence and different content, the later arrival wins.
+            (&[(0, 2, 1, false), (0, 2, 2, false)], "oo"),
+            // The first deletion is a change and the second is not. The record may then come back.
+            (&[(0, 1, 1, false), (0, 2, 1, true), (0, 3, 1, true), (0, 4, 1, false)], "oodo"),
+            (&[(0, 2, 1, false), (1, 1, 1, false)], "oo"),
+        ] {
+            assert_eq!(outcomes(versions, &mut BatchState::default()), expected, "{versions:?}");
+        }
+    }
+
+    #[test]
+    fn repeated_occurrence_is_skipped_and_a_parked_record_blocks_its_key() {
+        let mut items = vec![
+            item(1, (0, 1, 1, false)),
+            item(1, (0, 1, 1, false)),
+            item(2, (0, 2, 2, false)),
+            item(3, (1, 1, 1, false)),
+            item(4, (0, 3, 3, false)),
+        ];
+        items[2].outcome = RouteOutcome::Parked(Fault::new(BLOCKED_BY_EARLIER, "a culprit"));
+        items[3].outcome = RouteOutcome::Rejected(Vec::new());
+        deduplicate(&mut items, &mut BatchState::default());
+        assert_eq!(items.iter().map(|item| outcome_char(&item.outcome)).collect::<String>(), "osp?p");
+    }
+
+    /// A backfill must not skip a record that `reread --deliver` marked but never delivered.
+    #[test]
+    fn version_marked_for_redelivery_is_still_the_latest() {
+        let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 1, 1, false)), item(3, (0, 1, 1, false))];
+        items[0].event.backfill = Some("bank".to_owned());
+        let mut state = BatchState::default();
+        let content_key = items[0].event.content_key() + latest::REDELIVERY_MARKER;
+        state
+            .latest
+            .insert(items[0].object.clone(), LatestVersion { sequence: 1, content_key, area: items[0].event.area(), ordinal: 0 });
+        deduplicate(&mut items, &mut state);
+        assert_eq!(items.iter().map(|item| outcome_char(&item.outcome)).collect::<String>(), "ood");
+    }
+
+    /// Otherwise every valid application would raise alerts in a system with fewer states than the table.
+    #[test]
+    fn step_that_the_source_cannot_record_is_not_flagged_as_skipped() {
+        for (before, expected) in [
+            ("COUNTY_REVIEW", None),
+            ("SUBMITTED", Some("step-skipped")),
+            ("REVIEW_PUBLICITY", Some("publicity-short")),
+            ("TERMINATED", Some("illegal-step")),
+        ] {
+            let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 2, 2, false))];
+            for (item, status) in items.iter_mut().zip([before, "IN_BENEFIT"]) {
+                "assistance-case.upsert".clone_into(&mut item.event.kind);
+                item.event.data.record = serde_json::json!({ "status": status });
+                for rule in ["follows-county-review", "follows-review-publicity", "follows-terminated"] {
+                    item.event.data.quality.push(Quality {
+                        rule: rule.to_owned(),
+                        level: QualityLevel::Fix,
+                        field: "status".to_owned(),
+                    });
+                }
+            }
+            deduplicate(&mut items, &mut BatchState::default());
+            assert_eq!(items[1].flags.first().map(|flag| flag.rule), expected, "{before}");
+        }
+    }
+
+    /// If both steps were dated today, a publicity period of weeks would count as zero days.
+    #[test]
+    fn step_time_without_a_zone_keeps_its_own_date() {
+        for (ended, expected) in [("2017-07-20 09:00:00", None), ("2017-07-03T09:00:00", Some("publicity-short"))] {
+            let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 2, 2, false))];
+            let steps = [("REVIEW_PUBLICITY", "2017-07-01 09:00:00"), ("COUNTY_REVIEW", ended)];
+            for (item, (status, time)) in items.iter_mut().zip(steps) {
+                "assistance-case.upsert".clone_into(&mut item.event.kind);
+                time.clone_into(&mut item.event.time);
+                item.event.data.record = serde_json::json!({ "status": status });
+            }
+            deduplicate(&mut items, &mut BatchState::default());
+            assert_eq!(items[0].state.as_deref(), Some("REVIEW_PUBLICITY 2017-07-01"));
+            assert_eq!(items[1].flags.first().map(|flag| flag.rule), expected, "{ended}");
+        }
+    }
+
+    /// A person who moved must not lose tekun because one month's archive lacks the new county.
+    #[test]
+    fn county_scoped_deletion_does_not_affect_another_county() {
+        for (county, sequence, is_remarked, expected) in [
+            ("220171", 1, false, 'u'),
+            ("220171", 2, false, 'o'),
+            ("220171", 2, true, 'u'),
+            ("220381", 2, true, 'o'),
+            ("220184", 2, true, 'o'),
+        ] {
+            let mut items = [item(1, (0, 1, 1, false)), item(2, (0, sequence, 2, true))];
+            (items[0].event.division, items[1].event.division) = ("220381001000".to_owned(), format!("{county}002000"));
+            let remark = Quality { rule: "deleted-in-its-county".to_owned(), level: QualityLevel::Fix, field: String::new() };
+            items[1].event.data.quality.extend(is_remarked.then_some(remark));
+            deduplicate(&mut items, &mut BatchState::default());
+            assert_eq!(outcome_char(&items[1].outcome), expected, "{county} {sequence} {is_remarked}");
+        }
+    }
+
+    #[test]
+    fn maximum_timestamp_does_not_panic() {
+        let mut items = [item(1, (0, 1, 1, false))];
+        "assistance-case.upsert".clone_into(&mut items[0].event.kind);
+        "9999-12-31T23:59:59Z".clone_into(&mut items[0].event.time);
+        items[0].event.data.record = serde_json::json!({ "status": "COUNTY_REVIEW" });
+        deduplicate(&mut items, &mut BatchState::default());
+        assert_eq!(items[0].state.as_deref(), Some("COUNTY_REVIEW 9999-12-31"));
+    }
+
+    proptest! {
+        /// For any records in any batches, the accepted versions of an object never decrease in sequence, always differ from the
+        /// previous one, and end with the newest.
+        #[test]
+        fn newest_version_wins(said in proptest::collection::vec((0_u8..3, 0_i64..6, 0_u8..3, any::<bool>()), 1..40), size in 1_usize..10) {
+            let mut known = BatchState::default();
+            let mut passed: FxHashMap<u8, Vec<TestVersion>> = FxHashMap::default();
+            for (batch, chunk) in said.chunks(size).enumerate() {
+                let mut items: Vec<Item> = chunk.iter().enumerate().map(|(n, said)| item(batch * 100 + n, *said)).collect();
+                // The next batch loads what this one stored.
+                let mut next = BatchState { latest: std::mem::take(&mut known.latest), ..BatchState::default() };
+                deduplicate(&mut items, &mut next);
+                known = next;
+                for (said, _) in chunk.iter().zip(&items).filter(|(_, item)| matches!(item.outcome, RouteOutcome::Open)) {
+                    passed.entry(said.0).or_default().push(*said);
+                }
+            }
+            for (object, passed) in &passed {
+                for pair in passed.windows(2) {
+                    prop_assert!(pair[0].1 <= pair[1].1, "{pair:?}");
+                    prop_assert!((pair[0].2, pair[0].3) != (pair[1].2, pair[1].3), "{pair:?}");
+                }
+                // The newest of all versions. Among equal sequences, the last to arrive.
+                let newest = said.iter().filter(|said| said.0 == *object).max_by_key(|said| said.1).unwrap();
+                let last = passed.last().unwrap();
+                prop_assert_eq!((last.2, last.3), (newest.2, newest.3));
+            }
+        }
+    }
+}
