@@ -96,7 +96,7 @@ class Hub:
     def settled(self, limit=600):
         """Waits until everything is delivered."""
         until = time.time() + limit
-        while "The hub stays up" not in self.log.read_text(errors="replace"):
+        while "The hub keeps running" not in self.log.read_text(errors="replace"):
             assert self.process.poll() is None and time.time() < until, self.tail()
             time.sleep(0.2)
 
