@@ -197,7 +197,7 @@ mod tests {
         for plain in ["a = 1\r\n", "# 低保一览\na = \"特困\"\n"] {
             for order in [u16::to_le_bytes, u16::to_be_bytes] {
                 let utf16: Vec<u8> = plain.encode_utf16().flat_map(order).collect();
-                assert!(text(&utf16).unwrap_err().to_string().contains("without a mark"), "{plain}");
+                assert!(text(&utf16).unwrap_err().to_string().contains("without a byte order mark"), "{plain}");
             }
         }
         assert!(text(b"a = 1\n\0\0\0\0\0\0\0\0\0\0b = 2\n").is_ok());

@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn warns_about_dead_letters_changed_concurrently() {
         assert_eq!((concurrent_change_warning(0, 0), concurrent_change_warning(3, 3)), (None, None));
-        assert_eq!(concurrent_change_warning(2, 3).unwrap(), "1 of 3 dead letters were replayed or given up meanwhile");
+        assert_eq!(concurrent_change_warning(2, 3).unwrap(), "1 of 3 dead letters were replayed or discarded in the meantime");
         assert!(concurrent_change_warning(0, 3).unwrap().ends_with("nothing was done"));
     }
 }

@@ -130,6 +130,6 @@ mod tests {
             assert_eq!(bytes(&file).unwrap(), saved);
         }
         std::fs::write(&file, &utf16(short)[2..]).unwrap();
-        assert!(describe_io_error(&bytes(&file).unwrap_err()).contains("UTF-16 without a mark"));
+        assert!(describe_io_error(&bytes(&file).unwrap_err()).contains("UTF-16 without a byte order mark"));
     }
 }

@@ -184,7 +184,7 @@ mod tests {
         load::strip(&mut spec.objects[0].options);
         let select =
             |object: &str| objects(&spec, &Asked { object: Some(object.to_owned()), deletions: true, ..Asked::default() });
-        assert!(select("hd_item").unwrap_err().message.contains("what vanished from `hd_item`"));
+        assert!(select("hd_item").unwrap_err().message.contains("cannot detect deleted rows in `hd_item`"));
         assert!(select("hd_other").unwrap_err().message.contains("has no object"));
         assert_eq!(select("hd_request").unwrap(), ["hd_request"]);
     }

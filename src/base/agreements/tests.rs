@@ -259,15 +259,15 @@ fn reports_every_error_in_every_file() {
     let all = text.join("\n");
     for (expected, row) in [
         ("CH-5102", ":10: unknown key `rate_per_secund` in [transport]; did you mean `rate_per_second`?"),
-        ("CH-5104", "`10.1.0.0/99` is no network"),
-        ("CH-5110", "`secret` is written in the file"),
-        ("CH-5107", "`payee_nam` has no form `maskd`; did you mean `masked`?"),
+        ("CH-5104", "`10.1.0.0/99` is not a valid network"),
+        ("CH-5110", "`secret` must not be written in the partner file itself"),
+        ("CH-5107", "`payee_nam` has the unknown form `maskd`; did you mean `masked`?"),
         ("CH-5113", "`members` of `assistance-payment` holds an object"),
         ("CH-5106", "`assistance-payment` has no field `account_no`"),
         ("CH-5108", "the agreement ends before it begins"),
-        ("CH-5111", "agreement `jlb-pay` is there twice"),
-        ("CH-5101", "other.toml:1: not TOML"),
-        ("CH-5114", "the slug must be the name of the file"),
+        ("CH-5111", "agreement `jlb-pay` is defined twice"),
+        ("CH-5101", "other.toml:1: invalid TOML"),
+        ("CH-5114", "the slug must match the file name"),
         ("CH-5102", "unknown key `nmae` in the partner file; did you mean `name`?"),
         ("CH-5103", "`[transport]` is missing"),
     ] {
@@ -398,7 +398,7 @@ fn rejects_withdraw_on_an_on_request_agreement() {
     let text = BANK.replacen("key = [", "when = \"requested\"\nwithdraw = true\nkey = [", 1);
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
     let faults = Agreements::load(&dir, &keys()).unwrap_err();
-    assert!(faults.iter().any(|fault| fault.message.contains("not withdrawn")), "{faults:?}");
+    assert!(faults.iter().any(|fault| fault.message.contains("cannot be withdrawn")), "{faults:?}");
 }
 
 #[test]
@@ -432,7 +432,7 @@ fn an_agreement_warns_before_its_last_day_and_stops_after_it() {
     assert!(agreements.permit(&waiting.subscription, &waiting.event, date!(2027 - 12 - 31)).is_ok());
     let stopped = agreements.permit(&waiting.subscription, &waiting.event, date!(2028 - 01 - 01)).unwrap_err();
     assert_eq!(stopped.code, AGREEMENT_ENDED);
-    assert!(stopped.message.contains("ran out or was narrowed"), "one message covers both causes");
+    assert!(stopped.message.contains("expired or was narrowed"), "one message covers both causes");
     assert!(agreements.outgoing(&event, date!(2028 - 01 - 01)).is_empty());
     // The agreement was removed from the file while the delivery was queued.
     let mut other = waiting.event.clone();

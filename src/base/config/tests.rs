@@ -53,7 +53,7 @@ fn rejects_a_misplaced_url_without_showing_its_password() {
         ("hub.systems", "['tekun', 'amqp://hub:s3cret@mq/v']"),
     ] {
         let message = Faults(load(&format!("{key} = {value}")).unwrap_err()).to_string();
-        assert!(message.contains(&format!("`{key}` holds an address")) && !message.contains("s3cret"), "{message}");
+        assert!(message.contains(&format!("`{key}` contains a URL")) && !message.contains("s3cret"), "{message}");
     }
     let good = "oidc.role_claim = 'https://idp:8443/roles'\nkeys.file = '/run/passwords/a:b@c'\n\
                 log.level = 'info,web::console::password=debug'\noidc.roles = ['Reset Password=viewer']";

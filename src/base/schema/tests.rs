@@ -137,9 +137,9 @@ fn excluded_value_is_not_reported_as_a_combination() {
     let prefix = "CH-4110 /amount: `amount` has a value that is not allowed here; expected";
     assert_eq!(
         message_for(json!({"type": "string", "pattern": "^0+[.]00$"})),
-        format!("{prefix} text that is not like `^0+[.]00$`")
+        format!("{prefix} text that does not match `^0+[.]00$`")
     );
-    assert_eq!(message_for(json!({"const": "0.00"})), format!("{prefix} another value than \"0.00\""));
+    assert_eq!(message_for(json!({"const": "0.00"})), format!("{prefix} a value other than \"0.00\""));
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn errors_beyond_the_limit_are_only_counted() {
     let members: Vec<Value> = (0..5_000).map(|_| json!({"name": 1})).collect();
     let faults = registry.get("household/v1").unwrap().validate(&json!({"household_no": "H01", "members": members}));
     assert_eq!(faults.len(), 101);
-    assert_eq!(faults[100].message, "the record has at least 4900 more faults");
+    assert_eq!(faults[100].message, "the record has at least 4900 more errors");
 }
 
 #[test]

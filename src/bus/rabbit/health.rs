@@ -239,8 +239,8 @@ mod tests {
         for (text, expected) in [
             ("no items found", "encrypted"),
             ("base64 decode error: InvalidCharacter(45)", "encrypted"),
-            ("keys may not be consistent: KeyMismatch", "does not belong"),
-            ("Too many open files in system (os error 23)", "cannot be reached"),
+            ("keys may not be consistent: KeyMismatch", "does not match"),
+            ("Too many open files in system (os error 23)", "is unreachable"),
         ] {
             let problem = classify_connect_error(&Error::Unreachable(format!("IO error: {text}")));
             assert!(problem.to_string().contains(expected), "{text}: {problem}");

@@ -121,8 +121,8 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
             let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
             let found = warnings(&agreements.partners()[0], time::macros::date!(2018 - 01 - 02));
-            assert_eq!(found.iter().filter(|one| one.contains("cannot be opened")).count(), expected, "{bank} {form}");
-            assert_eq!(found.iter().any(|one| one.contains("no query can be answered")), form == "masked", "{bank} {form}");
+            assert_eq!(found.iter().filter(|one| one.contains("cannot be decrypted")).count(), expected, "{bank} {form}");
+            assert_eq!(found.iter().any(|one| one.contains("needed to answer a query")), form == "masked", "{bank} {form}");
         }
     }
 }

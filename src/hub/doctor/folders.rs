@@ -218,7 +218,7 @@ mod tests {
         std::os::unix::fs::symlink(data.path().join("volume"), data.path().join("bus")).unwrap();
         let config = Config::load(None, Some(data.path())).unwrap();
         let findings = checks(&config, true).remove(0).run().await.findings;
-        assert!(findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("of the bus")));
+        assert!(findings.iter().any(|finding| finding.code == NOT_WRITABLE && finding.message.contains("bus folder")));
     }
 
     #[tokio::test]

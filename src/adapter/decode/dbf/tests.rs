@@ -167,7 +167,7 @@ fn padding_after_the_last_record_is_ignored() {
     let mut wrong_count = good;
     wrong_count[4] = 2;
     let fault = dbf("").verify(&mut Cursor::new(wrong_count)).unwrap_err().remove(0);
-    assert_eq!(fault.message, "the header promises 2 records, the file holds 3");
+    assert_eq!(fault.message, "the header declares 2 records, but the file has 3");
 }
 
 /// In Visual FoxPro tables, a Varchar's length byte is not part of the value, and nulls are not zeros.

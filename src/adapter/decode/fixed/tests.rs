@@ -179,7 +179,7 @@ fn amounts_with_a_decimal_point_are_summed() {
 fn file_padded_by_characters_is_rejected() {
     let record = format!("D0001{:7}{:08}{:10}\r\n", "王小明", 48_050, "");
     let faults = fixed().verify(&mut Cursor::new([head(1, 48_050), GBK.encode(&record).0.into_owned()].concat())).unwrap_err();
-    assert!(faults[0].message.contains("padded by characters"), "{faults:?}");
+    assert!(faults[0].message.contains("padded to a width in characters"), "{faults:?}");
 }
 
 /// The wrong length must not be mistaken for trailing blanks, or 480.50 would be read as 0.48 or 4805.00.

@@ -438,7 +438,7 @@ fn html_text_and_xml_with_a_workbook_extension_are_read() {
     assert_eq!(verify(options, "编号,名称\n1,2\n".as_bytes()), Err(HEADER));
     for text in ["MIME-Version: 1.0\nX: y", "Dear Sir", "<html><p>no table</html>"] {
         let fault = xlsx(options).verify(&mut Cursor::new(text)).unwrap_err().remove(0);
-        assert!(fault.code == BROKEN && fault.message.contains("under the name of a workbook"), "{fault}");
+        assert!(fault.code == BROKEN && fault.message.contains("with a workbook extension"), "{fault}");
     }
 }
 

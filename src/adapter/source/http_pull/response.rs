@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn double_serialised_rows_get_a_specific_error() {
-        assert!(page(r#"{"d": "[{}]"}"#).unwrap_err()[0].message.contains("within a text"));
+        assert!(page(r#"{"d": "[{}]"}"#).unwrap_err()[0].message.contains("inside a string"));
     }
 
     /// If it counted as one bad row, `since` would move past the rows in it.

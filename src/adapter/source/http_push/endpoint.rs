@@ -307,7 +307,7 @@ mod tests {
             table.siblings = Some(siblings.iter().map(|rows| (*rows).to_owned()).collect());
             super::rows(&table, b"<msg><device no='1'/><device no='2'/></msg>")
         };
-        assert!(rows(&["msg/row"]).unwrap_err()[0].hint.as_deref().unwrap().starts_with("nothing was taken"));
+        assert!(rows(&["msg/row"]).unwrap_err()[0].hint.as_deref().unwrap().starts_with("nothing was accepted"));
         assert!(rows(&["msg/row", "msg/device"]).unwrap().is_empty());
     }
 

@@ -201,7 +201,7 @@ async fn failed_count_is_reported_once_a_day_and_blocks_no_row() {
     let first = source.read(&Position::default(), 9).await.unwrap();
     assert_eq!((first.rows.len(), first.bad.len()), (1, 1));
     let fault = &first.bad[0].faults[0];
-    assert!(fault.code == super::UNREADABLE_WATERMARK && fault.message.contains("could not be counted"), "{fault}");
+    assert!(fault.code == super::UNREADABLE_WATERMARK && fault.message.contains("cannot count"), "{fault}");
     assert!(
         super::cursor::PollState::from_position(&first.next).checked.contains('/'),
         "the position does not have the released version's format"
@@ -266,7 +266,7 @@ async fn settled_bound_requires_a_counter_watermark() {
         let object = ObjectOptions { name: "T".into(), key: vec!["ID".into()], options };
         let faults =
             super::SqlSource::new(&base::envelope::System::from("dibao"), &connection, &object).err().unwrap_or_default();
-        let reported: Vec<bool> = faults.iter().map(|fault| fault.message.contains("counts changes")).collect();
+        let reported: Vec<bool> = faults.iter().map(|fault| fault.message.contains("is a change counter")).collect();
         assert_eq!(reported, if counts { vec![] } else { vec![true] }, "{format}");
     }
 }

@@ -32,7 +32,7 @@ fn warns_when_another_field_reveals_a_hidden_number() {
         warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "birth_date = 'plain'")]);
     assert_eq!(
         across_agreements,
-        ["bank: agreement `a0` has `payee_id_number` masked, but `birth_date` of `a1` gives away what that hides"]
+        ["bank: agreement `a0` has `payee_id_number` masked, but `birth_date` of `a1` reveals the hidden part"]
     );
 }
 

@@ -195,7 +195,7 @@ mod tests {
     fn unreadable_key_error_gives_the_reason() {
         for (given, reason) in [
             ("/no/such/key", "not found"),
-            (concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"), "no private key"),
+            (concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"), "not an OpenSSH, PEM or PuTTY private key"),
             ("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----", "passphrase"),
             ("PuTTY-User-Key-File-3: ssh-rsa\nEncryption: aes256-cbc\n", "passphrase"),
         ] {

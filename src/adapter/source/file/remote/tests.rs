@@ -249,7 +249,7 @@ async fn file_listed_with_a_different_mtime_is_fetched_once() {
 #[tokio::test]
 async fn changing_file_waits_and_unfetchable_file_is_reported() {
     for (size, time, is_written, expected) in
-        [(4, Some(75), true, ""), (4, None, false, "does not tell"), (9, Some(60), false, "length")]
+        [(4, Some(75), true, ""), (4, None, false, "does not return its type"), (9, Some(60), false, "length")]
     {
         let dir = tempfile::tempdir().unwrap();
         let server = Server { listed: told(size, Some(60)), alone: told(size, time), is_written, ..Server::default() };

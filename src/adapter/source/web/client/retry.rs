@@ -313,7 +313,7 @@ mod tests {
                 let Err(Error::Unreachable(fault)) = client.send_with_retries::<()>(&request, None, &read).await else {
                     panic!("{scheme} {path}")
                 };
-                assert!(fault.hint.unwrap().ends_with("not tried for 1 min"));
+                assert!(fault.hint.unwrap().ends_with("not retried for 1 min"));
             }
             let tries: Vec<String> = requests.try_iter().collect();
             assert!(tries.len() == 1 && tries[0].starts_with(method), "{tries:?}");

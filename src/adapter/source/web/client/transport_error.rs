@@ -78,10 +78,10 @@ mod tests {
 
     #[tokio::test]
     async fn proxy_and_certificate_errors_differ_from_an_unavailable_server() {
-        assert_eq!(behind(407).await.message, "the proxy asked for a login");
+        assert_eq!(behind(407).await.message, "the proxy requires authentication");
         assert_eq!(behind(403).await.message, "the proxy did not connect to the server");
         let explained = |message: &str| explain_error(&io::Error::other(message.to_owned())).message;
         assert_eq!(explained("invalid peer certificate: UnknownIssuer"), "the certificate of the server is not trusted");
-        assert_eq!(explained("connection refused"), "the server did not answer");
+        assert_eq!(explained("connection refused"), "the server did not respond");
     }
 }
