@@ -224,7 +224,7 @@ mod tests {
         let left = tokio::time::timeout(Duration::from_secs(60), Box::pin(running.finish())).await.unwrap();
         failing.abort();
         assert_eq!(left.iter().map(|fault| fault.code).collect::<Vec<_>>(), [LEFT_UNDONE; 2]);
-        assert!(left[0].message.contains("no queue") && left[1].message.contains("`toy`"), "{left:?}");
+        assert!(left[0].message.contains("missing from all queues") && left[1].message.contains("`toy`"), "{left:?}");
         running.stop().await;
     }
 

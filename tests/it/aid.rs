@@ -301,7 +301,7 @@ async fn soap_ends_with_the_agreement(db: Db) {
 async fn soap_asks_for_the_agreed_certificate(db: Db) {
     let harness = Side::with(&db, 0, |text| format!("client_certificates = [\"{}\"]\n{text}", "3a".repeat(32))).await;
     let response = refusal(&harness, "<request/>").await;
-    assert!(response.contains("none of the certificates"), "{response}");
+    assert!(response.contains("none of the agreed client certificates"), "{response}");
     harness.running.stop().await;
 }
 

@@ -199,7 +199,7 @@ async fn source_api_is_verified_with_ssl_cert_file() {
     };
     assert!(draft("other-ca.pem").await.is_err());
     // The error must point to the missing CA file.
-    assert!(draft("none.pem").await.unwrap_err().contains("no authority"));
+    assert!(draft("none.pem").await.unwrap_err().contains("no CA certificates"));
     // The doctor must verify the certificate too.
     for (authority, is_trusted) in [("other-ca.pem", false), ("server-ca.pem", true)] {
         let mut doctor = program::command(&["doctor", "--pre", "-o", "json"]);

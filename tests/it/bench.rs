@@ -37,7 +37,7 @@ fn adapters_bench_filters_formats_and_names_the_slowest() {
     let shown = expect(0, &["bench", "adapters", "--rows", "50", "--rounds", "1", "--formats", "csv,xml"]).stdout;
     assert!(shown.contains("senior-allowance GL_FULL") && shown.contains("quick-xml") && !shown.contains("calamine"), "{shown}");
     let last = shown.lines().last().unwrap();
-    assert!(last.starts_with("slowest beside its library: ") && last.contains(" rows per CPU second)"), "{shown}");
+    assert!(last.starts_with("slowest relative to its library: ") && last.contains(" rows per CPU second)"), "{shown}");
     expect(2, &["bench", "adapters", "--formats", "tape"]);
     // A size of zero is a usage error.
     for (bench, option) in [("pipeline", "--records"), ("identity", "--records"), ("settle", "--rate")] {

@@ -296,7 +296,7 @@ fn dead_discard_requires_the_matching_count() {
     };
     let unconfirmed = discard(&[]);
     assert_eq!(unconfirmed.status.code(), Some(1));
-    assert!(err(&unconfirmed).contains("CH-1005") && err(&unconfirmed).contains("0 dead letters fit"), "{}", err(&unconfirmed));
+    assert!(err(&unconfirmed).contains("CH-1005") && err(&unconfirmed).contains("0 dead letters match"), "{}", err(&unconfirmed));
     assert_eq!(discard(&["--count", "3"]).status.code(), Some(1));
     assert_eq!(discard(&["--count", "0"]).status.code(), Some(0));
     assert_eq!(civilhub(&["dead", "stop", "--data", data]).status.code(), Some(0));

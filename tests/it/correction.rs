@@ -227,7 +227,7 @@ async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
         let one = list::find(&world.hub.store, id).await.unwrap();
         assert_eq!((one.state.as_str(), one.newer_record.as_str()), ("sent", "unchanged"));
         let (_, out, err) = world.program(&["dispute", "answer", id, "--uphold", "--by", "220171"]).await;
-        assert!(out.contains("says the same"), "{out}{err}");
+        assert!(out.contains("has the same value"), "{out}{err}");
         // The fix corrects the amount and moves the payment to another county.
         let fix = world.say(3, "220172000000", json!({ "amount": "500.00" })).await;
         assert_eq!(world.mail(0, 3).await[2]["data"]["record"]["amount"], "500.00");

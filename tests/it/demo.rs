@@ -104,7 +104,7 @@ async fn a_demo_reconciles_finds_every_planted_fault_and_is_idempotent() {
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 100000, 0)", &[]).await.unwrap();
     store.close().await;
     let short = program::Done::from(demo().env("CIVILHUB__HUB__SYSTEMS", "funeral").output().unwrap());
-    assert!(short.code == Some(1) && short.stderr.contains("the books have a gap"), "{}", short.stderr);
+    assert!(short.code == Some(1) && short.stderr.contains("reconciliation found a gap"), "{}", short.stderr);
 }
 
 /// A sandbox would register its key for a real partner, and a demo would consume real deliveries.

@@ -41,7 +41,7 @@ const LOCAL: &[Case] = &[
         name: "missing key",
         code: "CH-8241",
         category: "keys",
-        hint: "restore it from its copy",
+        hint: "restore it from a backup",
         spoil: |site| fs::remove_file(site.data().join("keys.toml")).unwrap(),
     },
     Case {
@@ -62,7 +62,7 @@ const LOCAL: &[Case] = &[
         name: "data folder not writable",
         code: "CH-8252",
         category: "disk",
-        hint: "right to write",
+        hint: "write permission",
         spoil: |site| site.chmod("data", 0o555),
     },
     Case {
@@ -99,7 +99,7 @@ const LOCAL: &[Case] = &[
         name: "adapter without its file",
         code: "CH-8283",
         category: "adapters",
-        hint: "put the file back",
+        hint: "restore the file",
         spoil: |site| drop(site.empty("adapters/gone")),
     },
     Case {
@@ -113,7 +113,7 @@ const LOCAL: &[Case] = &[
         name: "unreachable partner",
         code: "CH-8261",
         category: "partners",
-        hint: "queue waits",
+        hint: "deliveries stay queued",
         spoil: |site| site.partner_url("http://127.0.0.1:9/events"),
     },
     Case {
@@ -182,7 +182,7 @@ const LOCAL: &[Case] = &[
         name: "newer tables",
         code: "CH-8205",
         category: "database",
-        hint: "newer program",
+        hint: "newer binary",
         spoil: |site| {
             site.sql("INSERT INTO _sqlx_migrations (version, description, success, checksum, execution_time) VALUES (9999, 'x', 1, x'00', 1)")
         },
@@ -191,7 +191,7 @@ const LOCAL: &[Case] = &[
         name: "altered tables",
         code: "CH-8206",
         category: "database",
-        hint: "restore the copy",
+        hint: "restore the database backup",
         spoil: |site| site.sql("UPDATE _sqlx_migrations SET checksum = x'00' WHERE version = 1"),
     },
     Case {
@@ -423,7 +423,7 @@ async fn a_full_disk_is_found() {
     let (code, findings, text) = result;
     // The database on that disk cannot be opened either, which is reported too.
     assert_eq!((code, fails(&findings)), (Some(1), vec!["CH-8207", "CH-8251"]), "{text}");
-    assert!(text.contains("make room"), "{text}");
+    assert!(text.contains("free up space"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

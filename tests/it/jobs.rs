@@ -232,7 +232,7 @@ async fn missing_record_guide_finds_and_delivers_the_record() {
     assert!(!machine.follow("civilhub adapter read-now funeral", &[]).contains("hub.systems"));
     machine.arrives([3, 0, 0, 3]).await;
     let other = machine.follow("civilhub adapter read-now marriage", &[]);
-    assert!(other.contains("`hub.systems` does not name `marriage`"), "{other}");
+    assert!(other.contains("`hub.systems` does not include `marriage`"), "{other}");
     let output = machine.follow(&job("missing-record.md", "missing"), &[]);
     assert!(output.contains("CH-5303") && output.contains("3 "), "{output}");
     machine.arrives([3, 3, 0, 0]).await;
@@ -255,7 +255,7 @@ async fn restore_guide_rereads_everything_since_the_backup() {
     machine
         .follow(&format!("{}\ncmp kept.db /var/backups/hub.db", job("backup.md", "backup")), &[("data/hub.db", "data/lost.db")]);
     let output = machine.follow(&job("backup.md", "restore"), &[]);
-    assert!(output.contains("would be paid twice") && output.contains("hold again"), "{output}");
+    assert!(output.contains("could be paid twice") && output.contains("are valid again"), "{output}");
     assert!(output.contains(" 0 faults"), "{output}");
     machine.arrives(expected).await;
 }
@@ -296,7 +296,7 @@ async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
     assert!(before[0] > 1_000, "{before:?}");
     let new = Postgres::database().await;
     let moved = machine.follow(&job("upgrade.md", "postgres"), &[("postgres://hub:secret@db/hub", &new)]);
-    assert!(moved.contains("the books are the same"), "{moved}");
+    assert!(moved.contains("the reconciliation matches"), "{moved}");
     machine.follow(
         &format!("sed -i 's|^\\[store\\]|&\\nurl = \"{new}\"|' civilhub.toml\nsystemctl start civilhub\nsoon civilhub books"),
         &[],
@@ -326,7 +326,7 @@ async fn keys_are_rotated_while_the_hub_runs() {
         machine.follow("civilhub ledger verify --root roots.ndjson", &[]).contains(" 0 faults"),
         "a root from before is no forgery"
     );
-    assert!(output.contains(" 0 faults") && output.contains("sealed anew"), "{output}");
+    assert!(output.contains(" 0 faults") && output.contains("re-encrypted"), "{output}");
     let new = Keys::load(&data.join("keys.toml")).unwrap();
     assert!(new.before.is_none() && new.aes != old.aes && new.hmac == old.hmac);
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
@@ -365,10 +365,10 @@ async fn keys_are_rotated_while_the_hub_runs() {
     let refused = machine.follow("mkdir -m 700 bare\ntouch bare/hub.db\ncivilhub --data bare restored 2>&1 || true", &[]);
     assert!(refused.contains("CH-1003") && refused.contains("is empty"), "{refused}");
     let refused = machine.follow("CIVILHUB__KEYS__FILE=/dev/null civilhub restored 2>&1 || true", &[]);
-    assert!(refused.contains("not as expected") && !refused.contains("keys.until-"), "{refused}");
+    assert!(refused.contains("is malformed") && !refused.contains("keys.until-"), "{refused}");
     let refused =
         machine.follow("systemctl stop civilhub\ncivilhub keys rotate\ncivilhub keys rotate --finish 2>&1 || true", &[]);
-    assert!(refused.contains("no process has run on this store") && refused.contains("wait if it is starting"), "{refused}");
+    assert!(refused.contains("no process has run on this database") && refused.contains("wait for it to start"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -135,12 +135,12 @@ fn lint_reports_the_location_and_suggests_a_name() {
         "CH-2003",
         "did you mean `encoding`?",
         "did you mean `person`?",
-        "no program uses the code table `zt`",
-        "`XM` is ignored, and the program of `RZ` reads `XM`",
+        "no mapping script uses the code table `zt`",
+        "`XM` is ignored, but the mapping script of `RZ` reads `XM`",
         "`person/v1` has no field `/id_nmber`",
         "did you mean `id_number`?",
         "`person_key` of `person/v1` is filled by the router",
-        "the program never writes `birth_date`",
+        "the mapping script never writes `birth_date`",
         "README.md",
         "CH-3557",
     ] {
@@ -149,7 +149,7 @@ fn lint_reports_the_location_and_suggests_a_name() {
     // Unknown fields are detected only once the sample is readable.
     fs::write(dir.path().join("adapters/shelter/adapter.toml"), TOML.replace("encodng", "encoding")).unwrap();
     let (_, readable) = run_in(dir.path(), &["adapter", "lint", "shelter"]);
-    assert!(readable.contains("the program reads `.BHH`") && readable.contains("did you mean `BH`?"), "{readable}");
+    assert!(readable.contains("the mapping script reads `.BHH`") && readable.contains("did you mean `BH`?"), "{readable}");
     let (code, output) = run_in(dir.path(), &["adapter", "lint", "shelter", "-o", "json"]);
     let faults: Value = serde_json::from_str(&output).unwrap();
     let unknown = faults["faults"].as_array().unwrap().iter().find(|fault| fault["code"] == "CH-3550").unwrap();
@@ -182,7 +182,7 @@ fn draft_keeps_names_out_of_keys_and_lint_warns_of_them() {
     let program = dir.path().join("adapters/own/ry.vrl");
     fs::write(&program, fs::read_to_string(&program).unwrap().replace("hmac(strip", "downcase(strip")).unwrap();
     let (code, output) = run_in(dir.path(), &["check"]);
-    assert!(code == Some(0) && output.contains("the key of `person` holds `/name`"), "{output}");
+    assert!(code == Some(0) && output.contains("the key of `person` contains `/name`"), "{output}");
     let (_, output) = run_in(dir.path(), &["adapter", "lint", "own", "-o", "json"]);
     let lint = serde_json::Deserializer::from_str(&output).into_iter::<serde_json::Value>().next().unwrap().unwrap();
     assert_eq!(lint["warnings"][0]["code"], "CH-3565", "{output}");
@@ -216,9 +216,7 @@ fn careless_mapping_fails_the_conformance_checks() {
     let dir = room(&[("adapter.toml", &toml), ("rz.vrl", careless), ("samples/rz.a.csv", &sample)]);
     let (code, output) = run_in(dir.path(), &["adapter", "test", "shelter", "--accept"]);
     assert_eq!(code, Some(1));
-    for expected in
-        ["an identity number with a wrong check digit in `SFZH`", "a missing key in `BH`", "the rows in another order"]
-    {
+    for expected in ["an identity number with a wrong check digit in `SFZH`", "a missing key in `BH`", "reordering the rows"] {
         assert!(output.contains(expected), "{expected}\n{output}");
     }
 }

@@ -26,7 +26,7 @@ async fn running_hub_obeys_pause_and_resume_and_reloads_changes() {
     fs::write(&config, fs::read_to_string(&config).unwrap().replace("URBAN_DIBAO_URL", "UNUSED")).unwrap();
     let running = hub.start(&["serve"]);
     hub.listen().await;
-    assert_eq!(hub.log_lines("the source is left out"), 1);
+    assert_eq!(hub.log_lines("skipping the source"), 1);
     let inspector = hub.look().await;
     eventually(Duration::from_secs(15), "the console lists the skipped source", async || {
         inspector.left_out().await == ["urban-dibao"]
@@ -66,10 +66,9 @@ async fn running_hub_obeys_pause_and_resume_and_reloads_changes() {
     let program = dir.path().join("adapters/funeral/hh.vrl");
     let good = fs::read_to_string(&program).unwrap();
     fs::write(&program, format!("{good}\nx = (")).unwrap();
-    eventually(Duration::from_secs(15), "the error is logged", async || hub.log_lines("the hub goes on with those it has") == 1)
-        .await;
+    eventually(Duration::from_secs(15), "the error is logged", async || hub.log_lines("keeping the current ones") == 1).await;
     fs::write(&program, format!("{good}\n# mended")).unwrap();
-    eventually(Duration::from_secs(15), "the change is reloaded", async || hub.log_lines("partners are taken up") == 1).await;
+    eventually(Duration::from_secs(15), "the change is reloaded", async || hub.log_lines("partners were reloaded") == 1).await;
     run(&["adapter", "read-now", "funeral"]).await;
     reads_again_at_sighup(&hub, running.id().unwrap()).await;
 }
@@ -95,5 +94,5 @@ async fn reads_again_at_sighup(hub: &HubFolder, process: u32) {
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
     let reloads = if u64::from_str_radix(ignored.trim(), 16).unwrap() & 1 == 1 { 1 } else { 2 };
-    eventually(Duration::from_secs(60), "it reads again", async || hub.log_lines("partners are taken up") == reloads).await;
+    eventually(Duration::from_secs(60), "it reads again", async || hub.log_lines("partners were reloaded") == reloads).await;
 }

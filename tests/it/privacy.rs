@@ -193,7 +193,7 @@ async fn shows_no_citizen(format: &str, broker: Option<&Broker>) {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("demo");
     let mut running = demo(&data, format, broker);
-    let url = running.wait_for("The hub stays up: ", Duration::from_secs(600));
+    let url = running.wait_for("The hub keeps running, and ", Duration::from_secs(600));
     let scan = Scan::of_truth(&data.join("province/truth/persons.csv"));
     let (name, number) = scan.somebody();
     let mut texts = pages(&url).await;

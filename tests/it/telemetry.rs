@@ -284,7 +284,10 @@ async fn hub_without_its_database_is_alive_but_not_ready() {
     let hub = open(folder.path(), "telemetry-storeless").await;
     hub.store.close().await;
     let address = serve(Arc::into_inner(hub).unwrap()).await;
-    assert_eq!(get_from(&address, "/readyz").await, (503, "store: it refuses or cannot be reached\nbus: ready\n".to_owned()));
+    assert_eq!(
+        get_from(&address, "/readyz").await,
+        (503, "store: it rejects requests or is unreachable\nbus: ready\n".to_owned())
+    );
     assert_eq!(get_from(&address, "/livez").await.0, 200);
     let (status, metrics) = get_from(&address, "/metrics").await;
     assert_eq!(status, 200, "metrics do not need the database");

@@ -76,7 +76,7 @@ async fn migration_of_a_large_database_prints_a_time_estimate() {
     let dir = tempfile::tempdir().unwrap();
     let data = unpacked(dir.path());
     let plan = || expect(0, &["migrate", "plan", "--data", data.to_str().unwrap()]).stdout;
-    assert!(!plan().contains("take some"));
+    assert!(!plan().contains("take about"));
     let store = store::Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
     for sql in [
         "INSERT INTO arrival (rowid, occurrence, system, bookdate, state, open, parked) VALUES (12100000, 'o', '', '', 'duplicate', 0, 0)",
@@ -87,9 +87,9 @@ async fn migration_of_a_large_database_prints_a_time_estimate() {
     // A benchmark must reject the database without migrating it.
     let url = format!("sqlite://{}", data.join("hub.db").display());
     assert!(expect(1, &["bench", "identity", "--records", "100", "--store", &url]).stderr.contains("CH-5002"));
-    assert!(plan().contains("take some 180 s"), "{}", plan());
-    assert!(expect(0, &["migrate", "--data", data.to_str().unwrap()]).stderr.contains("take some 180 s"));
-    assert!(!plan().contains("take some"));
+    assert!(plan().contains("take about 180 s"), "{}", plan());
+    assert!(expect(0, &["migrate", "--data", data.to_str().unwrap()]).stderr.contains("take about 180 s"));
+    assert!(!plan().contains("take about"));
 }
 
 /// Messages, open deliveries and dead letters that were in flight on SQLite are completed on PostgreSQL.
@@ -104,15 +104,15 @@ async fn sqlite_hub_moves_to_postgresql_and_resumes() {
     };
     let missing = program::run(&["migrate", "--from", "sqlite:///no/such/hub.db", "--to", &new]);
     assert!(missing.code == Some(1) && missing.stderr.contains("CH-8001"), "{}", missing.stderr);
-    assert!(missing.stderr.contains("there is no store at `/no/such/hub.db`"), "{}", missing.stderr);
+    assert!(missing.stderr.contains("there is no database at `/no/such/hub.db`"), "{}", missing.stderr);
     // Simulate a hub of the first release, which has the file open but writes no heartbeat.
     let running = store::Store::open(&old).await.unwrap();
     running.read("SELECT system FROM handed_over LIMIT 1", &[]).await.unwrap();
     let early = expect(1, &["migrate", "--from", &old, "--to", &new]).stderr;
-    assert!(early.contains("has the old store open"), "{early}");
+    assert!(early.contains("has the old database open"), "{early}");
     running.close().await;
     let moved = expect(0, &["migrate", "--from", &old, "--to", &new]).stdout;
-    assert!(moved.contains("the books are the same"), "{moved}");
+    assert!(moved.contains("the reconciliation matches"), "{moved}");
     let forgotten = expect(1, &["books", "--data", data.to_str().unwrap()]).stderr;
     assert!(forgotten.contains("has moved to PostgreSQL"), "{forgotten}");
     // After the old file is removed, no empty database may be created in its place.
@@ -128,7 +128,7 @@ async fn sqlite_hub_moves_to_postgresql_and_resumes() {
     let done = on_new(&["demo", "--persons", "400", "--seed", "7", "--once"]);
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
     let again = expect(1, &["migrate", "--from", &old, "--to", &new]).stderr;
-    assert!(again.contains("CH-8005") && again.contains("has records of a hub"), "{again}");
+    assert!(again.contains("CH-8005") && again.contains("already contains hub data"), "{again}");
     let books = on_new(&["books", "-o", "json"]);
     let books: serde_json::Value = serde_json::from_str(&books.stdout).unwrap();
     let total = |column: &str| books["rows"].as_array().unwrap().iter().map(|line| line[column].as_i64().unwrap()).sum::<i64>();

@@ -178,7 +178,7 @@ async fn alerts_fire_on_background_failures() {
     assert!(hub.run(&["partner", "pause", "stub", "--reason", "it is away"]).await.status.success());
     let once = hub.run(&["serve", "--once"]).await;
     assert_eq!(once.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&once.stderr).contains("a file of `funeral` may not be read"), "{once:?}");
+    assert!(String::from_utf8_lossy(&once.stderr).contains("a file of `funeral` is not readable"), "{once:?}");
 }
 
 /// Runs a hub that leaks memory next to a hub of another version.

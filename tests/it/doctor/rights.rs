@@ -45,16 +45,16 @@ async fn told(site: &Site) -> String {
 async fn reports_missing_database_privileges() {
     let (url, role, site) = stranger().await;
     let fails_with = |text: String, words: &str| assert!(text.starts_with("\"fail\"") && text.contains(words), "{words}: {text}");
-    fails_with(told(&site).await, "may make tables");
+    fails_with(told(&site).await, "may create tables");
     Store::open(&url).await.unwrap().migrate().await.unwrap();
     run(&url, format!("GRANT SELECT ON ALL TABLES IN SCHEMA public TO {role}")).await;
-    fails_with(told(&site).await, "may not read and change");
+    fails_with(told(&site).await, "no permission to read and modify");
     run(&url, format!("GRANT ALL ON ALL TABLES IN SCHEMA public TO {role}; CREATE TABLE of_others (id BIGINT)")).await;
     assert_eq!(told(&site).await, "");
     run(&url, format!("REVOKE UPDATE, DELETE ON ledger FROM {role}")).await;
     assert_eq!(told(&site).await, "", "an append-only ledger table is allowed");
     run(&url, format!("ALTER ROLE {role} SET default_transaction_read_only = on")).await;
-    fails_with(told(&site).await, "takes no writes");
+    fails_with(told(&site).await, "does not accept writes");
 }
 
 /// A connection limit that is too low stalls routing. An exhausted limit must not be reported as a network error.
@@ -82,7 +82,7 @@ async fn too_few_connections_are_found() {
     assert!(text.contains("2 processes open up to 24"), "{text}");
     run(&url, format!("ALTER ROLE {role} CONNECTION LIMIT 0")).await;
     let trouble = health::inspect(&url.replacen("postgres@", &format!("{role}@"), 1), Duration::from_secs(30)).await.unwrap_err();
-    assert!(trouble.to_string().contains("no connection left"), "{trouble}");
+    assert!(trouble.to_string().contains("reached the connection limit"), "{trouble}");
 }
 
 /// PostgreSQL has this setting only from version 16, and only at startup. Fake it by shadowing `current_setting`.
@@ -123,7 +123,7 @@ async fn reports_a_missing_connect_privilege() {
     run(&url, format!("REVOKE CONNECT ON DATABASE \"{}\" FROM PUBLIC", url.rsplit_once('/').unwrap().1)).await;
     is_named(&site, "CH-8210", "GRANT CONNECT").await;
     let error = Store::open(&url.replacen("postgres@", &format!("{role}@"), 1)).await.err().unwrap();
-    assert!(error.fault().to_string().contains("no right to connect"), "{error}");
+    assert!(error.fault().to_string().contains("no permission to connect"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

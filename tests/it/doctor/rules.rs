@@ -21,7 +21,7 @@ pub async fn a_removed_one_is_told_until_it_is_retired(site: &mut Site) {
     assert!(listed.contains("CH-7307 rule `old` has 2 open alerts"), "{listed}");
 
     let retired = site.supervise(&["retire", "old", "--reason", "repealed"]).await;
-    assert_eq!((retired.code, retired.stdout.trim()), (Some(0), "2 alerts are gone"), "{}", retired.stderr);
+    assert_eq!((retired.code, retired.stdout.trim()), (Some(0), "2 alerts were closed as `gone`"), "{}", retired.stderr);
     let open = site.supervise(&["alerts", "--state", "open", "-o", "json"]).await.stdout;
     let open: Vec<Value> = serde_json::from_str(&open).unwrap();
     assert_eq!(open.iter().map(|alert| alert["id"].as_str().unwrap()).collect::<Vec<_>>(), ["c", "d"]);

@@ -24,9 +24,9 @@ async fn checks_sftp_host_key_login_and_folders() {
     let key_of = |server: &Sshd| server.source().lines().find(|line| line.starts_with("sftp_key")).unwrap().to_owned();
     let [host_key, _] = server.host_key("host");
     for (source, expected, times) in [
-        (server.source(), "lets the hub in", 0),
-        (server.source_with(&server.other_key(), &server.files()), "another host key", 2),
-        (server.source().replace(&key_of(&server), &key_of(&other_server)), "does not let the hub in", 2),
+        (server.source(), "accepts the hub's login", 0),
+        (server.source_with(&server.other_key(), &server.files()), "host key does not match", 2),
+        (server.source().replace(&key_of(&server), &key_of(&other_server)), "rejected the login", 2),
         (server.source_with(&host_key, &server.files().join("nowhere")), "no such file or folder", 2),
         (server.source_with(&host_key, &server.files().join("in")), "/in/out`", 1),
     ] {

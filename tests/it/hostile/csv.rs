@@ -156,7 +156,7 @@ async fn files(hub: &mut Hub) {
     }
     // Files that are rejected as a whole are logged.
     let log = fs::read_to_string(hub.path("hub.log")).unwrap();
-    assert!(log.lines().any(|line| line.contains("refused whole") && line.contains(&decode::ENCODING.to_string())));
+    assert!(log.lines().any(|line| line.contains("a file was rejected") && line.contains(&decode::ENCODING.to_string())));
     // A rejected file that is moved back by hand is rejected again but counted once.
     let name = "GL_full_count.csv";
     fs::rename(hub.inbox(SYSTEM).join(".quarantine").join(name), hub.inbox(SYSTEM).join(name)).unwrap();

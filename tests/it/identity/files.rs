@@ -29,7 +29,7 @@ fn refuses_to_overwrite_the_rules_or_the_model() {
         std::fs::write(&file, text).unwrap();
         let mut run = command(&["identity"]);
         let done = Done::from(run.args(line.split(' ')).args(["--input", "in"]).current_dir(folder.path()).output().unwrap());
-        assert!(done.stderr.contains(&format!("written over the {name}")), "{line}: {}", done.stderr);
+        assert!(done.stderr.contains(&format!("would overwrite the {name}")), "{line}: {}", done.stderr);
         assert_eq!(std::fs::read_to_string(file).unwrap(), text, "{line}");
     }
 }

@@ -216,7 +216,7 @@ async fn hint_calls_a_token_a_token_not_a_password() {
     let dir = room(&[]);
     let rows = PEOPLE.map(|row| json!({ "no": row[0], "name": row[1], "idCard": row[2], "updateTime": row[4] }));
     let (_, output) = draft_of(dir.path(), rows, "&access_token=hush").await;
-    assert!(output.contains("the token or key is written nowhere: set `SHELTERS_ACCESS_TOKEN`"), "{output}");
+    assert!(output.contains("the token or key was not saved: set `SHELTERS_ACCESS_TOKEN`"), "{output}");
 }
 
 /// A script that gives the same key to all rows without `meta.no` must fail.

@@ -77,7 +77,7 @@ async fn limits_etags_and_compression() {
     let (status, value, _) = side.signed("POST", "/v1/disputes", &long, &[("idempotency-key", "l")]).send().await;
     assert_eq!((status, &value["code"]), (413, &json!("CH-6621")));
     // A truncated body is reported as truncated, not as too long.
-    for (path, expected) in [("/v1/disputes", "CH-6624"), ("/soap/medaid", "did not arrive whole")] {
+    for (path, expected) in [("/v1/disputes", "CH-6624"), ("/soap/medaid", "is incomplete")] {
         let mut stream = tokio::net::TcpStream::connect(side.running.listen.unwrap()).await.unwrap();
         let half = format!("POST {path} HTTP/1.1\r\nhost: hub\r\ncontent-length: 9\r\n\r\nhalf");
         stream.write_all(half.as_bytes()).await.unwrap();
@@ -141,7 +141,7 @@ async fn every_response_status_is_in_the_openapi_document() {
         ("/in/bell/CALL", 405, "CH-6642"),
         ("/v1/mailbox/finance/ack", 405, "CH-6642"),
         ("/console/logout", 405, "CH-6642"),
-        ("/soap/medaid/", 404, "at its end"),
+        ("/soap/medaid/", 404, "trailing `/`"),
         ("/inbox", 404, "CH-6641"),
     ] {
         let response = http::get(side.base.join(path).unwrap()).await.unwrap();

@@ -144,13 +144,13 @@ fn explain_shows_what_is_disclosed_and_why_the_rest_is_not() {
         "{other}"
     );
     let over = explain("bank-icbc", &["--on", "2028-01-01"]);
-    assert!(over["leaves"] == false && over["reason"].as_str().unwrap().contains("last day is over"), "{over}");
+    assert!(over["leaves"] == false && over["reason"].as_str().unwrap().contains("it has expired"), "{over}");
     let none = explain("tax", &["--dataset", "person"]);
     assert_eq!(none["reason"], "the partner has no agreement on `person`");
     let output = expect(1, &["partner", "explain", "bank-icb", "--record", file.to_str().unwrap()]);
     assert!(output.stderr.contains("did you mean `bank-icbc`?"));
     let text = expect(0, &["partner", "explain", "bank-icbc", "--record", file.to_str().unwrap(), within[0], within[1]]);
-    assert!(text.stdout.contains("on a request only"));
+    assert!(text.stdout.contains("on request only"));
 }
 
 /// An unfinished file must not prevent listing partners or revoking a stolen key.

@@ -137,7 +137,7 @@ async fn is_shown_for_a_covered_division_only(side: &Side) {
         side.running.hub.store.write("UPDATE verification SET division = $1", &[division.into()]).await.unwrap();
         let signed = side.get("/v1/events").await;
         assert_eq!(signed["events"][0]["withheld"]["code"].as_str(), (!is_shown).then_some("CH-6646"), "{signed}");
-        assert_eq!(signed.to_string().contains("or covers it no more"), !is_shown, "{signed}");
+        assert_eq!(signed.to_string().contains("or no longer covers this event"), !is_shown, "{signed}");
         let request = http::client().get(side.base.join("/v1/mailbox/finance/events").unwrap()).bearer_auth(TOKEN);
         let page: Value = request.send().await.unwrap().json().await.unwrap();
         assert_eq!((page["events"][0].is_object(), page["withheld"].is_array()), (is_shown, !is_shown), "{page}");

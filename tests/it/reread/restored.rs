@@ -151,10 +151,10 @@ async fn the_gap_is_written_off(fixture: &Place) {
         let done = writeoff::write_off(store, &fixture.road.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
         done.map_err(|error| error.to_string())
     };
-    assert!(write_off().await.unwrap_err().contains("no hub runs"));
+    assert!(write_off().await.unwrap_err().contains("no hub is running"));
     runs_with(store, &fixture.road.keys).await;
     fixture.ask(Asked::default()).await.unwrap();
-    assert!(write_off().await.unwrap_err().contains("being read again"));
+    assert!(write_off().await.unwrap_err().contains("is still running"));
     order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(write_off().await, Ok(1));
     let line = books(store, Some(day.as_str()), 0).await.unwrap().remove(0);

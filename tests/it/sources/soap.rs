@@ -239,7 +239,7 @@ async fn server_fault_causes_backoff_until_a_secret_has_worked() {
         *service.first.lock().unwrap() = vec![(500, fault("Server"))];
         for _ in 0..2 {
             let message = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
-            assert!(message.contains("has not worked yet") && service.calls.load(Ordering::SeqCst) == 1, "{message}");
+            assert!(message.contains("has never worked") && service.calls.load(Ordering::SeqCst) == 1, "{message}");
         }
     }
     let (service, source) = start().await;
@@ -267,7 +267,7 @@ async fn only_errors_listed_in_denied_cause_backoff() {
     service.calls.store(0, Ordering::SeqCst);
     for _ in 0..2 {
         let message = soap.read(&Position::default(), 9).await.unwrap_err().to_string();
-        assert!(message.contains("refused the login") && !message.contains("王建国"), "{message}");
+        assert!(message.contains("rejected the login") && !message.contains("王建国"), "{message}");
         assert_eq!(service.calls.load(Ordering::SeqCst), 1);
     }
 }

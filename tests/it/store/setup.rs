@@ -62,7 +62,7 @@ async fn format_1_database_keeps_its_collation_and_gets_a_warning() {
     for (options, warnings) in [(LANGUAGE, 1), (plain, 0)] {
         let url = begun_in_format_1(options).await;
         std::assert_matches!(columns(&migrated(&url).await).await, (0, 1..));
-        assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), warnings);
+        assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("language collation")).count(), warnings);
     }
 }
 
@@ -119,8 +119,8 @@ async fn read_only_database_is_reported_and_writes_resume_afterwards() {
     let set = |value: &str| AssertSqlSafe(format!("ALTER DATABASE \"{name}\" SET default_transaction_read_only = {value}"));
     sqlx::raw_sql(set("on")).execute(&mut admin).await.unwrap();
     let (store, write) = (Store::open(&url).await.unwrap(), "CREATE TABLE one (n BIGINT)");
-    assert!(store.check_writable().await.unwrap_err().to_string().contains("only reads"));
-    assert!(store.write(write, &[]).await.unwrap_err().to_string().contains("only reads"));
+    assert!(store.check_writable().await.unwrap_err().to_string().contains("it is read-only"));
+    assert!(store.write(write, &[]).await.unwrap_err().to_string().contains("it is read-only"));
     // Wait until any retained connection is back in the pool.
     tokio::time::sleep(Duration::from_millis(200)).await;
     sqlx::raw_sql(set("off")).execute(&mut admin).await.unwrap();

@@ -40,9 +40,9 @@ const DETAILS: &[(&str, &str)] = &[
         "the signing key is retired or about to expire: sign with another key",
         "签名所用的密钥已停用或即将到期：请用另一把密钥签名",
     ),
-    ("a permanent residence card of a foreigner {}", "外国人永久居留身份证不能在窗口结算：请联系县级民政部门"),
+    ("holders of a foreigner's permanent residence card {}", "外国人永久居留身份证不能在窗口结算：请联系县级民政部门"),
     ("a time in the past, with its zone: 2017-07-03T09:00:00+08:00", "已发生的时间，带时区：2017-07-03T09:00:00+08:00"),
-    ("an identity number with its right check character, {}", "应为校验位正确的身份证号码；其他号码请用别的 `id_type`"),
+    ("the number on that document. {}", "应为校验位正确的身份证号码；其他号码请用别的 `id_type`"),
     ("either delivery_id or event", "delivery_id 与 event 二选一"),
     ("queries to you are paused", "向贵方的查询已暂停"),
     (
@@ -97,7 +97,7 @@ const DETAILS: &[(&str, &str)] = &[
         "the request was signed for a host that is not in the hub's `http.hosts`, or a proxy has changed `Host`",
         "签名所用的主机不在平台的 `http.hosts` 中，或代理改写了 `Host`",
     ),
-    ("the settlement of this key was taken back; expected {}; {}", "该结算已冲正：请用 seq {} 重新结算"),
+    ("the settlement with this key was reversed; expected {}; {}", "该结算已冲正：请用 seq {} 重新结算"),
     ("there is no such path", "没有这个地址"),
     ("there is no such path: remove the trailing `/`", "没有这个地址：请去掉末尾的 `/`"),
     ("there is no such path: the hub cannot be served under a path prefix", "没有这个地址：枢纽不能置于路径前缀之下"),
@@ -121,11 +121,11 @@ const DETAILS: &[(&str, &str)] = &[
 /// Templates for the settlement error details that a hospital clerk needs. A trailing `{}` matches the expected value and the
 /// hint.
 const SETTLEMENT_DETAILS: &[(&str, &str)] = &[
-    ("a field is not known; did you mean `{}`?", "未知字段：是否应为 `{}`？"),
-    ("a field is not known{}", "未知字段：pointer 指明该字段"),
-    ("a needed amount is missing{}", "缺少必填的金额"),
-    ("more is in scope than was billed{}", "政策范围内费用大于总费用"),
-    ("the amount is given twice, and differently{}", "同一金额给出了两个不同的值"),
+    ("unknown field; did you mean `{}`?", "未知字段：是否应为 `{}`？"),
+    ("unknown field{}", "未知字段：pointer 指明该字段"),
+    ("a required amount is missing{}", "缺少必填的金额"),
+    ("the in-scope amount exceeds the total{}", "政策范围内费用大于总费用"),
+    ("the amount is given twice with different values{}", "同一金额给出了两个不同的值"),
     ("the amount is negative{}", "金额为负数"),
     ("the identity number has a wrong length{}", "身份证号码位数不对"),
     ("the check character of the identity number is wrong{}", "身份证号码校验位错误：请核对号码"),
@@ -135,21 +135,21 @@ const SETTLEMENT_DETAILS: &[(&str, &str)] = &[
     ("the person has no assistance status on this day", "该人员当日不具有救助对象身份"),
     ("the admission date is in the future", "入院日期晚于今天"),
     ("the discharge date is before the admission date", "出院日期早于入院日期"),
-    ("the day of the visit is too long ago{}", "已超过报送期限：请联系县级民政部门补登就诊后重发账单"),
+    ("the visit date is too far in the past{}", "已超过报送期限：请联系县级民政部门补登就诊后重发账单"),
     ("the patient has an open stay at this hospital under another number{}", "该患者在本院另有未结算的住院：请先结算或取消"),
     (
-        "the number belongs to another admission{}",
+        "the visit number belongs to another admission{}",
         "该就诊号已用于另一次入院：请另编就诊号（如住院号加住院次数），不要冲正之前的结算",
     ),
-    ("the visit is settled{}", "该就诊已结算：请先冲正"),
+    ("the visit is already settled{}", "该就诊已结算：请先冲正"),
     ("the visit was cancelled concurrently", "该就诊已被取消"),
     ("the stay was not pre-settled{}", "住院须先预结算"),
     ("the amounts differ from the last pre-settlement{}", "金额与最近一次预结算不同：请重新预结算"),
     ("the cap was used elsewhere since the pre-settlement{}", "预结算后封顶线额度已在别处使用，或政策已修改：请重新预结算"),
-    ("a reversal is not taken back{}", "冲正不能撤回：请以下一个 seq 重新结算"),
+    ("a reversal cannot be reversed{}", "冲正不能撤回：请以下一个 seq 重新结算"),
     ("the settlement is reconciled{}", "该结算已对账：冲正须经县级民政部门批准"),
-    ("the settlement stands in a statement{}", "该结算已列入清算单：由县级民政部门在下期清算单中调整"),
-    ("quantity and price do not make the amount{}", "数量乘单价与金额不符"),
+    ("the settlement is already in a statement{}", "该结算已列入清算单：由县级民政部门在下期清算单中调整"),
+    ("quantity times price does not equal the amount{}", "数量乘单价与金额不符"),
 ];
 
 /// Templates for the expected values of fields in authorisations, verification requests and lookups.
@@ -172,7 +172,7 @@ const REQUEST_FIELD_DETAILS: &[(&str, &str)] = &[
     ("the SHA-256 of the signed image, {}", "应为授权书影像的 SHA-256，64 位十六进制数字"),
     ("the name of a person, in letters and on one line", "应为由文字组成的姓名，不换行"),
     ("the person who has signed the authorisation", "应为签署授权书的人员"),
-    ("two days like 2017-07-03, {}", "日期格式如 2017-07-03，截止日期不得早于签署日期"),
+    ("two dates such as 2017-07-03, {}", "日期格式如 2017-07-03，截止日期不得早于签署日期"),
     ("the requester's name, 1 to 60 characters", "应为经办人，1 至 60 个字符"),
 ];
 
@@ -191,10 +191,10 @@ const ANSWER_FIELD_DETAILS: &[(&str, &str)] = &[
     ("date and amount", "应有 date 和 amount"),
     ("each current account once", "每个活期账户只列一次"),
     ("no more than the accounts have", "合计不得大于各账户之和"),
-    ("nothing beside {}", "outcome 为 {} 时不得列出账户或其他财产"),
+    ("no entries with {}", "outcome 为 {} 时不得列出账户或其他财产"),
     ("one object", "应为对象"),
     ("one of {}", "应为以下之一：{}"),
-    ("one text", "应为文本，带引号"),
+    ("one string", "应为文本，带引号"),
     ("only what was owned on the day of the query", "只列查询基准日已拥有的财产"),
     ("only {}", "可用字段：{}"),
     ("the balance, 0.00 if there is none", "应填写余额，没有则填 0.00"),
@@ -252,7 +252,7 @@ mod tests {
             ("the body cannot be read at line 3, column 14", "请求体第 3 行第 14 列无法解析"),
             ("unknown parameter; known: after and limit", "未知参数；可用参数：after and limit"),
             ("`limit` is invalid", "`limit` 无法使用"),
-            ("a field is not known; did you mean `date`?", "未知字段：是否应为 `date`？"),
+            ("unknown field; did you mean `date`?", "未知字段：是否应为 `date`？"),
             ("the stay was not pre-settled; pre-settle again, then settle", "住院须先预结算"),
             ("something else", "内容无效"),
         ] {
@@ -264,14 +264,14 @@ mod tests {
     /// The translation must include the expected value, not only say that the field is invalid.
     #[test]
     fn translates_the_expected_value_of_a_field() {
-        assert_eq!(detail("a day like 2017-07-03, not in the future", "?"), "日期格式如 2017-07-03，不得晚于今天");
+        assert_eq!(detail("a date such as 2017-07-03, not in the future", "?"), "日期格式如 2017-07-03，不得晚于今天");
         for (expected, end) in [
             ("an amount like 1200.50", "（CH-6711）：金额格式如 1200.50"),
             ("only kind, name", "：可用字段：kind, name"),
             ("only what was owned on the day of the query", "：只列查询基准日已拥有的财产"),
             ("something else", "（CH-6711）"),
         ] {
-            let translated = detail(&format!("CH-6711: the answer is not understood; expected {expected}"), "?");
+            let translated = detail(&format!("CH-6711: the answer is invalid; expected {expected}"), "?");
             assert!(translated.ends_with(end), "{translated}");
         }
     }

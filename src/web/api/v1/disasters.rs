@@ -173,7 +173,7 @@ mod tests {
     fn removes_values_derived_from_withheld_indicators() {
         let whole = json!({
             "direct": [{ "county": "220221000000", "dead_and_missing": 23 }], "emergency_level": "IV",
-            "places": { "asked": [{ "questions": [{ "code": plausibility::LOSS, "message": "D01 is 5, its parts are 9" }] }] },
+            "places": { "asked": [{ "questions": [{ "code": plausibility::LOSS, "message": "D01 is 5, but its parts add up to 9" }] }] },
         });
         let without = |withheld: &str| {
             let mut view = whole.clone();

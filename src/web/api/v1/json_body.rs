@@ -157,7 +157,7 @@ mod tests {
             (r#"{"cursor":1,"members":["王建国"]}"#, "/members/0", "expected an object"),
             (r#"{"cursor":1,"members":[{}]}"#, "/members/0/name", "this field is required"),
             (r#"{"cursor":1,"members":[{"name":5}]}"#, "/members/0/name", "expected a string, in quotes"),
-            (r#"{"cursor":1,"cursor":2}"#, "/cursor", "an object names this member twice"),
+            (r#"{"cursor":1,"cursor":2}"#, "/cursor", "an object has this member twice"),
         ] {
             let problem = body::<Shape>(sent.as_bytes()).unwrap_err().body("");
             assert_eq!((problem["pointer"].as_str(), problem["detail"].as_str()), (Some(pointer), Some(detail)), "{sent}");

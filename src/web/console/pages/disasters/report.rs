@@ -151,13 +151,12 @@ fn form(lang: Lang, scope: &DisasterScope, inputs: Vec<Input>, approves: bool) -
 
 /// Localizes a plausibility warning, replacing indicator codes by their names on the township's form.
 fn localize_warning(lang: Lang, message: &str) -> String {
-    const WORDS: [(&str, &str); 12] = [
-        (" and is not stated", "，本次未填报"),
+    const WORDS: [(&str, &str); 11] = [
+        (" and is now missing", "，本次未填报"),
         (" and is ", "，本次为 "),
         (" was ", "上次为 "),
-        (", its parts are ", "，各分项合计为 "),
-        (", about ", "，当地人口约 "),
-        (" people live there", " 人"),
+        (", but its parts add up to ", "，各分项合计为 "),
+        (", but the population is about ", "，当地人口约 "),
         (": about ", "，约为上次的 "),
         (" times more", " 倍"),
         (" times less", " 分之一"),
@@ -168,6 +167,10 @@ fn localize_warning(lang: Lang, message: &str) -> String {
     let mut text = message.to_owned();
     if lang == Lang::Zh {
         text = WORDS.iter().fold(text, |text, (en, zh)| text.replace(en, zh));
+        // The English warning ends with the bare number, but Chinese needs the unit after it.
+        if message.contains("the population is about") {
+            text.push_str(" 人");
+        }
     }
     let list = CodeLists::embedded().get("disaster_indicators");
     let entries = list.iter().flat_map(|list| &list.entries);
@@ -184,9 +187,9 @@ mod tests {
     fn translates_warnings_with_the_forms_indicator_names() {
         for (message, expected) in [
             ("A03 + A04 is 100, A02 is 99", "因灾死亡人口、因灾失踪人口为 100，受灾人口为 99"),
-            ("A03 was 12 and is not stated", "因灾死亡人口上次为 12，本次未填报"),
-            ("D01 is 5.02, its parts are 5.00", "直接经济损失为 5.02，各分项合计为 5.00"),
-            ("A02 is 1201, about 1000 people live there", "受灾人口为 1201，当地人口约 1000 人"),
+            ("A03 was 12 and is now missing", "因灾死亡人口上次为 12，本次未填报"),
+            ("D01 is 5.02, but its parts add up to 5.00", "直接经济损失为 5.02，各分项合计为 5.00"),
+            ("A02 is 1201, but the population is about 1000", "受灾人口为 1201，当地人口约 1000 人"),
             ("C01 was 12.0 and is 120.0: about 10 times more", "农作物受灾面积上次为 12.0，本次为 120.0，约为上次的 10 倍"),
         ] {
             assert_eq!(localize_warning(Lang::Zh, message), expected);
