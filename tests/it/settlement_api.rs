@@ -300,7 +300,7 @@ async fn soap_rejects_an_expired_agreement(db: Db) {
 async fn soap_requires_the_pinned_certificate(db: Db) {
     let harness = Harness::with(&db, 0, |text| format!("client_certificates = [\"{}\"]\n{text}", "3a".repeat(32))).await;
     let response = soap_rejection(&harness, "<request/>").await;
-    assert!(response.contains("none of the certificates"), "{response}");
+    assert!(response.contains("none of the agreed client certificates"), "{response}");
     harness.running.stop().await;
 }
 
