@@ -69,8 +69,14 @@ impl OfflineSale {
     }
 
     fn hashed(&self, amounts: &BillAmounts, hash: &KeyedHash) -> String {
-        hash.hex(&json!([self.seq, self.number, self.sold_at, self.given, format!("{amounts:?}")]).to_string())
+        hash.hex(&json!([self.seq, self.number, self.sold_at, self.given, hashed_text(amounts)]).to_string())
     }
+}
+
+/// Returns the amounts as they enter a sale's request hash. The hash is stored, so this text must never change.
+fn hashed_text(amounts: &BillAmounts) -> String {
+    let fields = [("total", amounts.total), ("in_scope", amounts.in_scope), ("basic_pay", amounts.basic_pay), ("critical_pay", amounts.critical_pay), ("commercial_pay", amounts.commercial_pay), ("hospital_discount", amounts.hospital_discount), ("special_pay", amounts.special_pay), ("aid_paid_ytd", amounts.aid_paid_ytd), ("deductible_used_ytd", amounts.deductible_used_ytd)];
+    format!("Amounts {{ {} }}", fields.map(|(name, amount)| format!("{name}: {amount}")).join(", "))
 }
 
 fn moment(sale: &Map<String, Value>, received_at: i64) -> Result<OffsetDateTime, Fault> {
@@ -101,6 +107,17 @@ fn given(sale: &Map<String, Value>, bill: &BillAmounts) -> Result<i64, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A sale that was stored by version 0.2 must be recognised when the pharmacy sends it again.
+    #[test]
+    fn the_hashed_text_is_that_of_format_2() {
+        let amounts = BillAmounts { total: "80.50".parse().unwrap(), in_scope: 70.into(), ..BillAmounts::default() };
+        assert_eq!(
+            hashed_text(&amounts),
+            "Amounts { total: 80.50, in_scope: 70, basic_pay: 0, critical_pay: 0, commercial_pay: 0, hospital_discount: 0, \
+             special_pay: 0, aid_paid_ytd: 0, deductible_used_ytd: 0 }"
+        );
+    }
 
     /// A retry may write 0 for an amount that the first attempt omitted.
     #[test]
