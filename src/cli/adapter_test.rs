@@ -92,7 +92,7 @@ fn diff_values(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<S
         (Value::Object(old), Value::Object(new)) => {
             let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
             for name in names {
-                differ(&format!("{pointer}/{name}"), &expected[name], &found[name], lines);
+                diff_values(&format!("{pointer}/{name}"), &expected[name], &found[name], lines);
             }
         }
         _ => {

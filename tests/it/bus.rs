@@ -41,7 +41,7 @@ impl Fixture {
     async fn embedded() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let bus = EmbeddedBus::open(dir.path()).unwrap();
-        Self::declared(bus, Place::Folder(dir)).await
+        Self::declared(bus, BusBackend::Folder(dir)).await
     }
 
     async fn rabbit() -> Self {
@@ -49,7 +49,7 @@ impl Fixture {
         let options = options(&url);
         let prefix = options.prefix.clone();
         let bus = RabbitBus::connect(options).await.unwrap();
-        Self::declared(bus, Place::Broker { url, prefix }).await
+        Self::declared(bus, BusBackend::Broker { url, prefix }).await
     }
 
     async fn declared(bus: Arc<dyn Bus>, backend: BusBackend) -> Self {
@@ -62,8 +62,8 @@ impl Fixture {
     async fn finish(self) {
         self.bus.close().await;
         match self.backend {
-            Place::Folder(dir) => dir.close().unwrap(),
-            Place::Broker { url, prefix } => remove_queues(&url, &prefix).await,
+            BusBackend::Folder(dir) => dir.close().unwrap(),
+            BusBackend::Broker { url, prefix } => remove_queues(&url, &prefix).await,
         }
     }
 }

@@ -269,7 +269,7 @@ async fn local_faults_are_found() {
     // Run concurrently, because the doctor waits a long time for unreachable servers.
     let found = stream::iter(LOCAL).for_each_concurrent(3, |case| async move {
         let mut site = Site::new().await;
-        (case.spoil)(&mut site);
+        (case.inject)(&mut site);
         check(&site, case.name, case.code, case.category, case.hint).await;
     });
     found.await;

@@ -109,7 +109,7 @@ async fn kills_during_linking_do_not_change_the_result() {
 }
 
 on_every_store! {
-    lasting:
+    decisions:
     accepted_review_survives_later_records
     manual_split_survives_later_records
     rejected_review_survives_later_records
@@ -155,7 +155,7 @@ on_every_store! {
 }
 
 on_every_store! {
-    province:
+    scale:
     candidates_with_a_different_valid_number_are_not_loaded
     namesake_with_a_numberless_record_is_loaded
     brother_is_loaded_when_his_name_comes_with_the_holders_number

@@ -115,7 +115,7 @@ struct Fixture {
 impl Fixture {
     /// With `slow`, a second partner gets the same payments.
     async fn start(slow: Option<&Stub>) -> Self {
-        let (quick, folder) = (Stub::start(Mood::Healthy).await, tempfile::tempdir().unwrap());
+        let (quick, folder) = (Stub::start(Behaviour::Healthy).await, tempfile::tempdir().unwrap());
         let mut partners = vec![("quick", quick.url.as_str())];
         partners.extend(slow.map(|stub| ("slow", stub.url.as_str())));
         let hub = open(folder.path(), &partners).await;
@@ -132,7 +132,7 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_slow_partner_slows_only_itself() {
-    let slow = Stub::start(Mood::Trickle).await;
+    let slow = Stub::start(Behaviour::Trickle).await;
     let (mut alone, mut beside) = (Fixture::start(None).await, Fixture::start(Some(&slow)).await);
     // Warm up pools, caches and database pages before measuring.
     alone.measure().await;
@@ -172,7 +172,7 @@ async fn compare(alone: &mut Fixture, beside: &mut Fixture) -> bool {
 
 /// Once the slow partner recovers, it gets everything in key order.
 async fn recovers(fixture: Fixture, slow: &Stub) {
-    slow.set(Mood::Healthy);
+    slow.set(Behaviour::Healthy);
     let (next, quick) = (fixture.next, &fixture.quick);
     eventually(Duration::from_secs(180), "the slow partner has all", async || slow.arrivals() >= next).await;
     for number in 0..next {

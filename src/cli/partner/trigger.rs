@@ -51,10 +51,10 @@ pub(super) struct ResendArgs {
 pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let target = args.which;
     let body = match args.what {
-        What::Event => json!({ "event": target }),
-        What::Outcome => json!({ "outcome": target }),
-        What::Clock => json!({ "forward": target }),
-        What::Bank => json!({ "bank": target, "manner": args.manner }),
+        Scenario::Event => json!({ "event": target }),
+        Scenario::Outcome => json!({ "outcome": target }),
+        Scenario::Clock => json!({ "forward": target }),
+        Scenario::Bank => json!({ "bank": target, "manner": args.manner }),
     };
     post(args.access, "/v1/sandbox/trigger", &body).await
 }

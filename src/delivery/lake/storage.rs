@@ -193,7 +193,7 @@ fn certificate_error(error: &(dyn std::error::Error + 'static)) -> Option<String
         Some(reason) => {
             Some(format!("the server's certificate was rejected: {reason} (set {CA_BUNDLE} to a PEM file of trusted CAs)"))
         }
-        None => distrust(error.source()?),
+        None => certificate_error(error.source()?),
     }
 }
 

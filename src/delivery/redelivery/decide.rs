@@ -65,10 +65,10 @@ impl ObjectStates {
     }
 
     pub(super) fn decide(&self, missed: &MissedDelivery) -> Decision {
-        let Some(last) = self.latest.get(&missed.object) else { return Way::Lost };
+        let Some(last) = self.latest.get(&missed.object) else { return Decision::Lost };
         if missed.is_rekey {
             let kind = format!("{}.delete", missed.stub.dataset());
-            return Way::Resend(Box::new(Event { kind, sequence: last.sequence, ..missed.stub.clone() }));
+            return Decision::Resend(Box::new(Event { kind, sequence: last.sequence, ..missed.stub.clone() }));
         }
         // If the latest version is a duplicate, the stored record is the version that it duplicates.
         let is_later =
@@ -77,7 +77,7 @@ impl ObjectStates {
         if is_later(&last.event)
             || stored.is_some_and(|stored| is_later(stored.id.as_str()) && stored.is_deletion() == last.is_deleted)
         {
-            return Way::Superseded;
+            return Decision::Superseded;
         }
         // A version that has since been withdrawn, or a withdrawal of a record that has since been delivered again.
         if self
@@ -85,7 +85,7 @@ impl ObjectStates {
             .get(&(missed.object.clone(), missed.to.clone()))
             .is_some_and(|is_withdrawn| *is_withdrawn != missed.withdraws)
         {
-            return Way::Superseded;
+            return Decision::Superseded;
         }
         let stub = missed.stub.clone();
         let record = if last.is_deleted || missed.withdraws {
@@ -99,7 +99,7 @@ impl ObjectStates {
         };
         // Keep the occurrence, which identifies the delivery to the receiver, and the reconciliation day.
         let resent = |record| Event { occurrence: stub.occurrence, bookdate: stub.bookdate, backfill: stub.backfill, ..record };
-        record.map_or(Way::Lost, |record| Way::Resend(Box::new(resent(record))))
+        record.map_or(Decision::Lost, |record| Decision::Resend(Box::new(resent(record))))
     }
 }
 
@@ -130,9 +130,9 @@ mod tests {
             records: [("o1".to_owned(), version("e2"))].into(),
             withdrawn: BTreeMap::new(),
         };
-        assert!(matches!(states.decide(&missed("e1")), Way::Superseded));
-        assert!(matches!(states.decide(&missed("e2")), Way::Resend(_)));
-        assert!(matches!(states.decide(&MissedDelivery { to: "lake".to_owned(), ..missed("e1") }), Way::Resend(_)));
+        assert!(matches!(states.decide(&missed("e1")), Decision::Superseded));
+        assert!(matches!(states.decide(&missed("e2")), Decision::Resend(_)));
+        assert!(matches!(states.decide(&MissedDelivery { to: "lake".to_owned(), ..missed("e1") }), Decision::Resend(_)));
     }
 
     #[test]
@@ -155,15 +155,15 @@ mod tests {
             ObjectStates { latest: last, routed_to: BTreeSet::new(), records: BTreeMap::new(), withdrawn: BTreeMap::new() };
         let key = ("o1".to_owned(), "bank".to_owned());
         states.withdrawn.insert(key.clone(), true);
-        assert!(matches!(states.decide(&one), Way::Resend(event) if event.is_deletion()));
+        assert!(matches!(states.decide(&one), Decision::Resend(event) if event.is_deletion()));
         // A duplicate has raised the latest sequence above that of the stored version.
         states.records.insert("o1".to_owned(), Event { sequence: 1, ..one.stub.clone() });
-        assert!(matches!(states.decide(&one), Way::Resend(event) if event.sequence == 1));
+        assert!(matches!(states.decide(&one), Decision::Resend(event) if event.sequence == 1));
         // The latest version is a duplicate, which was routed to no receiver.
         states.withdrawn.insert(key.clone(), false);
-        assert!(matches!(states.decide(&one), Way::Superseded));
+        assert!(matches!(states.decide(&one), Decision::Superseded));
         // The previous version was written off as lost, and the withdrawal was held behind that dead letter.
         states.withdrawn.insert(key, true);
-        assert!(matches!(states.decide(&MissedDelivery { withdraws: false, ..one }), Way::Superseded));
+        assert!(matches!(states.decide(&MissedDelivery { withdraws: false, ..one }), Decision::Superseded));
     }
 }

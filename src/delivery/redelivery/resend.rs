@@ -44,9 +44,9 @@ pub(super) async fn resend_missed(hub: &Hub, mut missed: Vec<MissedDelivery>, ca
     let (mut resendable, mut superseded, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     for delivery in missed {
         match states.decide(&delivery) {
-            Way::Resend(event) => resendable.push((delivery, *event)),
-            Way::Superseded => superseded.push(delivery),
-            Way::Lost => lost.push(delivery),
+            Decision::Resend(event) => resendable.push((delivery, *event)),
+            Decision::Superseded => superseded.push(delivery),
+            Decision::Lost => lost.push(delivery),
         }
     }
     let (deliveries, events): (Vec<MissedDelivery>, Vec<Event>) = resendable.into_iter().unzip();

@@ -46,12 +46,14 @@ fn has_any(value: &Json) -> bool {
 fn reaches_reference(value: &Json, path: &[OwnedSegment]) -> bool {
     match (value, path) {
         _ if is_reference(value) => true,
-        (Json::Array(items), []) => items.iter().any(|item| meets(item, path)),
+        (Json::Array(items), []) => items.iter().any(|item| reaches_reference(item, path)),
         (Json::Array(items), [OwnedSegment::Index(index), rest @ ..]) => {
             let position = if *index < 0 { items.len().checked_add_signed(*index) } else { Some(index.unsigned_abs()) };
-            position.and_then(|position| items.get(position)).is_some_and(|item| meets(item, rest))
+            position.and_then(|position| items.get(position)).is_some_and(|item| reaches_reference(item, rest))
         }
-        (_, [OwnedSegment::Field(name), rest @ ..]) => value.get(name.as_str()).is_some_and(|field| meets(field, rest)),
+        (_, [OwnedSegment::Field(name), rest @ ..]) => {
+            value.get(name.as_str()).is_some_and(|field| reaches_reference(field, rest))
+        }
         _ => false,
     }
 }

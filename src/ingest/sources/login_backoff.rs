@@ -152,7 +152,7 @@ impl Account {
         let lock = (!matches!(*last, LastLogin::Succeeded)).then_some(last);
         let has_lock = lock.is_some();
         let fault = match login.await {
-            Err(Error::Refused(fault)) if (self.is_refusal)(&fault) => fault,
+            Err(Error::Refused(fault)) if (self.is_rejection)(&fault) => fault,
             result => {
                 if let (Some(mut last), true) = (lock, result.is_ok()) {
                     let was_rejected = matches!(*last, LastLogin::Rejected(_));

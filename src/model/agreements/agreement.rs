@@ -201,8 +201,8 @@ fn admits(record: &Value, field: &str, wanted: &Value, partial: bool) -> bool {
 /// null in their non-key columns.
 fn has_value(record: &Value, field: &str) -> bool {
     match (record, field.split_once('.')) {
-        (Value::Array(items), _) => items.iter().any(|item| tells(item, field)),
-        (_, Some((head, rest))) => tells(&record[head], rest),
+        (Value::Array(items), _) => items.iter().any(|item| has_value(item, field)),
+        (_, Some((head, rest))) => has_value(&record[head], rest),
         (_, None) => !record[field].is_null(),
     }
 }

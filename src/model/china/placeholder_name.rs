@@ -144,7 +144,7 @@ fn strip_marker(text: &str) -> Option<&str> {
 
 fn matches_phrase(text: &str, phrase: &[&str]) -> bool {
     let Some((part, rest)) = phrase.split_first() else { return text.is_empty() };
-    part.split('|').filter_map(|word| text.strip_prefix(word)).any(|text| is_said(text, rest))
+    part.split('|').filter_map(|word| text.strip_prefix(word)).any(|text| matches_phrase(text, rest))
 }
 
 /// Classifies a placeholder name for mapping scripts. Returns `None` for a real name. An empty string is a placeholder.

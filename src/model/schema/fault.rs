@@ -132,7 +132,7 @@ pub(super) fn explain<'a>(errors: impl Iterator<Item = ValidationError<'a>>, nam
 fn add_faults(error: &ValidationError<'_>, names: &SchemaNames, faults: &mut Vec<Fault>) {
     if let Some(branch) = intended_branch(error) {
         for error in branch {
-            one(error, names, faults);
+            add_faults(error, names, faults);
         }
         return;
     }

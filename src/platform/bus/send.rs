@@ -82,7 +82,7 @@ async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToke
             PublishOutcome::Stopped => return PublishOutcome::Stopped,
             PublishOutcome::TooLarge { limit, remaining: mut remaining } => {
                 remaining.extend(rest.flatten());
-                return PublishOutcome::TooLarge { limit, left: remaining };
+                return PublishOutcome::TooLarge { limit, remaining: remaining };
             }
         }
     }
@@ -99,7 +99,7 @@ async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationT
             return PublishOutcome::All;
         }
         if let Some(limit) = confirms.iter().find_map(Confirm::limit) {
-            return PublishOutcome::TooLarge { limit, left: remaining };
+            return PublishOutcome::TooLarge { limit, remaining: remaining };
         }
         tracing::warn!(
             records = remaining.len(),

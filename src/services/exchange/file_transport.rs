@@ -48,7 +48,7 @@ pub fn open(partner: &str, endpoint: &QueryEndpoint, form: LineFormat, seed: [u8
     let location = match endpoint.url.strip_prefix("file://") {
         Some(path) if Path::new(path).is_absolute() => FolderLocation::Disk(PathBuf::from(path)),
         Some(_) => return Err(bad("the bank's folder is not an absolute path", "file:///folder")),
-        None => FolderLocation::Server { place: server(endpoint)?, every: endpoint.every, looked: Mutex::default() },
+        None => FolderLocation::Server { target: server(endpoint)?, interval: endpoint.every, last_listed: Mutex::default() },
     };
     let secret = format!("ed25519-secret:{}", STANDARD.encode(seed));
     let key = algorithm::secret(&secret.into()).map_err(|fault| vec![fault])?;

@@ -70,7 +70,7 @@ async fn serve(mut stream: TcpStream, shared: Arc<Shared>) {
     let mut buffer = Vec::new();
     while let Some(body) = request(&mut stream, &mut buffer).await {
         let now = Instant::now();
-        if *shared.behaviour.lock().unwrap() == Mood::Trickle {
+        if *shared.behaviour.lock().unwrap() == Behaviour::Trickle {
             for byte in b"HTTP/1.1 204 No Content\r\n\r\n" {
                 if stream.write_all(&[*byte]).await.is_err() {
                     return;

@@ -8,7 +8,7 @@ use super::{
 /// Column types must not be cached across polls, or values would be rounded and new columns missed.
 #[tokio::test(flavor = "multi_thread")]
 async fn poll_sees_altered_column_types_and_new_columns() {
-    for (driver, float, alter) in [(Road::Postgres, "REAL", "ALTER COLUMN m TYPE"), (Road::MariaDb, "FLOAT", "MODIFY m")] {
+    for (driver, float, alter) in [(Driver::Postgres, "REAL", "ALTER COLUMN m TYPE"), (Driver::MariaDb, "FLOAT", "MODIFY m")] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         db.run(&format!("CREATE TABLE t (id INTEGER PRIMARY KEY, m {float})")).await;
@@ -42,7 +42,7 @@ async fn replaced_sqlite_file_is_reopened() {
 #[tokio::test(flavor = "multi_thread")]
 async fn included_columns_are_not_part_of_the_primary_key() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::Postgres).await;
+    let db = Db::open(&fixture, Driver::Postgres).await;
     db.run("CREATE TABLE t (id INTEGER, name TEXT, PRIMARY KEY (id) INCLUDE (name)); INSERT INTO t VALUES (1, 'a')").await;
     let source: toml::Table = format!("kind = 'sql'\n{}", db.source).parse().unwrap();
     assert_eq!(sources::sql::live::sample_tables(&source, &["t".to_owned()]).await.unwrap()[0].key, ["id"]);

@@ -13,7 +13,7 @@ const CHILDREN: &str = "children = [{ name = 'C', table = 'c', on = 'k' }]";
 #[tokio::test(flavor = "multi_thread")]
 async fn rare_gbk_characters_arrive_unchanged() {
     let (fixture, site) = (Fixture::new().await, Site::new(&[], &[]));
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     db.run(
         "CREATE TABLE p (id INTEGER, k CHAR(9), name TEXT, e ENUM('男')) CHARACTER SET gbk;
          CREATE TABLE c (k VARCHAR(9) COLLATE gbk_bin, name VARCHAR(9)) CHARACTER SET gbk;
@@ -31,24 +31,24 @@ async fn children_are_found_whatever_the_types_of_the_two_columns() {
     let site = Site::new(&[], &[]);
     let mut counts = Vec::new();
     for (driver, [parent, child], [of_parent, of_child]) in [
-        (Road::Sqlite, ["CHAR(6)", "VARCHAR(9)"], ["F1    ", "F1"]),
-        (Road::Sqlite, ["VARCHAR(9)", "CHAR(6)"], ["F1", "F1    "]),
-        (Road::Sqlite, ["CHAR(4)", "CHAR(6)"], ["F1  ", "F1    "]),
-        (Road::Postgres, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1    "]),
-        (Road::Postgres, ["VARCHAR(9)", "CHAR(6)"], ["F1    ", "F1"]),
-        (Road::Postgres, ["e", "e"], ["F1", "F1"]),
-        (Road::Postgres, ["TEXT", "e"], ["F1", "F1"]),
-        (Road::MariaDb, ["CHAR(6)", "VARCHAR(9) COLLATE utf8mb4_nopad_bin"], ["F1", "F1    "]),
-        (Road::MariaDb, ["VARBINARY(9)", "VARBINARY(9)"], ["F1", "F1"]),
-        (Road::MariaDb, ["VARBINARY(9)", "VARCHAR(9)"], ["F1", "F1"]),
-        (Road::MariaDb, ["VARCHAR(9)", "VARBINARY(9)"], ["F1", "F1"]),
-        (Road::MariaDb, ["ENUM('F2', 'F1')", "ENUM('F1', 'F2')"], ["F1", "F1"]),
+        (Driver::Sqlite, ["CHAR(6)", "VARCHAR(9)"], ["F1    ", "F1"]),
+        (Driver::Sqlite, ["VARCHAR(9)", "CHAR(6)"], ["F1", "F1    "]),
+        (Driver::Sqlite, ["CHAR(4)", "CHAR(6)"], ["F1  ", "F1    "]),
+        (Driver::Postgres, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1    "]),
+        (Driver::Postgres, ["VARCHAR(9)", "CHAR(6)"], ["F1    ", "F1"]),
+        (Driver::Postgres, ["e", "e"], ["F1", "F1"]),
+        (Driver::Postgres, ["TEXT", "e"], ["F1", "F1"]),
+        (Driver::MariaDb, ["CHAR(6)", "VARCHAR(9) COLLATE utf8mb4_nopad_bin"], ["F1", "F1    "]),
+        (Driver::MariaDb, ["VARBINARY(9)", "VARBINARY(9)"], ["F1", "F1"]),
+        (Driver::MariaDb, ["VARBINARY(9)", "VARCHAR(9)"], ["F1", "F1"]),
+        (Driver::MariaDb, ["VARCHAR(9)", "VARBINARY(9)"], ["F1", "F1"]),
+        (Driver::MariaDb, ["ENUM('F2', 'F1')", "ENUM('F1', 'F2')"], ["F1", "F1"]),
         #[cfg(feature = "odbc")]
-        (Road::OdbcGeneric, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1"]),
+        (Driver::OdbcGeneric, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1"]),
     ] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
-        if driver == Road::Postgres {
+        if driver == Driver::Postgres {
             db.run("CREATE TYPE e AS ENUM ('F2', 'F1')").await;
         }
         db.run(&format!("CREATE TABLE p (id INTEGER, k {parent}); CREATE TABLE c (k {child}, t INTEGER)")).await;
@@ -72,12 +72,12 @@ async fn children_are_found_whatever_the_types_of_the_two_columns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
     for (driver, kind) in [
-        (Road::Postgres, "e"),
-        (Road::Postgres, "CHAR(6)"),
-        (Road::MariaDb, "ENUM('30', '100', '20')"),
-        (Road::MariaDb, "ENUM('30', '100', '20') CHARACTER SET gbk"),
-        (Road::MariaDb, "VARBINARY(6)"),
-        (Road::MariaDb, "CHAR(6) CHARACTER SET gbk"),
+        (Driver::Postgres, "e"),
+        (Driver::Postgres, "CHAR(6)"),
+        (Driver::MariaDb, "ENUM('30', '100', '20')"),
+        (Driver::MariaDb, "ENUM('30', '100', '20') CHARACTER SET gbk"),
+        (Driver::MariaDb, "VARBINARY(6)"),
+        (Driver::MariaDb, "CHAR(6) CHARACTER SET gbk"),
     ] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
@@ -104,7 +104,7 @@ async fn every_row_is_read_whatever_the_type_of_key_and_watermark() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enum_watermark_grows_in_the_order_of_its_labels() {
     let (fixture, site) = (Fixture::new().await, Site::new(&[], &[]));
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     db.run("CREATE TABLE p (id INTEGER, stage ENUM('submitted', 'approved')); INSERT INTO p VALUES (1, 'submitted')").await;
     let object = "table = 'p'\nkey = ['id']\nwatermark = 'stage'\nwatermark_format = 'text'";
     site.probe(&format!("kind = 'sql'\n{}", db.source), &[object], "value = .stage");

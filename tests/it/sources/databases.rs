@@ -37,7 +37,7 @@ pub struct Db {
 
 impl Db {
     pub async fn sqlite(fixture: &Fixture) -> Self {
-        Self::open(fixture, Road::Sqlite).await
+        Self::open(fixture, Driver::Sqlite).await
     }
 
     pub async fn open(fixture: &Fixture, driver: Driver) -> Self {
@@ -47,7 +47,7 @@ impl Db {
             Server::Postgres => Postgres::database().await,
             Server::MariaDb => MariaDb::database().await,
         };
-        let made = if driver == Road::Sqlite { format!("{url}?mode=rwc") } else { url.clone() };
+        let made = if driver == Driver::Sqlite { format!("{url}?mode=rwc") } else { url.clone() };
         let pool = AnyPoolOptions::new().max_connections(1).connect(&made).await.unwrap();
         let source = driver.source(&url);
         let db = Self { pool, source, driver, url };
@@ -350,7 +350,7 @@ macro_rules! suite {
         #[tokio::test(flavor = "multi_thread")]
         async fn $case() {
             let place = Fixture::new().await;
-            let db = Db::open(&place, Road::$road).await;
+            let db = Db::open(&place, Driver::$road).await;
             super::$case(&place, &db).await;
         }
     )*};
@@ -371,7 +371,7 @@ suite! {
 #[tokio::test(flavor = "multi_thread")]
 async fn postgres_poll_stops_below_open_transactions() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::Postgres).await;
+    let db = Db::open(&fixture, Driver::Postgres).await;
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, x BIGINT NOT NULL DEFAULT txid_current())").await;
     let slow = AnyPoolOptions::new().max_connections(1).connect(&db.url).await.unwrap();
     let mut open = slow.begin().await.unwrap();
@@ -397,13 +397,13 @@ async fn postgres_poll_stops_below_open_transactions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_database_login_backs_off() {
     for (driver, made) in [
-        (Road::Postgres, None),
-        (Road::MariaDb, None),
-        (Road::MariaDb, Some("ACCOUNT LOCK")),
+        (Driver::Postgres, None),
+        (Driver::MariaDb, None),
+        (Driver::MariaDb, Some("ACCOUNT LOCK")),
         // A user without access to the database.
-        (Road::MariaDb, Some("")),
+        (Driver::MariaDb, Some("")),
         #[cfg(feature = "odbc")]
-        (Road::OdbcMariaDb, None),
+        (Driver::OdbcMariaDb, None),
     ] {
         let (fixture, user) = (Fixture::new().await, unique("late"));
         let db = Db::open(&fixture, driver).await;
@@ -447,10 +447,10 @@ async fn odbc_errors_do_not_contain_the_password() {
 #[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_value_rejects_only_its_row() {
-    for driver in [Road::OdbcPostgres, Road::OdbcMariaDb] {
+    for driver in [Driver::OdbcPostgres, Driver::OdbcMariaDb] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
-        let text = if driver == Road::OdbcMariaDb { "LONGTEXT" } else { "TEXT" };
+        let text = if driver == Driver::OdbcMariaDb { "LONGTEXT" } else { "TEXT" };
         db.run(&format!("CREATE TABLE t (id INTEGER PRIMARY KEY, c {text}, v BIGINT)")).await;
         db.run("INSERT INTO t VALUES (1, repeat('张', 3000), 1), (2, repeat('x', 5000000), 2), (3, 'a', 3)").await;
         let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'integer'";

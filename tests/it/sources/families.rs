@@ -22,10 +22,10 @@ fn sizes(rows: &[Value]) -> Vec<usize> {
 async fn children_are_matched_as_the_database_joins_them() {
     let text = "VARCHAR(9) CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci";
     for (driver, kinds, [first, second], children) in [
-        (Road::MariaDb, [text, text], ["1X", "2E"], ["1x", "1X ", "2E"]),
-        (Road::MariaDb, [text, text], ["1E", "2E"], ["1é", "1E", "2e"]),
-        (Road::Postgres, ["INTEGER", "NUMERIC(9, 2)"], ["1", "10"], ["1", "1", "10"]),
-        (Road::Postgres, ["TEXT COLLATE \"C\"", "TEXT"], ["1X", "1x"], ["1X", "1X", "1x"]),
+        (Driver::MariaDb, [text, text], ["1X", "2E"], ["1x", "1X ", "2E"]),
+        (Driver::MariaDb, [text, text], ["1E", "2E"], ["1é", "1E", "2e"]),
+        (Driver::Postgres, ["INTEGER", "NUMERIC(9, 2)"], ["1", "10"], ["1", "1", "10"]),
+        (Driver::Postgres, ["TEXT COLLATE \"C\"", "TEXT"], ["1X", "1x"], ["1X", "1X", "1x"]),
     ] {
         let fixture = Fixture::new().await;
         let db = tables(&fixture, driver, kinds).await;
@@ -39,7 +39,7 @@ async fn children_are_matched_as_the_database_joins_them() {
 #[tokio::test]
 async fn child_with_key_zero_does_not_match_non_numeric_parents() {
     let fixture = Fixture::new().await;
-    let db = tables(&fixture, Road::MariaDb, ["VARCHAR(9)", "INTEGER"]).await;
+    let db = tables(&fixture, Driver::MariaDb, ["VARCHAR(9)", "INTEGER"]).await;
     db.run("INSERT INTO p VALUES ('007', '2017-07-03'), ('F1', '2017-07-03'); INSERT INTO c (pid) VALUES (7), (0)").await;
     assert_eq!(sizes(&drain(&mut *db.source(&fixture, OBJECT), &mut Position::default()).await.0), [1, 0]);
 }
@@ -48,7 +48,7 @@ async fn child_with_key_zero_does_not_match_non_numeric_parents() {
 #[tokio::test]
 async fn page_with_too_many_children_is_shortened() {
     let fixture = Fixture::new().await;
-    let db = tables(&fixture, Road::Postgres, ["INTEGER"; 2]).await;
+    let db = tables(&fixture, Driver::Postgres, ["INTEGER"; 2]).await;
     db.run("INSERT INTO p SELECT generate_series(1, 900), '2017-07-03'; INSERT INTO c SELECT id FROM p, generate_series(1, 24)")
         .await;
     let mut source = db.source(&fixture, OBJECT);
@@ -62,7 +62,7 @@ async fn page_with_too_many_children_is_shortened() {
 
 #[tokio::test]
 async fn each_child_change_within_a_day_rereads_its_parent() {
-    for driver in [Road::Postgres, Road::MariaDb, Road::Sqlite] {
+    for driver in [Driver::Postgres, Driver::MariaDb, Driver::Sqlite] {
         let fixture = Fixture::new().await;
         let db = tables(&fixture, driver, ["INTEGER"; 2]).await;
         db.run("INSERT INTO p VALUES (1, '2017-01-03'), (2, '2017-07-03')").await;
@@ -79,7 +79,7 @@ async fn each_child_change_within_a_day_rereads_its_parent() {
 
 #[tokio::test]
 async fn late_rows_of_the_previous_day_are_read_once() {
-    for driver in [Road::Postgres, Road::MariaDb] {
+    for driver in [Driver::Postgres, Driver::MariaDb] {
         let fixture = Fixture::new().await;
         let db = tables(&fixture, driver, ["INTEGER"; 2]).await;
         let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
@@ -94,7 +94,7 @@ async fn late_rows_of_the_previous_day_are_read_once() {
 #[tokio::test]
 async fn paging_children_keeps_the_settled_bound() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::Postgres).await;
+    let db = Db::open(&fixture, Driver::Postgres).await;
     db.run("CREATE TABLE p (id INTEGER, t BIGINT); CREATE TABLE c (pid INTEGER, t BIGINT)").await;
     db.run("INSERT INTO p VALUES (1, 1), (2, txid_current() + 1000000000); INSERT INTO c SELECT 1, generate_series(1, 9)").await;
     let object = format!("{OBJECT}\nwatermark_format = 'integer'\nupper = 'settled'\ntouch = 'c.t'");

@@ -10,7 +10,7 @@ const OBJECT: &str = "table = 't'\nkey = ['n']\nwatermark = 'rv'\nwatermark_form
 #[tokio::test(flavor = "multi_thread")]
 async fn geometry_columns_are_read_as_hex_bytes() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, p POINT, a MULTIPOLYGON, l LINESTRING, g GEOMETRY, rv INTEGER)").await;
     db.run("INSERT INTO t (n, p, rv) VALUES (1, POINT(1, 2), 7)").await;
     let (rows, _) = drain(&mut *db.source(&fixture, OBJECT), &mut Position::default()).await;
@@ -22,7 +22,7 @@ async fn geometry_columns_are_read_as_hex_bytes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_closed_by_the_server_does_not_fail_a_poll() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::OdbcMariaDb).await;
+    let db = Db::open(&fixture, Driver::OdbcMariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, rv INTEGER)").await;
     let (mut source, mut position) = (db.source(&fixture, OBJECT), Position::default());
     let others = "SELECT id FROM information_schema.processlist WHERE db = DATABASE() AND id <> CONNECTION_ID()";

@@ -21,7 +21,7 @@ fn object(table: &str, key: &str) -> String {
 /// Covers keys with NULL, duplicate keys, and keys that differ only in case.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_row_is_skipped_between_two_pages() {
-    for driver in [Road::Sqlite, Road::Postgres, Road::MariaDb] {
+    for driver in [Driver::Sqlite, Driver::Postgres, Driver::MariaDb] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         let keys = ["NULL", "'a'", "'A'", "'b'", "'b'"];
@@ -39,7 +39,7 @@ async fn no_row_is_skipped_between_two_pages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_may_be_an_enum() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, k ENUM('urban', 'rural'), rv INTEGER)").await;
     let rows: Vec<String> = (0..8).map(|n| format!("({n}, {}, 7)", 1 + n / 4)).collect();
     db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
@@ -49,7 +49,7 @@ async fn a_key_may_be_an_enum() {
 #[tokio::test(flavor = "multi_thread")]
 async fn hint_explains_why_postgresql_cannot_page_a_table() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::Postgres).await;
+    let db = Db::open(&fixture, Driver::Postgres).await;
     db.run("CREATE TABLE t (k JSON, rv INTEGER); CREATE MATERIALIZED VIEW m AS SELECT * FROM t").await;
     let position = Position(json!({ "watermark": "7", "key": ["1"] }));
     for (table, cause) in [("t", "cannot be compared"), ("m", "materialized view")] {
@@ -103,7 +103,7 @@ async fn counter_may_be_zero_padded_text() {
 /// As text, `1000` sorts before `999`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_counter_in_a_text_may_gain_a_digit() {
-    for driver in [Road::Sqlite, Road::Postgres, Road::MariaDb] {
+    for driver in [Driver::Sqlite, Driver::Postgres, Driver::MariaDb] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
         db.run("CREATE TABLE t (n INTEGER, rv VARCHAR(9))").await;
@@ -120,10 +120,10 @@ async fn a_counter_in_a_text_may_gain_a_digit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_may_be_a_float_or_bits() {
     for (driver, kind, values) in [
-        (Road::MariaDb, "FLOAT", ["0.1", "0.7", "123456.78"]),
-        (Road::MariaDb, "FLOAT(8, 2)", ["-4.35", "0.1", "1.15"]),
-        (Road::Postgres, "REAL", ["0.1", "0.7", "123456.78"]),
-        (Road::Postgres, "BIT(3)", ["B'001'", "B'010'", "B'101'"]),
+        (Driver::MariaDb, "FLOAT", ["0.1", "0.7", "123456.78"]),
+        (Driver::MariaDb, "FLOAT(8, 2)", ["-4.35", "0.1", "1.15"]),
+        (Driver::Postgres, "REAL", ["0.1", "0.7", "123456.78"]),
+        (Driver::Postgres, "BIT(3)", ["B'001'", "B'010'", "B'101'"]),
     ] {
         let fixture = Fixture::new().await;
         let db = Db::open(&fixture, driver).await;
@@ -150,7 +150,7 @@ async fn is_stuck(fixture: &Fixture, db: &Db) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_may_end_at_a_rare_gbk_character() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, k VARCHAR(9) CHARACTER SET gbk, rv INTEGER)").await;
     let put = async |numbers: std::ops::Range<u32>, key: &str, rv: u32| {
         let rows: Vec<String> = numbers.map(|n| format!("({n}, _gbk x'{key}', {rv})")).collect();
@@ -194,7 +194,7 @@ async fn float_key_that_is_rounded_down_does_not_stall_paging() {
 #[tokio::test(flavor = "multi_thread")]
 async fn last_key_column_need_not_convert_losslessly() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     db.run("CREATE TABLE t (n INTEGER, k VARCHAR(9) CHARACTER SET gbk, rv INTEGER)").await;
     let rows: Vec<String> = (0..8).map(|n| format!("({n}, _gbk x'AAA1', 7)")).collect();
     db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
@@ -206,7 +206,7 @@ async fn last_key_column_need_not_convert_losslessly() {
 async fn key_may_be_case_insensitive_text() {
     for (schema, kind) in [("public", "citext"), ("public", "word"), ("aside", "aside.citext")] {
         let fixture = Fixture::new().await;
-        let db = Db::open(&fixture, Road::Postgres).await;
+        let db = Db::open(&fixture, Driver::Postgres).await;
         db.run(&format!("CREATE SCHEMA aside; CREATE EXTENSION citext SCHEMA {schema}")).await;
         db.run(&format!("CREATE DOMAIN word AS {schema}.citext; CREATE TABLE t (n INTEGER, k {kind}, rv INTEGER)")).await;
         let rows: Vec<String> = (0..12).map(|n| format!("({n}, '{}', 7)", ["a", "A"][n % 2])).collect();

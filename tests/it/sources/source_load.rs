@@ -12,7 +12,7 @@ use super::{
 #[tokio::test]
 async fn sets_a_statement_timeout_on_mariadb() {
     let fixture = Fixture::new().await;
-    let db = Db::open(&fixture, Road::MariaDb).await;
+    let db = Db::open(&fixture, Driver::MariaDb).await;
     // A view cannot refer to a variable directly.
     db.run("CREATE FUNCTION time_limit() RETURNS INTEGER NO SQL RETURN @@max_statement_time").await;
     db.run("CREATE VIEW v AS SELECT 1 AS id, 1 AS n, time_limit() AS seconds").await;

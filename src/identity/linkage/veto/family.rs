@@ -46,16 +46,16 @@ impl Tally {
         let mut tally = Self::default();
         for (index, field) in rules.fields.iter().enumerate().filter(|(_, field)| !field.relatives.is_empty()) {
             let agreement = match score.levels[index] {
-                Some(level) if field.relatives.contains(&level) => Says::Different,
-                Some(0) if field.scope == FieldScope::Person => Says::Equal,
-                Some(_) if field.scope == FieldScope::Person => Says::Alike,
+                Some(level) if field.relatives.contains(&level) => Agreement::Different,
+                Some(0) if field.scope == FieldScope::Person => Agreement::Equal,
+                Some(_) if field.scope == FieldScope::Person => Agreement::Alike,
                 _ => continue,
             };
             if matches!(field.kind, Kind::Text | Kind::Name) {
                 tally.name = tally.name.max(Some(agreement));
-            } else if agreement != Says::Different || !may_be_same_day(index, one, other) {
+            } else if agreement != Agreement::Different || !may_be_same_day(index, one, other) {
                 tally.count(agreement);
-                tally.has_one_number |= agreement == Says::Equal && matches!(field.kind, Kind::Code | Kind::Number);
+                tally.has_one_number |= agreement == Agreement::Equal && matches!(field.kind, Kind::Code | Kind::Number);
             }
         }
         if let Some(agreement) = tally.name {
@@ -65,9 +65,9 @@ impl Tally {
     }
 
     fn count(&mut self, agreement: Agreement) {
-        self.different += usize::from(agreement == Says::Different);
-        self.same += usize::from(agreement != Says::Different);
-        self.alike += usize::from(agreement == Says::Alike);
+        self.different += usize::from(agreement == Agreement::Different);
+        self.same += usize::from(agreement != Agreement::Different);
+        self.alike += usize::from(agreement == Agreement::Alike);
     }
 }
 
@@ -122,7 +122,7 @@ impl Scorer {
             // A family may share one number, or have consecutive numbers.
             doubtful += usize::from(tally.different > 1);
             // A different name alone is no evidence of a typo, because twins look the same way.
-            typos += usize::from(tally.different == 1 && matches!(tally.name, Some(Says::Equal | Says::Alike)));
+            typos += usize::from(tally.different == 1 && matches!(tally.name, Some(Agreement::Equal | Agreement::Alike)));
         }
         (families + 1) * PAIRS_PER_FAMILY <= pairs && typos > doubtful.max(MAX_NAMESAKES)
     }

@@ -44,10 +44,10 @@ impl Item {
         self.event.occurrence.clone_from(&self.first);
         bookdate.clone_into(&mut self.event.bookdate);
         self.action = match self.action {
-            Fate::Skip => Fate::PublishLate,
+            RereadAction::Skip => RereadAction::PublishLate,
             // A router treated it as the later version. If deferred, it might never be published. Any later version with the
             // same sequence follows it.
-            Fate::Defer => Fate::Publish,
+            RereadAction::Defer => RereadAction::Publish,
             action => action,
         };
     }

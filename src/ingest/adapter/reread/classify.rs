@@ -69,15 +69,15 @@ pub struct RereadContext {
 
 /// Chooses the action for a record by comparing it with the latest version of its object.
 pub fn classify(last: Option<&LatestVersion>, (sequence, content_key): (i64, &str), context: RereadContext) -> RereadAction {
-    let if_stale = if context.replaces_dead_letter { Fate::PublishLate } else { Fate::Skip };
-    let if_newer = if context.has_arrived && !context.replaces_dead_letter { Fate::Skip } else { Fate::Publish };
+    let if_stale = if context.replaces_dead_letter { RereadAction::PublishLate } else { RereadAction::Skip };
+    let if_newer = if context.has_arrived && !context.replaces_dead_letter { RereadAction::Skip } else { RereadAction::Publish };
     let Some(last) = last else { return if_newer };
     match last.sequence.cmp(&sequence) {
-        Ordering::Greater if context.awaiting_answer => Fate::Publish,
-        Ordering::Greater if context.is_bank_answer && !context.has_arrived => Fate::PublishLate,
+        Ordering::Greater if context.awaiting_answer => RereadAction::Publish,
+        Ordering::Greater if context.is_bank_answer && !context.has_arrived => RereadAction::PublishLate,
         Ordering::Greater => if_stale,
         _ if last.content_key == content_key && !context.moved => match (context.deliver, context.hash_only) {
-            (true, _) if !last.from_reread => Fate::Publish,
+            (true, _) if !last.from_reread => RereadAction::Publish,
             // A later file that no router has seen. Its time must be recorded, or a late file dated in between would become the
             // latest version. A sequence at or after the first read comes from the clock, and the router already has the
             // relevant one.
@@ -85,19 +85,19 @@ pub fn classify(last: Option<&LatestVersion>, (sequence, content_key): (i64, &st
                 && context.first_read_at.is_some_and(|first_read_at| sequence < first_read_at)
                 && !context.has_arrived =>
             {
-                Fate::PublishLate
+                RereadAction::PublishLate
             }
-            (false, true) if !last.from_reread => Fate::PublishLate,
+            (false, true) if !last.from_reread => RereadAction::PublishLate,
             _ => if_stale,
         },
         Ordering::Less => if_newer,
         // The row was read or dead-lettered before the latest version arrived. That version may still come from an earlier file
         // that arrived late or was resent. If later files follow, they settle the tie.
         Ordering::Equal if context.first_read_at.is_some_and(|first_read_at| last.at > first_read_at) => {
-            if context.later_files_follow && !last.from_reread { Fate::Defer } else { if_stale }
+            if context.later_files_follow && !last.from_reread { RereadAction::Defer } else { if_stale }
         }
-        Ordering::Equal if context.has_arrived => Fate::Defer,
-        Ordering::Equal => Fate::Publish,
+        Ordering::Equal if context.has_arrived => RereadAction::Defer,
+        Ordering::Equal => RereadAction::Publish,
     }
 }
 
@@ -117,53 +117,57 @@ mod tests {
         let (replacing, deliver) =
             (RereadContext { replaces_dead_letter: true, ..none }, RereadContext { deliver: true, ..arrived });
         for (last, context, expected) in [
-            (None, none, Fate::Publish),
+            (None, none, RereadAction::Publish),
             // The record was dead-lettered and waits for an operator.
-            (None, arrived, Fate::Skip),
-            (Some(version(5, "a")), arrived, Fate::Skip),
-            (Some(version(5, "a")), none, Fate::Skip),
-            (Some(version(5, "a")), RereadContext { moved: true, ..arrived }, Fate::Defer),
-            (Some(version(5, "b")), none, Fate::Publish),
-            (Some(version(5, "b")), arrived, Fate::Defer),
-            (Some(version(6, "b")), none, Fate::Skip),
-            (Some(version(6, "b")), RereadContext { is_bank_answer: true, awaiting_answer: true, ..arrived }, Fate::Publish),
-            (Some(version(6, "b")), RereadContext { is_bank_answer: true, ..arrived }, Fate::Skip),
-            (Some(version(6, "b")), RereadContext { is_bank_answer: true, ..none }, Fate::PublishLate),
-            (Some(version(4, "b")), none, Fate::Publish),
-            (Some(version(6, "b")), replacing, Fate::PublishLate),
-            (Some(version(5, "a")), replacing, Fate::PublishLate),
-            (Some(version(5, "b")), replacing, Fate::Publish),
-            (Some(version(5, "a")), deliver, Fate::Publish),
-            (Some(version(6, "a")), deliver, Fate::Skip),
-            (Some(LatestVersion { from_reread: true, ..version(5, "a") }), deliver, Fate::Skip),
-            (Some(version(4, "a")), RereadContext { first_read_at: Some(99), ..none }, Fate::PublishLate),
+            (None, arrived, RereadAction::Skip),
+            (Some(version(5, "a")), arrived, RereadAction::Skip),
+            (Some(version(5, "a")), none, RereadAction::Skip),
+            (Some(version(5, "a")), RereadContext { moved: true, ..arrived }, RereadAction::Defer),
+            (Some(version(5, "b")), none, RereadAction::Publish),
+            (Some(version(5, "b")), arrived, RereadAction::Defer),
+            (Some(version(6, "b")), none, RereadAction::Skip),
+            (
+                Some(version(6, "b")),
+                RereadContext { is_bank_answer: true, awaiting_answer: true, ..arrived },
+                RereadAction::Publish,
+            ),
+            (Some(version(6, "b")), RereadContext { is_bank_answer: true, ..arrived }, RereadAction::Skip),
+            (Some(version(6, "b")), RereadContext { is_bank_answer: true, ..none }, RereadAction::PublishLate),
+            (Some(version(4, "b")), none, RereadAction::Publish),
+            (Some(version(6, "b")), replacing, RereadAction::PublishLate),
+            (Some(version(5, "a")), replacing, RereadAction::PublishLate),
+            (Some(version(5, "b")), replacing, RereadAction::Publish),
+            (Some(version(5, "a")), deliver, RereadAction::Publish),
+            (Some(version(6, "a")), deliver, RereadAction::Skip),
+            (Some(LatestVersion { from_reread: true, ..version(5, "a") }), deliver, RereadAction::Skip),
+            (Some(version(4, "a")), RereadContext { first_read_at: Some(99), ..none }, RereadAction::PublishLate),
             (
                 Some(LatestVersion { from_reread: true, ..version(4, "a") }),
                 RereadContext { first_read_at: Some(99), ..none },
-                Fate::PublishLate,
+                RereadAction::PublishLate,
             ),
-            (Some(version(4, "a")), RereadContext { first_read_at: Some(99), ..arrived }, Fate::Skip),
-            (Some(version(4, "a")), none, Fate::Skip),
-            (Some(version(3, "a")), RereadContext { first_read_at: Some(5), ..none }, Fate::Skip),
-            (Some(version(3, "a")), RereadContext { first_read_at: Some(4), ..none }, Fate::Skip),
-            (Some(version(5, "a")), RereadContext { hash_only: true, ..arrived }, Fate::PublishLate),
-            (Some(version(6, "a")), RereadContext { hash_only: true, ..arrived }, Fate::Skip),
-            (Some(version(5, "b")), RereadContext { first_read_at: Some(99), ..replacing }, Fate::PublishLate),
-            (Some(version(5, "b")), RereadContext { first_read_at: Some(101), ..replacing }, Fate::Publish),
+            (Some(version(4, "a")), RereadContext { first_read_at: Some(99), ..arrived }, RereadAction::Skip),
+            (Some(version(4, "a")), none, RereadAction::Skip),
+            (Some(version(3, "a")), RereadContext { first_read_at: Some(5), ..none }, RereadAction::Skip),
+            (Some(version(3, "a")), RereadContext { first_read_at: Some(4), ..none }, RereadAction::Skip),
+            (Some(version(5, "a")), RereadContext { hash_only: true, ..arrived }, RereadAction::PublishLate),
+            (Some(version(6, "a")), RereadContext { hash_only: true, ..arrived }, RereadAction::Skip),
+            (Some(version(5, "b")), RereadContext { first_read_at: Some(99), ..replacing }, RereadAction::PublishLate),
+            (Some(version(5, "b")), RereadContext { first_read_at: Some(101), ..replacing }, RereadAction::Publish),
             (
                 Some(version(5, "b")),
                 RereadContext { first_read_at: Some(99), later_files_follow: true, ..replacing },
-                Fate::Defer,
+                RereadAction::Defer,
             ),
             (
                 Some(version(5, "b")),
                 RereadContext { first_read_at: Some(101), later_files_follow: true, ..replacing },
-                Fate::Publish,
+                RereadAction::Publish,
             ),
             (
                 Some(LatestVersion { from_reread: true, ..version(5, "b") }),
                 RereadContext { first_read_at: Some(99), later_files_follow: true, ..none },
-                Fate::Skip,
+                RereadAction::Skip,
             ),
         ] {
             assert_eq!(classify(last.as_ref(), (5, "a"), context), expected, "{last:?} {context:?}");

@@ -114,11 +114,11 @@ async fn scan_object(
         report.suspects.extend(parts.missing.into_iter().take(room));
         for item in &parts.items {
             match item.action {
-                Fate::Publish => {
+                RereadAction::Publish => {
                     report.changed += 1;
                     deferred.remove(&id_hash(&item.object));
                 }
-                Fate::Defer => drop(deferred.insert(id_hash(&item.object))),
+                RereadAction::Defer => drop(deferred.insert(id_hash(&item.object))),
                 _ if item.repeats => drop(deferred.remove(&id_hash(&item.object))),
                 _ => {}
             }

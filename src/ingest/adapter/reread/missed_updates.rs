@@ -29,7 +29,7 @@ impl MissedUpdates {
         let object = FxBuildHasher.hash_one(item.object.as_str());
         let is_in_order = watermark.div_euclid(1000) == item.event.sequence.div_euclid(1000);
         // Within the range that polls still cover, the next poll may notice that the row was reverted.
-        let went_back = item.action == Fate::Defer && watermark < reached;
+        let went_back = item.action == RereadAction::Defer && watermark < reached;
         if (matches!(item.differs, Differs::Older | Differs::Reappeared) || went_back)
             && is_in_order
             && is_sole_source(spec, item, row)

@@ -249,7 +249,7 @@ impl PriorState {
     /// Records the action taken for a record, so that later records of the batch see it.
     pub fn apply_action(&mut self, object: &str, event: &Event, action: RereadAction, at: i64) {
         match action {
-            Fate::Publish => {
+            RereadAction::Publish => {
                 let version = LatestVersion {
                     sequence: event.sequence,
                     content_key: event.content_key(),
@@ -260,8 +260,8 @@ impl PriorState {
                 };
                 self.versions.insert(object.to_owned(), version);
             }
-            Fate::Defer => drop(self.deferred.insert(object.to_owned(), at)),
-            Fate::Skip | Fate::PublishLate | Fate::AlreadyPublished => {}
+            RereadAction::Defer => drop(self.deferred.insert(object.to_owned(), at)),
+            RereadAction::Skip | RereadAction::PublishLate | RereadAction::AlreadyPublished => {}
         }
     }
 

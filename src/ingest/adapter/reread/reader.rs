@@ -160,7 +160,7 @@ impl Reader {
         Item {
             object: event.object_id(),
             event,
-            action: Fate::Skip,
+            action: RereadAction::Skip,
             repeats: false,
             has_deferred: false,
             differs: Differs::No,
@@ -233,7 +233,7 @@ impl Reader {
             hash_only: last.is_some_and(|last| last.hash_only) && latest::keeps(event),
         };
         item.action = match prior.has_arrived(event.occurrence.as_str()) {
-            true => Fate::AlreadyPublished,
+            true => RereadAction::AlreadyPublished,
             false => classify(last, (event.sequence, &event.content_key()), context),
         };
         item.repeats = last.is_some_and(|last| last.is_repeated_by(event) && last.sequence <= event.sequence);
@@ -251,11 +251,11 @@ impl Reader {
             }
             _ => Differs::No,
         };
-        if let Some(day) = prior.half_routed(item.first.as_str()).filter(|_| item.action != Fate::AlreadyPublished) {
+        if let Some(day) = prior.half_routed(item.first.as_str()).filter(|_| item.action != RereadAction::AlreadyPublished) {
             item.resume(day);
         }
         let event = &mut item.event;
-        if item.action == Fate::PublishLate
+        if item.action == RereadAction::PublishLate
             && last.is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event))
         {
             // The router treats the later of two versions with the same sequence as a change.
@@ -287,11 +287,13 @@ impl Reader {
         let rejected: FxHashMap<usize, _> = parts.rejected.iter().map(|(row, faults)| (*row, faults)).collect();
         let full = batch.load.as_ref().is_some_and(|load| load.full.is_some());
         let changed: FxHashSet<usize> =
-            parts.items.iter().filter(|item| item.action == Fate::Publish).map(|item| item.row).collect();
+            parts.items.iter().filter(|item| item.action == RereadAction::Publish).map(|item| item.row).collect();
         // Without the time of its repeat, a key would count as absent from the full load that contains it. A record published
         // before a crash has no stored key yet.
-        let repeats =
-            parts.items.iter().filter(|item| item.repeats && matches!(item.action, Fate::PublishLate | Fate::AlreadyPublished));
+        let repeats = parts
+            .items
+            .iter()
+            .filter(|item| item.repeats && matches!(item.action, RereadAction::PublishLate | RereadAction::AlreadyPublished));
         let repeats: FxHashSet<(usize, usize)> = repeats.map(|item| (item.row, item.output)).collect();
         for (number, row) in batch.rows.iter().enumerate() {
             let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);

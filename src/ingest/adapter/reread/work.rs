@@ -56,7 +56,7 @@ impl BatchProcessor {
         let Some(mut parts) = Box::pin(self.read_after_routers(batch)).await? else { return Ok(false) };
         self.reader.record_present_keys(&job.object, batch, &mut parts);
         self.mark_for_redelivery(job, &parts).await?;
-        let outgoing = parts.items.iter().filter(|item| matches!(item.action, Fate::Publish | Fate::PublishLate));
+        let outgoing = parts.items.iter().filter(|item| matches!(item.action, RereadAction::Publish | RereadAction::PublishLate));
         if !self.ingestor.publish(outgoing.clone().map(|item| item.event.clone()).collect()).await? {
             return Ok(false);
         }
@@ -120,7 +120,7 @@ impl BatchProcessor {
 
     /// Marks the latest version of unchanged records that must be redelivered, so that the router treats the repeat as a change.
     async fn mark_for_redelivery(&self, job: &RereadJob, parts: &ClassifiedBatch) -> Result<(), Error> {
-        let outgoing = parts.items.iter().filter(|item| job.deliver && item.action == Fate::Publish);
+        let outgoing = parts.items.iter().filter(|item| job.deliver && item.action == RereadAction::Publish);
         let rows: Vec<Value> = outgoing.map(|item| json!([item.object, item.event.content_key(), REDELIVERY_MARKER])).collect();
         if rows.is_empty() {
             return Ok(());
@@ -135,7 +135,10 @@ impl BatchProcessor {
         let dead_letters = self.dead_letters(batch, parts);
         let mut tx = self.reader.store.begin().await?;
         let mut days = DailyCounts::new();
-        let counted = parts.items.iter().filter(|item| !matches!(item.action, Fate::Skip | Fate::Defer) && !item.is_resumed());
+        let counted = parts
+            .items
+            .iter()
+            .filter(|item| !matches!(item.action, RereadAction::Skip | RereadAction::Defer) && !item.is_resumed());
         let counted: Vec<(&Event, i64)> =
             counted.map(|item| (&item.event, item.order_key.unwrap_or_else(dead_letters::next_ordinal))).collect();
         count(&mut tx, &counted, &mut days).await?;
@@ -163,7 +166,8 @@ impl BatchProcessor {
         }
         self.ingestor.columns.persist(&mut tx, &system).await?;
         self.ingestor.chain.append(&mut tx, &entries).await?;
-        let sent = parts.items.iter().filter(|item| matches!(item.action, Fate::Publish | Fate::PublishLate)).count();
+        let sent =
+            parts.items.iter().filter(|item| matches!(item.action, RereadAction::Publish | RereadAction::PublishLate)).count();
         let counts = [batch.rows.len() + batch.bad.len(), sent, resolved, dead_letters.len()].map(to_i64);
         job.advance(&mut tx, next, false, counts).await?;
         tx.commit().await

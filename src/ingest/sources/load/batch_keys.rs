@@ -199,7 +199,7 @@ fn candidate_ids(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> 
 fn normalize_key(value: &Value) -> Value {
     match value {
         Value::String(text) => Value::String(text.trim().trim_start_matches('0').to_ascii_uppercase()),
-        Value::Number(number) => plain(&Value::String(number.to_string())),
+        Value::Number(number) => normalize_key(&Value::String(number.to_string())),
         other => other.clone(),
     }
 }

@@ -99,9 +99,11 @@ impl LoadConfig {
         }
         let given: Options = options::read(&extracted)?;
         let full = match (given.load, given.full.map(OneOrMany::into_vec)) {
-            (Some(Kind::Full), None) => Full::All,
-            (Some(Kind::Delta), None) => Full::None,
-            (None, Some(globs)) if !globs.is_empty() && globs.iter().all(|glob| glob::valid_glob(glob)) => Full::Named(globs),
+            (Some(Kind::Full), None) => FullFiles::All,
+            (Some(Kind::Delta), None) => FullFiles::None,
+            (None, Some(globs)) if !globs.is_empty() && globs.iter().all(|glob| glob::valid_glob(glob)) => {
+                FullFiles::Named(globs)
+            }
             _ => {
                 let fault = options::invalid_option("load", "must specify which files contain every row of the system");
                 let expected = "`load = \"full\"`, `load = \"delta\"`, or `full = \"<name of full files with * and ?>\"`";
@@ -123,7 +125,7 @@ impl LoadConfig {
     /// Returns an error for each invalid value.
     pub fn of_table(object: &str, table: &mut toml::Table) -> Result<Option<Self>, Vec<Fault>> {
         let loads = Self::take(object, table)?;
-        if loads.as_ref().is_some_and(|loads| loads.full != Full::All) {
+        if loads.as_ref().is_some_and(|loads| loads.full != FullFiles::All) {
             return Err(vec![
                 options::invalid_option("load", "`load = \"delta\"` and `full` apply only to file sources")
                     .expected("`load = \"full\"`"),
@@ -141,15 +143,15 @@ impl LoadConfig {
     /// Whether a file contains every row.
     pub fn is_full(&self, file: &str) -> bool {
         match &self.full {
-            Full::All => true,
-            Full::None => false,
-            Full::Named(globs) => globs.iter().any(|glob| glob::matches(glob, file)),
+            FullFiles::All => true,
+            FullFiles::None => false,
+            FullFiles::Named(globs) => globs.iter().any(|glob| glob::matches(glob, file)),
         }
     }
 
     /// Whether some of the object's files contain only changes.
     pub fn has_deltas(&self) -> bool {
-        self.full != Full::All
+        self.full != FullFiles::All
     }
 
     /// Returns the load that a file belongs to. `day` is the day in its name.

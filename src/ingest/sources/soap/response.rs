@@ -188,7 +188,7 @@ impl ResponseParser {
     /// the end of the pages.
     fn busy_or_denied(&self, document: &Document) -> Option<SoapResponse> {
         let (permanent, fault) = check_return_code(&self.operation, document)?;
-        (!permanent || fault.code == DENIED).then_some(SoapResponse::Fault { lasting: permanent, fault })
+        (!permanent || fault.code == DENIED).then_some(SoapResponse::Fault { permanent: permanent, fault })
     }
 }
 
@@ -257,7 +257,7 @@ fn soap_fault(operation: &Operation, fault: &Value) -> SoapResponse {
     let subcode = subcode.trim().rsplit(':').next().unwrap_or_default();
     let is_code = |denied: &str| !denied.is_empty() && (denied == code || denied == subcode);
     if operation.denied.iter().flatten().any(|denied| is_code(denied.as_str()) || is_in_text(denied.as_str())) {
-        return SoapResponse::Fault { lasting: true, fault: login_rejected_error() };
+        return SoapResponse::Fault { permanent: true, fault: login_rejected_error() };
     }
     let local = code.split('.').next().unwrap_or_default();
     let known =
@@ -267,5 +267,5 @@ fn soap_fault(operation: &Operation, fault: &Value) -> SoapResponse {
     let fault = Fault::new(SOAP_FAULT, format!("the service responded with a SOAP fault {shown}"));
     let hint =
         if permanent { "check operation, namespace and parameters" } else { "the service itself failed: ask its operator" };
-    SoapResponse::Fault { lasting: permanent, fault: fault.hint(hint) }
+    SoapResponse::Fault { permanent: permanent, fault: fault.hint(hint) }
 }

@@ -354,7 +354,7 @@ struct BehindGateway {
 impl PageFetcher for BehindGateway {
     async fn page(&self, since: Option<&str>, page_ref: &PageRef) -> Result<Page, Error> {
         match page_ref {
-            PageRef::Number(page) if self.failing.contains(&self.calls.fetch_add(1, Ordering::Relaxed)) => (self.answer)(*page),
+            PageRef::Number(page) if self.failing.contains(&self.calls.fetch_add(1, Ordering::Relaxed)) => (self.response)(*page),
             _ => Counting(|page| (page_range(page, 2, 44), None)).page(since, page_ref).await,
         }
     }

@@ -48,7 +48,7 @@ fn append_file_hashes(folder: &Path, prefix: &str, hash: &KeyedHash, text: &mut 
     for name in names.iter().filter(|name| !name.starts_with('.') && !matches!(name.as_str(), "samples" | "examples")) {
         let (path, name) = (folder.join(name), format!("{prefix}/{name}"));
         if path.is_dir() {
-            files(&path, &name, hash, text);
+            append_file_hashes(&path, &name, hash, text);
         } else if !name.ends_with(".md") {
             let content = files::text_file::bytes(&path).unwrap_or_default();
             text.push_str(&format!("{name} {}\n", hash.hex(&String::from_utf8_lossy(&content))));

@@ -144,7 +144,7 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
-        link(&from.join(&name), &to.join(&name))?;
+        link_tree(&from.join(&name), &to.join(&name))?;
     }
     Ok(())
 }

@@ -1,65 +1,20 @@
-//! Maps between Rust module paths and the stable log targets `civilhub::<module>` used in logs and in `log.level`.
+//! Maps between crate names (`civilhub_bus`) and the log targets (`civilhub::bus`) used in logs and in `log.level`.
 
-/// Crate and module paths, each with its log target after `civilhub::`. With an empty name, the crate's modules appear
-/// directly under `civilhub`.
-const NAMES: [(&str, &str); 20] = [
-    ("civilhub_store::ledger", "ledger"),
-    ("civilhub_store::facts", "facts"),
-    ("civilhub_store::dead", "dead"),
-    ("civilhub_pipeline::replay", "dead::replay"),
-    ("civilhub_pipeline::collect", "dead::collect"),
-    ("civilhub_hub::doctor", "doctor"),
-    ("civilhub_hub::oidc", "console::oidc"),
-    ("civilhub_adapter", "adapter"),
-    ("civilhub_bus", "bus"),
-    ("civilhub_hub", "hub"),
-    ("civilhub_kit", "kit"),
-    ("civilhub_lake", "deliver::lake"),
-    ("civilhub_map", "adapter::map"),
-    ("civilhub_simulate", "simulate"),
-    ("civilhub_store", "store"),
-    ("civilhub_affairs", ""),
-    ("civilhub_base", ""),
-    ("civilhub_people", ""),
-    ("civilhub_pipeline", ""),
-    ("civilhub_web", ""),
-];
-
-const PROGRAM: &str = "civilhub";
-
-/// Returns the rest of `path` after `module`, if the path is inside that module.
-fn within<'a>(path: &'a str, module: &str) -> Option<&'a str> {
-    path.strip_prefix(module).filter(|rest| rest.is_empty() || rest.starts_with("::"))
-}
-
-fn named(name: &str) -> String {
-    if name.is_empty() { PROGRAM.to_owned() } else { format!("{PROGRAM}::{name}") }
-}
+const CRATE_PREFIX: &str = "civilhub_";
+const TARGET_PREFIX: &str = "civilhub::";
 
 /// Returns the log target shown for a Rust module path.
 pub(super) fn display_name(module: &str) -> String {
-    let found = NAMES.iter().find_map(|(path, name)| Some(named(name) + within(module, path)?));
-    found.unwrap_or_else(|| module.to_owned())
+    module.strip_prefix(CRATE_PREFIX).map_or_else(|| module.to_owned(), |rest| format!("{TARGET_PREFIX}{rest}"))
 }
 
-/// Translates a level setting such as `info,civilhub::bus=debug` to the real module paths.
+/// Translates a level setting such as `info,civilhub::bus=debug` to the real module paths. Each directive is also kept as it
+/// is, because `civilhub::cli` and the like are modules of the binary.
 pub(super) fn levels(setting: &str) -> String {
     let mut levels = Vec::new();
-    for part in setting.split(',').map(str::trim) {
-        let end = part.find(['[', '=']).unwrap_or(part.len());
-        let (name, level) = part.split_at(end);
-        levels.push(part.to_owned());
-        if within(name, PROGRAM).is_none_or(str::is_empty) {
-            continue;
-        }
-        for (path, target) in NAMES {
-            let target = named(target);
-            if let Some(rest) = within(name, &target) {
-                levels.push(format!("{path}{rest}{level}"));
-            } else if within(&target, name).is_some() {
-                levels.push(format!("{path}{level}"));
-            }
-        }
+    for directive in setting.split(',').map(str::trim) {
+        levels.push(directive.to_owned());
+        levels.extend(directive.strip_prefix(TARGET_PREFIX).map(|rest| format!("{CRATE_PREFIX}{rest}")));
     }
     levels.join(",")
 }
@@ -69,28 +24,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn module_path_maps_to_its_documented_target() {
-        for (module, name) in [
-            ("civilhub_bus::rabbit::consumer", "civilhub::bus::rabbit::consumer"),
-            ("civilhub_people::identity::link", "civilhub::identity::link"),
-            ("civilhub_store", "civilhub::store"),
-            ("civilhub_store::ledger::chain", "civilhub::ledger::chain"),
-            ("civilhub_lake::compact", "civilhub::deliver::lake::compact"),
-            ("civilhub::cli", "civilhub::cli"),
-            ("lapin::channel", "lapin::channel"),
-        ] {
-            assert_eq!(display_name(module), name);
-        }
+    fn crates_are_shown_as_modules_of_civilhub() {
+        assert_eq!(display_name("civilhub_bus::rabbit::consumer"), "civilhub::bus::rabbit::consumer");
+        assert_eq!(display_name("civilhub::cli"), "civilhub::cli");
+        assert_eq!(display_name("lapin::channel"), "lapin::channel");
     }
 
     #[test]
-    fn level_applies_to_its_module_and_submodules() {
-        let expanded = |setting: &str| levels(setting).split(',').map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(expanded("info,lapin=warn"), ["info", "lapin=warn"]);
-        assert!(expanded("info, civilhub::bus=debug").contains(&"civilhub_bus=debug".to_owned()));
-        assert!(expanded("civilhub::identity::link=debug").contains(&"civilhub_people::identity::link=debug".to_owned()));
-        let adapter = expanded("civilhub::adapter=debug");
-        assert!(adapter.contains(&"civilhub_adapter=debug".to_owned()) && adapter.contains(&"civilhub_map=debug".to_owned()));
-        assert!(!adapter.iter().any(|level| level.starts_with("civilhub_bus")));
+    fn a_directive_also_applies_to_the_crate_of_that_name() {
+        assert_eq!(levels("info,lapin=warn"), "info,lapin=warn");
+        assert_eq!(levels("info, civilhub::bus=debug"), "info,civilhub::bus=debug,civilhub_bus=debug");
     }
 }

@@ -134,7 +134,7 @@ fn a_library_is_silent_unless_it_is_named() {
         tracing::warn!(target: "sqlx::query", "<slow>");
         tracing::debug!(target: "sqlx::query", "<each>");
         tracing::error!(target: "lapin::channels", "<lost>");
-        tracing::warn!(target: "civilhub_store", "<ours>");
+        tracing::warn!(target: "civilhub_db", "<ours>");
     };
     for (level, expected) in [
         ("debug", "<slow><lost><ours>"),
@@ -213,8 +213,8 @@ fn module_level_applies_only_to_that_module() {
     let subscriber = subscriber(&config, move || writer.clone(), false).unwrap();
     tracing::subscriber::with_default(subscriber, || {
         tracing::debug!(target: "civilhub_bus::rabbit", "heard");
-        tracing::debug!(target: "civilhub_store::dead", "not heard");
-        tracing::info!(target: "civilhub_store::dead", "the usual");
+        tracing::debug!(target: "civilhub_dead_letters", "not heard");
+        tracing::info!(target: "civilhub_dead_letters", "the usual");
     });
     let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
     assert!(text.contains(": heard") && text.contains("the usual") && !text.contains("not heard"), "{text}");
@@ -226,7 +226,7 @@ fn bare_level_after_a_module_level_does_not_enable_libraries() {
     let (writer, config) = (buffer.clone(), Log { level: "civilhub::bus=info,debug".to_owned(), format: "text".to_owned() });
     tracing::subscriber::with_default(subscriber(&config, move || writer.clone(), false).unwrap(), || {
         tracing::debug!(target: "sqlx::query", "theirs");
-        tracing::debug!(target: "civilhub_store", "ours");
+        tracing::debug!(target: "civilhub_db", "ours");
     });
     let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
     assert!(text.contains("ours") && !text.contains("theirs"), "{text}");

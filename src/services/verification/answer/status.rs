@@ -42,8 +42,8 @@ fn is_failed_search(status: &Value) -> bool {
             let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(value.trim()));
             known.is_some_and(|state| NOT_SEARCHED_STATES.contains(&state.code.as_str())) || mentions_failure(value)
         }
-        Value::Array(list) => list.iter().any(is_undone),
-        Value::Object(members) => members.iter().any(|(name, value)| is_no_success(name, value) || is_undone(value)),
+        Value::Array(list) => list.iter().any(is_failed_search),
+        Value::Object(members) => members.iter().any(|(name, value)| is_no_success(name, value) || is_failed_search(value)),
         _ => false,
     }
 }

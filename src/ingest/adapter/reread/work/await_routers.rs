@@ -30,7 +30,7 @@ impl BatchProcessor {
             // Check before classifying. In the other order, a record routed in between would be missed by both.
             let is_early = may_be_waiting(&self.reader.store, read_at, clock::millis()).await?;
             let parts = self.reader.read(batch).await?;
-            if !is_early || parts.items.iter().all(|item| item.action == Fate::Skip) {
+            if !is_early || parts.items.iter().all(|item| item.action == RereadAction::Skip) {
                 return Ok(Some(parts));
             }
             let cancel = &self.ingestor.shared.cancel;

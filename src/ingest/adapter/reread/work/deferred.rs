@@ -36,12 +36,12 @@ impl BatchProcessor {
         let mut states: BTreeMap<&str, ObjectState> = BTreeMap::new();
         for (index, item) in parts.items.iter().enumerate() {
             let event = &item.event;
-            if item.action == Fate::Publish {
+            if item.action == RereadAction::Publish {
                 states.insert(
                     &item.object,
                     ObjectState { sequence: event.sequence, content_key: event.content_key(), index, deferred: String::new() },
                 );
-            } else if item.action == Fate::Defer {
+            } else if item.action == RereadAction::Defer {
                 let state = states.entry(&item.object).or_default();
                 (state.index, state.deferred) = (index, self.reader.keys.seal(&event.to_bytes()));
             } else if item.repeats && item.has_deferred {

@@ -134,9 +134,9 @@ fn strip_diffgram_attributes(value: &mut Value) {
             if members.contains_key("@rowOrder") {
                 members.retain(|name, _| !DIFFGRAM_ATTRIBUTES.contains(&name.as_str()));
             }
-            members.values_mut().for_each(drop_notes);
+            members.values_mut().for_each(strip_diffgram_attributes);
         }
-        Value::Array(values) => values.iter_mut().for_each(drop_notes),
+        Value::Array(values) => values.iter_mut().for_each(strip_diffgram_attributes),
         _ => {}
     }
 }

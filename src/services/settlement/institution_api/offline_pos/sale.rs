@@ -75,7 +75,17 @@ impl OfflineSale {
 
 /// Returns the amounts as they enter a sale's request hash. The hash is stored, so this text must never change.
 fn hashed_text(amounts: &BillAmounts) -> String {
-    let fields = [("total", amounts.total), ("in_scope", amounts.in_scope), ("basic_pay", amounts.basic_pay), ("critical_pay", amounts.critical_pay), ("commercial_pay", amounts.commercial_pay), ("hospital_discount", amounts.hospital_discount), ("special_pay", amounts.special_pay), ("aid_paid_ytd", amounts.aid_paid_ytd), ("deductible_used_ytd", amounts.deductible_used_ytd)];
+    let fields = [
+        ("total", amounts.total),
+        ("in_scope", amounts.in_scope),
+        ("basic_pay", amounts.basic_pay),
+        ("critical_pay", amounts.critical_pay),
+        ("commercial_pay", amounts.commercial_pay),
+        ("hospital_discount", amounts.hospital_discount),
+        ("special_pay", amounts.special_pay),
+        ("aid_paid_ytd", amounts.aid_paid_ytd),
+        ("deductible_used_ytd", amounts.deductible_used_ytd),
+    ];
     format!("Amounts {{ {} }}", fields.map(|(name, amount)| format!("{name}: {amount}")).join(", "))
 }
 
