@@ -12,6 +12,7 @@ use super::{
     monitor::liveness,
     sandbox::Sandbox,
     subjects,
+    upgrade::{self, StepContext},
 };
 use adapter::spec::{self, AdapterSpec, CompileMode};
 use bus::{
@@ -104,6 +105,8 @@ impl Hub {
         let index = policies.index(&store, &keys).map_err(|fault| vec![fault])?;
         // Check the keys before opening the bus, where a wrong key file would look like a different hub.
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
+        let context = StepContext { config: &config, keys: &keys, store: &store, definitions: &definitions, index: &index };
+        upgrade::run(context).await.map_err(|error| vec![error.fault()])?;
         let schemes =
             Box::pin(subjects::sync(&store, &keys, &definitions.agreements)).await.map_err(|error| vec![error.fault()])?;
         backfill::rekey::announce(&mut process, &schemes);
@@ -218,12 +221,12 @@ pub fn person_index(config: &Config, store: &Store, keys: &Keys) -> Result<Store
 /// Returns the highest partition count that any hub on this database has used. The bus keeps those queues and continues to
 /// fill them.
 async fn partitions(store: &Store) -> Result<u16, db::Error> {
-    let rows = store.read("SELECT queue FROM queue_depth WHERE queue LIKE 'records.%'", &[]).await?;
+    let queues = db::repository::record_queue_names(store).await?;
     let count = |name: &str| match Queue::parse(name) {
         Some(Queue::Records(number)) if number != PRIORITY => Some(number + 1),
         _ => None,
     };
-    Ok(rows.iter().filter_map(|row| count(&row.text(0))).max().unwrap_or_default())
+    Ok(queues.iter().filter_map(|name| count(name)).max().unwrap_or_default())
 }
 
 async fn open_bus(config: &Config, keys: &Keys, topology: &Topology) -> Result<Arc<dyn Bus>, Fault> {

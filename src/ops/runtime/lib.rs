@@ -15,6 +15,7 @@ pub mod reload;
 pub mod restart;
 pub mod sandbox;
 mod subjects;
+pub mod upgrade;
 mod wiring;
 
 pub use crate::catalog::{

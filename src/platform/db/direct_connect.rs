@@ -9,6 +9,7 @@ use super::{
     incompatible::Incompatibility,
     primary,
 };
+use crate::repository::catalogue;
 use settings::sqlite;
 use urls::multi_host;
 
@@ -115,7 +116,7 @@ pub async fn connect(url: &str, timeout: Duration) -> Result<AnyConnection, Conn
 }
 
 async fn is_primary(connection: &mut AnyConnection, timeout: Duration) -> bool {
-    let query = sqlx::query("SELECT CASE WHEN pg_is_in_recovery() THEN 0 ELSE 1 END").fetch_one(connection);
+    let query = sqlx::query(catalogue::IS_PRIMARY).fetch_one(connection);
     let result = tokio::time::timeout(timeout, query).await;
     matches!(result, Ok(Ok(row)) if row.try_get::<i32, _>(0).is_ok_and(|writes| writes == 1))
 }

@@ -13,13 +13,10 @@ use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
 use tokio::sync::Mutex;
 
 use super::{Error, FILE_GONE, UNREACHABLE, with_timeout};
+use crate::repository::catalogue;
 use errors::Fault;
 use files::durable::{if_exists, is_same_file};
 use settings::sqlite;
-
-/// Returns the database path with symlinks resolved, or an empty string in memory. Reading a table opens the WAL and takes
-/// the lock.
-const FILE: &str = "SELECT file, (SELECT COUNT(*) FROM sqlite_master) FROM pragma_database_list WHERE name = 'main'";
 
 /// Rejects a database whose WAL exists without its main file. SQLite would create an empty file and delete the WAL, losing
 /// the latest changes even if the file is put back.
@@ -119,7 +116,7 @@ impl FileGuard {
 impl GuardedFiles {
     async fn of(readers: &AnyPool) -> Result<Self, sqlx::Error> {
         let mut connection = readers.acquire().await?.detach();
-        let rows = sqlx::query(FILE).fetch_all(&mut connection).await?;
+        let rows = sqlx::query(catalogue::SQLITE_FILE).fetch_all(&mut connection).await?;
         let file = rows.first().and_then(|row| row.try_get::<String, _>(0).ok()).unwrap_or_default();
         let log = FileIdentity::at(format!("{file}-wal"));
         Ok(Self { connection, files: FileIdentity::at(file).zip(log), is_checked: false })

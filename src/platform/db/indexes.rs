@@ -9,14 +9,7 @@ use super::{
     health::{self, ConnectError},
     migrations,
 };
-
-/// Name, and whether it is valid.
-const OF_SQLITE: &str = "SELECT name, 1 FROM sqlite_master WHERE type = 'index'";
-/// Lists PostgreSQL's indexes. A primary key is reported as `<table>_pkey`, whatever its real name.
-const OF_POSTGRES: &str = "SELECT CASE WHEN x.indisprimary THEN CAST(r.relname AS TEXT) || '_pkey' ELSE CAST(i.relname AS TEXT) END, \
-     CAST(CASE WHEN x.indisvalid THEN 1 ELSE 0 END AS BIGINT) \
-     FROM pg_index x JOIN pg_class i ON i.oid = x.indexrelid JOIN pg_class r ON r.oid = x.indrelid \
-     JOIN pg_namespace n ON n.oid = r.relnamespace WHERE n.nspname = current_schema()";
+use crate::repository::catalogue;
 
 /// An index that the database should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +30,12 @@ pub struct Index {
 /// The database cannot be used.
 pub async fn find_missing(url: &str, timeout: Duration) -> Result<Vec<Index>, ConnectError> {
     let postgres = url.starts_with("postgres");
-    let rows = health::query_once(url, if postgres { OF_POSTGRES } else { OF_SQLITE }.to_owned(), timeout).await?;
+    let rows = health::query_once(
+        url,
+        if postgres { catalogue::POSTGRES_INDEXES } else { catalogue::SQLITE_INDEXES }.to_owned(),
+        timeout,
+    )
+    .await?;
     let mut existing = BTreeMap::new();
     for row in &rows {
         existing.insert(row.try_get::<String, _>(0)?, row.try_get::<i64, _>(1)? == 1);

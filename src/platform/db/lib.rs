@@ -34,13 +34,13 @@ pub mod moved;
 mod nul;
 mod open;
 pub mod pack;
-mod pages;
 mod pool;
 mod pooled_connection;
 mod primary;
 pub mod privileges;
 pub mod process;
 mod projection;
+pub mod repository;
 pub mod restored;
 mod result_row;
 mod rows;
@@ -54,9 +54,9 @@ pub use archive_storage::ArchiveStorage;
 pub use arg::Arg;
 pub use error::{Error, FAILED, FILE_GONE, NO_ROOM, POOLED, ServerMisconfiguration, UNREACHABLE, WRITE_CONFLICT};
 pub use file_guard::reject_orphaned_wal;
-pub use pages::{Pages, Slices};
 pub use pool::poll_eagerly;
 pub use projection::RecordProjection;
+pub use repository::pages::{Pages, Slices};
 pub use result_row::Row;
 pub use rows::{Cells, Rows, rounds};
 pub use tx::Tx;
@@ -64,6 +64,7 @@ pub use tx::Tx;
 use arg::bind;
 use file_guard::FileGuard;
 use pooled_connection::PooledConnection;
+use repository::catalogue;
 use write_lock::WriteLock;
 
 use model::opaque::Opaque;
@@ -154,12 +155,10 @@ impl Store {
     /// # Errors
     /// The database failed.
     pub async fn read_if_exists(&self, table: &str, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
-        let exists_sql = match self.backend {
-            Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = $1",
-            Backend::Postgres => "SELECT $1 WHERE to_regclass($1) IS NOT NULL",
-        };
         match self.read(sql, args).await {
-            Err(Error::Failed(_)) if self.read(exists_sql, &[table.into()]).await?.is_empty() => Ok(Vec::new()),
+            Err(Error::Failed(_)) if self.read(catalogue::table_exists(self.backend), &[table.into()]).await?.is_empty() => {
+                Ok(Vec::new())
+            }
             rows => rows,
         }
     }
@@ -179,16 +178,9 @@ impl Store {
         }
         let mut tx = self.begin().await?;
         match self.backend {
-            // Setting the version rewrites the first page.
-            Backend::Sqlite => {
-                let version = tx.read("PRAGMA user_version", &[]).await?.first().map_or(0, |row| row.int(0));
-                tx.execute(&format!("PRAGMA user_version = {version}"), &[]).await?;
-            }
-            // Write only to the WAL. A primary allows this even in a read-only session, so check that explicitly.
+            Backend::Sqlite => catalogue::rewrite_first_page(&mut tx).await?,
             Backend::Postgres => {
-                let sql = "SELECT CAST(pg_logical_emit_message(true, 'civilhub', 'ready') AS TEXT) \
-                           WHERE current_setting('transaction_read_only') = 'off'";
-                if tx.read(sql, &[]).await?.is_empty() {
+                if tx.read(catalogue::WRITE_TO_WAL, &[]).await?.is_empty() {
                     return tx.track_failure(Err(Error::Unreachable(error::READ_ONLY.to_owned())));
                 }
             }

@@ -13,16 +13,10 @@ use sqlx::{Any, AnyConnection, AnyPool, Connection, Executor, Row as _, pool::Po
 use tokio::{sync::Mutex, time::timeout};
 
 use super::pool::poll_eagerly;
+use crate::repository::catalogue;
 
 /// How long a connection may stay silent before each check of the server. Also the timeout of that check.
 const WATCHDOG_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Counts this user's sessions whose statement started more than `$1` milliseconds ago and that are not waiting for their
-/// client. With `track_activities = off`, all other sessions count.
-const COUNT_RUNNING: &str = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user \
-     AND backend_type = 'client backend' AND wait_event_type IS DISTINCT FROM 'Client' \
-     AND (state = 'active' AND query_start < now() - CAST($1 AS BIGINT) * INTERVAL '1 millisecond' \
-     OR state = 'disabled' AND pid <> pg_backend_pid())";
 
 /// Limits each process to one watchdog connection at a time.
 static WATCHDOG_LOCK: Mutex<()> = Mutex::const_new(());
@@ -115,7 +109,7 @@ async fn wait_until_dead(pool: AnyPool) {
 async fn count_running(pool: &AnyPool, age: Duration) -> Result<i64, sqlx::Error> {
     let (server, age) = (pool.connect_options(), i64::try_from(age.as_millis()).unwrap_or_default());
     let mut connection = poll_eagerly(AnyConnection::connect_with(&server)).await?;
-    let sessions: i64 = sqlx::query(COUNT_RUNNING).bind(age).fetch_one(&mut connection).await?.try_get(0)?;
+    let sessions: i64 = sqlx::query(catalogue::COUNT_RUNNING).bind(age).fetch_one(&mut connection).await?.try_get(0)?;
     let _ = connection.close().await;
     Ok(sessions)
 }

@@ -19,6 +19,7 @@ use super::{
     error::{login_rejection, unusable},
     pool, setup,
 };
+use crate::repository::catalogue;
 use urls::multi_host::{certificate_rejection, for_client};
 
 /// The probe interval. `PROBE_TIMEOUT` is the probe timeout.
@@ -28,10 +29,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a primary at startup, when a promotion may be in progress.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Returns the server's timeline, or an empty string on a standby.
-const TIMELINE: &str =
-    "SELECT CASE WHEN pg_is_in_recovery() THEN '' ELSE substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) END";
 
 /// The currently chosen primary.
 struct CurrentPrimary {
@@ -196,7 +193,7 @@ fn newest(timelines: &[Option<String>], chosen: usize) -> Option<(usize, String)
 }
 
 async fn timeline(connection: &mut AnyConnection) -> Result<String, sqlx::Error> {
-    sqlx::query(TIMELINE).fetch_one(connection).await?.try_get(0)
+    sqlx::query(catalogue::PRIMARY_TIMELINE).fetch_one(connection).await?.try_get(0)
 }
 
 async fn with_probe_timeout<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, sqlx::Error> {

@@ -5,7 +5,10 @@
 
 use model::clock;
 
-use crate::{Error, Store, Tx};
+use crate::{
+    Error, Store, Tx,
+    repository::{self, MailboxHead},
+};
 
 /// The number of mailbox deliveries moved per statement.
 const STEP: i64 = 10_000;
@@ -24,18 +27,14 @@ pub async fn record_restore(store: &Store) -> Result<i64, Error> {
     let now = clock::in_china(clock::now());
     let seq = FILES + (now - now.truncate_to_day()).whole_seconds() / SECONDS_PER_FILE;
     let mut tx = store.begin().await?;
-    let args = [at.into(), clock::iso_date(now.date()).replace('-', "").into(), seq.into()];
-    tx.execute("INSERT INTO restored (at, day, seq) VALUES ($1, $2, $3)", &args).await?;
+    repository::insert_restore(&mut tx, at, &clock::iso_date(now.date()).replace('-', ""), seq).await?;
     let mut moved = 0;
-    for head in tx.read("UPDATE mailbox_head SET cursor = cursor RETURNING partner, cursor, acknowledged", &[]).await? {
-        let (partner, last, acknowledged) = (head.str(0), head.int(1), head.int(2));
+    for MailboxHead { partner, last, acknowledged } in repository::lock_mailbox_heads(&mut tx).await? {
         let offset = at.max(last) - acknowledged;
         for from in (0..).map(|step| acknowledged + step * STEP).take_while(|from| *from < last) {
-            let sql = "UPDATE mailbox SET cursor = cursor + $2 WHERE partner = $1 AND cursor > $3 AND cursor <= $4";
-            tx.execute(sql, &[partner.into(), offset.into(), from.into(), last.min(from + STEP).into()]).await?;
+            repository::shift_mailbox_entries(&mut tx, &partner, offset, from, last.min(from + STEP)).await?;
         }
-        let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
-        tx.execute(sql, &[partner.into(), offset.into()]).await?;
+        repository::shift_mailbox_head(&mut tx, &partner, offset).await?;
         moved += last - acknowledged;
     }
     tx.commit().await.map(|()| moved)
@@ -46,7 +45,7 @@ pub async fn record_restore(store: &Store) -> Result<i64, Error> {
 /// # Errors
 /// The database failed.
 pub async fn last(store: &Store) -> Result<Option<i64>, Error> {
-    Ok(store.read("SELECT at FROM restored ORDER BY at DESC LIMIT 1", &[]).await?.first().map(|row| row.int(0)))
+    repository::last_restore(store).await
 }
 
 /// Returns the file number for a day (`yyyymmdd`): `next`, or a higher one if a restore skipped ahead that day.
@@ -54,6 +53,5 @@ pub async fn last(store: &Store) -> Result<Option<i64>, Error> {
 /// # Errors
 /// The database failed.
 pub async fn number(tx: &mut Tx, day: &str, next: i64) -> Result<i64, Error> {
-    let rows = tx.read("SELECT COALESCE(MAX(seq), 0) FROM restored WHERE day = $1", &[day.into()]).await?;
-    Ok(next.max(rows.first().map_or(0, |row| row.int(0)) + 1))
+    Ok(next.max(repository::skipped_file_number(tx, day).await? + 1))
 }

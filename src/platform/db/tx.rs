@@ -6,6 +6,7 @@ use super::{
     Arg, Backend, Error, Pending, Row, Store, arg::bind, error::READ_ONLY, pooled_connection::PooledConnection, with_timeout,
     write_lock::WriteGuard,
 };
+use crate::repository::catalogue;
 use telemetry::record;
 
 /// A write transaction.
@@ -151,9 +152,7 @@ impl Tx {
         match self.store.backend {
             // SQLite has only one writer anyway.
             Backend::Sqlite => self.begin().await,
-            Backend::Postgres => {
-                self.read("SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))", &[name.into()]).await.map(drop)
-            }
+            Backend::Postgres => self.read(catalogue::ADVISORY_LOCK, &[name.into()]).await.map(drop),
         }
     }
 
