@@ -6,14 +6,16 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use crate::repository::{self, AcceptedBatch};
 use adapter::{
     event::EventMaker,
     publish::{publish_records, to_ordered_messages},
 };
-use db::{Error, Row as Found};
+use db::Error;
 use errors::Fault;
 use files::json::{Limits, TOO_LARGE};
 use ledger::source_counts;
@@ -93,7 +95,11 @@ pub fn row_error_json(index: usize, fault: &Fault) -> Value {
 }
 
 /// Publishes accepted batches in a loop until cancelled.
-pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
+pub fn run(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(publish_until_cancelled(hub, cancel))
+}
+
+async fn publish_until_cancelled(hub: Arc<Hub>, cancel: CancellationToken) {
     let allowed: Vec<Value> = hub
         .agreements
         .partners()
@@ -117,21 +123,19 @@ pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
 /// Publishes the oldest accepted batch that can be decrypted, and returns whether there was one. If a skipped batch is
 /// published later, its rows count as stale versions.
 async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
-    let sql = "SELECT b.id, b.partner, b.dataset, b.body, b.at FROM partner_batch b JOIN {rows} ON b.partner = value ->> 0 AND b.dataset = value ->> 1 \
-               WHERE b.state = 'accepted' AND (b.at, b.id) > ($2, $3) ORDER BY b.at, b.id LIMIT 1";
     let (mut after, mut result) = ((0_i64, String::new()), Ok(false));
-    while let Some(row) = hub.store.read(sql, &[allowed.into(), after.0.into(), after.1.into()]).await?.first() {
-        match db::sealed::open(&hub.keys, row.str(3)) {
-            Ok(bytes) => return publish_batch(hub, row, &bytes, cancel).await,
-            Err(error) => (after, result) = ((row.int(4), row.text(0)), Err(error)),
+    while let Some(batch) = repository::next_accepted_batch(&hub.store, allowed, after.0, &after.1).await? {
+        match db::sealed::open(&hub.keys, &batch.encrypted_body) {
+            Ok(bytes) => return publish_batch(hub, &batch, &bytes, cancel).await,
+            Err(error) => (after, result) = ((batch.announced_at, batch.id), Err(error)),
         }
     }
     result
 }
 
-async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
-    let day = clock::day_of(row.int(4));
-    let key = hub.agreements.partner(row.str(1)).and_then(|found| found.sends.get(row.str(2))).map_or("", String::as_str);
+async fn publish_batch(hub: &Hub, batch: &AcceptedBatch, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
+    let day = clock::day_of(batch.announced_at);
+    let key = hub.agreements.partner(&batch.partner).and_then(|found| found.sends.get(&batch.dataset)).map_or("", String::as_str);
     let records: Vec<Value> = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
     // The batch may have been accepted before `[sends]` named this key field. Rows without it would all become one object and
     // overwrite each other.
@@ -139,29 +143,27 @@ async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &Cancellati
         records.iter().enumerate().filter_map(|(index, record)| Some(row_error_json(index, &check_routable(record, key)?)));
     let faults: Vec<Value> = invalid.take(MAX_ERRORS_PER_FILE).collect();
     if !faults.is_empty() {
-        return reject(hub, row, faults).await.map(|()| true);
+        return reject(hub, batch, faults).await.map(|()| true);
     }
-    let events = events(hub, row, (records, key), &day);
+    let events = events(hub, batch, records, key, &day);
     let messages = to_ordered_messages(hub.bus.as_ref(), &events);
     if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, messages, cancel).await? {
         return Ok(false);
     }
-    Box::pin(source_counts::save_in_pages(&hub.store, &hub.keys, &events, row.int(4))).await?;
+    Box::pin(source_counts::save_in_pages(&hub.store, &hub.keys, &events, batch.announced_at)).await?;
     let mut tx = hub.store.begin().await?;
-    let sql = "UPDATE partner_batch SET state = 'handed over', body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
     // If two processes publish the batch, only the one that updates the state counts it.
-    if tx.execute(sql, &[row.text(0).into()]).await? == 1 {
-        source_counts::add(&mut tx, &row.text(1), &day, (i64::try_from(events.len()).unwrap_or_default(), 0)).await?;
+    if repository::mark_batch_published(&mut tx, &batch.id).await? {
+        source_counts::add(&mut tx, &batch.partner, &day, (i64::try_from(events.len()).unwrap_or_default(), 0)).await?;
         tx.commit().await?;
-        warn_missing_division(hub, &row.text(1), &row.text(2), &events);
+        warn_missing_division(hub, &batch.partner, &batch.dataset, &events);
     }
     Ok(true)
 }
 
-async fn reject(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Error> {
-    let sql = "UPDATE partner_batch SET state = 'refused', faults = $2, body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
-    hub.store.write(sql, &[batch.str(0).into(), (&Value::Array(faults)).into()]).await?;
-    let (partner, dataset) = (batch.str(1), batch.str(2));
+async fn reject(hub: &Hub, batch: &AcceptedBatch, faults: Vec<Value>) -> Result<(), Error> {
+    repository::reject_accepted_batch(&hub.store, &batch.id, &Value::Array(faults)).await?;
+    let (partner, dataset) = (batch.partner.as_str(), batch.dataset.as_str());
     tracing::warn!(
         partner,
         dataset,
@@ -183,8 +185,8 @@ fn warn_missing_division(hub: &Hub, partner: &str, dataset: &str, events: &[Even
 }
 
 /// Converts a batch's records into events, with the partner's slug as the source system.
-fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &str) -> Vec<Event> {
-    let (id, partner, dataset, at) = (batch.text(0), batch.text(1), batch.text(2), batch.int(4));
+fn events(hub: &Hub, batch: &AcceptedBatch, records: Vec<Value>, key: &str, day: &str) -> Vec<Event> {
+    let (id, partner, dataset, at) = (&batch.id, &batch.partner, &batch.dataset, batch.announced_at);
     let maker = EventMaker::from_keys(System::from(partner.as_str()), &hub.keys);
     let occurred_at = clock::rfc3339_of(at);
     let event = |(number, record): (usize, Value)| {
@@ -202,7 +204,7 @@ fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &st
             version: VERSION,
             op: Op::Upsert,
             key: name,
-            division: division(&dataset, &record),
+            division: division(dataset, &record),
             occurred_at: occurred_at.clone(),
             sequence: at,
             partition: None,

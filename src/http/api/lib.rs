@@ -4,6 +4,7 @@ pub mod batch_intake;
 pub mod delivered_schema;
 pub mod probes;
 mod query_cache;
+pub mod repository;
 pub mod soap;
 pub mod status;
 pub mod v1;

@@ -18,7 +18,7 @@ async fn idempotency_key_replays_the_first_response() {
     assert_eq!((status, &value["code"]), (422, &json!("CH-6631")));
     let (status, value, _) = side.signed("POST", "/v1/batches", &manifest.to_string(), &[]).send().await;
     assert_eq!((status, &value["code"]), (400, &json!("CH-6630")));
-    // The stored hash is keyed, so the body cannot be guessed from it. An earlier version's plain hash is still accepted.
+    // The stored hash is keyed, so the body cannot be guessed from it. The plain hash of format 1 is still accepted.
     let plain = [crypto::sha::framed(&[], ["/v1/batches"]), manifest.to_string().into_bytes()].concat();
     let (sql, plain) = ("UPDATE api_answer SET request = $1 WHERE request <> $1", hex::encode(crypto::sha::sha256(&plain)));
     assert_eq!(side.running.hub.store.write(sql, &[plain.into()]).await.unwrap(), 1);
@@ -33,7 +33,7 @@ async fn idempotency_key_replays_the_first_response() {
     // A request abandoned by a crashed process is run again, with the same ID.
     side.running.hub.store.write("UPDATE api_answer SET at = $1", &[(clock::millis() - 120_000).into()]).await.unwrap();
     assert_eq!(side.post("/v1/batches", manifest.clone(), "b1").await, first);
-    // A key that contains an ID number does not stay in the database, even if an earlier version stored it.
+    // A key that contains an ID number does not stay in the database, even if it was stored in format 1.
     let (store, personal) = (&side.running.hub.store, "220171197001010053-1");
     store.write("UPDATE api_answer SET idempotency_key = $1", &[personal.into()]).await.unwrap();
     assert_eq!(side.post("/v1/batches", manifest, personal).await, first);

@@ -17,9 +17,11 @@ use super::{
     page,
     problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
 };
-use crate::batch_intake::{MAX_ERRORS_PER_FILE, check_routable, row_error_json};
+use crate::{
+    batch_intake::{MAX_ERRORS_PER_FILE, check_routable, row_error_json},
+    repository::{self, Batch, Upload},
+};
 use crypto::signature::digest;
-use db::{Arg, Row};
 use errors::Fault;
 use files::json::{Limits, strict};
 use formats::bom;
@@ -63,38 +65,26 @@ pub async fn create(
         return Err(Problem::from(NOT_ALLOWED).at("/dataset"));
     }
     let id = request.id("ba");
-    let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) VALUES ($1, $2, $3, $4, 'announced', '[]', '', $5) \
-               ON CONFLICT DO NOTHING";
-    let args: [Arg; 5] = [
-        id.as_str().into(),
-        caller.partner.as_str().into(),
-        manifest.dataset.as_str().into(),
-        json!(manifest).to_string().into(),
-        clock::millis().into(),
-    ];
-    api.hub.store.write(sql, &args).await?;
+    let stored = json!(manifest).to_string();
+    repository::insert_batch(&api.hub.store, &id, &caller.partner, &manifest.dataset, &stored, clock::millis()).await?;
     Ok((StatusCode::CREATED, Json(batch_json(&find(&api, &caller, &id).await?))).into_response())
 }
 
-const COLUMNS: &str = "SELECT id, dataset, manifest, state, faults, at FROM partner_batch";
-
-fn batch_json(row: &Row) -> Value {
-    let id = row.text(0);
+fn batch_json(batch: &Batch) -> Value {
+    let id = &batch.id;
     json!({
-        "dataset": row.text(1),
-        "manifest": serde_json::from_str::<Value>(&row.text(2)).unwrap_or_default(),
-        "state": row.text(3),
-        "faults": serde_json::from_str::<Value>(&row.text(4)).unwrap_or_default(),
-        "announced_at": format_time(row.int(5)),
+        "dataset": batch.dataset,
+        "manifest": serde_json::from_str::<Value>(&batch.manifest).unwrap_or_default(),
+        "state": batch.state,
+        "faults": serde_json::from_str::<Value>(&batch.faults).unwrap_or_default(),
+        "announced_at": format_time(batch.announced_at),
         "upload": format!("/v1/batches/{id}/file"),
         "id": id,
     })
 }
 
-async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
-    let sql = format!("{COLUMNS} WHERE partner = $1 AND id = $2");
-    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?;
-    rows.into_iter().next().ok_or_else(|| NOT_FOUND.into())
+async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Batch, Problem> {
+    repository::find_batch(&api.hub.store, &caller.partner, id).await?.ok_or_else(|| NOT_FOUND.into())
 }
 
 /// Handles `GET /v1/batches`: lists the caller's batches, newest first.
@@ -104,10 +94,8 @@ pub async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let page = page::page(query.as_deref())?;
-    let sql =
-        format!("{COLUMNS} WHERE partner = $1 AND at <= $2 AND (at < $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5");
-    let rows = api.hub.store.read(&sql, &page.newest_first(caller.partner.as_str())).await?;
-    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(5), &last.text(0)));
+    let rows = repository::list_batches(&api.hub.store, &caller.partner, &page.newest_first()).await?;
+    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.announced_at, &last.id));
     Ok(Json(json!({ "batches": rows.iter().map(batch_json).collect::<Vec<_>>(), "next": next })).into_response())
 }
 
@@ -128,8 +116,8 @@ pub async fn upload(
     Path(id): Path<String>,
     bytes: Bytes,
 ) -> Result<Response, Problem> {
-    let row = find(&api, &caller, &id).await?;
-    let manifest: Manifest = serde_json::from_str(&row.text(2)).map_err(|_| Problem::from(NOT_FOUND))?;
+    let batch = find(&api, &caller, &id).await?;
+    let manifest: Manifest = serde_json::from_str(&batch.manifest).map_err(|_| Problem::from(NOT_FOUND))?;
     let same = |expected: &str, found: &str| expected.eq_ignore_ascii_case(found);
     if !same(&manifest.sha256, &digest::sha256_hex(&bytes)) {
         return Err(Problem::from(INVALID).at("/sha256").detail("the file does not match the manifest: SHA-256 differs"));
@@ -137,24 +125,18 @@ pub async fn upload(
     if manifest.sm3.as_deref().is_some_and(|sm3| !same(sm3, &digest::sm3_hex(&bytes))) {
         return Err(Problem::from(INVALID).at("/sm3").detail("the file does not match the manifest: SM3 differs"));
     }
-    if row.text(3) != "announced" {
-        return Ok(Json(batch_json(&row)).into_response());
+    if !batch.awaits_file() {
+        return Ok(Json(batch_json(&batch)).into_response());
     }
     let bytes = bytes.strip_prefix(bom::UTF8).unwrap_or(&bytes);
     let faults = check(&api, &caller, &manifest, bytes)?;
-    let state = if faults.is_empty() { "accepted" } else { "refused" };
-    let sealed = if faults.is_empty() { api.hub.keys.seal(bytes) } else { String::new() };
-    let sql =
-        "UPDATE partner_batch SET state = $3, faults = $4, body = $5 WHERE partner = $1 AND id = $2 AND state = 'announced'";
-    let args: [Arg; 5] = [
-        caller.partner.as_str().into(),
-        id.as_str().into(),
-        state.into(),
-        Value::Array(faults).to_string().into(),
-        sealed.into(),
-    ];
+    let upload = if faults.is_empty() {
+        Upload::Accepted { encrypted_body: api.hub.keys.seal(bytes) }
+    } else {
+        Upload::Refused { faults: Value::Array(faults).to_string() }
+    };
     // If a concurrent request won, the digest check guarantees that it had the same file.
-    api.hub.store.write(sql, &args).await?;
+    repository::store_upload(&api.hub.store, &caller.partner, &id, upload).await?;
     Ok(Json(batch_json(&find(&api, &caller, &id).await?)).into_response())
 }
 

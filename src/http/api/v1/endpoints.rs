@@ -242,9 +242,14 @@ pub async fn replay(
     }
     let rest = next_replay_start(&api.hub.store, &caller.partner, from, to).await?;
     let earlier = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
-                   WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id";
+                   WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id AND r.at < $2 LIMIT 1";
     let range = [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into()];
-    let replay = request.resend_id(&api.hub.store, "rp", earlier, &range).await?;
+    let (store, more): (_, &[Arg]) = (&api.hub.store, &range);
+    let replay = request
+        .resend_id("rp", |id, before| async move {
+            Ok(!store.read(earlier, &[&[id.into(), before.into()], more].concat()).await?.is_empty())
+        })
+        .await?;
     // The IDs are derived from the replay and the delivery, so repeating the request adds no rows.
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \

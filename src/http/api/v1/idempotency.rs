@@ -13,7 +13,8 @@ use super::{
     Api, Caller, aid, lookups,
     problem::{BROKEN, IN_FLIGHT, OTHER_REQUEST, Problem, ProblemMarker},
 };
-use db::{Arg, Store, Tx};
+use crate::repository::{self, KeyClaim, NewResponse};
+use db::Tx;
 use model::{china::keyed_hash::KeyedHash, clock, event::id};
 use telemetry::log::redact_numbers;
 
@@ -26,10 +27,6 @@ const SETTLEMENT_ABANDONED_AFTER_MS: i64 = 3_000;
 
 /// Maximum size of a stored response, in bytes.
 const MAX_STORED_BYTES: usize = 16 << 20;
-
-/// SQL that stores a response. The first stored response wins.
-const STORE_RESPONSE_SQL: &str = "UPDATE api_answer SET state = 'done', status = $3, body = $4 \
-                    WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
 
 /// The identity of an idempotent request: partner, `Idempotency-Key`, and a hash of the target and body.
 #[derive(Clone)]
@@ -61,12 +58,13 @@ impl IdempotentRequest {
     /// Derives the ID of a resend order. An order outlives its stored response, and after that response has expired the same
     /// request gets a new ID.
     ///
-    /// `earlier` is a query for the rows `r` of `partner_resend` that were created under the ID `$1`. `more` supplies its
-    /// parameters from `$3` on.
-    pub async fn resend_id(&self, store: &Store, prefix: &str, earlier: &str, more: &[Arg]) -> Result<String, db::Error> {
-        let (sql, before) = (format!("{earlier} AND r.at < $2 LIMIT 1"), clock::millis() - clock::DAY_MS);
-        let mut id = self.id(prefix);
-        while !store.read(&sql, &[&[id.as_str().into(), before.into()], more].concat()).await?.is_empty() {
+    /// `is_used_before` checks whether an order with the given ID was created before the given time.
+    pub async fn resend_id<F>(&self, prefix: &str, is_used_before: impl Fn(String, i64) -> F) -> Result<String, db::Error>
+    where
+        F: Future<Output = Result<bool, db::Error>>,
+    {
+        let (mut id, before) = (self.id(prefix), clock::millis() - clock::DAY_MS);
+        while is_used_before(id.clone(), before).await? {
             id = self.id_by(prefix, &id);
         }
         Ok(id)
@@ -92,10 +90,14 @@ impl IdempotentRequest {
         if redact_numbers(&self.key) == self.key { self.key.clone() } else { KeyedHash::new(&api.hub.keys.hmac).hex(&self.key) }
     }
 
-    /// Builds the SQL arguments of [`STORE_RESPONSE_SQL`], with the body encrypted.
-    fn response_args(&self, api: &Api, status: StatusCode, body: &[u8]) -> [Arg; 4] {
-        let (status, body) = (i64::from(status.as_u16()), api.hub.keys.seal(body));
-        [self.partner.as_str().into(), self.stored_key(api).into(), status.into(), body.into()]
+    /// Prepares a response for storage, with the body encrypted.
+    fn new_response(&self, api: &Api, status: StatusCode, body: &[u8]) -> NewResponse<'_> {
+        NewResponse {
+            partner: &self.partner,
+            key: self.stored_key(api),
+            status: status.as_u16(),
+            encrypted_body: api.hub.keys.seal(body),
+        }
     }
 }
 
@@ -143,48 +145,36 @@ pub async fn begin(api: &Api, idempotent: &IdempotentRequest) -> Result<Option<S
     let mut tx = api.hub.store.begin().await?;
     let key = idempotent.stored_key(api);
     if key != idempotent.key {
-        // Migrate a key that an earlier version stored unhashed, so that its response stays valid.
-        let sql = "UPDATE api_answer SET idempotency_key = $2 WHERE partner = $1 AND idempotency_key = $3 \
-                   AND NOT EXISTS (SELECT 1 FROM api_answer WHERE partner = $1 AND idempotency_key = $2)";
-        tx.execute(sql, &[idempotent.partner.as_str().into(), key.as_str().into(), idempotent.key.as_str().into()]).await?;
+        // Format 1 stores the key unhashed, and its rows live for two days after an upgrade. They cannot be converted in
+        // advance, because a stored key may already be a hash that looks like an ID number.
+        repository::hash_idempotency_key(&mut tx, &idempotent.partner, &idempotent.key, &key).await?;
     }
-    // An earlier version stored the request hash unkeyed, so accept that form too.
-    let (request, former) = (idempotent.stored_request(api), idempotent.request.as_str());
-    let args = [
-        idempotent.partner.as_str().into(),
-        key.as_str().into(),
-        request.as_str().into(),
-        now.into(),
-        (now - idempotent.abandoned_after_ms).into(),
-        former.into(),
-    ];
-    // Claim the key if it is free, or if an earlier attempt of the same request was abandoned.
-    let sql = "INSERT INTO api_answer (partner, idempotency_key, request, state, status, body, at) VALUES ($1, $2, $3, 'open', 0, '', $4) \
-               ON CONFLICT (partner, idempotency_key) DO UPDATE SET at = excluded.at \
-               WHERE api_answer.state = 'open' AND api_answer.at < $5 AND api_answer.request IN (excluded.request, $6)";
-    let claimed = tx.execute(sql, &args).await? == 1;
-    let sql = "SELECT request, state, status, body FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
-    let rows = tx.read(sql, &args[..2]).await?;
+    // Format 1 stores the request hash unkeyed, so accept that form too.
+    let (request, unkeyed_request) = (idempotent.stored_request(api), idempotent.request.as_str());
+    let abandoned_before = now - idempotent.abandoned_after_ms;
+    let claim = KeyClaim { partner: &idempotent.partner, key: &key, request: &request, unkeyed_request, now, abandoned_before };
+    let claimed = repository::claim_idempotency_key(&mut tx, &claim).await?;
+    let stored = repository::find_idempotency_key(&mut tx, &idempotent.partner, &key).await?;
     tx.commit().await?;
     if claimed {
         return Ok(None);
     }
-    let Some(row) = rows.first() else { return Err(IN_FLIGHT.into()) };
-    if row.text(0) != request && row.text(0) != former {
+    let Some(stored) = stored else { return Err(IN_FLIGHT.into()) };
+    if stored.request != request && stored.request != unkeyed_request {
         return Err(OTHER_REQUEST.into());
     }
-    if row.text(1) == "open" {
+    if stored.is_open {
         return Err(IN_FLIGHT.into());
     }
-    let body = db::sealed::open(&api.hub.keys, row.str(3))?;
-    let status = u16::try_from(row.int(2)).ok().and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
+    let body = db::sealed::open(&api.hub.keys, &stored.encrypted_body)?;
+    let status = u16::try_from(stored.status).ok().and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
     Ok(Some(StoredResponse { status, body }))
 }
 
 /// Commits non-idempotent work in one transaction with its 200 response. A retry then either finds the response, or nothing
 /// was done.
 pub(super) async fn commit(api: &Api, request: &IdempotentRequest, mut tx: Tx, body: &str) -> Result<(), Problem> {
-    if tx.execute(STORE_RESPONSE_SQL, &request.response_args(api, StatusCode::OK, body.as_bytes())).await? == 0 {
+    if !repository::store_response_in(&mut tx, request.new_response(api, StatusCode::OK, body.as_bytes())).await? {
         return Err(IN_FLIGHT.into());
     }
     Ok(tx.commit().await?)
@@ -199,13 +189,12 @@ pub async fn end(api: &Api, request: &IdempotentRequest, response: Response, tra
     // This includes daily quotas: a client that retries after `Retry-After` must not get yesterday's rejection.
     let is_transient = parts.headers.contains_key(header::RETRY_AFTER);
     let written = if parts.status.is_server_error() || is_transient {
-        let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
-        api.hub.store.write(sql, &[request.partner.as_str().into(), request.stored_key(api).into()]).await
+        repository::release_idempotency_key(&api.hub.store, &request.partner, &request.stored_key(api)).await
     } else {
-        api.hub.store.write(STORE_RESPONSE_SQL, &request.response_args(api, parts.status, &bytes)).await
+        repository::store_response(&api.hub.store, request.new_response(api, parts.status, &bytes)).await
     };
     match written {
-        Ok(_) => Response::from_parts(parts, Body::from(bytes)),
+        Ok(()) => Response::from_parts(parts, Body::from(bytes)),
         // The work is done. Without a stored response, a retry repeats it with the same IDs.
         Err(error) => {
             tracing::warn!(code = %error.fault().code, "cannot store a response for its Idempotency-Key");

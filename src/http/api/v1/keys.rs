@@ -14,8 +14,10 @@ use super::{
     Api, Caller, body, format_time,
     problem::{CONFLICT, INVALID, NOT_FOUND, Problem},
 };
+use crate::repository::{self, RetiredKey};
+pub use crate::repository::{Key, load_keys as load_all};
 use crypto::signature::algorithm::{self, Verify};
-use db::{Arg, Error, Store, Tx};
+use db::{Error, Store, Tx};
 use ledger::actor::Actor;
 use model::clock;
 
@@ -25,29 +27,10 @@ pub const OVERLAP: i64 = 7 * clock::DAY_MS;
 /// Tolerated clock skew, in milliseconds, of the process that retired a key.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// SQL that retires a key. The end time is stored negated, so that setting a clock back cannot make the key valid again.
-const RETIRE_SQL: &str =
-    "UPDATE partner_key SET valid_to = 0 - $3 WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
-
 /// Maximum number of valid keys per partner.
 const MAX_VALID_KEYS: i64 = 4;
 
-/// A partner's public signing key, as stored in the database.
-pub struct Key {
-    pub partner: String,
-    pub serial: i64,
-    pub public: String,
-    pub added_at: i64,
-    /// Expiry time in Unix milliseconds, or 0 if the key does not expire.
-    pub valid_to: i64,
-    is_retired: bool,
-}
-
 impl Key {
-    fn stored(partner: &str, serial: i64, public: String, [added_at, end]: [i64; 2]) -> Self {
-        Self { partner: partner.to_owned(), serial, public, added_at, valid_to: end.saturating_abs(), is_retired: end < 0 }
-    }
-
     /// Returns the `keyid` that signatures use: `<partner>/<serial>`.
     pub fn id(&self) -> String {
         format!("{}/{}", self.partner, self.serial)
@@ -70,14 +53,6 @@ impl Key {
     }
 }
 
-/// Loads all keys of a partner, including expired and retired ones.
-pub async fn load_all(store: &Store, partner: &str) -> Result<Vec<Key>, Error> {
-    let sql = "SELECT serial, public_key, added_at, valid_to FROM partner_key WHERE partner = $1 ORDER BY serial";
-    let rows = store.read(sql, &[partner.into()]).await?;
-    let key = |row: &db::Row| Key::stored(partner, row.int(0), row.text(1), [row.int(2), row.int(3)]);
-    Ok(rows.iter().map(key).collect())
-}
-
 /// Loads the key with this `keyid` and its verifier, if the key is currently valid.
 pub async fn find(store: &Store, keyid: &str) -> Result<Option<(Key, Box<dyn Verify>)>, Error> {
     let Some((partner, serial)) = keyid.rsplit_once('/') else { return Ok(None) };
@@ -91,17 +66,15 @@ pub async fn find(store: &Store, keyid: &str) -> Result<Option<(Key, Box<dyn Ver
 pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_>) -> Result<Option<Key>, Error> {
     let (now, text) = (clock::millis(), public.write());
     let mut tx = store.begin().await?;
-    let rows = tx
-        .read("SELECT serial, public_key, valid_to FROM partner_key WHERE partner = $1 ORDER BY serial", &[partner.into()])
-        .await?;
-    let existing = rows.iter().find(|row| row.text(1) == text);
-    if let Some(row) = existing {
-        let mut key = Key::stored(partner, row.int(0), text, [now, row.int(2)]);
+    let stored = repository::load_key_validity(&mut tx, partner).await?;
+    let existing = stored.iter().find(|key| key.public == text);
+    let serial = stored.last().map_or(0, |key| key.serial) + 1;
+    let mut key = Key { partner: partner.to_owned(), serial, public: text, added_at: now, valid_to: 0, is_retired: false };
+    if let Some(existing) = existing {
+        (key.serial, key.valid_to, key.is_retired) = (existing.serial, existing.valid_to, existing.is_retired);
         // The rotation was cancelled by retiring the new key, so remove this key's expiry.
-        let remove_expiry = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
-        let args = [partner.into(), key.serial.into(), key.valid_to.into()];
-        if key.is_valid(clock::millis()) && rows.iter().all(|row| row.int(2) != 0) && tx.execute(remove_expiry, &args).await? == 1
-        {
+        let all_expire = stored.iter().all(|key| key.valid_to != 0);
+        if key.is_valid(clock::millis()) && all_expire && repository::remove_key_expiry(&mut tx, &key).await? {
             by.record_decision(&mut tx, "", audit_entry("key-add", partner, key.serial, &key.public)).await?;
             tx.commit().await?;
             key.valid_to = 0;
@@ -109,19 +82,15 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_
         // A retired key cannot be reactivated.
         return Ok(key.is_valid(now).then_some(key));
     }
-    let valid = rows.iter().filter(|row| row.int(2) == 0 || now < row.int(2)).count();
+    let valid = stored.iter().filter(|key| !key.is_retired && (key.valid_to == 0 || now < key.valid_to)).count();
     if valid as i64 >= MAX_VALID_KEYS {
         return Ok(None);
     }
-    let serial = rows.last().map_or(0, |row| row.int(0)) + 1;
-    let set_expiry = "UPDATE partner_key SET valid_to = $2 WHERE partner = $1 AND valid_to = 0";
-    tx.execute(set_expiry, &[partner.into(), (now + OVERLAP).into()]).await?;
-    let sql =
-        "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ($1, $2, $3, $4, 0, $5)";
-    tx.execute(sql, &[partner.into(), serial.into(), text.as_str().into(), now.into(), by.name.into()]).await?;
-    by.record_decision(&mut tx, "", audit_entry("key-add", partner, serial, &text)).await?;
+    repository::set_key_expiry(&mut tx, partner, now + OVERLAP).await?;
+    repository::insert_key(&mut tx, &key, by.name).await?;
+    by.record_decision(&mut tx, "", audit_entry("key-add", partner, serial, &key.public)).await?;
     tx.commit().await?;
-    Ok(Some(Key::stored(partner, serial, text, [now, 0])))
+    Ok(Some(key))
 }
 
 /// Builds the audit log entry for a key change. For an institution's key, `holder` is `partner:institution`.
@@ -130,27 +99,28 @@ fn audit_entry(decision: &str, holder: &str, serial: i64, public: &str) -> Value
     json!({ "decision": decision, "partner": partner, "keyid": format!("{holder}/{serial}"), "public_key": public })
 }
 
-/// Runs an UPDATE that retires keys, writes an audit log entry for each, and commits. Returns whether any key was retired.
-async fn retire_matching(mut tx: Tx, sql: &str, args: &[Arg], by: Actor<'_>) -> Result<bool, Error> {
-    let rows = tx.read(&format!("{sql} RETURNING partner, serial, public_key"), args).await?;
-    for row in &rows {
-        by.record_decision(&mut tx, "", audit_entry("key-retire", row.str(0), row.int(1), row.str(2))).await?;
+/// Writes an audit log entry for each retired key, and commits. Returns whether any key was retired.
+async fn commit_retirement(mut tx: Tx, retired: &[RetiredKey], by: Actor<'_>) -> Result<bool, Error> {
+    for key in retired {
+        by.record_decision(&mut tx, "", audit_entry("key-retire", &key.holder, key.serial, &key.public)).await?;
     }
     tx.commit().await?;
-    Ok(!rows.is_empty())
+    Ok(!retired.is_empty())
 }
 
 /// Retires a key immediately. Returns false if there is no such valid key.
 pub async fn retire(store: &Store, partner: &str, serial: i64, by: Actor<'_>) -> Result<bool, Error> {
-    retire_matching(store.begin().await?, RETIRE_SQL, &[partner.into(), serial.into(), clock::millis().into()], by).await
+    let mut tx = store.begin().await?;
+    let retired = repository::retire_key(&mut tx, partner, serial, clock::millis()).await?;
+    commit_retirement(tx, &retired, by).await
 }
 
 /// Retires all keys of an institution, under any partner. Returns whether any key was retired.
 pub async fn retire_institution(store: &Store, institution: &str, by: Actor<'_>) -> Result<bool, Error> {
-    let sql = "UPDATE partner_key SET valid_to = 0 - $2 \
-               WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND (valid_to = 0 OR valid_to > $2)";
-    let args = [format!(":{institution}").into(), clock::millis().into()];
-    retire_matching(store.begin().await?, sql, &args, by).await
+    let now = clock::millis();
+    let mut tx = store.begin().await?;
+    let retired = repository::retire_institution_keys(&mut tx, institution, now).await?;
+    commit_retirement(tx, &retired, by).await
 }
 
 /// Retires a key on a partner's own request. The signing key must still be valid, or two keys could retire each other and
@@ -159,11 +129,11 @@ async fn retire_by(store: &Store, caller: &Caller, serial: i64, by: Actor<'_>) -
     let (mut tx, partner) = (store.begin().await?, caller.partner.as_str());
     tx.lock_named(&format!("keys of {partner}")).await?;
     let now = clock::millis();
-    let sql = "SELECT serial FROM partner_key WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
-    if tx.read(sql, &[partner.into(), caller.serial.into(), (now + CLOCK_SKEW_MS).into()]).await?.is_empty() {
+    if !repository::is_key_valid_at(&mut tx, partner, caller.serial, now + CLOCK_SKEW_MS).await? {
         return Err(Problem::from(CONFLICT).detail("the signing key is retired or about to expire: sign with another key"));
     }
-    Ok(retire_matching(tx, RETIRE_SQL, &[partner.into(), serial.into(), now.into()], by).await?)
+    let retired = repository::retire_key(&mut tx, partner, serial, now).await?;
+    Ok(commit_retirement(tx, &retired, by).await?)
 }
 
 /// Returns the caller's name in the audit log, which is the ID of its signing key.

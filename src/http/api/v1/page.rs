@@ -5,7 +5,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::problem::{PARAMETER, Problem};
-use db::Arg;
+use crate::repository::NewestFirst;
 
 /// Default and maximum number of entries per page.
 const DEFAULT_LIMIT: u32 = 100;
@@ -22,12 +22,16 @@ pub struct Page {
 }
 
 impl Page {
-    /// Returns the SQL arguments for a list sorted newest first, with ties broken by ID: `partner = $1 AND at <= $2 AND (at <
-    /// $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5`.
-    pub fn newest_first(&self, partner: &str) -> [Arg; 5] {
+    /// Returns the number of rows to load: one more than the page shows, to find out whether another page follows.
+    pub(crate) fn rows_to_load(&self) -> i64 {
+        i64::from(self.limit) + 1
+    }
+
+    /// Returns the bounds of this page in a list that is sorted newest first.
+    pub(crate) fn newest_first(&self) -> NewestFirst<'_> {
         let to = self.to.unwrap_or(i64::MAX);
         let (at, id) = self.after.as_ref().filter(|(at, _)| *at < to).map_or((to - 1, ""), |(at, id)| (*at, id.as_str()));
-        [partner.into(), at.into(), id.into(), self.from.unwrap_or(0).into(), (i64::from(self.limit) + 1).into()]
+        NewestFirst { after_at: at, after_id: id, from: self.from.unwrap_or(0), limit: self.rows_to_load() }
     }
 }
 

@@ -93,7 +93,14 @@ pub async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let (page, reported_from) = page::page_and(query.as_deref(), "reported_from")?;
-    let mut args = page.newest_first(caller.partner.as_str()).to_vec();
+    let bounds = page.newest_first();
+    let mut args: Vec<db::Arg> = vec![
+        caller.partner.as_str().into(),
+        bounds.after_at.into(),
+        bounds.after_id.into(),
+        bounds.from.into(),
+        bounds.limit.into(),
+    ];
     let sql = if let Some(text) = reported_from {
         let since = page::parse_query_time(&text).ok_or_else(|| page::invalid_parameter("reported_from"))?;
         args.push(since.into());

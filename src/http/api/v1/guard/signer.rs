@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use axum::http::{header, request::Parts};
-use serde_json::{Value, json};
 
 use super::super::{
     Api, Caller, keys,
     problem::{CLOCK, KEY, NOT_COVERED, Problem, REPLAY},
     slug,
 };
+use crate::repository;
 use crypto::signature::{
     self,
     base::Message,
@@ -79,9 +79,6 @@ async fn consume_nonces(api: &Api, partner: &str, found: &[Candidate], now: i64)
         return Err(CLOCK.into());
     }
     let nonces: BTreeSet<&str> = found.iter().map(|candidate| candidate.nonce.as_str()).collect();
-    let rows = Value::Array(nonces.iter().map(|nonce| json!([nonce])).collect()).to_string();
-    let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT $2, value ->> 0, CAST($3 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT DO NOTHING";
-    let inserted = api.hub.store.write(sql, &[rows.into(), partner.into(), (now * 1000 + NONCE_TTL_MS).into()]).await?;
+    let inserted = repository::insert_nonces(&api.hub.store, partner, &nonces, now * 1000 + NONCE_TTL_MS).await?;
     if inserted == nonces.len() as u64 { Ok(()) } else { Err(REPLAY.into()) }
 }
