@@ -95,7 +95,7 @@ bench/backfill: ## Latency of live records while a new partner receives 100,000 
 	scripts/bench/backfill.sh
 
 bench/flood: ## Latency of disaster reports during a load of 560,000 rows
-	$(OPTIMISED) CIVILHUB_LONG=1 CIVILHUB_SHOW=1 scripts/test.sh --no-fail-fast the_province_is_told_the_truth_soon the_same_in_one_process
+	$(OPTIMISED) CIVILHUB_LONG=1 CIVILHUB_SHOW=1 scripts/test.sh --no-fail-fast flood_totals_are_correct_and_timely_on_servers flood_totals_are_correct_and_timely_on_the_embedded_bus
 
 stress: stress/$(call variant) ## Run a long or fault-injecting test
 
@@ -118,7 +118,7 @@ stress/soak: ## Run for an hour at half speed and watch for leaks (CIVILHUB_SOAK
 	scripts/stress/soak.sh
 
 stress/settle: ## Settle 200 bills a second for five minutes, with 20 kills
-	$(OPTIMISED) CIVILHUB_LONG=1 scripts/test.sh a_desk_that_is_killed -- --nocapture
+	$(OPTIMISED) CIVILHUB_LONG=1 scripts/test.sh kills_keep_settlements_exactly_once -- --nocapture
 
 stress/verifications: ## Verify 10,000 households with simulated banks (CIVILHUB_VERIFICATIONS)
 	CIVILHUB_VERIFICATIONS=$${CIVILHUB_VERIFICATIONS:-10000} scripts/test.sh banks::every_household
@@ -127,7 +127,7 @@ stress/exchange-kills: ## Kill the hub 100 times during verifications (CIVILHUB_
 	CIVILHUB_EXCHANGE_KILLS=$${CIVILHUB_EXCHANGE_KILLS:-100} scripts/test.sh banks::kills
 
 stress/chance: ## Randomly change, merge and split persons of the same name, with hundreds of seeds
-	CIVILHUB_LONG=1 scripts/test.sh identity::years:: parting::chance:: parting::matters::every_open_matter parting::renumbered::after_all
+	CIVILHUB_LONG=1 scripts/test.sh identity::random_updates:: merge_split::randomized:: merge_split::matters::open_matters_match_their_requests_after_random_changes merge_split::renumbered::each_number_has_one_person
 
 stress/races: ## Run the suite with one write in four delayed (LATE_WRITES, in ms). Speed tests may fail
 	LATE_WRITES=$${LATE_WRITES:-120} scripts/test.sh

@@ -40,4 +40,10 @@ export NEXTEST_DOUBLE_SPAWN=0
 unset LANG LC_ALL LC_CTYPE
 # CIVILHUB_SHOW=1: what the tests print, also when all is well.
 [ -z "${CIVILHUB_SHOW:-}" ] || runner+=(--no-capture)
-"${runner[@]}" "$@"
+# A test whose name ends in `needs_<thing>` is reported as skipped on a machine that lacks the thing.
+skipped=()
+command -v micromamba >/dev/null || skipped+=(--skip needs_micromamba)
+python3 -c 'import cryptography' 2>/dev/null || skipped+=(--skip needs_cryptography)
+unshare --mount mount -t tmpfs tmpfs "$TMPDIR" 2>/dev/null || skipped+=(--skip needs_mount)
+[[ " $* " == *' -- '* ]] || skipped=(-- "${skipped[@]}")
+"${runner[@]}" "$@" "${skipped[@]}"

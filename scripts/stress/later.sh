@@ -8,7 +8,7 @@ library=$(dpkg -L libfaketime | grep 'libfaketimeMT\.so')
 runner=CARGO_TARGET_$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')_RUNNER
 
 # Servers and files keep the real time, so what compares clocks with them is left out.
-calendar='demo::a_demo|simulate|service|disclosure|settle|aid|correction|banks|samples|docs|parting|archive|ledger|bench::after'
+calendar='demo::a_demo|simulate|service|disclosure|settle|correction|banks|samples|docs|merge_split|archive|ledger|bench::after'
 tests="not binary(it) | (test(/^($calendar)/) & not test(/postgres|memory_does|kill/))"
 for days in "$@"; do
   echo "as on $(date -d "$days days" +%F)"

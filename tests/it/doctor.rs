@@ -404,14 +404,11 @@ async fn reports_expired_untrusted_and_expiring_certificates() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_is_found() {
+async fn a_full_disk_is_found_needs_mount() {
     let mut site = Site::new().await;
     let small = site.empty("small");
     let mounted = std::process::Command::new("mount").args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"]).arg(&small).status();
-    if !mounted.is_ok_and(|status| status.success()) {
-        eprintln!("skipped: no right to mount a small file system");
-        return;
-    }
+    assert!(mounted.unwrap().success());
     fs::copy(site.data().join("keys.toml"), small.join("keys.toml")).unwrap();
     fs::set_permissions(small.join("keys.toml"), fs::Permissions::from_mode(0o600)).unwrap();
     fs::copy(site.data().join("hub.db"), small.join("hub.db")).unwrap();

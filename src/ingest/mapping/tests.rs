@@ -432,7 +432,7 @@ fn the_key_of_hmac_is_not_readable() {
     assert!(Mapper::compile("x = get_secret(\"hmac\")", "ry.vrl", &context()).is_err());
 }
 
-/// Prints the speed of the release build: `cargo test --release -p civilhub-map tests::speed -- --nocapture`.
+/// Prints the speed of the release build: `cargo test --release -p civilhub-mapping tests::speed -- --nocapture`.
 #[test]
 fn speed() {
     let mapper = compile(PERSON);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::support::{certificates, script, script_with, signal, unique};
 
-/// An object store server for one test. It is installed with micromamba, and tests are skipped without that.
+/// An object store server for one test. It is installed with micromamba.
 struct Objects {
     dir: tempfile::TempDir,
     address: String,
@@ -12,11 +12,7 @@ struct Objects {
 }
 
 impl Objects {
-    async fn start(tls: bool) -> Option<Self> {
-        if Command::new("micromamba").arg("--version").stdout(Stdio::null()).status().is_err() {
-            eprintln!("skipped: no object store without micromamba");
-            return None;
-        }
+    async fn start(tls: bool) -> Self {
         // `make interop NAME=lake` may select another server, which the script starts without TLS.
         let tls = tls && std::env::var("CIVILHUB_OBJECTS").map_or(true, |server| server == "minio-server");
         let dir = tempfile::tempdir().unwrap();
@@ -31,7 +27,7 @@ impl Objects {
         }
         let home = dir.path().join("server").display().to_string();
         let address = script_with("servers/objects.sh", &["up", &home, &std::process::id().to_string()], &variables).await;
-        Some(Self { authority: tls.then(|| pairs.join("store-ca.pem")), dir, address })
+        Self { authority: tls.then(|| pairs.join("store-ca.pem")), dir, address }
     }
 
     fn home(&self) -> String {
@@ -62,8 +58,8 @@ impl Drop for Objects {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn crashes_concurrency_and_compaction_work_on_an_object_store() {
-    let Some(objects) = Objects::start(false).await else { return };
+async fn crashes_concurrency_and_compaction_work_on_an_object_store_needs_micromamba() {
+    let objects = Objects::start(false).await;
     crash_after_each_step(|| objects.bench()).await;
     concurrent_writers(objects.bench()).await;
     files_are_merged(objects.bench()).await;
@@ -71,8 +67,8 @@ async fn crashes_concurrency_and_compaction_work_on_an_object_store() {
 
 /// A commit may be stored even though its response never arrives.
 #[tokio::test(flavor = "multi_thread")]
-async fn server_crash_during_a_commit_keeps_every_row_once() {
-    let Some(objects) = Objects::start(false).await else { return };
+async fn server_crash_during_a_commit_keeps_every_row_once_needs_micromamba() {
+    let objects = Objects::start(false).await;
     let bench = objects.bench();
     let options = LakeOptions { time_limit: Duration::from_secs(3), ..LakeOptions::default() };
     let target = Arc::new(bench.open(options).await);
@@ -103,8 +99,8 @@ async fn server_crash_during_a_commit_keeps_every_row_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn archive_files_can_be_stored_in_an_object_store() {
-    let Some(objects) = Objects::start(true).await else { return };
+async fn archive_files_can_be_stored_in_an_object_store_needs_micromamba() {
+    let objects = Objects::start(true).await;
     let files = lake::files("s3://lake/archive/civil", &objects.access()).unwrap();
     for text in ["one", "another"] {
         files.put("router.0/1-2.ndjson.zst", text.into()).await.unwrap();
@@ -115,8 +111,8 @@ async fn archive_files_can_be_stored_in_an_object_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn python_reads_a_lake_behind_a_private_ca() {
-    let Some(objects) = Objects::start(true).await else { return };
+async fn python_reads_a_lake_behind_a_private_ca_needs_micromamba() {
+    let objects = Objects::start(true).await;
     let bench = objects.bench();
     let target = bench.open(LakeOptions::default()).await;
     assert_eq!(delivered(&target.deliver(&people(0..7)).await), 7);
@@ -134,8 +130,8 @@ async fn python_reads_a_lake_behind_a_private_ca() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unusable_object_store_is_reported_with_its_cause() {
-    let Some(objects) = Objects::start(false).await else { return };
+async fn unusable_object_store_is_reported_with_its_cause_needs_micromamba() {
+    let objects = Objects::start(false).await;
     let limit = Duration::from_secs(5);
     let code = async |address: &str, change: &dyn Fn(&mut HashMap<String, String>)| {
         let mut access = objects.access();

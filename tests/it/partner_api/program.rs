@@ -5,11 +5,8 @@ use crate::support::program::{PROGRAM, command, expect};
 
 /// Runs the onboarding commands of docs/partners.md verbatim.
 #[test]
-fn onboarding_guide_works_as_written() {
+fn onboarding_guide_works_as_written_needs_cryptography() {
     use std::process::Command;
-    if !Command::new("python3").args(["-c", "import cryptography"]).status().is_ok_and(|status| status.success()) {
-        return; // The page's client needs this Python package.
-    }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(root.join("docs/partners.md")).unwrap();
     let block = page.split("<!-- newcomer -->\n```sh\n").nth(1).unwrap().split("```").next().unwrap();

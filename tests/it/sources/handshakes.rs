@@ -23,11 +23,7 @@ fn site_reading(url: &str) -> Site {
 
 /// A server that has just started has no password in its cache. Without TLS it then asks for the password encrypted with RSA.
 #[tokio::test(flavor = "multi_thread")]
-async fn logs_in_to_a_freshly_started_mysql_8_without_tls() {
-    if Command::new("micromamba").arg("--version").output().await.is_err() {
-        eprintln!("skipped: no MySQL 8 without micromamba");
-        return;
-    }
+async fn logs_in_to_a_freshly_started_mysql_8_without_tls_needs_micromamba() {
     let fetch = ["-c", ". scripts/common/lib.sh && fetched mysql-server=8.4"];
     let fetched = Command::new("bash").args(fetch).current_dir(repository()).output().await.unwrap();
     let home = String::from_utf8(fetched.stdout).unwrap().trim().to_owned();
