@@ -67,41 +67,80 @@ fn names(text: &str, root: &str) -> BTreeSet<String> {
     names
 }
 
-/// The crates in `src`, each with its dependencies among them.
-fn crates() -> BTreeMap<String, BTreeSet<String>> {
+/// A crate of the workspace.
+struct Crate {
+    folder: PathBuf,
+    /// The workspace crates that its product code depends on.
+    dependencies: BTreeSet<String>,
+}
+
+impl Crate {
+    /// The folder of `src` that holds the crate.
+    fn layer(&self) -> &str {
+        self.folder.iter().nth(1).unwrap().to_str().unwrap()
+    }
+}
+
+/// Returns the crates in `src` by name, which is the name of their folder.
+fn crates() -> BTreeMap<String, Crate> {
     let manifests = files("src", "Cargo.toml");
     let name = |path: &Path| path.parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
     let all: BTreeSet<String> = manifests.iter().map(|(path, _)| name(path)).collect();
-    let dependencies = |text: &str| -> BTreeSet<String> {
+    let read = |(path, text): &(PathBuf, String)| {
         let manifest: toml::Table = text.parse().unwrap();
-        manifest["dependencies"].as_table().unwrap().keys().filter(|name| all.contains(*name)).cloned().collect()
+        let dependencies =
+            manifest["dependencies"].as_table().unwrap().keys().filter(|name| all.contains(*name)).cloned().collect();
+        (name(path), Crate { folder: path.parent().unwrap().to_owned(), dependencies })
     };
-    manifests.iter().map(|(path, text)| (name(path), dependencies(text))).collect()
+    manifests.iter().map(read).collect()
 }
 
-/// Prints the dependency graph with `--nocapture`. Cargo already forbids cycles, so this checks the order in the code map.
 #[test]
-fn crates_depend_only_on_those_above_them_in_the_code_map() {
-    let map = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
-    let position =
-        |name: &str| map.find(&format!("\n| `{name}` |")).unwrap_or_else(|| panic!("ARCHITECTURE.md has no row for `{name}`"));
-    for (name, dependencies) in crates() {
-        println!("{name:>9} -> {}", dependencies.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
-        for other in dependencies {
-            assert!(position(&other) < position(&name), "`{other}` is listed below `{name}` in the code map");
+fn the_architecture_page_names_every_crate() {
+    let page = fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
+    let missing: Vec<String> = crates().into_keys().filter(|name| !page.contains(&format!("`{name}`"))).collect();
+    assert!(missing.is_empty(), "{missing:?}");
+}
+
+/// Cargo forbids cycles between crates. These rules also fix the direction.
+#[test]
+fn layers_depend_only_on_the_layers_below() {
+    let crates = crates();
+    for (name, from) in &crates {
+        for other in &from.dependencies {
+            let to = crates[other].layer();
+            let is_allowed = match from.layer() {
+                "model" => ["errors", "files", "crypto"].contains(&other.as_str()),
+                "platform" => ["model", "platform"].contains(&to),
+                "ingest" | "identity" | "routing" => {
+                    ["model", "platform", "routing", "identity", from.layer()].contains(&to) || other == "control"
+                }
+                "delivery" | "services" => !["http", "tools"].contains(&to),
+                _ => to != "tools" || from.layer() == "tools" || name == "console",
+            };
+            assert!(is_allowed, "`{name}` must not depend on `{other}`");
         }
     }
 }
 
-/// For each top-level module of a crate, the other top-level modules of that crate which it imports.
+/// The stages of a record's path communicate only through the bus and the database.
+#[test]
+fn ingestion_routing_and_delivery_are_independent() {
+    let (crates, stages) = (crates(), ["adapter", "router", "dispatcher"]);
+    for stage in stages {
+        assert!(stages.iter().all(|other| !crates[stage].dependencies.contains(*other)), "{stage}");
+    }
+}
+
+/// For each top-level module of a crate, returns the other top-level modules of that crate which it imports.
 fn imports() -> BTreeMap<String, BTreeSet<String>> {
     let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
-    for name in crates().keys() {
-        let sources = files(&format!("src/{name}"), ".rs");
-        let module = |path: &Path| path.iter().nth(2).unwrap().to_str().unwrap().trim_end_matches(".rs").to_owned();
+    for (name, Crate { folder, .. }) in crates() {
+        let (sources, root_depth) = (files(folder.to_str().unwrap(), ".rs"), folder.iter().count());
+        let module = |path: &Path| path.iter().nth(root_depth).unwrap().to_str().unwrap().trim_end_matches(".rs").to_owned();
         let modules: BTreeSet<String> = sources.iter().map(|(path, _)| module(path)).collect();
         for (path, text) in sources.iter().filter(|(path, _)| !is_test(path) && !path.ends_with("lib.rs")) {
-            let depth = path.iter().count() - 2 - usize::from(path.ends_with("mod.rs"));
+            let depth = path.iter().count() - root_depth - usize::from(path.ends_with("mod.rs"));
             let (own, used) = (module(path), names(&code(text), &"super::".repeat(depth)));
             let others = used.intersection(&modules).filter(|other| **other != own).map(|other| format!("{name}::{other}"));
             imports.entry(format!("{name}::{own}")).or_default().extend(others);
@@ -113,23 +152,68 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {
     let imports = imports();
-    assert!(imports["pipeline::router"].len() > 1, "the imports are found");
-    for module in imports.keys() {
-        let (mut reached, mut next) = (BTreeSet::new(), vec![module]);
+    assert!(imports["router::partition"].len() > 1, "the imports are found");
+    let is_in_cycle = |module: &&String| {
+        let (mut reached, mut next) = (BTreeSet::new(), vec![*module]);
         while let Some(at) = next.pop() {
             next.extend(imports.get(at).into_iter().flatten().filter(|other| reached.insert(*other)));
         }
-        assert!(!reached.contains(module), "`{module}` imports itself through some of {reached:?}");
-    }
+        reached.contains(module)
+    };
+    let cyclic: Vec<_> = imports.keys().filter(is_in_cycle).collect();
+    assert!(cyclic.is_empty(), "these modules import themselves through others: {cyclic:?}");
 }
 
-/// The stages of a record's path share only the types of `base`, `bus` and `store`.
+/// Returns the path and code of each product file that may talk to the hub's database.
+fn database_clients() -> Vec<(String, String)> {
+    // These hold the SQL for source systems' databases, and for databases in general.
+    let exempt = ["src/ingest/sources/sql", "src/tools/simulate", "src/platform/db"];
+    let is_client =
+        |path: &Path| !is_test(path) && (is_repository(path) || !exempt.iter().any(|folder| path.starts_with(folder)));
+    let sources = files("src", ".rs").into_iter().filter(|(path, _)| is_client(path));
+    sources.map(|(path, text)| (path.display().to_string(), code(&text))).collect()
+}
+
+fn is_repository(path: &Path) -> bool {
+    path.iter().any(|part| part == "repository" || part == "repository.rs")
+}
+
+/// Returns the files that write each table.
+pub(crate) fn table_writers() -> BTreeMap<String, BTreeSet<String>> {
+    let (mut writers, tables) = (BTreeMap::<String, BTreeSet<String>>::new(), db::migrations::tables());
+    for (path, code) in database_clients() {
+        for rest in ["INSERT INTO ", "UPDATE ", "DELETE FROM "].into_iter().flat_map(|verb| code.split(verb).skip(1)) {
+            let table = rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap();
+            if tables.contains(&table) {
+                writers.entry(table.to_owned()).or_default().insert(path.clone());
+            }
+        }
+    }
+    writers
+}
+
 #[test]
-fn ingestion_routing_and_delivery_are_independent() {
-    let (crates, imports) = (crates(), imports());
-    assert!(!crates["adapter"].contains("pipeline") && !crates["pipeline"].contains("adapter"));
-    assert!(!imports["pipeline::router"].contains("pipeline::deliver"));
-    assert!(!imports["pipeline::deliver"].contains("pipeline::router"));
+fn only_repositories_hold_sql_and_read_columns_by_position() {
+    let has_sql = |code: &str| {
+        ["SELECT", "INSERT", "UPDATE", "DELETE FROM", "WITH"].iter().any(|verb| code.contains(&format!("\"{verb} ")))
+    };
+    let reads_by_position = |code: &str| {
+        let mut arguments = [".text(", ".int(", ".str(", ".optional_text(", ".optional_str("]
+            .into_iter()
+            .flat_map(|getter| code.split(getter).skip(1));
+        arguments.any(|rest| rest.split(')').next().unwrap().parse::<usize>().is_ok())
+    };
+    let mut clients = database_clients();
+    clients.retain(|(path, code)| !is_repository(Path::new(path)) && (has_sql(code) || reads_by_position(code)));
+    assert!(clients.is_empty(), "{:#?}", clients.iter().map(|(path, _)| path).collect::<Vec<_>>());
+}
+
+#[test]
+fn each_table_is_written_by_one_repository() {
+    let mut writers = table_writers();
+    assert!(writers.len() > 100, "the statements are found");
+    writers.retain(|_, files| files.len() > 1);
+    assert!(writers.is_empty(), "{writers:#?}");
 }
 
 #[test]

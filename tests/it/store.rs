@@ -18,6 +18,7 @@ mod packs;
 mod reconciliation_history;
 mod rows;
 mod scans;
+mod schema;
 mod setup;
 mod stale_statistics;
 

@@ -10,7 +10,7 @@ use super::log::ALLOWED;
 /// Lists all source files except this one and the log's tests, which break the rules on purpose.
 fn sources() -> Vec<PathBuf> {
     let mut files = Vec::new();
-    walk(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut files);
+    walk(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), &mut files);
     files.retain(|file| !file.ends_with("telemetry/tidy.rs") && !file.ends_with("telemetry/log/tests.rs"));
     files
 }
