@@ -8,6 +8,7 @@ mod decide;
 mod depth_age;
 mod missed;
 pub mod on_request;
+pub mod repository;
 mod resend;
 mod search;
 mod uncounted;
@@ -22,14 +23,18 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 pub use resend::LOST;
 pub use unrouted::has_unrouted;
 
-use self::depth_age::DepthAges;
+use self::{
+    depth_age::DepthAges,
+    repository::{BacklogFigure, FigureKind, LEASE_MS, try_lease},
+};
 use bus::Queue;
-use db::{Error, Row, Store};
+use db::{Error, Store};
 use ledger::outstanding;
 use model::clock;
 use runtime::Hub;
@@ -39,13 +44,15 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 const WINDOW_SAMPLES: u32 = 20;
 /// A queue depth that has not been updated for this long is ignored.
 const STALE_MS: i64 = 10_000;
-/// How long a search lease keeps other processes from running the same search.
-const LEASE_MS: i64 = 120_000;
 /// The interval between searches for deliveries that only reconciliation shows as open.
 const FULL_SEARCH_INTERVAL_MS: i64 = clock::DAY_MS;
 
 /// Runs until cancelled. `failures` counts the searches that failed or could not start.
-pub async fn run(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: CancellationToken) {
+pub fn run(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(watch_queues(hub, failures, cancel))
+}
+
+async fn watch_queues(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: CancellationToken) {
     let (mut window, mut ages, mut steps) = (SampleWindow::default(), DepthAges::default(), StepCounter::default());
     while !cancel.is_cancelled() {
         clock::pause(SAMPLE_INTERVAL, &cancel).await;
@@ -124,15 +131,6 @@ async fn step(hub: &Hub, window: &mut SampleWindow, ages: &mut DepthAges, cancel
     Ok(())
 }
 
-/// Tries to take the named search lease, and returns whether this process got it.
-async fn try_lease(store: &Store, name: &str, interval_ms: i64) -> Result<bool, Error> {
-    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) VALUES ($1, $2, 0, 0, 0) \
-               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at NOT BETWEEN $3 AND $4";
-    let now = clock::millis();
-    // A lease far in the future was taken before the clock was set back.
-    Ok(store.write(sql, &[name.into(), now.into(), (now - interval_ms + 1).into(), (now + LEASE_MS).into()]).await? > 0)
-}
-
 /// One sample of the outstanding deliveries and queue depths, by receiver.
 #[derive(Debug, Clone, Default)]
 struct QueueSample {
@@ -155,28 +153,24 @@ impl QueueSample {
         partitions: &[String],
         receivers: impl Iterator<Item = &str>,
     ) -> Result<Self, Error> {
-        let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
-                   UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
-                   UNION ALL SELECT 'head', queue, at - COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
-                   UNION ALL SELECT 'open', '', COALESCE(CAST(SUM(records) AS BIGINT), 0), CAST(0 AS BIGINT) FROM tally WHERE what = 'open'";
-        let rows = store.read(sql, &[]).await?;
+        let rows = repository::backlog_figures(store).await?;
         let (mut sample, mut all, now) = (Self::default(), BTreeMap::new(), clock::millis());
-        let mut age = |row: &Row| ages.age(row.str(1), row.int(3), Instant::now());
+        let mut age = |row: &BacklogFigure| ages.age(&row.name, row.at, Instant::now());
         let mut fronts: BTreeMap<String, i64> = BTreeMap::new();
         for row in rows {
-            let (name, number) = (row.text(1), row.int(2));
+            let (name, number) = (row.name.clone(), row.number);
             if partitions.contains(&name) {
                 // The age of the oldest message is an estimate that is too low by a few seconds and a small percentage.
-                let waited = if row.str(0) == "head" { number + number / 100 + STALE_MS } else { 0 };
+                let waited = if row.kind == FigureKind::HeadAge { number + number / 100 + STALE_MS } else { 0 };
                 let front = fronts.entry(name.clone()).or_insert(now);
                 *front = (*front).min(now - age(&row) - waited);
             }
-            match (row.text(0).as_str(), name.strip_prefix("deliver.")) {
-                ("owed", _) => drop(all.insert(name, number)),
-                ("head", receiver) => {
+            match (row.kind, name.strip_prefix("deliver.")) {
+                (FigureKind::Outstanding, _) => drop(all.insert(name, number)),
+                (FigureKind::HeadAge, receiver) => {
                     sample.heads.extend(receiver.map(|receiver| (receiver.to_owned(), now - age(&row) - number)))
                 }
-                ("open", _) => sample.open = number,
+                (FigureKind::OpenRecords, _) => sample.open = number,
                 (_, Some(receiver)) if age(&row) <= STALE_MS => drop(sample.queued.insert(receiver.to_owned(), number)),
                 (_, Some(_)) => {}
                 _ => sample.records += number,

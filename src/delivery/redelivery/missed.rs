@@ -1,9 +1,10 @@
 //! Finds deliveries that are in the ledger but have neither a receipt nor a dead letter.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::repository;
 use db::Error;
 use ledger::{Kind, holders, line::LedgerRow};
 use model::event::{DeliveryId, Event, Occurrence, PartitionKey, SubscriptionId, without_groups};
@@ -45,16 +46,9 @@ pub(super) async fn missed(
     if missed.is_empty() {
         return Ok(missed);
     }
-    let ids: Value = missed.iter().map(|one| json!([one.delivery, one.stub.id])).collect();
-    let sql = "SELECT delivery_id, '' FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
-               UNION ALL SELECT occurrence, subscription FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
-               AND COALESCE(stage = 'deliver', FALSE)";
-    let accounted = hub.store.read(sql, &[(&ids).into()]).await?;
-    let accounted: BTreeSet<(String, String)> = accounted.iter().map(|row| (row.text(0), row.text(1))).collect();
-    missed.retain(|one| {
-        let (delivery, occurrence) = (one.delivery.as_str().to_owned(), one.stub.occurrence.as_str().to_owned());
-        !accounted.contains(&(delivery, String::new())) && !accounted.contains(&(occurrence, one.to.clone()))
-    });
+    let ids = missed.iter().map(|one| (&one.delivery, &one.stub.id)).collect::<Vec<_>>();
+    let settled = repository::settled_deliveries(&hub.store, &ids).await?;
+    missed.retain(|one| !settled.contains(&one.delivery, &one.stub.occurrence, &one.to));
     Ok(missed)
 }
 

@@ -5,13 +5,15 @@ mod resend_queue;
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use self::resend_queue::{ResendQueue, ResendRequest};
+use self::resend_queue::ResendQueue;
+use crate::repository::{self, ResendOutcome, ResendRequest};
 use control::PauseTarget;
 use db::{
-    Arg, Error,
+    Error,
     process::{self, Process},
 };
 use dispatcher::{lane::Lane, webhook::KEY_HELD};
@@ -31,7 +33,11 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
 /// Processes one partner's resends until cancelled. `needs_new_id` is true if its deliveries go to a mailbox or into files, which
 /// already know the original delivery IDs.
-pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, cancel: CancellationToken) {
+pub fn run(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(process_resends(hub, lane, needs_new_id, cancel))
+}
+
+async fn process_resends(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, cancel: CancellationToken) {
     let mut queue = ResendQueue::default();
     while !cancel.is_cancelled() {
         let pause = step(&hub, &lane, needs_new_id, &mut queue).await.unwrap_or_else(|error| {
@@ -57,25 +63,25 @@ async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueu
     let (mut pause, mut ended, mut entries, mut settled) = (Duration::ZERO, Vec::new(), Vec::new(), Vec::new());
     for ((requested, delivery), outcome) in requested.iter().zip(&batch).zip(outcomes) {
         let state = match outcome {
-            Outcome::Delivered { .. } => "sent",
+            Outcome::Delivered { .. } => ResendOutcome::Sent,
             // It was not attempted, and will be first for its key in the next step.
             Outcome::Refused(fault) if fault.code == KEY_HELD => continue,
-            Outcome::Refused(_) => "refused",
+            Outcome::Refused(_) => ResendOutcome::Refused,
             Outcome::Unavailable { retry_after, .. } => {
                 pause = pause.max(retry_after.unwrap_or(POLL_INTERVAL).min(MAX_RETRY_AFTER));
                 continue;
             }
         };
-        let body = json!({ "subscription": partner, "delivery": requested.delivery, "purpose": delivery.event.purpose, "resend": requested.id, "state": state });
+        let body = json!({ "subscription": partner, "delivery": requested.delivery, "purpose": delivery.event.purpose, "resend": requested.id, "state": state.as_str() });
         entries.push(Entry::of(Kind::Replayed, &delivery.event, body));
-        ended.push((&requested.id, state));
+        ended.push((requested.id.as_str(), state));
         settled.push(delivery.id.as_str());
     }
     if !ended.is_empty() {
         let mut chain = Chain::open(&hub.store, &format!("resend.{partner}"), Arc::clone(&hub.keys.ledger)).await?;
         let mut tx = hub.store.begin().await?;
         chain.append(&mut tx, &entries).await?;
-        tx.execute(SETTLE, &[Arg::rows(ended)]).await?;
+        repository::settle_resends(&mut tx, &ended).await?;
         lane.release(&mut tx, &settled).await?;
         tx.commit().await?;
     }
@@ -104,11 +110,6 @@ fn defers_to_older_process(all: &[Process], id: &str, partner: &str) -> bool {
     })
 }
 
-/// SQL that sets the final state of resends. It never overwrites `sent`, so if two processes send during a rollout, the
-/// successful one wins.
-const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} \
-     WHERE partner_resend.id = value ->> 0 AND COALESCE(partner_resend.state <> 'sent', FALSE)";
-
 /// Returns the resends that may be sent, with their deliveries. The others are marked as lost or refused.
 async fn prepare_batch<'a>(
     hub: &Hub,
@@ -122,11 +123,11 @@ async fn prepare_batch<'a>(
     for request in first {
         let ResendRequest { id, delivery } = request;
         let Some(event) = copies.get(delivery).and_then(|bytes| serde_json::from_slice::<Event<RawRecord>>(bytes).ok()) else {
-            ended.push((id, "lost"));
+            ended.push((id.as_str(), ResendOutcome::Lost));
             continue;
         };
         let Ok(narrowed) = hub.agreements.permit(partner, &event, model::clock::today()) else {
-            ended.push((id, "refused"));
+            ended.push((id.as_str(), ResendOutcome::Refused));
             continue;
         };
         // A mailbox or file target stores each delivery ID only once, so the copy needs a new ID. The event is unchanged.
@@ -134,9 +135,11 @@ async fn prepare_batch<'a>(
         batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(narrowed.map_or(event, Event::into_raw)) });
         requests.push(request);
     }
-    let lost = ended.iter().filter(|(_, state)| *state == "lost").count();
+    let lost = ended.iter().filter(|(_, state)| *state == ResendOutcome::Lost).count();
     if !ended.is_empty() {
-        hub.store.write(SETTLE, &[Arg::rows(ended)]).await?;
+        let mut tx = hub.store.begin().await?;
+        repository::settle_resends(&mut tx, &ended).await?;
+        tx.commit().await?;
     }
     if lost > 0 {
         tracing::error!(subscription = %partner, code = %LOST, deliveries = lost, "cannot resend the requested deliveries: their stored copies are gone");
@@ -157,8 +160,12 @@ mod tests {
         let store = db::Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ('r', 'bank', 'd', 'open', 0)";
         store.write(sql, &[]).await.unwrap();
-        for (state, expected) in [("refused", "refused"), ("sent", "sent"), ("refused", "sent")] {
-            store.write(SETTLE, &[Arg::rows([("r", state)])]).await.unwrap();
+        for (state, expected) in
+            [(ResendOutcome::Refused, "refused"), (ResendOutcome::Sent, "sent"), (ResendOutcome::Refused, "sent")]
+        {
+            let mut tx = store.begin().await.unwrap();
+            repository::settle_resends(&mut tx, &[("r", state)]).await.unwrap();
+            tx.commit().await.unwrap();
             assert_eq!(store.read("SELECT state FROM partner_resend", &[]).await.unwrap()[0].str(0), expected);
         }
     }

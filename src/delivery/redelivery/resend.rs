@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     decide::{Decision, ObjectStates},
     missed::{MissedDelivery, resolve_objects},
+    repository::{self, SearchCounts},
 };
 use adapter::spec::{self, AdapterSpec, SourceKind};
 use bus::{
@@ -90,7 +91,7 @@ pub(super) async fn resend_missed(hub: &Hub, mut missed: Vec<MissedDelivery>, ca
             None => lost.push(delivery),
         }
     }
-    publish(hub, messages, [sent, superseded, lost], cancel).await
+    publish(hub, messages, sent, superseded, lost, cancel).await
 }
 
 /// Builds the receiver's copy of an event. A rebuilt delete has no record to select an agreement by, so it keeps its original
@@ -105,7 +106,9 @@ fn copy_of(agreements: &Agreements, event: &Event, to: &str, purpose: &str) -> O
 async fn publish(
     hub: &Hub,
     mut messages: Vec<Ordered>,
-    [mut sent, superseded, mut lost]: [Vec<MissedDelivery>; 3],
+    mut sent: Vec<MissedDelivery>,
+    superseded: Vec<MissedDelivery>,
+    mut lost: Vec<MissedDelivery>,
     cancel: &CancellationToken,
 ) -> Result<(), Error> {
     loop {
@@ -172,16 +175,11 @@ async fn record_outcomes(
     let entries = entries.chain(superseded.iter().map(|one| entry(Kind::Superseded, one)));
     let entries: Vec<Entry> = entries.chain(lost.iter().map(|one| entry(Kind::Parked, one))).collect();
     append_shared(&hub.keys.ledger, &mut tx, "astray", &entries).await?;
-    let mut counts: BTreeMap<&str, [i64; 3]> = BTreeMap::new();
-    let all =
-        sent.iter().map(|one| (one, 0)).chain(superseded.iter().map(|one| (*one, 1))).chain(lost.iter().map(|one| (*one, 2)));
-    all.for_each(|(one, column)| counts.entry(&one.to).or_default()[column] += 1);
-    let rows: Value = counts.iter().map(|(to, [sent, superseded, lost])| json!([to, sent, superseded, lost])).collect();
-    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), \
-               CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at, sent = astray.sent + excluded.sent, \
-               past = astray.past + excluded.past, lost = astray.lost + excluded.lost";
-    tx.execute(sql, &[(&rows).into(), clock::millis().into()]).await?;
+    let mut counts: BTreeMap<&str, SearchCounts> = BTreeMap::new();
+    sent.iter().for_each(|one| counts.entry(&one.to).or_default().sent += 1);
+    superseded.iter().for_each(|one| counts.entry(&one.to).or_default().superseded += 1);
+    lost.iter().for_each(|one| counts.entry(&one.to).or_default().lost += 1);
+    repository::add_search_counts(&mut tx, &counts).await?;
     tx.commit().await
 }
 

@@ -9,7 +9,7 @@ use std::{
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{search::search, try_lease};
+use crate::{repository::try_lease, search::search};
 use db::{Error, Store};
 use ledger::outstanding;
 use model::clock;

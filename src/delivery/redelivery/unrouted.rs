@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{LEASE_MS, try_lease};
+use crate::repository::{LEASE_MS, try_lease};
 use adapter::publish::{publish_records, to_ordered_messages};
 use bus::Bus;
 use db::{Arg, Error, Store, sealed::UNDECRYPTABLE};

@@ -3,61 +3,25 @@
 
 pub mod dataschema;
 pub mod query_quota;
+pub mod repository;
 pub mod reseal;
 pub mod transfer;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use serde::Serialize;
+use futures_util::future::BoxFuture;
 use serde_json::json;
 use tokio::sync::watch;
 
-use db::{Error, Row, Store};
+use db::{Error, Store};
 use ledger::actor::operator_entry;
 use ledger::{Kind, chain::append_shared};
-use model::clock;
+
+pub use repository::{ControlState, Pause, PauseTarget, is_paused, load_state, read_now};
 
 /// The polling interval for operator requests.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// What can be paused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum PauseTarget {
-    Adapter,
-    Partner,
-}
-
-impl PauseTarget {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Adapter => "adapter",
-            Self::Partner => "partner",
-        }
-    }
-}
-
-/// Who stopped something, why and when.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Pause {
-    pub who: String,
-    pub why: String,
-    /// Milliseconds since 1970.
-    pub at: i64,
-}
-
-/// A snapshot of operator requests: pauses, immediate polls and open rereads.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct ControlState {
-    pub paused: BTreeMap<(PauseTarget, String), Pause>,
-    poll_requests: BTreeMap<String, i64>,
-    open_rereads: BTreeSet<String>,
-}
 
 /// A shared, live view of the operator requests. The default value is empty and never updates.
 #[derive(Debug, Clone)]
@@ -104,7 +68,11 @@ pub struct ControlPoller {
 
 impl ControlPoller {
     /// Polls until all receivers are dropped. While the database is unavailable, the last state stays in effect.
-    pub async fn run(self) {
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.poll())
+    }
+
+    async fn poll(self) {
         while !self.sender.is_closed() {
             tokio::time::sleep(POLL_INTERVAL).await;
             match load_state(&self.store).await {
@@ -119,47 +87,6 @@ impl ControlPoller {
     }
 }
 
-/// Reads the current operator requests from the database.
-///
-/// # Errors
-/// The database failed.
-pub async fn load_state(store: &Store) -> Result<ControlState, Error> {
-    let sql = "SELECT kind, name, paused, who, why, at, turn_at FROM control \
-               UNION ALL SELECT DISTINCT 'again', system, CAST(0 AS BIGINT), '', '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM reread WHERE state = 'open'";
-    let mut state = ControlState::default();
-    for row in store.read(sql, &[]).await? {
-        let subject = match row.text(0).as_str() {
-            "adapter" => PauseTarget::Adapter,
-            "partner" => PauseTarget::Partner,
-            _ => {
-                state.open_rereads.insert(row.text(1));
-                continue;
-            }
-        };
-        if row.int(2) != 0 {
-            state.paused.insert((subject, row.text(1)), pause_of(&row));
-        }
-        if row.int(6) != 0 {
-            state.poll_requests.insert(row.text(1), row.int(6));
-        }
-    }
-    Ok(state)
-}
-
-/// Queries whether a system or partner is paused, for callers without [`ControlView`].
-///
-/// # Errors
-/// The database failed.
-pub async fn is_paused(store: &Store, subject: PauseTarget, name: &str) -> Result<bool, Error> {
-    let sql = "SELECT name FROM control WHERE kind = $1 AND name = $2 AND paused = 1";
-    // A database that has not been migrated yet lacks this table.
-    Ok(!store.read_if_exists("control", sql, &[subject.as_str().into(), name.into()]).await?.is_empty())
-}
-
-fn pause_of(row: &Row) -> Pause {
-    Pause { who: row.text(3), why: row.text(4), at: row.int(5) }
-}
-
 /// Pauses a system or partner, and records the user and reason (`by`) in the ledger. Returns false if it was already paused,
 /// keeping the first reason.
 ///
@@ -172,10 +99,7 @@ pub async fn pause(
     name: &str,
     by: (&str, &str),
 ) -> Result<bool, Error> {
-    let sql = "INSERT INTO control (kind, name, paused, who, why, at, turn_at) VALUES ($1, $2, 1, $3, $4, $5, 0) \
-               ON CONFLICT (kind, name) DO UPDATE SET paused = 1, who = excluded.who, why = excluded.why, at = excluded.at \
-               WHERE control.paused = 0";
-    set_pause_state(store, key, sql, Kind::Paused, (subject, name), by).await
+    set_pause_state(store, key, Kind::Paused, subject, name, by.0, by.1).await
 }
 
 /// Resumes a system or partner, and records the user and reason (`by`) in the ledger. Returns false if it was not paused.
@@ -189,22 +113,21 @@ pub async fn resume(
     name: &str,
     by: (&str, &str),
 ) -> Result<bool, Error> {
-    let sql = "UPDATE control SET paused = 0, who = $3, why = $4, at = $5 WHERE kind = $1 AND name = $2 AND paused = 1";
-    set_pause_state(store, key, sql, Kind::Resumed, (subject, name), by).await
+    set_pause_state(store, key, Kind::Resumed, subject, name, by.0, by.1).await
 }
 
 async fn set_pause_state(
     store: &Store,
     key: &Arc<SigningKey>,
-    sql: &str,
     kind: Kind,
-    (subject, name): (PauseTarget, &str),
-    (who, reason): (&str, &str),
+    subject: PauseTarget,
+    name: &str,
+    who: &str,
+    reason: &str,
 ) -> Result<bool, Error> {
     let reason = telemetry::log::redact_numbers(reason);
     let mut tx = store.begin().await?;
-    let args = [subject.as_str().into(), name.into(), who.into(), reason.as_str().into(), clock::millis().into()];
-    if tx.execute(sql, &args).await? == 0 {
+    if !repository::set_paused(&mut tx, subject, name, matches!(kind, Kind::Paused), who, &reason).await? {
         return Ok(false);
     }
     let system = if subject == PauseTarget::Adapter { name } else { "" };
@@ -212,16 +135,6 @@ async fn set_pause_state(
     append_shared(key, &mut tx, "operator", &[operator_entry(kind, system, body)]).await?;
     tx.commit().await?;
     Ok(true)
-}
-
-/// Requests an immediate poll of a system.
-///
-/// # Errors
-/// The database failed.
-pub async fn read_now(store: &Store, system: &str) -> Result<(), Error> {
-    let sql = "INSERT INTO control (kind, name, paused, who, why, at, turn_at) VALUES ('adapter', $1, 0, '', '', 0, $2) \
-               ON CONFLICT (kind, name) DO UPDATE SET turn_at = excluded.turn_at";
-    store.write(sql, &[system.into(), clock::millis().into()]).await.map(drop)
 }
 
 #[cfg(test)]

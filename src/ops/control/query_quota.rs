@@ -1,17 +1,8 @@
 //! Enforces the daily quota of person lookups per partner and agreement.
 
-use db::{Arg, Error, Store};
+use crate::repository::{self, QuotaDay};
+use db::{Error, Store};
 use model::clock;
-
-/// Records a lookup. Affects no row if it was already counted today.
-const RECORD_LOOKUP: &str = "INSERT INTO question (partner, agreement, day, id, at) VALUES ($1, $2, $3, $4, $5) \
-     ON CONFLICT (id) DO UPDATE SET agreement = excluded.agreement, day = excluded.day, at = excluded.at \
-     WHERE question.day <> excluded.day";
-/// Increments the day's total, which an extra row keeps in `at`. Counting ten thousand rows per lookup would delay
-/// settlements.
-const ADD: &str = "INSERT INTO question (partner, agreement, day, id, at) VALUES ($1, $2, $3, $4, $5) \
-     ON CONFLICT (id) DO UPDATE SET at = CASE WHEN question.day = excluded.day THEN question.at + 1 ELSE 1 END, \
-     day = excluded.day RETURNING at";
 
 /// The result of counting a lookup against the daily quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,18 +24,17 @@ pub async fn count(store: &Store, caller: &str, agreement: &str, id: &str, limit
     // Serialize the caller's concurrent lookups, which could otherwise deadlock on each other's rows.
     tx.lock_named(&format!("question {caller}")).await?;
     let day = clock::iso_date(clock::today());
-    let args = |id: &str, at: i64| -> [Arg; 5] { [caller.into(), agreement.into(), day.as_str().into(), id.into(), at.into()] };
-    let (lookup, sum) = (args(id, clock::millis()), args(&format!("sum {caller} {agreement}"), 1));
-    if tx.execute(RECORD_LOOKUP, &lookup).await? == 0 {
+    let quota = QuotaDay { caller, agreement, day: &day };
+    if !repository::record_lookup(&mut tx, quota, id).await? {
         return Ok(QuotaStatus::Within);
     }
-    let used = tx.read(ADD, &sum).await?.first().map_or(0, |row| row.int(0));
+    let used = repository::increment_lookups(&mut tx, quota).await?;
     if used > i64::from(limit) {
         return Ok(QuotaStatus::Exceeded);
     }
     if used == 1 {
         // Earlier days no longer count. The ledger records what was disclosed.
-        tx.execute("DELETE FROM question WHERE partner = $1 AND agreement = $2 AND day < $3", &sum[..3]).await?;
+        repository::delete_earlier_lookups(&mut tx, quota).await?;
     }
     tx.commit().await?;
     Ok(if used == i64::from(limit) { QuotaStatus::Last } else { QuotaStatus::Within })

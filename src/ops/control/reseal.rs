@@ -4,13 +4,10 @@
 //! inside JSON, and only values that the old key decrypts are rewritten. The job can be interrupted and restarted while the
 //! hub runs.
 
-mod tables;
-
 use ed25519_dalek::{Signature, Signer, Verifier};
-use serde_json::{Value, json};
 
-use self::tables::{KeyColumnType, Table, tables};
-use db::{Arg, Error, Row, Store};
+use crate::repository::reseal::{self as repository, NewSignature, Page, SignedTable, Table};
+use db::{Error, Store};
 use errors::Code;
 use ledger::{chain::head_text, root};
 use settings::keys::Keys;
@@ -18,10 +15,6 @@ use settings::keys::Keys;
 /// The key rotation is unfinished or cannot continue yet.
 pub const NOT_ROTATED: Code = Code::new(1044);
 
-/// The number of rows per query. Some rows hold a hundred records each.
-const PAGE: i64 = 200;
-/// The number of disk pages per query, for tables without a key.
-const BLOCKS: i64 = 32;
 /// The maximum number of passes over a table.
 const PASSES: u32 = 10;
 /// Tables in which a running hub changes the key of a row with an encrypted value.
@@ -39,7 +32,7 @@ pub async fn reseal(
     on_progress: &(dyn Fn(&str, u64) + Sync),
 ) -> Result<u64, Error> {
     let mut total = 0;
-    for table in tables(store).await? {
+    for table in repository::tables(store).await? {
         let count = reseal_table(store, &table, keys, purposes).await?;
         on_progress(&table.name, count);
         total += count;
@@ -67,9 +60,9 @@ async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&st
     for _ in 0..PASSES {
         let (mut last, mut is_clean) = (None::<Vec<String>>, true);
         loop {
-            let (rows, next) = page(store, table, last.as_deref()).await?;
+            let Page { rows, next } = repository::page(store, table, last.as_deref()).await?;
             let Some(next) = next else { break };
-            let written = rewrite(store, table, &rows, |text| reencrypt_text(keys, text, purposes)).await?;
+            let written = repository::rewrite(store, table, &rows, |text| reencrypt_text(keys, text, purposes)).await?;
             is_clean &= written.is_none();
             count += written.unwrap_or_default();
             last = Some(next);
@@ -81,81 +74,6 @@ async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&st
     Err(Error::Conflict(format!("values encrypted with the old key keep being written to `{}`", table.name)))
 }
 
-/// The keys and text columns of a page of rows, and the position to continue from.
-type Page = (Vec<(Vec<String>, Vec<String>)>, Option<Vec<String>>);
-
-async fn page(store: &Store, table: &Table, last: Option<&[String]>) -> Result<Page, Error> {
-    // Qualify the columns, or `ORDER BY` would use the selected text cast, which sorts differently from a number.
-    let names = table.key.iter().map(|(name, _)| format!("\"{}\".\"{name}\"", table.name)).collect::<Vec<_>>().join(", ");
-    let shown = table.key.iter().map(|(name, _)| format!("CAST(\"{name}\" AS TEXT)"));
-    let columns = shown.chain(table.texts.iter().map(|name| format!("\"{name}\""))).collect::<Vec<_>>().join(", ");
-    let select = format!("SELECT {columns} FROM \"{}\"", table.name);
-    let width = table.key.len();
-    let read = |row: &Row| {
-        let key = (0..width).map(|at| row.text(at)).collect();
-        (key, (width..width + table.texts.len()).map(|at| row.text(at)).collect())
-    };
-    if table.is_keyed_by_ctid() {
-        // Scan a few disk pages at a time. Rewritten rows move further on and are seen again.
-        let first: i64 = last.and_then(|last| last.first()?.parse().ok()).unwrap_or_default();
-        let size = format!(
-            "SELECT CAST(pg_relation_size('\"{}\"') / CAST(current_setting('block_size') AS BIGINT) AS BIGINT)",
-            table.name
-        );
-        if store.read(&size, &[]).await?.first().is_none_or(|row| row.int(0) <= first) {
-            return Ok((Vec::new(), None));
-        }
-        let next = first + BLOCKS;
-        let sql = format!("{select} WHERE ctid >= CAST($1 AS tid) AND ctid < CAST($2 AS tid)");
-        let rows = store.read(&sql, &[format!("({first},0)").into(), format!("({next},0)").into()]).await?;
-        return Ok((rows.iter().map(read).collect(), Some(vec![next.to_string()])));
-    }
-    let value = |(at, (_, column_type)): (usize, &(String, KeyColumnType))| column_type.of(&format!("${}", at + 1));
-    let after = match last {
-        Some(_) => format!("WHERE ({names}) > ({})", table.key.iter().enumerate().map(value).collect::<Vec<_>>().join(", ")),
-        None => String::new(),
-    };
-    let args: Vec<Arg> = last.into_iter().flatten().map(|text| text.as_str().into()).collect();
-    let rows = store.read(&format!("{select} {after} ORDER BY {names} LIMIT {PAGE}"), &args).await?;
-    let rows: Vec<(Vec<String>, Vec<String>)> = rows.iter().map(read).collect();
-    let next = rows.last().map(|(key, _)| key.clone());
-    Ok((rows, next))
-}
-
-/// Writes the re-encrypted values, unless they changed meanwhile. Returns their number, or `None` if no old value was found.
-async fn rewrite(
-    store: &Store,
-    table: &Table,
-    rows: &[(Vec<String>, Vec<String>)],
-    reencrypt: impl Fn(&str) -> Option<String>,
-) -> Result<Option<u64>, Error> {
-    let mut count: Option<u64> = None;
-    for (at, column) in table.texts.iter().enumerate() {
-        let changed: Value = rows
-            .iter()
-            .filter_map(|(key, texts)| {
-                let mut row = vec![json!(texts[at]), json!(reencrypt(&texts[at])?)];
-                row.extend(key.iter().map(|part| json!(part)));
-                Some(Value::Array(row))
-            })
-            .collect();
-        if changed.as_array().is_none_or(Vec::is_empty) {
-            continue;
-        }
-        // Qualify the columns, because `{rows}` has its own columns `id` and `key`.
-        let name = &table.name;
-        let key_condition = |(at, (column, column_type)): (usize, &(String, KeyColumnType))| {
-            format!("\"{name}\".\"{column}\" = {}", column_type.of(&format!("(value ->> {})", at + 2)))
-        };
-        let key = table.key.iter().enumerate().map(key_condition).collect::<Vec<_>>().join(" AND ");
-        let sql = format!(
-            "UPDATE \"{name}\" SET \"{column}\" = value ->> 1 FROM {{rows}} WHERE {key} AND \"{name}\".\"{column}\" = value ->> 0"
-        );
-        count = Some(count.unwrap_or_default() + store.write(&sql, &[(&changed).into()]).await?);
-    }
-    Ok(count)
-}
-
 /// Re-signs the roots, heads and checkpoints that the previous key signed, and returns their number. Invalid signatures are
 /// left for `ledger verify` to report.
 ///
@@ -164,23 +82,19 @@ async fn rewrite(
 pub async fn resign_ledger(store: &Store, keys: &Keys) -> Result<u64, Error> {
     let Some(old_keys) = &keys.previous else { return Ok(0) };
     let mut count = root::resign_roots(store, &old_keys.ledger, &keys.ledger).await?;
-    for table in ["ledger_head", "ledger_checkpoint"] {
-        let rows = store.read(&format!("SELECT chain, seq, hash, signature FROM {table}"), &[]).await?;
-        let changed: Vec<Value> = rows
+    for table in [SignedTable::Head, SignedTable::Checkpoint] {
+        let heads = repository::signed_heads(store, table).await?;
+        let changed: Vec<NewSignature<'_>> = heads
             .iter()
-            .filter_map(|row| {
-                let text = head_text(&row.text(0), row.int(1), &row.text(2));
-                let signature = Signature::from_slice(&hex::decode(row.text(3)).ok()?).ok()?;
+            .filter_map(|head| {
+                let text = head_text(&head.chain, head.seq, &head.hash);
+                let signature = Signature::from_slice(&hex::decode(&head.signature).ok()?).ok()?;
                 old_keys.ledger.verify(text.as_bytes(), &signature).ok()?;
-                Some(json!([row.text(0), row.int(1), row.text(3), hex::encode(keys.ledger.sign(text.as_bytes()).to_bytes())]))
+                Some(NewSignature { head, signature: hex::encode(keys.ledger.sign(text.as_bytes()).to_bytes()) })
             })
             .collect();
         for part in changed.chunks(500) {
-            let sql = format!(
-                "UPDATE {table} SET signature = value ->> 3 FROM {{rows}} WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT) \
-                 AND signature = value ->> 2"
-            );
-            count += store.write(&sql, &[Value::Array(part.to_vec()).to_string().into()]).await?;
+            count += repository::replace_signatures(store, table, part).await?;
         }
     }
     Ok(count)

@@ -1,12 +1,13 @@
 //! Migrates a database from SQLite to PostgreSQL, as when a pilot goes into production. The copy is one PostgreSQL
 //! transaction. The SQLite database is locked against writes meanwhile and keeps its data.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use sqlx::Connection;
 
 use settings::sqlite;
 
+use crate::repository::transfer as repository;
 use db::{
     Backend, Error, Store, Tx, health,
     moved::{mark, unfit},
@@ -16,19 +17,11 @@ use ledger::books::TALLIES;
 
 /// The timeout for opening the SQLite file.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
-/// The maximum number of rows per batch.
-const ROWS: i64 = 256;
-/// The size at which a batch is closed, in bytes. One row may hold a whole file, and PostgreSQL limits JSON to 256 MiB.
-const BYTES: i64 = 16 << 20;
 /// The tables that already have rows in a newly migrated database.
 const SEEDED_TABLES: &[&str] = &["backfill", "identity_turn", "person_find_mark"];
-const TABLES: &str =
-    "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_sqlx_*' ORDER BY name";
-const COLUMNS: &str = "SELECT CAST(column_name AS TEXT), CAST(data_type AS TEXT) FROM information_schema.columns \
-     WHERE table_schema = current_schema() AND table_name = $1 ORDER BY ordinal_position";
 
-/// Checks that no process has the SQLite file open. Heartbeats are not enough, because the released version has none and a
-/// hung process sends none.
+/// Checks that no process has the SQLite file open. Heartbeats are not enough, because a hung process
+/// sends none.
 ///
 /// # Errors
 /// The file is in use. Other problems are reported when it is opened.
@@ -37,10 +30,9 @@ pub async fn ensure_not_in_use(from: &str) -> Result<(), Error> {
         return Ok(());
     }
     let Ok(mut connection) = health::connect(from, OPEN_TIMEOUT).await else { return Ok(()) };
-    let alone = "PRAGMA busy_timeout = 1000; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT";
-    let tried = sqlx::query(alone).execute(&mut connection).await;
+    let tried = repository::try_exclusive_lock(&mut connection).await;
     let _ = connection.close().await;
-    match tried.map_err(Error::from) {
+    match tried {
         Err(Error::Conflict(_)) => Err(unfit("a hub or another program has the old database open", "stop it first")),
         _ => Ok(()),
     }
@@ -75,7 +67,7 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
             "stop all its processes (a killed one counts as stopped after 10 seconds)",
         ));
     }
-    let mut tables: Vec<String> = old.read(TABLES, &[]).await?.iter().map(|row| row.text(0)).collect();
+    let mut tables = repository::sqlite_tables(&mut old).await?;
     // Skip the tallies, which the new database computes from the inserted rows.
     tables.retain(|table| TALLIES.iter().all(|(name, _)| name != table));
     if let Some(moved) = moved_before(&mut old, &mut new, &tables).await? {
@@ -92,18 +84,14 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
 /// Returns the row count if the move has already happened and no hub has run since: the ledger heads and all table sizes are
 /// equal.
 async fn moved_before(old: &mut Tx, new: &mut Tx, tables: &[String]) -> Result<Option<u64>, Error> {
-    let heads = async |tx: &mut Tx| {
-        let rows = tx.read("SELECT chain, hash FROM ledger_head WHERE seq > 0", &[]).await?;
-        Ok::<BTreeSet<_>, Error>(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
-    };
-    let new_heads = heads(new).await?;
-    if new_heads.is_empty() || new_heads != heads(old).await? {
+    let new_heads = repository::ledger_hashes(new).await?;
+    if new_heads.is_empty() || new_heads != repository::ledger_hashes(old).await? {
         return Ok(None);
     }
     let mut moved = 0;
     for table in tables {
-        let rows = count(old, table).await?;
-        if rows != count(new, table).await? {
+        let rows = repository::count(old, table).await?;
+        if rows != repository::count(new, table).await? {
             return Ok(None);
         }
         moved += rows;
@@ -111,80 +99,18 @@ async fn moved_before(old: &mut Tx, new: &mut Tx, tables: &[String]) -> Result<O
     Ok(Some(moved))
 }
 
-async fn count(tx: &mut Tx, table: &str) -> Result<u64, Error> {
-    let rows = tx.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await?;
-    Ok(rows.first().map_or(0, |row| row.int(0).unsigned_abs()))
-}
-
 async fn copy(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
     if SEEDED_TABLES.contains(&table) {
-        new.execute(&format!("DELETE FROM {table}"), &[]).await?;
-    } else if !new.read(&format!("SELECT CAST(1 AS BIGINT) FROM {table} LIMIT 1"), &[]).await?.is_empty() {
+        repository::delete_all(new, table).await?;
+    } else if repository::has_rows(new, table).await? {
         return Err(unfit("the new database already contains hub data", "use an empty database (`createdb`)"));
     }
-    let columns: Vec<(String, bool)> =
-        new.read(COLUMNS, &[table.into()]).await?.iter().map(|row| (row.text(0), row.text(1) == "bigint")).collect();
-    let names = columns.iter().map(|(name, _)| format!("\"{name}\"")).collect::<Vec<_>>().join(", ");
-    let value = |(at, (_, number)): (usize, &(String, bool))| {
-        if *number { format!("CAST(value ->> {at} AS BIGINT)") } else { format!("value ->> {at}") }
-    };
-    let values = columns.iter().enumerate().map(value).collect::<Vec<_>>().join(", ");
-    let next = next_rows(table, &names, &columns, BYTES);
-    let insert = format!("INSERT INTO {table} ({names}) SELECT {values} FROM {{rows}}");
-    let (mut last, mut moved) = (i64::MIN, 0);
-    loop {
-        let page = old.read(&next, &[last.into()]).await?;
-        let Some(page) = page.first().filter(|page| page.int(1) > 0) else { break };
-        last = page.int(0);
-        moved += new.execute(&insert, &[page.text(2).into()]).await?;
-    }
-    if count(old, table).await? != moved {
+    let moved = repository::copy_rows(old, new, table).await?;
+    if repository::count(old, table).await? != moved {
         return Err(Error::Failed(format!("not all rows of `{table}` were copied")));
     }
     // Without statistics, the first queries would scan whole tables.
-    new.execute(&format!("ANALYZE {table}"), &[]).await?;
+    repository::analyze(new, table).await?;
     Ok(moved)
 }
 
-/// Builds the query for the next batch after rowid `$1`, with at least one row. It returns the last rowid, the row count and
-/// the rows as JSON.
-fn next_rows(table: &str, names: &str, columns: &[(String, bool)], bytes: i64) -> String {
-    // Measure only text columns, whose lengths are in the row header. For a number, SQLite would read all text before it.
-    let texts = columns.iter().filter(|(_, number)| !number);
-    let sizes: Vec<String> = texts.map(|(name, _)| format!(" + COALESCE(octet_length(\"{name}\"), 0)")).collect();
-    let (size, remaining) = (sizes.concat(), format!("FROM {table} WHERE rowid > $1 ORDER BY rowid"));
-    let fitting = format!(
-        "SELECT COUNT(*) FROM (SELECT SUM(size_) OVER (ORDER BY rowid_) - size_ AS earlier \
-         FROM (SELECT rowid AS rowid_, 0{size} AS size_ {remaining} LIMIT {ROWS})) WHERE earlier < {bytes}"
-    );
-    format!(
-        "SELECT CAST(MAX(rowid_) AS BIGINT), COUNT(*), json_group_array(json_array({names})) \
-         FROM (SELECT rowid AS rowid_, {names} {remaining} LIMIT ({fitting}))"
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Unacknowledged backfill files can exceed what PostgreSQL accepts in one statement.
-    #[tokio::test]
-    async fn long_rows_are_copied_in_smaller_batches() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::scratch(folder.path()).await.unwrap();
-        for (pack, length) in [(1_i64, 60_usize), (2, 60), (3, 500), (4, 99), (5, 1)] {
-            let sql = "INSERT INTO latest (pack, records, body) VALUES ($1, 1, $2)";
-            store.write(sql, &[pack.into(), "x".repeat(length).into()]).await.unwrap();
-        }
-        let next = next_rows("latest", "pack, body", &[("pack".to_owned(), true), ("body".to_owned(), false)], 100);
-        let (mut last, mut counts) = (i64::MIN, Vec::new());
-        for _ in 0..4 {
-            let page = store.read(&next, &[last.into()]).await.unwrap().pop().unwrap();
-            counts.push(page.int(1));
-            last = page.int(0);
-        }
-        assert_eq!(counts, [2, 1, 2, 0]);
-        let numbers = next_rows("latest", "pack", &[("pack".to_owned(), true)], 1);
-        assert_eq!(store.read(&numbers, &[i64::MIN.into()]).await.unwrap()[0].int(1), 5, "numbers are not measured");
-    }
-}

@@ -1,0 +1,160 @@
+//! The tables `astray` (search leases, and the results of searches for lost deliveries) and `partner_resend`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use db::{Arg, Error, Row, Store, Tx};
+use model::{
+    clock,
+    event::{DeliveryId, EventId, Occurrence},
+};
+
+/// How long a search lease keeps other processes from running the same search.
+pub(crate) const LEASE_MS: i64 = 120_000;
+
+/// Tries to take the named search lease, and returns whether this process got it.
+pub(crate) async fn try_lease(store: &Store, name: &str, interval_ms: i64) -> Result<bool, Error> {
+    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) VALUES ($1, $2, 0, 0, 0) \
+               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at NOT BETWEEN $3 AND $4";
+    let now = clock::millis();
+    // A lease far in the future was taken before the clock was set back.
+    Ok(store.write(sql, &[name.into(), now.into(), (now - interval_ms + 1).into(), (now + LEASE_MS).into()]).await? > 0)
+}
+
+/// What became of one receiver's missed deliveries.
+#[derive(Default)]
+pub(crate) struct SearchCounts {
+    pub sent: i64,
+    pub superseded: i64,
+    pub lost: i64,
+}
+
+/// Adds the results of a search to each receiver's totals.
+pub(crate) async fn add_search_counts(tx: &mut Tx, counts: &BTreeMap<&str, SearchCounts>) -> Result<(), Error> {
+    let rows: Value = counts.iter().map(|(to, counts)| json!([to, counts.sent, counts.superseded, counts.lost])).collect();
+    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), \
+               CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at, sent = astray.sent + excluded.sent, \
+               past = astray.past + excluded.past, lost = astray.lost + excluded.lost";
+    tx.execute(sql, &[(&rows).into(), clock::millis().into()]).await.map(drop)
+}
+
+/// What the number of a [`BacklogFigure`] measures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FigureKind {
+    /// The outstanding deliveries of a receiver.
+    Outstanding,
+    /// The messages in a queue.
+    Queued,
+    /// The age of the oldest message in a non-empty queue when it was sampled, in milliseconds.
+    HeadAge,
+    /// The records with a delivery in flight, of all receivers.
+    OpenRecords,
+}
+
+/// One number about waiting work.
+pub(crate) struct BacklogFigure {
+    pub kind: FigureKind,
+    /// The receiver or queue.
+    pub name: String,
+    pub number: i64,
+    /// When the queue was sampled, or 0 for a figure that is not about a queue.
+    pub at: i64,
+}
+
+/// Reads the outstanding deliveries, queue depths and open records in one statement, so that they are consistent.
+pub(crate) async fn backlog_figures(store: &Store) -> Result<Vec<BacklogFigure>, Error> {
+    let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
+               UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
+               UNION ALL SELECT 'head', queue, at - COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
+               UNION ALL SELECT 'open', '', COALESCE(CAST(SUM(records) AS BIGINT), 0), CAST(0 AS BIGINT) FROM tally WHERE what = 'open'";
+    let figure = |row: &Row| {
+        let kind = match row.str(0) {
+            "owed" => FigureKind::Outstanding,
+            "head" => FigureKind::HeadAge,
+            "open" => FigureKind::OpenRecords,
+            _ => FigureKind::Queued,
+        };
+        BacklogFigure { kind, name: row.text(1), number: row.int(2), at: row.int(3) }
+    };
+    Ok(store.read(sql, &[]).await?.iter().map(figure).collect())
+}
+
+/// Deliveries that have a receipt or a dead letter.
+pub(crate) struct SettledDeliveries(BTreeSet<(String, String)>);
+
+impl SettledDeliveries {
+    /// Returns whether the delivery of this occurrence to `receiver` is among them.
+    pub(crate) fn contains(&self, delivery: &DeliveryId, occurrence: &Occurrence, receiver: &str) -> bool {
+        self.0.contains(&(delivery.as_str().to_owned(), String::new()))
+            || self.0.contains(&(occurrence.as_str().to_owned(), receiver.to_owned()))
+    }
+}
+
+/// Finds the receipts and dead letters of these deliveries.
+pub(crate) async fn settled_deliveries(
+    store: &Store,
+    deliveries: &[(&DeliveryId, &EventId)],
+) -> Result<SettledDeliveries, Error> {
+    let ids: Value = deliveries.iter().map(|(delivery, event)| json!([delivery, event])).collect();
+    let sql = "SELECT delivery_id, '' FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
+               UNION ALL SELECT occurrence, subscription FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
+               AND COALESCE(stage = 'deliver', FALSE)";
+    let rows = store.read(sql, &[(&ids).into()]).await?;
+    Ok(SettledDeliveries(rows.iter().map(|row| (row.text(0), row.text(1))).collect()))
+}
+
+/// A resend request: its ID and the ID of the original delivery.
+pub(crate) struct ResendRequest {
+    pub(crate) id: String,
+    pub(crate) delivery: String,
+}
+
+/// Loads up to `limit` open resends, ordered by request and then by original delivery order.
+pub(crate) async fn open_resends(store: &Store, partner: &str, limit: usize) -> Result<Vec<ResendRequest>, Error> {
+    // Join and sort only the requests within the limit, however many replays wait behind them.
+    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+               WHERE r.state = 'open' AND r.partner = $1 AND r.at <= (SELECT MAX(at) FROM \
+               (SELECT at FROM partner_resend WHERE state = 'open' AND partner = $1 ORDER BY at LIMIT $2) AS soonest) \
+               ORDER BY r.at, s.at, s.turn, r.id LIMIT $2";
+    let limit = i64::try_from(limit).unwrap_or(i64::MAX);
+    let rows = store.read(sql, &[partner.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| ResendRequest { id: row.text(0), delivery: row.text(1) }).collect())
+}
+
+/// Returns the IDs of those `requests` that are still open.
+pub(crate) async fn still_open(store: &Store, requests: &[ResendRequest]) -> Result<BTreeSet<String>, Error> {
+    let sql = "SELECT id FROM partner_resend WHERE id IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'open'";
+    let ids = Arg::rows(requests.iter().map(|request| request.id.as_str()));
+    Ok(store.read(sql, &[ids]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// The final state of a resend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResendOutcome {
+    Sent,
+    /// The partner rejected it, or no agreement covers it any more.
+    Refused,
+    /// The stored copy is missing or damaged.
+    Lost,
+}
+
+impl ResendOutcome {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Sent => "sent",
+            Self::Refused => "refused",
+            Self::Lost => "lost",
+        }
+    }
+}
+
+/// Sets the final state of resends, by ID. It never overwrites `sent`, so if two processes with different partner files send,
+/// the successful one wins.
+pub(crate) async fn settle_resends(tx: &mut Tx, outcomes: &[(&str, ResendOutcome)]) -> Result<(), Error> {
+    let sql = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} \
+               WHERE partner_resend.id = value ->> 0 AND COALESCE(partner_resend.state <> 'sent', FALSE)";
+    let rows = Arg::rows(outcomes.iter().map(|(id, outcome)| (*id, outcome.as_str())));
+    tx.execute(sql, &[rows]).await.map(drop)
+}
