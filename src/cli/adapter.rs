@@ -1,13 +1,18 @@
 //! `civilhub adapter`: implements `list` and dispatches the other subcommands.
 
+mod coverage;
+mod docs;
+mod lint;
+mod new;
+mod reread;
+mod run;
+mod test;
+
 use std::{collections::BTreeMap, path::Path, process::ExitCode};
 
 use serde_json::json;
 
-use super::{
-    Global, adapter_docs as docs, adapter_kit, adapter_lint as lint, adapter_new as new, adapter_run as run,
-    adapter_test as test, control, load, output, reread,
-};
+use super::{Global, control, load, output};
 use ::control::PauseTarget;
 use adapter::{
     sample,
@@ -30,7 +35,6 @@ enum Command {
     List(output::Format),
     /// Decode and map one file, or sample rows from the live system. Prints CloudEvents as NDJSON on standard output and
     /// errors as JSON lines on standard error. Nothing is stored or published.
-    #[command(alias = "r")]
     Run(run::Args),
     /// Manage full loads: see which records disappeared, and decide on held loads.
     Load(load::Args),
@@ -52,13 +56,12 @@ enum Command {
     /// Compare a file with the format that its adapter declares. Exit code 1 if they differ.
     Infer(new::InferArgs),
     /// Check that every source field is mapped, or ignored with a reason.
-    Coverage(adapter_kit::CoverageArgs),
+    Coverage(coverage::CoverageArgs),
     /// Check an adapter folder for errors. Shows the file, line, position and suggested fix.
     Lint(lint::Args),
     /// Generate documentation: a page per adapter with its field lineage, and a catalogue of datasets, sources and receivers.
     Docs(docs::DocsArgs),
     /// Serve a local playground that shows sample, mapping and live output side by side.
-    #[command(alias = "p")]
     Play(docs::PlayArgs),
 }
 
@@ -82,7 +85,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Run(args) => run::run(global, &dir, args).await,
         Command::New(args) => new::new(global, &assets::writable_adapters(dir)?, &args).await,
         Command::Infer(args) => new::infer(&dir, &args),
-        Command::Coverage(args) => adapter_kit::coverage(&dir, &args),
+        Command::Coverage(args) => coverage::coverage(&dir, &args),
         Command::Docs(args) => docs::docs(global, &args),
         Command::Play(args) => docs::play(global, &assets::writable_adapters(dir)?, &args).await,
         Command::Lint(args) => lint::run(global, &dir, args).await,

@@ -1,5 +1,10 @@
 //! `civilhub bench adapters|pipeline|crowd|year|lake|soak|identity|settle|partners`
 
+mod adapters;
+mod partners;
+mod skew;
+mod years;
+
 use std::{path::Path, process::ExitCode, sync::Arc, time::Duration};
 
 use serde::Serialize;
@@ -21,16 +26,16 @@ pub(super) struct Args {
 enum Command {
     /// Benchmark every input format. Measures decoder, mapping and envelope in rows per CPU second, and compares with the
     /// underlying library on the same bytes.
-    Adapters(super::bench_adapters::Args),
+    Adapters(adapters::Args),
     /// Benchmark person matching in memory against known ground truth.
     Identity(super::identity::bench::Args),
     /// Benchmark the settlement service, with two hospitals competing for every cap.
     Settle(super::settle::bench::Args),
     /// Benchmark skewed data against ordinary data: one person with thousands of payments, one account under thousands of
     /// names, and families that share members. Exit code 1 if a skewed record takes much longer.
-    Crowd(super::bench_crowd::Args),
+    Crowd(skew::Args),
     /// Benchmark signed partner API requests, and asset verifications at the 17 simulated banks.
-    Partners(super::bench_partners::Args),
+    Partners(partners::Args),
     /// Run the pipeline for a long time at half its maximum throughput. Exit code 1 if the memory, file descriptor or
     /// reconciliation check fails.
     Soak {
@@ -56,9 +61,9 @@ enum Command {
     },
     /// Simulate a year of records in minutes, with `retention.ledger` and `retention.receipts` at 90 days. Exit code 1 if the
     /// reconciliation, ledger, archive or lake check fails.
-    Year(super::bench_years::Year),
+    Year(years::Year),
     /// Simulate a month of one lake table with one commit per minute. Reports commit time and lake size.
-    Lake(super::bench_years::Lake),
+    Lake(years::Lake),
     /// Benchmark the two-hop pipeline against a plain relay with the same hops and publisher confirms.
     Pipeline {
         #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(1..))]
@@ -100,12 +105,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 async fn bench(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (records, persons, amqp, store, format) = match args.command {
-        Command::Adapters(args) => return super::bench_adapters::run(global, args, temporary()?.path()).await,
+        Command::Adapters(args) => return adapters::run(global, args, temporary()?.path()).await,
         Command::Identity(args) => return super::identity::bench::run(&args).await,
-        Command::Crowd(args) => return super::bench_crowd::run(global, &args, temporary()?.path()).await,
-        Command::Year(args) => return super::bench_years::year(global, &args, temporary()?.path()).await,
-        Command::Lake(args) => return super::bench_years::lake(global, &args, temporary()?.path()).await,
-        Command::Partners(args) => return super::bench_partners::run(global, &args, temporary()?.path()).await,
+        Command::Crowd(args) => return skew::run(global, &args, temporary()?.path()).await,
+        Command::Year(args) => return years::year(global, &args, temporary()?.path()).await,
+        Command::Lake(args) => return years::lake(global, &args, temporary()?.path()).await,
+        Command::Partners(args) => return partners::run(global, &args, temporary()?.path()).await,
         Command::Settle(args) => return super::settle::bench::run(global, &args, temporary()?.path()).await,
         Command::Soak { minutes, records, persons, amqp, store, most_growth, format } => {
             let folder = temporary()?;

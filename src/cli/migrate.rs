@@ -18,6 +18,7 @@ use settings::origin::without_secrets;
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(super) struct Args {
     /// Move all data from this SQLite database, such as `sqlite:///var/lib/civilhub/data/hub.db`, into an empty PostgreSQL
     /// database.
@@ -41,12 +42,6 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let config = global.config()?;
     let url = config.store_url();
     if let Some(Command::Plan(format)) = args.command {
-        // Checked here, because clap can only forbid all options together with a subcommand, and `--data` must remain
-        // allowed.
-        if args.from.is_some() {
-            eprintln!("error: `plan` cannot be used with `--from`");
-            return Ok(ExitCode::from(2));
-        }
         return plan(&url, format).await;
     }
     if let Some(from) = args.from {

@@ -13,19 +13,9 @@ macro_rules! eprintln {
 }
 
 mod adapter;
-mod adapter_docs;
-mod adapter_kit;
-mod adapter_lint;
-mod adapter_new;
-mod adapter_run;
-mod adapter_test;
 mod archive;
 mod audit;
 mod bench;
-mod bench_adapters;
-mod bench_crowd;
-mod bench_partners;
-mod bench_years;
 mod books;
 mod bundle;
 mod check;
@@ -41,6 +31,7 @@ mod dispute;
 mod doctor;
 mod global;
 mod hangup;
+mod help;
 mod identity;
 mod init;
 mod input;
@@ -51,7 +42,6 @@ mod migrate;
 mod output;
 mod partner;
 mod probe;
-mod reread;
 mod restored;
 mod schema;
 mod serve;
@@ -67,7 +57,7 @@ mod verify;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use global::{Global, load_checked_keys};
 
@@ -81,7 +71,6 @@ struct Cli {
     command: Command,
 }
 
-// Aliases here and in subcommands preserve abbreviations that newer commands would make ambiguous.
 #[derive(Subcommand)]
 enum Command {
     /// Run a demo: a simulated province flows through the hub in one process.
@@ -97,7 +86,6 @@ enum Command {
     /// Show the effective configuration.
     Config(config::Args),
     /// Create, test, list and control adapters.
-    #[command(alias = "a")]
     Adapter(adapter::Args),
     /// List, validate and compare schemas.
     Schema(schema::Args),
@@ -120,7 +108,6 @@ enum Command {
     /// Rotate the encryption and signing keys.
     Keys(keys::Args),
     /// Match person records, train the model, and review, merge or split persons.
-    #[command(alias = "i")]
     Identity(identity::Args),
     /// Show a citizen's data, where it came from, and who received it when.
     Citizen(citizen::Args),
@@ -142,7 +129,6 @@ enum Command {
     /// Run benchmarks.
     Bench(bench::Args),
     /// Apply database migrations, or preview them.
-    #[command(alias = "m")]
     Migrate(migrate::Args),
     /// Prepare a database restored from a backup, before starting the hub. Prevents reuse of cursors and file names, and has
     /// the sources read again.
@@ -171,7 +157,8 @@ enum Command {
 
 /// Parses the command line, runs the command and returns its exit code.
 pub fn run() -> ExitCode {
-    let mut cli = match Cli::try_parse() {
+    let matches = help::grouped(Cli::command()).try_get_matches();
+    let mut cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => {
             let _ = error.print();
@@ -254,25 +241,6 @@ async fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn accepts_the_abbreviations_of_the_released_version() {
-        for line in [
-            "migrate --data d plan",
-            "migrate --config c plan -o json",
-            "m plan",
-            "a list",
-            "i review",
-            "adapter r funeral --input f",
-            "adapter p funeral",
-            "partner r x --key k --keyid i",
-            "partner re x --key k --keyid i",
-            "partner res x --key k --keyid i",
-        ] {
-            let error = Cli::try_parse_from(std::iter::once("civilhub").chain(line.split(' '))).err();
-            assert!(error.is_none(), "{line}: {error:?}");
-        }
-    }
-
     /// A misspelt state would match nothing, and `--stop` would stop more than the named part.
     #[test]
     fn rejects_arguments_that_would_be_ignored() {
@@ -281,6 +249,7 @@ mod tests {
             ("service list --state SUSPENDED", "service list --state SUSPENDD"),
             ("supervise alerts --state=", "supervise alerts --state=al"),
             ("service list --state=", "service list --state=al"),
+            ("migrate plan --data d", "migrate --from sqlite://a plan"),
             ("adapter reread funeral --stop", "adapter reread funeral --stop --object HH"),
             ("partner backfill tax --stop", "partner backfill tax --stop --agreement a"),
         ] {

@@ -62,7 +62,6 @@ enum Command {
     /// Trigger a scenario in a sandbox: an event, a forced outcome, a clock jump or a failing bank.
     Trigger(trigger::Args),
     /// Resend one delivery by its id, or all deliveries in a time range.
-    #[command(aliases = ["r", "re", "res"])]
     Resend(trigger::ResendArgs),
     /// Pause deliveries to a partner. They wait in its queue until it is resumed.
     Pause(control::Decision),

@@ -2,8 +2,10 @@
 
 use std::{path::Path, process::ExitCode};
 
-use super::{Global, output};
-use crate::bench::adapters::{self, FormatBenchOptions, FormatResult, Speed};
+use crate::{
+    bench::adapters::{self, FormatBenchOptions, FormatResult, Speed},
+    cli::{Global, output},
+};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -5,11 +5,10 @@ use std::{collections::BTreeSet, path::Path, process::ExitCode};
 use serde_json::{Value, json};
 
 use super::{
-    Global,
-    adapter_kit::{AdapterSelection, folders},
-    adapter_lint::registry,
-    output,
+    coverage::{AdapterSelection, folders},
+    lint::registry,
 };
+use crate::cli::{Global, output};
 use adapter::{
     golden::{self, CaseOutcome, CaseResult},
     sample,

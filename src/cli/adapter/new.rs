@@ -7,12 +7,8 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{
-    Global,
-    adapter::{find, select_object},
-    adapter_lint::registry,
-    output,
-};
+use super::{find, lint::registry, select_object};
+use crate::cli::{Global, output};
 use adapter_tools::{infer, scaffold};
 use errors::{Fault, Faults};
 use sources::live;
@@ -64,7 +60,7 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
         fixed: args.fixed.as_deref(),
     };
     let generated = scaffold::make(dir, &registry(global)?, &request).map_err(Faults)?;
-    if let Some(warning) = super::check::reserved_name_warning(&args.slug) {
+    if let Some(warning) = crate::cli::check::reserved_name_warning(&args.slug) {
         output::print_stderr(format_args!("warning: {warning}"));
     }
     let variables = sample.map(|sample| sample.variables).unwrap_or_default();

@@ -5,9 +5,9 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::json;
 
-use super::{
+use super::find;
+use crate::cli::{
     Global,
-    adapter::find,
     control::{By, warn_unless_read},
     output,
     trace::format_timestamp,

@@ -4,9 +4,9 @@ use std::{path::Path, process::ExitCode};
 
 use serde::Serialize;
 
-use super::{Global, output};
 use crate::{
     bench::partners::{self, SignedRequestResult, VerificationResult},
+    cli::{Global, output},
     roles::{Role, RunningHub},
 };
 use crypto::signature::algorithm::Algorithm;

@@ -8,11 +8,8 @@ use std::{
 
 use serde_json::json;
 
-use super::{
-    Global,
-    adapter::{find, select_object},
-    adapter_lint as lint, output,
-};
+use super::{find, lint, select_object};
+use crate::cli::{Global, output};
 use adapter::{
     event::EventMaker,
     sample,

@@ -4,10 +4,12 @@ use std::{path::Path, process::ExitCode};
 
 use serde::Serialize;
 
-use super::{Global, bench, output};
-use crate::bench::{
-    meter::Measure,
-    skew::{self, SkewScenario},
+use crate::{
+    bench::{
+        meter::Measure,
+        skew::{self, SkewScenario},
+    },
+    cli::{Global, bench, output},
 };
 
 #[derive(clap::Args)]

@@ -5,11 +5,8 @@ use std::{path::Path, process::ExitCode};
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use serde_json::json;
 
-use super::{
-    Global,
-    adapter_kit::{AdapterSelection, folders},
-    output,
-};
+use super::coverage::{AdapterSelection, folders};
+use crate::cli::{Global, output};
 use adapter::spec::AdapterSpec;
 use adapter_tools::lint::{self, Finding};
 use db::Store;

@@ -7,7 +7,8 @@ use std::{
 
 use rand::Rng;
 
-use super::{Global, adapter::find, adapter_lint::registry, output};
+use super::{find, lint::registry};
+use crate::cli::{Global, output};
 use adapter::spec::AdapterSpec;
 use adapter_tools::{docs, play, scaffold::write_error};
 use errors::Faults;

@@ -7,7 +7,8 @@ use std::{
 
 use serde_json::json;
 
-use super::{adapter::find, output};
+use super::find;
+use crate::cli::output;
 use adapter::spec::{self, AdapterSpec};
 use adapter_tools::coverage;
 use errors::{Fault, Faults};

@@ -2,10 +2,12 @@
 
 use std::{path::Path, process::ExitCode, time::Duration};
 
-use super::{Global, bench, output};
-use crate::bench::{
-    trickle::{self, Trickle},
-    year,
+use crate::{
+    bench::{
+        trickle::{self, Trickle},
+        year,
+    },
+    cli::{Global, bench, output},
 };
 
 /// How long `bench year` keeps ledger rows and receipts in the database.
