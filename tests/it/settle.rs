@@ -279,7 +279,7 @@ async fn loss_of_an_offline_sale_is_cleared_with_its_line(db: Db) {
     let service = settlement_service(&store);
     let ready = reconciled(&service, &store, "v1", "220105").await;
     let waiting = service.settle(&request("v2", json!({}))).await.unwrap().settle_no;
-    // A reversed sale as an earlier version stored it.
+    // A reversed sale as format 1 stored it. The migration voids its loss, and no other.
     let gone = service.settle(&request("v3", json!({}))).await.unwrap().settle_no;
     service.reverse(&gone, "brought back", false, None).await.unwrap();
     let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, late, \
@@ -288,6 +288,7 @@ async fn loss_of_an_offline_sale_is_cleared_with_its_line(db: Db) {
     for (line, fen) in [(ready.as_str(), 100_i64), ("", 200), (waiting.as_str(), 400), (gone.as_str(), 800)] {
         store.write(sql, &[line.into(), fen.into()]).await.unwrap();
     }
+    assert_eq!(store.write(include_str!("../../migrations/1411_reversed_losses.sql"), &[]).await.unwrap(), 1);
     for month in [service.clearing("2017-07").await.unwrap(), service.issue("2017-07").await.unwrap()] {
         assert_eq!((month[0].loss.as_str(), month[0].waiting_aid.as_str()), ("3.00", "604.00"), "{}", month[0].state);
     }
@@ -298,7 +299,7 @@ async fn loss_of_an_offline_sale_is_cleared_with_its_line(db: Db) {
     for month in [service.clearing("2099-01").await.unwrap(), service.issue("2099-01").await.unwrap()] {
         assert_eq!((month[0].adjusted.as_str(), month[0].payable.as_str()), ("-601.00", "-601.00"), "{}", month[0].state);
     }
-    // The released version paid the loss before its line. A reversal must take that loss back too.
+    // A statement of format 1 may contain the loss without its line. A reversal must take that loss back too.
     let sql = "UPDATE aid_sale SET person = (SELECT person FROM settlement WHERE settle_no = $1), \
                clearing_no = 'QS201707-220105H00001-220105' WHERE settle_no = $1";
     store.write(sql, &[waiting.as_str().into()]).await.unwrap();

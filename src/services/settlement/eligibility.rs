@@ -10,15 +10,17 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use moka::sync::Cache;
 use rustc_hash::FxHashMap;
-use serde_json::{Value, json};
+use serde_json::Value;
 use time::Date;
 
 use super::{
-    processing::{BAD_REQUEST, Error},
+    error::{BAD_REQUEST, Error},
+    foreign,
+    repository::records::{self, EligibilityRecord, Resident},
     snapshot::{PersonRecords, Snapshot},
     status::{EligibilityFact, ends_by_deletion},
 };
-use db::{Arg, Row, Store};
+use db::Store;
 use errors::Fault;
 use identity::index::{IdentityKeys, number::is_dummy, zero_numbers};
 use model::{
@@ -53,53 +55,6 @@ pub struct EligibilityRegister {
     cache: Cache<(String, Date), Arc<Snapshot>>,
 }
 
-/// Selects persons by ID number hash, with their current person keys.
-const PERSONS: &str = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), p.profile FROM person_identifier i \
-     LEFT JOIN person_redirect r ON r.old_key = i.person_key LEFT JOIN person p ON p.person_key = COALESCE(r.new_key, i.person_key) \
-     WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
-
-/// Selects the records that name a person under any of their keys, and the cases and households linked to those records.
-///
-/// The last three columns are the key under which the record names the person (if it does), its household, and its deletion
-/// date. Of deleted records, only the person's own cases with a known deletion date are read.
-///
-/// `CROSS JOIN` forces SQLite to use the written join order instead of starting with all links. `COALESCE` stops PostgreSQL
-/// from doing the same for a kind or dataset that its statistics do not know yet.
-const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {rows}), \
-     names AS (SELECT p, p AS k FROM asked UNION SELECT q.p, r.old_key FROM asked q CROSS JOIN person_redirect r WHERE r.new_key = q.p), \
-     own AS (SELECT DISTINCT n.p, n.k, l.object_id AS o FROM names n CROSS JOIN fact_link l \
-     WHERE l.kind = 'person' AND l.value = n.k AND l.gone = 0), \
-     beside AS (SELECT DISTINCT own.p, b.object_id AS o FROM own CROSS JOIN fact_link a CROSS JOIN fact_link b \
-     WHERE a.object_id = own.o AND COALESCE(a.kind = 'household', FALSE) AND a.gone = 0 \
-     AND b.kind = a.kind AND b.value = a.value AND b.gone = 0), \
-     every AS (SELECT p, o, MAX(k) AS k FROM (SELECT p, o, k FROM own UNION ALL SELECT p, o, '' FROM beside) AS found GROUP BY p, o), \
-     wanted AS (SELECT p, o, k, 0 AS home FROM every UNION ALL SELECT p, o, k, 1 FROM own UNION ALL SELECT p, o, k, 1 FROM every WHERE k = '') \
-     SELECT e.p, f.object_id, f.dataset, f.sequence, f.body, f.division, e.k, \
-     COALESCE((SELECT MAX(h.value) FROM fact_link h WHERE h.object_id = e.o AND COALESCE(h.kind = 'household', FALSE) AND h.gone = 0), ''), \
-     CASE WHEN f.deleted = 0 THEN '' ELSE f.deleted_on END FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o \
-     AND COALESCE((f.deleted = 0 OR f.deleted_on <> '' AND e.k <> '' AND f.dataset = 'assistance-case') \
-     AND (e.home = 1 AND f.dataset = 'household' \
-     OR e.home = 0 AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record')), FALSE) ORDER BY e.p, f.object_id";
-
-/// Selects a county's assistance records, matching the partial index `fact_aid`. Ended records are included, because their
-/// status is encrypted.
-const CASES: &str = "SELECT object_id FROM fact WHERE substr(division, 1, 6) = $1 \
-     AND COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0";
-
-/// Selects the ID numbers of everyone named in these records or in the same households. A number ending in 000 comes from the
-/// person's profile.
-const RESIDENTS: &str = "WITH cases AS (SELECT DISTINCT value ->> 0 AS o FROM {rows}), \
-     near AS (SELECT o FROM cases UNION SELECT b.object_id FROM cases CROSS JOIN fact_link a CROSS JOIN fact_link b \
-     WHERE a.object_id = cases.o AND COALESCE(a.kind = 'household', FALSE) AND a.gone = 0 \
-     AND b.kind = a.kind AND b.value = a.value AND b.gone = 0), \
-     people AS (SELECT DISTINCT l.value AS k FROM near CROSS JOIN fact_link l \
-     WHERE l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
-     SELECT i.number, '' FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
-     CROSS JOIN person_identifier i WHERE i.person_key = COALESCE(r.new_key, people.k) AND COALESCE(i.active = 1, FALSE) \
-     UNION SELECT '', p.profile FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
-     CROSS JOIN person_uncut u CROSS JOIN person p \
-     WHERE u.person_key = COALESCE(r.new_key, people.k) AND u.number_hash <> '' AND p.person_key = u.person_key";
-
 impl EligibilityRegister {
     pub fn new(store: Store, keys: Keys) -> Self {
         let identity = IdentityKeys::of(&keys);
@@ -125,12 +80,12 @@ impl EligibilityRegister {
         let hash_of = |number: &str| if is_dummy(number) { String::new() } else { self.identity.number_hash(number) };
         let keys: Vec<(String, Date)> = queries.iter().map(|(number, day)| (hash_of(number), *day)).collect();
         let mut found: Vec<Option<Arc<Snapshot>>> = keys.iter().map(|key| self.cache.get(key)).collect();
-        let missing: Vec<Value> =
-            keys.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((hash, _), _)| json!([hash])).collect();
+        let missing: Vec<&str> =
+            keys.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((hash, _), _)| hash.as_str()).collect();
         if !missing.is_empty() {
             let numbers: Vec<&str> =
                 queries.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((number, _), _)| number.as_str()).collect();
-            let known = self.read(&Value::Array(missing).to_string(), &numbers).await?;
+            let known = self.read(&missing, &numbers).await?;
             for (key, slot) in keys.into_iter().zip(&mut found).filter(|(_, slot)| slot.is_none()) {
                 let snapshot = Arc::new(Snapshot::of(known.get(&key.0), key.1));
                 self.cache.insert(key, Arc::clone(&snapshot));
@@ -145,25 +100,26 @@ impl EligibilityRegister {
     pub(super) async fn residents(&self, codes: &[String]) -> Result<Vec<String>, db::Error> {
         let mut cases: Vec<String> = Vec::new();
         for county in codes {
-            let rows = self.store.read(CASES, &[county.as_str().into()]).await?;
-            cases.extend(rows.iter().map(|row| row.text(0)));
+            cases.extend(foreign::assistance_records_of_county(&self.store, county).await?);
         }
-        let number =
-            |row: &Row| self.identity.number(row.str(0)).or_else(|| zero_numbers::of_profile(&self.identity, row.str(1)));
+        let number = |resident: &Resident| {
+            self.identity.number(&resident.number).or_else(|| zero_numbers::of_profile(&self.identity, &resident.profile))
+        };
         let mut numbers = BTreeSet::new();
         for chunk in cases.chunks(CASES_PER_QUERY) {
-            let rows = self.store.read(RESIDENTS, &[Arg::rows(chunk)]).await?;
-            numbers.extend(rows.iter().filter_map(number));
+            numbers.extend(records::residents(&self.store, chunk).await?.iter().filter_map(number));
         }
         Ok(numbers.into_iter().collect())
     }
 
-    async fn read(&self, hashes: &str, numbers: &[&str]) -> Result<FxHashMap<String, PersonRecords>, db::Error> {
+    async fn read(&self, hashes: &[&str], numbers: &[&str]) -> Result<FxHashMap<String, PersonRecords>, db::Error> {
         let mut persons_by_hash: FxHashMap<String, PersonRecords> = FxHashMap::default();
-        for row in self.store.read(PERSONS, &[hashes.into()]).await? {
-            let name = self.identity.name(&row.text(2)).unwrap_or_default();
-            persons_by_hash
-                .insert(row.text(0), PersonRecords { person: row.text(1), name: mask(&name), ..PersonRecords::default() });
+        for holder in foreign::number_holders(&self.store, hashes).await? {
+            let name = self.identity.name(&holder.profile).unwrap_or_default();
+            persons_by_hash.insert(
+                holder.number_hash,
+                PersonRecords { person: holder.person_key, name: mask(&name), ..PersonRecords::default() },
+            );
         }
         for bearer in zero_numbers::resolve_claimants(&self.store, &self.identity, numbers).await? {
             persons_by_hash.entry(bearer.hash).or_insert_with(|| PersonRecords {
@@ -175,14 +131,14 @@ impl EligibilityRegister {
         if persons_by_hash.is_empty() {
             return Ok(persons_by_hash);
         }
-        let persons: Vec<Value> = persons_by_hash.values().map(|one| json!([one.person])).collect();
-        let mut records: FxHashMap<String, Vec<Row>> = FxHashMap::default();
-        for row in self.store.read(RECORDS, &[Value::Array(persons).to_string().into()]).await? {
-            records.entry(row.text(0)).or_default().push(row);
+        let persons: Vec<&str> = persons_by_hash.values().map(|one| one.person.as_str()).collect();
+        let mut by_person: FxHashMap<String, Vec<EligibilityRecord>> = FxHashMap::default();
+        for record in records::of_persons(&self.store, &persons).await? {
+            by_person.entry(record.person().to_owned()).or_default().push(record);
         }
         // Two ID numbers may belong to one person.
         for one in persons_by_hash.values_mut() {
-            self.open(one, records.get(&one.person).map_or(&[], Vec::as_slice))?;
+            self.open(one, by_person.get(&one.person).map_or(&[], Vec::as_slice))?;
         }
         Ok(persons_by_hash)
     }
@@ -191,24 +147,24 @@ impl EligibilityRegister {
     ///
     /// A household's cases do not apply to a person who has left it or whom it does not cover. Tekun is individual, so it
     /// applies regardless.
-    fn open(&self, person: &mut PersonRecords, records: &[Row]) -> Result<(), db::Error> {
-        let body = |row: &Row| db::sealed::json::<Value>(&self.keys, row.str(4));
-        let (households, others): (Vec<&Row>, Vec<&Row>) = records.iter().partition(|row| row.str(2) == "household");
+    fn open(&self, person: &mut PersonRecords, records: &[EligibilityRecord]) -> Result<(), db::Error> {
+        let body = |row: &EligibilityRecord| db::sealed::json::<Value>(&self.keys, row.encrypted_body());
+        let (households, others): (Vec<_>, Vec<_>) = records.iter().partition(|row| row.dataset() == "household");
         let mut uncovered = Vec::new();
-        for row in households.into_iter().filter(|row| !row.str(7).is_empty()) {
-            if body(row)?["members"].as_array().is_some_and(|keys| keys.iter().any(|key| key == row.str(6))) {
-                uncovered.push(row.str(7));
+        for row in households.into_iter().filter(|row| !row.household().is_empty()) {
+            if body(row)?["members"].as_array().is_some_and(|keys| keys.iter().any(|key| key == row.named_as())) {
+                uncovered.push(row.household());
             }
         }
-        let is_own = |row: &Row| !row.str(6).is_empty();
-        let live = records.iter().filter(|row| row.str(8).is_empty());
+        let is_own = |row: &EligibilityRecord| !row.named_as().is_empty();
+        let live = records.iter().filter(|row| row.deleted_on().is_empty());
         let homes = residence::households_of_person(live.map(|row| HouseholdRecord {
-            household: row.str(7),
-            dataset: row.str(2),
+            household: row.household(),
+            dataset: row.dataset(),
             own: is_own(row),
         }));
-        for row in others.into_iter().filter(|row| is_own(row) || homes.contains(row.str(7))) {
-            let deleted_on = Some(row.text(8)).filter(|on| !on.is_empty());
+        for row in others.into_iter().filter(|row| is_own(row) || homes.contains(row.household())) {
+            let deleted_on = Some(row.deleted_on().to_owned()).filter(|on| !on.is_empty());
             let mut body = match (deleted_on.as_deref(), body(row)) {
                 (None, opened) => opened?,
                 // A future deletion date must not let a deleted case grant aid today.
@@ -216,17 +172,17 @@ impl EligibilityRegister {
                 // A damaged deleted case must not fail the lookup, because no later version would replace it.
                 (Some(_), _) => continue,
             };
-            let version_tag = format!("{} {};", row.text(1), row.int(3));
+            let version_tag = format!("{} {};", row.object_id(), row.sequence());
             let earlier = past::earlier_cases(&mut body);
             let facts = std::iter::once(body).chain(earlier).map(|body| EligibilityFact {
-                dataset: row.text(2),
+                dataset: row.dataset().to_owned(),
                 own: is_own(row),
-                division: body["division"].as_str().unwrap_or_else(|| row.str(5)).to_owned(),
+                division: body["division"].as_str().unwrap_or_else(|| row.division()).to_owned(),
                 body,
                 mark: version_tag.clone(),
                 deleted_on: deleted_on.clone(),
             });
-            let is_covered = !uncovered.contains(&row.str(7));
+            let is_covered = !uncovered.contains(&row.household());
             person
                 .facts
                 .extend(facts.filter(|fact| is_covered || fact.dataset != "assistance-case" || fact.body["category"] == "TK"));
@@ -249,6 +205,7 @@ pub(super) fn normalize_id_number(number: &str) -> Result<String, Fault> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use time::macros::date;
 
     use super::*;

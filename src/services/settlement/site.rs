@@ -4,7 +4,8 @@ use rand::Rng;
 use serde::Serialize;
 use serde_json::json;
 
-use db::{Error, Row, Store};
+use crate::repository::visits::{self, NewConnection, StoredConnection};
+use db::{Error, Store};
 use ledger::actor::Actor;
 use model::clock;
 use settings::keys::Keys;
@@ -36,8 +37,6 @@ pub struct InstitutionConnections {
     pub keys: Keys,
 }
 
-const COLUMNS: &str = "institution, partner, networks, added_at, ended_at, secret, old_secret, old_until";
-
 /// Generates a random secret for [`InstitutionConnections::connect`].
 pub fn fresh_secret() -> String {
     let mut bytes = [0_u8; 32];
@@ -59,20 +58,10 @@ impl InstitutionConnections {
         by: &str,
     ) -> Result<(), Error> {
         let now = clock::millis();
-        let sql = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
-                   VALUES ($1, $2, $3, $4, '', 0, $5, 0) ON CONFLICT (institution) DO UPDATE SET partner = excluded.partner, \
-                   networks = excluded.networks, old_secret = aid_site.secret, old_until = CASE aid_site.ended_at WHEN 0 THEN CAST($6 AS BIGINT) ELSE 0 END, \
-                   secret = excluded.secret, ended_at = 0";
-        let args = [
-            institution.into(),
-            partner.into(),
-            networks.join(" ").into(),
-            self.keys.seal(secret.as_bytes()).into(),
-            now.into(),
-            (now + SECRET_OVERLAP_MS).into(),
-        ];
+        let secret = self.keys.seal(secret.as_bytes());
+        let new = NewConnection { institution, partner, networks, secret, at: now, old_until: now + SECRET_OVERLAP_MS };
         let mut tx = self.store.begin().await?;
-        tx.execute(sql, &args).await?;
+        visits::connect(&mut tx, new).await?;
         let entry = json!({ "decision": "site-connect", "partner": partner, "institution": institution, "networks": networks });
         Actor::new(by, &self.keys).record_decision(&mut tx, "", entry).await?;
         tx.commit().await
@@ -83,8 +72,7 @@ impl InstitutionConnections {
     /// # Errors
     /// The database failed.
     pub async fn find(&self, institution: &str) -> Result<Option<InstitutionConnection>, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM aid_site WHERE institution = $1 AND ended_at = 0");
-        Ok(self.store.read(&sql, &[institution.into()]).await?.first().map(|row| self.site(row)))
+        Ok(visits::active_connection(&self.store, institution).await?.map(|stored| self.decrypt(stored)))
     }
 
     /// Lists all institutions, including disconnected ones.
@@ -92,8 +80,7 @@ impl InstitutionConnections {
     /// # Errors
     /// The database failed.
     pub async fn list(&self) -> Result<Vec<InstitutionConnection>, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM aid_site ORDER BY institution");
-        Ok(self.store.read(&sql, &[]).await?.iter().map(|row| self.site(row)).collect())
+        Ok(visits::connections(&self.store).await?.into_iter().map(|stored| self.decrypt(stored)).collect())
     }
 
     /// Disconnects an institution immediately. Returns whether it was connected.
@@ -101,25 +88,23 @@ impl InstitutionConnections {
     /// # Errors
     /// The database failed.
     pub async fn end(&self, institution: &str, by: &str) -> Result<bool, Error> {
-        let sql = "UPDATE aid_site SET ended_at = $2 WHERE institution = $1 AND ended_at = 0 RETURNING partner";
         let mut tx = self.store.begin().await?;
-        let rows = tx.read(sql, &[institution.into(), clock::millis().into()]).await?;
-        let Some(partner) = rows.first().map(|row| row.text(0)) else { return Ok(false) };
+        let Some(partner) = visits::disconnect(&mut tx, institution).await? else { return Ok(false) };
         let entry = json!({ "decision": "site-end", "partner": partner, "institution": institution });
         Actor::new(by, &self.keys).record_decision(&mut tx, "", entry).await?;
         tx.commit().await.map(|()| true)
     }
 
-    fn site(&self, row: &Row) -> InstitutionConnection {
-        let open = |column: usize| self.keys.open(&row.text(column)).and_then(|plain| String::from_utf8(plain).ok());
-        let old = (clock::millis() < row.int(7)).then(|| open(6));
+    fn decrypt(&self, stored: StoredConnection) -> InstitutionConnection {
+        let open = |secret: &str| self.keys.open(secret).and_then(|plain| String::from_utf8(plain).ok());
+        let old = (clock::millis() < stored.old_until).then(|| open(&stored.old_secret));
         InstitutionConnection {
-            institution: row.text(0),
-            partner: row.text(1),
-            networks: row.text(2).split_whitespace().map(str::to_owned).collect(),
-            added_at: row.int(3),
-            ended_at: row.int(4),
-            secrets: [open(5)].into_iter().chain(old).collect::<Option<_>>().unwrap_or_default(),
+            institution: stored.institution,
+            partner: stored.partner,
+            networks: stored.networks,
+            added_at: stored.added_at,
+            ended_at: stored.ended_at,
+            secrets: [open(&stored.secret)].into_iter().chain(old).collect::<Option<_>>().unwrap_or_default(),
         }
     }
 }

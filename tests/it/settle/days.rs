@@ -19,6 +19,7 @@ on_both! {
 }
 
 const KEY: &str = "220105H00001-v1-1";
+const RESTORE_DIFFERENCES: &str = include_str!("../../../migrations/1410_overwritten_differences.sql");
 
 /// Reconciles a day in July with a file that has the line or is empty. Returns the number of differences.
 async fn check(service: &SettlementService, day: u8, has_line: bool) -> usize {
@@ -38,10 +39,13 @@ async fn removing_a_line_from_the_file_closes_its_difference(db: Db) {
 
 /// The request was lost and is resent the next day.
 async fn a_settlement_that_came_later_is_not_reversed(db: Db) {
-    let service = settlement_service(&db.open().await);
+    let store = db.open().await;
+    let service = settlement_service(&store);
     check(&service, 3, true).await;
     service.settle(&request("v1", json!({ "settled_on": "2017-07-04" }))).await.unwrap();
+    assert_eq!(store.write(RESTORE_DIFFERENCES, &[]).await.unwrap(), 0);
     service.decide(KEY, Ruling::Site, "the patient was treated").await.unwrap();
+    assert_eq!(store.write(RESTORE_DIFFERENCES, &[]).await.unwrap(), 0);
     assert_eq!(service.query(KEY).await.unwrap().unwrap().status, "SETTLED");
     check(&service, 4, false).await;
     assert_eq!(open(&service).await, ["2017-07-04 HUB_ONLY 600.00"]);
@@ -53,14 +57,16 @@ async fn line_dated_across_midnight_is_decided_once(db: Db) {
     service.settle(&request("v1", json!({}))).await.unwrap();
     assert_eq!([check(&service, 3, false).await, check(&service, 4, true).await], [1, 1]);
     assert_eq!(open(&service).await, ["2017-07-03 HUB_ONLY 600.00"]);
-    // Recreate the row as the released version stored it. The decision must still apply.
+    // Recreate the row as format 1 stored it. After the migration, the decision must apply.
     store.write("UPDATE recon_line SET result = 'SITE_ONLY', hub_aid = 0, site_aid = 60000", &[]).await.unwrap();
+    store.write(RESTORE_DIFFERENCES, &[]).await.unwrap();
+    assert_eq!(open(&service).await, ["2017-07-03 HUB_ONLY 600.00"]);
     service.decide(KEY, Ruling::Hub, "the hospital's clock is fast").await.unwrap();
     assert_eq!([check(&service, 4, true).await, check(&service, 3, false).await, open(&service).await.len()], [0, 0, 0]);
-    // The released version stored a decided line in one of two forms, depending on which file came first. Neither may be
-    // reopened.
+    // Format 1 has a decided line in one of two forms, depending on which file came first. Neither may be reopened.
     for left in ["settled_on = '2017-07-04'", "settled_on = '2017-07-03', result = 'SITE_ONLY', hub_aid = 0, site_aid = 60000"] {
         store.write(&format!("UPDATE recon_line SET {left}"), &[]).await.unwrap();
+        store.write(RESTORE_DIFFERENCES, &[]).await.unwrap();
         assert_eq!(
             [check(&service, 3, false).await, check(&service, 4, true).await, open(&service).await.len()],
             [0, 0, 0],

@@ -6,7 +6,7 @@ use serde_json::Value;
 use time::Date;
 
 use super::{Caller, InstitutionApi};
-use crate::{NO_CONTRACT, processing::Error};
+use crate::{NO_CONTRACT, foreign, processing::Error};
 use db::Store;
 use errors::Fault;
 use model::clock;
@@ -62,12 +62,11 @@ pub async fn contracts_ending(
     within: usize,
 ) -> Result<BTreeMap<Date, Vec<String>>, db::Error> {
     // If several systems report an institution, the latest version wins, as in settlement calls.
-    let sql = "SELECT subject, body FROM fact WHERE dataset = 'institution' AND deleted = 0 ORDER BY subject, sequence";
     let mut contracts = BTreeMap::new();
-    for row in store.read(sql, &[]).await? {
+    for fact in foreign::institution_facts(store).await? {
         // Skip a record that cannot be decrypted. Settlement calls report it, and here it would hide all other results.
-        let Ok(body) = db::sealed::json::<Value>(keys, row.str(1)) else { continue };
-        contracts.extend(Contract::read(&body).map(|contract| (row.text(0), contract)));
+        let Ok(body) = db::sealed::json::<Value>(keys, &fact.encrypted_body) else { continue };
+        contracts.extend(Contract::read(&body).map(|contract| (fact.code, contract)));
     }
     let days: Vec<Date> = std::iter::successors(Some(today), |day| day.next_day()).take(within).collect();
     let mut ending: BTreeMap<Date, Vec<String>> = BTreeMap::new();
@@ -118,11 +117,9 @@ impl InstitutionApi {
     /// Returns the newest contract recorded after `at`. The sequence, normally the source's timestamp, must be later too,
     /// because old versions are stored again after a restore.
     async fn recorded_after(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
-        let sql = "SELECT body FROM fact WHERE dataset = 'institution' AND subject = $1 AND deleted = 0 AND at > $2 AND sequence > $2 \
-                   ORDER BY sequence DESC";
-        let rows = self.settlements.store.read(sql, &[institution.into(), at.into()]).await?;
+        let encrypted = foreign::institution_bodies_after(&self.settlements.store, institution, at).await?;
         let bodies: Vec<_> =
-            rows.iter().map(|row| db::sealed::open(&self.settlements.keys, row.str(0))).collect::<Result<_, _>>()?;
+            encrypted.iter().map(|body| db::sealed::open(&self.settlements.keys, body)).collect::<Result<_, _>>()?;
         Ok(bodies.iter().find_map(|body| Contract::read(&serde_json::from_slice(body).ok()?)))
     }
 }

@@ -3,11 +3,14 @@
 use serde_json::{Map, Value, json};
 
 use super::{Caller, InstitutionApi, to_json};
-use crate::processing::{
-    Error, Settlement,
-    reconciliation::SiteLine,
-    request::{day, invalid_field},
-    yuan,
+use crate::{
+    processing::{
+        Error, Settlement,
+        reconciliation::SiteLine,
+        request::{day, invalid_field},
+        yuan,
+    },
+    repository::settlements,
 };
 use model::clock;
 
@@ -15,19 +18,15 @@ impl InstitutionApi {
     /// Returns the caller's settlements and reversals of a day, with their count and sum.
     pub(super) async fn day_file(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let date = clock::iso_date(day(params, "date")?);
-        let sql = format!(
-            "SELECT {}, recon FROM settlement WHERE settled_on = $1 AND institution = $2 AND adjusts = 0 ORDER BY settled_at, settle_no",
-            Settlement::COLUMNS
-        );
-        let rows = self.settlements.store.read(&sql, &[date.as_str().into(), caller.institution.as_str().into()]).await?;
-        let aid: i64 = rows.iter().map(|row| row.int(5)).sum();
+        let rows = settlements::daily_file(&self.settlements.store, &caller.institution, &date).await?;
+        let aid: i64 = rows.iter().map(|row| row.settlement.aid).sum();
         let lines: Vec<Value> = rows
-            .iter()
+            .into_iter()
             .map(|row| {
-                let mut line = to_json(&Settlement::read(row, 0));
+                let mut line = to_json(&Settlement::existing(row.settlement));
                 if let Some(fields) = line.as_object_mut() {
                     fields.retain(|name, _| !matches!(name.as_str(), "repeated" | "institution" | "settled_on"));
-                    fields.insert("recon".to_owned(), row.text(9).into());
+                    fields.insert("recon".to_owned(), row.recon.into());
                 }
                 line
             })

@@ -8,19 +8,15 @@ use time::Date;
 
 use super::{Caller, InstitutionApi, contract::Contract, day_or_today, to_json};
 use crate::{
-    TOO_MANY,
+    TOO_MANY, foreign,
     processing::{Error, request::text},
     snapshot::Snapshot,
 };
 use control::query_quota::{self, QuotaStatus};
-use db::{Arg, Tx};
+use db::Tx;
 use errors::Fault;
 use ledger::{Entry, Kind, chain};
 use model::{clock, event::unlike_numbers};
-
-/// Inserts disclosure rows in sorted order, so that two batches cannot deadlock.
-const INSERT_DISCLOSURES: &str = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
-     ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
 
 impl InstitutionApi {
     pub(super) async fn check(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
@@ -111,7 +107,7 @@ impl InstitutionApi {
         if rows.is_empty() {
             return Ok(false);
         }
-        let inserted = tx.read(INSERT_DISCLOSURES, &[Arg::rows(&rows)]).await?;
+        let inserted = foreign::link_new_person_events(tx, &rows).await?;
         let entry = |event: String| Entry {
             kind: Kind::Delivered,
             body: json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution }),
@@ -120,7 +116,7 @@ impl InstitutionApi {
             bookdate: today.clone(),
             dataset: "medical-settlement".to_owned(),
         };
-        let entries: Vec<Entry> = inserted.iter().map(|row| entry(row.text(0))).collect();
+        let entries: Vec<Entry> = inserted.into_iter().map(entry).collect();
         chain::append_shared(&self.settlements.keys.ledger, tx, name, &entries).await?;
         Ok(!entries.is_empty())
     }

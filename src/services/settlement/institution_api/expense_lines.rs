@@ -12,9 +12,9 @@ use crate::{
         request::{invalid_field, ordinal, text},
         yuan,
     },
+    repository::visits::{self, ExpenseChunk, ExpenseTotals},
 };
 use errors::Fault;
-use model::clock;
 
 /// Maximum number of lines in one upload.
 const MAX_LINES: usize = 5_000;
@@ -43,20 +43,9 @@ impl InstitutionApi {
         let mut tx = self.settlements.store.begin().await?;
         // Without the lock, two concurrent uploads would not see each other's chunks.
         tx.lock_named(&format!("expenses of {}", settlement.settle_no)).await?;
-        let sql = "INSERT INTO aid_lines (settle_no, first, lines, amount, body, at) VALUES ($1, $2, $3, $4, $5, $6) \
-                   ON CONFLICT (settle_no, first) DO UPDATE SET lines = excluded.lines, amount = excluded.amount, body = excluded.body, at = excluded.at";
         let number = settlement.settle_no.as_str();
-        let args = [number.into(), first.into(), count.into(), fen(sum).into(), body.into(), clock::millis().into()];
-        tx.execute(sql, &args).await?;
-        // An earlier attempt may have used different chunk boundaries.
-        let overlapped = "DELETE FROM aid_lines WHERE settle_no = $1 AND first <> $2 AND first < $2 + $3 AND first + lines > $2";
-        tx.execute(overlapped, &args[..3]).await?;
-        if !more {
-            // Chunks after the final chunk are left over from an earlier attempt.
-            tx.execute("DELETE FROM aid_lines WHERE settle_no = $1 AND first > $2", &args[..2]).await?;
-        }
-        let sql = "SELECT CAST(COALESCE(SUM(lines), 0) AS BIGINT), CAST(COALESCE(SUM(amount), 0) AS BIGINT) FROM aid_lines WHERE settle_no = $1";
-        let (stored_lines, stored_sum) = tx.read(sql, &args[..1]).await?.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
+        let chunk = ExpenseChunk { settle_no: number, first, lines: count, amount: fen(sum), body, is_final: !more };
+        let ExpenseTotals { lines: stored_lines, amount: stored_sum } = visits::save_expense_chunk(&mut tx, chunk).await?;
         let total = format!("{:.2}", yuan(stored_sum));
         if !more && stored_lines != first - 1 + count {
             let fault = Fault::new(LINES, "chunks of lines are missing or overlap").at_pointer("/first");

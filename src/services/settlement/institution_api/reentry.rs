@@ -18,6 +18,7 @@ use crate::{
         Error, NOT_AS_PRESETTLED, Settlement, SettlementRequest,
         request::{day, invalid_field, text},
     },
+    repository::visits::{self, VisitKey},
 };
 use errors::Fault;
 use model::{china::resident_id::ResidentId, clock};
@@ -123,9 +124,7 @@ impl InstitutionApi {
 
     /// Returns the partner of a currently or formerly connected institution.
     pub(super) async fn partner_of(&self, institution: &str) -> Result<Option<String>, Error> {
-        let rows =
-            self.settlements.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.into()]).await?;
-        Ok(rows.first().map(|row| row.text(0)))
+        Ok(visits::partner_of(&self.settlements.store, institution).await?)
     }
 
     /// Reconstructs the original request. Missing fields come from the visit, or else from the patient's records on the
@@ -177,8 +176,7 @@ impl InstitutionApi {
             state: "SETTLED".to_owned(),
         };
         let mut tx = self.settlements.store.begin().await?;
-        let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2";
-        tx.execute(sql, &[request.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
+        visits::delete(&mut tx, VisitKey { institution: &request.institution, visit_no: &visit.visit_no }).await?;
         self.insert_visit(&mut tx, &request.institution, &visit).await?;
         tx.commit().await?;
         Ok(())

@@ -15,8 +15,9 @@ use crate::{
         Error,
         request::{day, invalid_field, text},
     },
+    repository::visits::{self, StoredVisit, VisitKey},
 };
-use db::{Row, Tx};
+use db::Tx;
 use errors::Fault;
 use model::{
     china::{codes::CodeLists, diagnosis, resident_id::ResidentId},
@@ -28,7 +29,7 @@ use model::{
 pub(super) struct Visit {
     pub visit_no: String,
     pub number: String,
-    /// The person key that the ID number resolved to. Empty in visits from earlier releases.
+    /// The person key that the ID number resolved to. May be empty in visits of formats 1 and 2.
     pub person_key: String,
     pub category: String,
     pub service: String,
@@ -49,8 +50,6 @@ impl Visit {
 
 /// The prefix of the visit numbers of offline sales.
 pub(super) const OFFLINE_VISIT_PREFIX: &str = "OFFLINE-";
-
-const COLUMNS: &str = "visit_no, category, service, division, admit_date, state, body, person";
 
 impl InstitutionApi {
     /// Registers an admission, which fixes the patient's category as of that date. Idempotent.
@@ -171,8 +170,7 @@ impl InstitutionApi {
     async fn store_visit(&self, caller: &Caller, visit: Visit) -> Result<(Visit, bool), Error> {
         let mut tx = self.settlements.store.begin().await?;
         // The number of a cancelled visit may be reused.
-        let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2 AND state = 'CANCELLED'";
-        tx.execute(sql, &[caller.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
+        visits::delete_if_cancelled(&mut tx, visit_key(caller, &visit.visit_no)).await?;
         if self.insert_visit(&mut tx, &caller.institution, &visit).await? {
             let of = format!("{} {}", caller.institution, clock::iso_date(visit.admitted));
             self.settlements.audit_decision(&mut tx, "settle-register", &of).await?;
@@ -192,37 +190,25 @@ impl InstitutionApi {
 
     /// Inserts a visit. Returns false if its number is taken or the patient has an open stay at the institution.
     pub(super) async fn insert_visit(&self, tx: &mut Tx, institution: &str, visit: &Visit) -> Result<bool, Error> {
-        let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
-                   VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) ON CONFLICT DO NOTHING";
         let body = json!({ "number": visit.number, "person_key": visit.person_key, "details": visit.details });
-        let args = [
-            institution.into(),
-            visit.visit_no.as_str().into(),
-            self.settlements.hash.hex(&visit.number).into(),
-            visit.category.as_str().into(),
-            visit.service.as_str().into(),
-            visit.division.as_str().into(),
-            clock::iso_date(visit.admitted).into(),
-            visit.state.as_str().into(),
-            self.settlements.keys.seal(body.to_string().as_bytes()).into(),
-            clock::millis().into(),
-        ];
-        Ok(tx.execute(sql, &args).await? == 1)
+        let stored = StoredVisit {
+            visit_no: visit.visit_no.clone(),
+            person: self.settlements.hash.hex(&visit.number),
+            category: visit.category.clone(),
+            service: visit.service.clone(),
+            division: visit.division.clone(),
+            admit_date: clock::iso_date(visit.admitted),
+            state: visit.state.clone(),
+            body: self.settlements.keys.seal(body.to_string().as_bytes()),
+        };
+        Ok(visits::insert(tx, institution, stored).await?)
     }
 
     /// Cancels an unsettled admission. Idempotent.
     pub(super) async fn cancel(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let visit_no = text(params, "visit_no")?;
         let mut tx = self.settlements.store.begin().await?;
-        let args = [caller.institution.as_str().into(), visit_no.as_str().into()];
-        let sql = "UPDATE aid_visit SET state = 'CANCELLED' WHERE institution = $1 AND visit_no = $2 AND state IN ('REGISTERED', 'REVERSED')";
-        tx.execute(sql, &args).await?;
-        tx.execute(
-            "DELETE FROM presettlement WHERE institution = $1 AND visit_no = $2 AND EXISTS (SELECT 1 FROM aid_visit v \
-                    WHERE v.institution = $1 AND v.visit_no = $2 AND v.state = 'CANCELLED')",
-            &args,
-        )
-        .await?;
+        visits::cancel(&mut tx, visit_key(caller, &visit_no)).await?;
         let state = self.find(&mut tx, caller, &visit_no).await?.map(|visit| visit.state);
         tx.commit().await?;
         match state.as_deref() {
@@ -237,9 +223,7 @@ impl InstitutionApi {
 
     /// Loads one of the caller's visits by number.
     pub(super) async fn visit(&self, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
-        let rows = self.settlements.store.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
-        self.first_visit(&rows)
+        self.decrypt_visit(visits::find(&self.settlements.store, visit_key(caller, visit_no)).await?)
     }
 
     /// Returns whether an earlier response to a registration or cancellation still describes the visit.
@@ -262,30 +246,33 @@ impl InstitutionApi {
     }
 
     async fn find(&self, tx: &mut Tx, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
-        let rows = tx.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
-        self.first_visit(&rows)
+        self.decrypt_visit(visits::find_in(tx, visit_key(caller, visit_no)).await?)
     }
 
-    fn first_visit(&self, rows: &[Row]) -> Result<Option<Visit>, Error> {
-        let Some(row) = rows.first() else { return Ok(None) };
-        Ok(Self::read_visit(row, &db::sealed::open(&self.settlements.keys, row.str(6))?))
+    fn decrypt_visit(&self, stored: Option<StoredVisit>) -> Result<Option<Visit>, Error> {
+        let Some(stored) = stored else { return Ok(None) };
+        let body = db::sealed::open(&self.settlements.keys, &stored.body)?;
+        Ok(Self::read_visit(stored, &body))
     }
 
-    fn read_visit(row: &Row, body: &[u8]) -> Option<Visit> {
+    fn read_visit(stored: StoredVisit, body: &[u8]) -> Option<Visit> {
         let body: Value = serde_json::from_slice(body).ok()?;
         Some(Visit {
-            visit_no: row.text(0),
+            visit_no: stored.visit_no,
             number: body["number"].as_str()?.to_owned(),
             person_key: body["person_key"].as_str().unwrap_or_default().to_owned(),
-            category: row.text(1),
-            service: row.text(2),
-            division: row.text(3),
-            admitted: model::china::date::cn_date(&row.text(4)).ok()?,
-            state: row.text(5),
+            category: stored.category,
+            service: stored.service,
+            division: stored.division,
+            admitted: model::china::date::cn_date(&stored.admit_date).ok()?,
+            state: stored.state,
             details: body["details"].as_object().cloned().unwrap_or_default(),
         })
     }
+}
+
+fn visit_key<'a>(caller: &'a Caller, visit_no: &'a str) -> VisitKey<'a> {
+    VisitKey { institution: &caller.institution, visit_no }
 }
 
 /// Validates a visit number. It must not be an ID number, because it is stored and published unencrypted, including in the

@@ -18,6 +18,7 @@ use super::{
     Error, Settlement, SettlementRequest, SettlementService,
     reconciliation::{Outcome, SiteLine},
 };
+use crate::repository::{settlements as stored, usage};
 use errors::Fault;
 
 /// Parameters of a load test.
@@ -210,16 +211,12 @@ fn cap(settlements: &SettlementService) -> Result<i64, Fault> {
 
 /// Counts the annual totals that exceed the cap for chronic outpatients or differ from the sum of their settlements.
 async fn count_cap_violations(settlements: &SettlementService, cap: i64) -> Result<i64, Error> {
-    let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > $1 AND y.service = 'outpatient_chronic' \
-               OR y.aid <> (SELECT COALESCE(SUM(s.aid), 0) FROM settlement s WHERE s.person = y.person AND s.year = y.year AND s.service = y.service)";
-    Ok(settlements.store.read(sql, &[cap.into()]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(usage::count_cap_violations(&settlements.store, cap).await?)
 }
 
 /// Counts the visits of this run that have exactly one settlement.
 async fn count_settled_once(settlements: &SettlementService, run_no: &str) -> Result<i64, Error> {
-    let sql = "SELECT COUNT(*) FROM (SELECT visit_no FROM settlement WHERE reverses = '' AND substr(visit_no, 1, length($1)) = $1 \
-               GROUP BY institution, visit_no HAVING COUNT(*) = 1) AS visits";
-    Ok(settlements.store.read(sql, &[format!("{run_no}-").into()]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(stored::count_settled_once(&settlements.store, &format!("{run_no}-")).await?)
 }
 
 /// Reconciles both hospitals against files with missing, extra and altered lines. Returns the numbers of injected, found and
@@ -228,9 +225,8 @@ async fn check_reconciliation(settlements: &SettlementService) -> Result<(usize,
     let (mut injected, mut found) = (BTreeSet::new(), BTreeSet::new());
     for hospital in HOSPITALS {
         let mut site = Vec::new();
-        let sql = "SELECT idem_key, aid, status FROM settlement WHERE institution = $1 AND settled_on = $2 ORDER BY idem_key";
-        for (index, row) in settlements.store.read(sql, &[hospital.into(), DAY.into()]).await?.iter().enumerate() {
-            let mut line = SiteLine { idem_key: row.text(0), aid_pay: row.int(1), status: row.text(2) };
+        for (index, hub) in stored::lines_of_day(&settlements.store, hospital, DAY).await?.into_iter().enumerate() {
+            let mut line = SiteLine { idem_key: hub.idem_key, aid_pay: hub.aid, status: hub.status };
             let result = match index % 211 {
                 17 => Outcome::HubOnly,
                 41 => Outcome::AmountDiff,

@@ -4,7 +4,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{Error, NO_DIFFERENCE, Settlement, SettlementService, reverse, yuan};
-use db::Row;
+use crate::repository::{
+    clearing::{self, StoredDifference},
+    settlements,
+};
 use errors::Fault;
 use model::clock;
 
@@ -37,25 +40,14 @@ pub enum Ruling {
 /// Maximum number of differences in one listing.
 pub const MAX_LISTED: i64 = 10_000;
 
-const COLUMNS: &str = "idem_key, institution, settled_on, result, hub_aid, site_aid, state, claim, decision";
-
-/// Repairs a difference written by the released version, in which another day's file could overwrite its result with
-/// `SITE_ONLY` or change its date.
-const REPAIR_DIFFERENCE: &str = "UPDATE recon_line SET settled_on = s.settled_on, result = s.recon, hub_aid = s.aid, site_aid = 0 FROM settlement s \
-     WHERE recon_line.idem_key = $1 AND recon_line.state IN ('open', 'disputed') AND s.idem_key = $1 AND s.recon = 'HUB_ONLY'";
-
 impl SettlementService {
     /// Lists the undecided differences of one institution or of all, oldest first.
     ///
     /// # Errors
     /// The database failed.
     pub async fn differences(&self, institution: Option<&str>) -> Result<Vec<Difference>, Error> {
-        let sql = format!(
-            "SELECT {COLUMNS} FROM recon_line WHERE state IN ('open', 'disputed') AND ($1 = '' OR institution = $1) \
-             ORDER BY settled_on, idem_key LIMIT {MAX_LISTED}"
-        );
-        let rows = self.store.read(&sql, &[institution.unwrap_or_default().into()]).await?;
-        Ok(rows.iter().map(|row| self.difference(row)).collect())
+        let stored = clearing::undecided_differences(&self.store, institution, MAX_LISTED).await?;
+        Ok(stored.into_iter().map(|one| self.difference(one)).collect())
     }
 
     /// Records an institution's explanation of one of its differences, replacing any earlier explanation.
@@ -63,11 +55,8 @@ impl SettlementService {
     /// # Errors
     /// The institution has no such open difference.
     pub async fn dispute(&self, institution: &str, idem_key: &str, claim: &str) -> Result<Difference, Error> {
-        let sql = "UPDATE recon_line SET state = 'disputed', claim = $3, at = $4 WHERE idem_key = $1 AND institution = $2 \
-                   AND state IN ('open', 'disputed')";
         let claim = self.keys.seal(json!(claim).to_string().as_bytes());
-        let args = [idem_key.into(), institution.into(), claim.into(), clock::millis().into()];
-        if self.store.write(sql, &args).await? == 0 {
+        if !clearing::save_claim(&self.store, institution, idem_key, claim).await? {
             return Err(no_difference().into());
         }
         self.find_difference(idem_key).await
@@ -80,8 +69,7 @@ impl SettlementService {
     pub async fn decide(&self, idem_key: &str, ruling: Ruling, reason: &str) -> Result<Difference, Error> {
         let institution = self.find_difference(idem_key).await?.institution;
         let mut tx = self.begin_locked(&institution).await?;
-        tx.execute(REPAIR_DIFFERENCE, &[idem_key.into()]).await?;
-        let before = self.only(&tx.read(&by_key(), &[idem_key.into()]).await?)?;
+        let before = self.difference(clearing::find_difference_in(&mut tx, idem_key).await?.ok_or_else(no_difference)?);
         if before.state == "closed" {
             return Err(no_difference().into());
         }
@@ -98,7 +86,7 @@ impl SettlementService {
         // A reversal entry cannot be reversed. If the institution does not know of the reversal, it settles the visit again.
         let is_active =
             |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED" | "CLEARED");
-        let line = tx.read(&Settlement::by_key(), &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0));
+        let line = settlements::by_key_in(&mut tx, idem_key).await?.map(Settlement::existing);
         // Do not log the key, because it contains the institution's number for the patient's visit.
         let of = match &line {
             Some(line) if was_compared => line.settle_no.clone(),
@@ -108,47 +96,33 @@ impl SettlementService {
             self.reverse_in(&mut tx, &line.settle_no, reason, reverse::ReversalAuthority::County, clock::today()).await?;
         }
         if ruling == Ruling::Hub && was_compared {
-            let sql = "UPDATE settlement SET recon = 'MATCH', status = CASE status WHEN 'SETTLED' THEN 'RECONCILED' ELSE status END \
-                       WHERE idem_key = $1";
-            tx.execute(sql, &[idem_key.into()]).await?;
+            settlements::mark_matched(&mut tx, idem_key).await?;
         }
         let decision = self.keys.seal(json!(format!("{winner}: {reason}")).to_string().as_bytes());
-        let sql = "UPDATE recon_line SET state = 'decided', decision = $2, at = $3 WHERE idem_key = $1";
-        tx.execute(sql, &[idem_key.into(), decision.into(), clock::millis().into()]).await?;
+        clearing::save_decision(&mut tx, idem_key, decision).await?;
         self.audit_decision(&mut tx, &format!("difference-{winner}"), &of).await?;
         tx.commit().await?;
         self.find_difference(idem_key).await
     }
 
     async fn find_difference(&self, idem_key: &str) -> Result<Difference, Error> {
-        self.only(&self.store.read(&by_key(), &[idem_key.into()]).await?)
+        Ok(self.difference(clearing::find_difference(&self.store, idem_key).await?.ok_or_else(no_difference)?))
     }
 
-    fn only(&self, rows: &[Row]) -> Result<Difference, Error> {
-        rows.first().map(|row| self.difference(row)).ok_or_else(|| no_difference().into())
-    }
-
-    fn difference(&self, row: &Row) -> Difference {
-        let decrypt = |column: usize| {
-            let plain = self.keys.open(&row.text(column))?;
-            serde_json::from_slice(&plain).ok()
-        };
+    fn difference(&self, stored: StoredDifference) -> Difference {
+        let decrypt = |encrypted: &str| serde_json::from_slice(&self.keys.open(encrypted)?).ok();
         Difference {
-            idem_key: row.text(0),
-            institution: row.text(1),
-            date: row.text(2),
-            result: row.text(3),
-            hub_aid: format!("{:.2}", yuan(row.int(4))),
-            site_aid: format!("{:.2}", yuan(row.int(5))),
-            state: row.text(6),
-            claim: decrypt(7),
-            decision: decrypt(8),
+            idem_key: stored.idem_key,
+            institution: stored.institution,
+            date: stored.settled_on,
+            result: stored.result,
+            hub_aid: format!("{:.2}", yuan(stored.hub_aid)),
+            site_aid: format!("{:.2}", yuan(stored.site_aid)),
+            state: stored.state,
+            claim: decrypt(&stored.claim),
+            decision: decrypt(&stored.decision),
         }
     }
-}
-
-fn by_key() -> String {
-    format!("SELECT {COLUMNS} FROM recon_line WHERE idem_key = $1")
 }
 
 fn no_difference() -> Fault {

@@ -25,6 +25,7 @@ use rust_decimal::{Decimal, prelude::ToPrimitive};
 use serde_json::json;
 use time::Date;
 
+pub use crate::error::{BAD_REQUEST, Error};
 pub use request::SettlementRequest;
 pub use response::{AidResponse, Settlement};
 
@@ -33,6 +34,11 @@ use crate::{
     NO_POLICY,
     amounts::BillAmounts,
     eligibility::{self, EligibilityRegister},
+    repository::{
+        settlements,
+        usage::{self, YearUsage},
+        visits,
+    },
     snapshot::Snapshot,
 };
 use db::{Store, Tx};
@@ -51,8 +57,6 @@ pub const ALREADY_SETTLED: Code = Code::new(7212);
 pub const NOT_FOUND: Code = Code::new(7213);
 /// The settlement can no longer be reversed, or only with the county's approval.
 pub const NOT_REVERSIBLE: Code = Code::new(7214);
-/// A settlement request is malformed.
-pub const BAD_REQUEST: Code = Code::new(7215);
 /// This aid must be applied for after discharge, and cannot be settled at the hospital.
 pub const NOT_ONE_STOP: Code = Code::new(7216);
 /// The offline sale is not allowed.
@@ -64,35 +68,6 @@ pub const NO_DIFFERENCE: Code = Code::new(7228);
 
 /// Capacity of the cache of years that have opening balances.
 const CACHED_YEARS: u64 = 64;
-
-/// The failure of a settlement call.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum Error {
-    /// The request was rejected.
-    #[error(transparent)]
-    Refused(#[from] Fault),
-    /// The outcome is unknown. The caller must query by idempotency key.
-    #[error("the outcome is unknown: {0}")]
-    Unknown(String),
-}
-
-impl From<db::Error> for Error {
-    fn from(error: db::Error) -> Self {
-        Self::Unknown(error.to_string())
-    }
-}
-
-impl Error {
-    /// Converts this into the error to show to the caller.
-    pub fn fault(self) -> Fault {
-        match self {
-            Self::Refused(fault) => fault,
-            Self::Unknown(text) => {
-                Fault::new(db::UNREACHABLE, text).hint("query by the idempotency key, and never resend with a new key")
-            }
-        }
-    }
-}
 
 /// The settlement service.
 #[derive(Clone)]
@@ -107,13 +82,6 @@ pub struct SettlementService {
     pub(super) register: EligibilityRegister,
     /// The CLI user to name in the ledger. `None` when serving institutions.
     officer: Option<String>,
-}
-
-/// The aid and deductible that a person has used in a year, in fen.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct YearUsage {
-    aid: i64,
-    deductible: i64,
 }
 
 impl SettlementService {
@@ -191,10 +159,9 @@ impl SettlementService {
         day: Date,
     ) -> Result<eligibility::EligibilityResponse, Error> {
         let policy = self.policy_for(day).await?;
-        let sql = "SELECT service, CAST(SUM(aid) AS BIGINT) FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) AND year = $2 \
-                   GROUP BY service";
-        let args = [db::Arg::rows(self.usage_row_keys(&[number]).await?.concat()), i64::from(day.year()).into()];
-        let used = self.store.read(sql, &args).await?.iter().map(|row| (row.text(0), yuan(row.int(1)))).collect();
+        let persons = self.usage_row_keys(&[number]).await?.concat();
+        let used = usage::aid_by_service(&self.store, &persons, day.year()).await?;
+        let used = used.into_iter().map(|(service, aid)| (service, yuan(aid))).collect();
         Ok(snapshot.to_response(day, policy, &used))
     }
 
@@ -203,8 +170,7 @@ impl SettlementService {
     /// # Errors
     /// The database failed.
     pub async fn find(&self, number_or_key: &str) -> Result<Option<Settlement>, Error> {
-        let sql = format!("SELECT {} FROM settlement WHERE settle_no = $1 OR idem_key = $1", Settlement::COLUMNS);
-        Ok(self.store.read(&sql, &[number_or_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
+        Ok(settlements::by_number_or_key(&self.store, number_or_key).await?.map(Settlement::existing))
     }
 
     /// Computes the aid for a bill without storing anything.
@@ -235,17 +201,8 @@ impl SettlementService {
                 ..AidResponse::quoted(&computed, &rule)
             });
         }
-        let sql = "INSERT INTO presettlement (institution, visit_no, request_hash, aid, at) VALUES ($1, $2, $3, $4, $5) \
-                   ON CONFLICT (institution, visit_no) DO UPDATE SET request_hash = excluded.request_hash, aid = excluded.aid, at = excluded.at";
-        let (content, aid) = (request.content_hash(&self.hash), fen(computed.aid_pay));
-        let args = [
-            request.institution.as_str().into(),
-            request.visit_no.as_str().into(),
-            content.into(),
-            aid.into(),
-            model::clock::millis().into(),
-        ];
-        self.store.write(sql, &args).await?;
+        visits::save_presettlement(&self.store, request.visit_key(), request.content_hash(&self.hash), fen(computed.aid_pay))
+            .await?;
         Ok(AidResponse::quoted(&computed, &rule))
     }
 

@@ -3,14 +3,16 @@
 //! The settlement table acts as an outbox: a row is published once its `told` column matches its current state. Event IDs,
 //! sequences and booking dates derive from the row, so events republished after a crash are deduplicated.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::yuan;
+use crate::repository::settlements::{self, UnpublishedSettlement};
 use bus::{Bus, Confirm, Message};
-use db::{Error, Pages, Row, Store};
+use db::{Error, Store};
 use ledger::source_counts;
 use model::{
     china::{division, keyed_hash::KeyedHash, resident_id::ResidentId},
@@ -31,23 +33,18 @@ const PAGE: u16 = 512;
 /// Maximum lengths in the schema, in characters, of the fields that derive from institutions' input or the policy file.
 const WIDTHS: [(&str, usize); 4] = [("idem_key", 60), ("visit_no", 30), ("clearing_no", 40), ("policy_version", 40)];
 
-/// Selects one page of unpublished rows after a time and settlement number. A reversal entry uses the details of its
-/// original.
-const UNPUBLISHED: &str = "SELECT s.settle_no, s.idem_key, s.institution, s.visit_no, s.category, s.service, s.status, s.reverses, s.settled_on, \
-     s.clearing_no, s.total, s.aid, s.personal, s.settled_at, COALESCE(o.body, s.body), s.division, s.told FROM settlement s \
-     LEFT JOIN settlement o ON o.settle_no = s.reverses WHERE s.told <> s.status || '/' || s.clearing_no \
-     AND s.settled_at >= $1 AND (s.settled_at > $1 OR s.settle_no > $2) ORDER BY s.settled_at, s.settle_no LIMIT $3";
-
 /// Publishes settlements until cancelled.
-pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
-    while !cancel.is_cancelled() {
-        match publish_batch(bus.as_ref(), &store, &keys).await {
-            Ok(published) if published >= usize::from(PAGE) => continue,
-            Ok(_) => {}
-            Err(error) => tracing::warn!(%error, "cannot publish settlements, retrying"),
+pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        while !cancel.is_cancelled() {
+            match publish_batch(bus.as_ref(), &store, &keys).await {
+                Ok(published) if published >= usize::from(PAGE) => continue,
+                Ok(_) => {}
+                Err(error) => tracing::warn!(%error, "cannot publish settlements, retrying"),
+            }
+            clock::pause(PAUSE, &cancel).await;
         }
-        clock::pause(PAUSE, &cancel).await;
-    }
+    })
 }
 
 /// Publishes one batch of changed settlements and returns the number of rows.
@@ -55,12 +52,12 @@ pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: Cancellati
 /// # Errors
 /// The database failed, no row can be decrypted, or the bus did not confirm. No row is marked as published then.
 pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Error> {
-    let (bodies, rows): (Vec<Vec<u8>>, Vec<Row>) = load_unpublished(store, keys).await?.into_iter().unzip();
+    let rows = load_unpublished(store, keys).await?;
     if rows.is_empty() {
         return Ok(0);
     }
     let hash = KeyedHash::new(&keys.hmac);
-    let events: Vec<Event> = rows.iter().zip(&bodies).filter_map(|(row, body)| event(row, body, &hash)).collect();
+    let events: Vec<Event> = rows.iter().filter_map(|row| event(row, &hash)).collect();
     let messages: Vec<Message> = events.iter().map(Message::record).collect();
     if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
         return Err(Error::Unreachable("the message bus did not confirm the settlements".to_owned()));
@@ -71,9 +68,9 @@ pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<
 
 /// Loads the oldest unpublished rows with their decrypted bodies. Rows that cannot be decrypted are skipped, and cause an
 /// error only if no other rows remain.
-async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error> {
-    let pages = Pages::new(store, UNPUBLISHED, &[], vec![(13, i64::MIN.into()), (0, "".into())], i64::from(PAGE));
-    let (decrypted, decrypt_error) = pages.open(|row| Ok((db::sealed::open(keys, row.str(14))?, row))).await?;
+async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<UnpublishedSettlement>, Error> {
+    let (decrypted, decrypt_error) =
+        settlements::unpublished(store, i64::from(PAGE), |body| db::sealed::open(keys, body)).await?;
     match decrypt_error {
         Some(error) if decrypted.is_empty() => Err(error),
         _ => Ok(decrypted),
@@ -82,41 +79,37 @@ async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Ro
 
 /// Marks rows as published. Records their events as ingested, except for rows that another process has marked since they were
 /// read.
-async fn mark_published(store: &Store, keys: &Keys, rows: &[Row], mut sent: Vec<Event>) -> Result<(), Error> {
-    let states: Vec<Value> =
-        rows.iter().map(|row| json!([row.text(0), format!("{}/{}", row.text(6), row.text(9)), row.text(16)])).collect();
+async fn mark_published(store: &Store, keys: &Keys, rows: &[UnpublishedSettlement], mut sent: Vec<Event>) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    let sql = "UPDATE settlement SET told = r.state FROM (SELECT value ->> 0 AS no, value ->> 1 AS state, value ->> 2 AS was \
-               FROM {rows}) AS r WHERE settlement.settle_no = r.no AND settlement.told = r.was RETURNING settle_no";
-    let marked = tx.read(sql, &[Value::Array(states).to_string().into()]).await?;
-    let marked: BTreeSet<String> = marked.iter().map(|row| row.text(0)).collect();
+    let marked = settlements::mark_published(&mut tx, rows).await?;
     sent.retain(|event| marked.contains(&event.subject));
     source_counts::count_and_save(&mut tx, keys, &sent).await?;
     tx.commit().await
 }
 
-/// Builds the event for a row. Returns `None` for rows from tests or older releases that lack required fields.
-fn event(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Event> {
-    let body: Value = serde_json::from_slice(body).ok()?;
+/// Builds the event for a row. Returns `None` if its details lack required fields, as in load tests and some rows of format 1.
+fn event(row: &UnpublishedSettlement, hash: &KeyedHash) -> Option<Event> {
+    let body: Value = serde_json::from_slice(&row.body).ok()?;
     ResidentId::parse(body["person"].as_str()?).ok()?;
     body.get("in_scope")?;
     let (mut record, mut quality) = record(row, &body);
     quality.extend(shorten_to_schema(&mut record));
-    let (number, institution) = (row.text(0), row.text(2));
+    let (number, institution) = (row.settle_no.clone(), &row.institution);
     // Use a keyed hash. Receivers see the event ID, and could otherwise brute-force a diagnosis that is withheld from them.
     let content = ContentHash::new(hash.hex(ContentHash::of(&record).as_str()));
     // States are listed in the order in which they occur.
-    let rank = ["SETTLED", "RECONCILED", "CLEARED", "REVERSED"].iter().position(|state| *state == row.text(6)).unwrap_or(0);
-    let sequence = row.int(13) * 8 + i64::try_from(rank).unwrap_or(0) * 2 + i64::from(!row.text(9).is_empty());
+    let rank = ["SETTLED", "RECONCILED", "CLEARED", "REVERSED"].iter().position(|state| *state == row.status).unwrap_or(0);
+    let sequence = row.settled_at * 8 + i64::try_from(rank).unwrap_or(0) * 2 + i64::from(!row.clearing_no.is_empty());
     let id = EventId::derive(&SYSTEM.into(), "medical-settlement", &number, &content, sequence);
-    let division_code = institution.get(..6).and_then(|code| division::normalise(code).ok()).unwrap_or_else(|| row.text(15));
+    let division_code =
+        institution.get(..6).and_then(|code| division::normalise(code).ok()).unwrap_or_else(|| row.division.clone());
     let mut event = Event {
         subject: number,
-        time: clock::rfc3339_of(row.int(13)),
+        time: clock::rfc3339_of(row.settled_at),
         division: division_code,
         sequence,
-        partitionkey: partition(hash, &institution, row.str(3)),
-        bookdate: row.text(8),
+        partitionkey: partition(hash, institution, &row.visit_no),
+        bookdate: row.settled_on.clone(),
         ..Event::new(SYSTEM, id, "medical-settlement", record)
     };
     event.data.quality = quality;
@@ -129,24 +122,24 @@ fn partition(hash: &KeyedHash, institution: &str, visit: &str) -> PartitionKey {
     PartitionKey::new(&hash.hex(&format!("partition\n{institution}-{visit}"))[..32])
 }
 
-fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
-    let (reverses, visit, inpatient) = (row.text(7), row.text(3), row.text(5).starts_with("inpatient"));
+fn record(row: &UnpublishedSettlement, body: &Value) -> (Value, Vec<Quality>) {
+    let (reverses, visit, inpatient) = (row.reverses.as_str(), &row.visit_no, row.service.starts_with("inpatient"));
     let mut quality = Vec::new();
     let mut assumed = |rule: &str, field: &str, value: &str| {
         quality.push(Quality { rule: rule.to_owned(), level: QualityLevel::Warn, field: field.to_owned() });
         Value::from(value)
     };
     // A cleared settlement stays cleared for receivers. Its adjustment is a separate record.
-    let adjusted = row.text(6) == "REVERSED" && row.text(16).starts_with("CLEARED/");
-    let status = if adjusted { "CLEARED".to_owned() } else { row.text(6) };
+    let adjusted = row.status == "REVERSED" && row.published_state.starts_with("CLEARED/");
+    let status = if adjusted { "CLEARED" } else { row.status.as_str() };
     let non_empty = |name: &str| body[name].as_str().filter(|text| !text.is_empty()).map(Value::from);
     let mut record = json!({
-        "settle_no": row.text(0), "idem_key": row.text(1), "institution_code": format!("med-aid:{}", row.text(2)), "visit_no": visit,
-        "service": row.text(5), "person_id_number": body["person"], "category": row.text(4),
+        "settle_no": row.settle_no, "idem_key": row.idem_key, "institution_code": format!("med-aid:{}", row.institution), "visit_no": visit,
+        "service": row.service, "person_id_number": body["person"], "category": row.category,
         "policy_version": non_empty("policy_version").unwrap_or_else(|| "unstated".into()),
         "eligibility_snapshot": non_empty("snapshot").unwrap_or_else(|| "unstated".into()),
-        "admit_date": body["admit_date"], "status": status, "settled_at": clock::rfc3339_of(row.int(13)), "offline": visit.starts_with("OFFLINE-"),
-        "total": format!("{:.2}", yuan(row.int(10))), "aid_pay": format!("{:.2}", yuan(row.int(11))), "personal_pay": format!("{:.2}", yuan(row.int(12))),
+        "admit_date": body["admit_date"], "status": status, "settled_at": clock::rfc3339_of(row.settled_at), "offline": visit.starts_with("OFFLINE-"),
+        "total": format!("{:.2}", yuan(row.total)), "aid_pay": format!("{:.2}", yuan(row.aid)), "personal_pay": format!("{:.2}", yuan(row.personal)),
     });
     for name in ["in_scope", "basic_pay", "critical_pay", "commercial_pay", "hospital_discount", "special_pay"] {
         let amount = body[name].as_str().unwrap_or("0.00");
@@ -162,7 +155,7 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
     }
     let optional =
         [("discharge_date", non_empty("discharge_date")), ("reverses", (!reverses.is_empty()).then(|| reverses.into()))];
-    let clearing = ("clearing_no", Some(row.text(9)).filter(|number| !number.is_empty()).map(Value::from));
+    let clearing = ("clearing_no", Some(row.clearing_no.as_str()).filter(|number| !number.is_empty()).map(Value::from));
     for (name, value) in optional.into_iter().chain([clearing]) {
         if let Some(value) = value {
             record[name] = value;

@@ -3,13 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{BAD_REQUEST, Error, SettlementService, fen, yuan};
-use crate::amount_value;
-use db::{Row, Tx};
+use crate::{
+    amount_value,
+    repository::{
+        clearing::{self, LineResult, RecordedDifference},
+        settlements,
+    },
+};
+use db::Tx;
 use errors::Fault;
-use model::{china::text::compact_upper, clock, event::event::MAX_ATTRIBUTE_BYTES};
+use model::{china::text::compact_upper, event::event::MAX_ATTRIBUTE_BYTES};
 
 /// One settlement in an institution's daily file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -113,22 +119,16 @@ impl SettlementService {
             }
         }
         let mut tx = self.begin_locked(institution).await?;
-        // Exclude adjustments, which only concern the county and the statement.
-        let sql = "SELECT idem_key, aid, status, COALESCE((SELECT MAX(a.loss) FROM aid_sale a WHERE a.person = settlement.person \
-                   AND a.institution = settlement.institution AND a.settle_no = COALESCE(NULLIF(settlement.reverses, ''), settlement.settle_no)), 0) \
-                   * CASE WHEN reverses = '' THEN 1 ELSE -1 END \
-                   FROM settlement WHERE institution = $1 AND settled_on = $2 AND adjusts = 0";
-        for row in tx.read(sql, &[institution.into(), date.into()]).await? {
-            let (hub, site) = lines.entry(row.text(0)).or_default();
+        for line in settlements::lines_to_reconcile(&mut tx, institution, date).await? {
+            let (hub, site) = lines.entry(line.idem_key).or_default();
             // A pharmacy terminal may report the amount that it actually granted or reversed: the aid plus the county's loss.
-            let given = row.int(1) + row.int(3);
-            let aid = if site.as_ref().is_some_and(|(reported, _)| *reported == given) { given } else { row.int(1) };
-            *hub = Some((aid, row.text(2)));
+            let given = line.aid + line.loss;
+            let aid = if site.as_ref().is_some_and(|(reported, _)| *reported == given) { given } else { line.aid };
+            *hub = Some((aid, line.status));
         }
-        let stored = stored_differences(&mut tx, institution, date).await?;
-        let (mut decided, amounts) = (decided(&stored), decided_amounts(&stored));
+        let stored = clearing::differences_of_day(&mut tx, institution, date).await?;
+        let (decided, amounts) = (decided(&stored), decided_amounts(&stored));
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site, &amounts)).collect();
-        decided.extend(legacy_decided(&mut tx, &compared).await?);
         let elsewhere = settled_on_other_days(&mut tx, &compared).await?;
         let is_decided =
             |line: &Compared| decided.contains(&difference_key(line)) || elsewhere.get(&line.0.idem_key) == Some(&true);
@@ -143,82 +143,45 @@ impl SettlementService {
     }
 }
 
-/// Loads the recorded differences of a day: key, result, both amounts and state.
-async fn stored_differences(tx: &mut Tx, institution: &str, date: &str) -> Result<Vec<Row>, Error> {
-    let sql = "SELECT idem_key, result, hub_aid, site_aid, state FROM recon_line WHERE institution = $1 AND settled_on = $2 \
-               AND state IN ('open', 'disputed', 'decided')";
-    Ok(tx.read(sql, &[institution.into(), date.into()]).await?)
-}
-
 /// Returns the decided differences. A ruling holds as long as result and amounts stay the same.
-fn decided(stored: &[Row]) -> BTreeSet<(String, String, i64, i64)> {
-    let rows = stored.iter().filter(|row| row.str(4) == "decided");
-    let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
-    let amounts = rows.clone().filter(|row| is_of_status(row)).map(|row| line(row, Outcome::AmountDiff.as_str()));
-    rows.map(|row| line(row, row.str(1))).chain(amounts).collect()
+fn decided(stored: &[RecordedDifference]) -> BTreeSet<(String, String, i64, i64)> {
+    let decided = stored.iter().filter(|one| one.is_decided);
+    let line = |one: &RecordedDifference, result: &str| (one.idem_key.clone(), result.to_owned(), one.hub_aid, one.site_aid);
+    let amounts = decided.clone().filter(|one| is_of_status(one)).map(|one| line(one, Outcome::AmountDiff.as_str()));
+    decided.map(|one| line(one, &one.result)).chain(amounts).collect()
 }
 
 /// Returns the differing amounts that have been decided, by idempotency key.
-fn decided_amounts(stored: &[Row]) -> BTreeMap<String, (i64, i64)> {
-    let is_decided = |row: &Row| is_of_status(row) || row.str(4) == "decided" && row.str(1) == Outcome::AmountDiff.as_str();
-    let rows = stored.iter().filter(|row| row.int(2) != row.int(3) && is_decided(row));
-    rows.map(|row| (row.text(0), (row.int(2), row.int(3)))).collect()
+fn decided_amounts(stored: &[RecordedDifference]) -> BTreeMap<String, (i64, i64)> {
+    let is_decided = |one: &RecordedDifference| is_of_status(one) || one.is_decided && one.result == Outcome::AmountDiff.as_str();
+    let differing = stored.iter().filter(|one| one.hub_aid != one.site_aid && is_decided(one));
+    differing.map(|one| (one.idem_key.clone(), (one.hub_aid, one.site_aid))).collect()
 }
 
 /// Returns whether a recorded difference is about status. That implies that the amounts agree or are decided.
-fn is_of_status(stored: &Row) -> bool {
-    stored.str(1) == Outcome::StatusDiff.as_str()
-}
-
-/// Finds settlements missing from the file whose difference was decided under the released version, in which another day's
-/// file could overwrite its result with `SITE_ONLY` or change its date.
-///
-/// A settlement that arrived after the ruling was never compared and is excluded.
-async fn legacy_decided(tx: &mut Tx, compared: &[Compared]) -> Result<Vec<(String, String, i64, i64)>, Error> {
-    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::HubOnly).map(|(line, ..)| &line.idem_key);
-    let sql = "SELECT s.idem_key, s.aid FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0 \
-               AND s.recon IN ('MATCH', 'HUB_ONLY') AND (SELECT r.result FROM recon_line r \
-               WHERE r.idem_key = s.idem_key AND r.state = 'decided') IN ('SITE_ONLY', 'HUB_ONLY')";
-    let rows = tx.read(sql, &[db::Arg::rows(keys)]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), Outcome::HubOnly.as_str().to_owned(), row.int(1), 0)).collect())
+fn is_of_status(stored: &RecordedDifference) -> bool {
+    stored.result == Outcome::StatusDiff.as_str()
 }
 
 /// Finds the institution's lines that the hub has on another day or as adjustments, and whether each is decided. Their
 /// differences are recorded under the hub's date.
 async fn settled_on_other_days(tx: &mut Tx, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
-    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| &line.idem_key);
-    let sql = "SELECT s.idem_key, COALESCE((SELECT r.state FROM recon_line r WHERE r.idem_key = s.idem_key), '') \
-               FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0";
-    let rows = tx.read(sql, &[db::Arg::rows(keys)]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.str(1) == "decided")).collect())
+    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| line.idem_key.as_str());
+    let keys: Vec<&str> = keys.collect();
+    Ok(clearing::decided_by_settled_key(tx, &keys).await?)
 }
 
 async fn store_results(tx: &mut Tx, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
-    let rows: Vec<Value> =
-        compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.as_str(), hub, site])).collect();
-    let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
-    // Match by key only. With a date condition, PostgreSQL without statistics estimates one settlement and compares each with
-    // every line. `SITE_ONLY` lines have no settlement on this day.
-    let sql = "UPDATE settlement SET recon = r.result, \
-               status = CASE WHEN status = 'SETTLED' AND r.result = 'MATCH' THEN 'RECONCILED' ELSE status END \
-               FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
-               WHERE settlement.idem_key = r.line AND r.result <> 'SITE_ONLY'";
-    tx.execute(sql, &[rows.as_str().into()]).await?;
-    tx.execute(
-        "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \
-         SELECT $2, $3, value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), \
-         CASE value ->> 1 WHEN 'MATCH' THEN 'closed' ELSE 'open' END, $4 FROM {rows} WHERE true \
-         ON CONFLICT (idem_key) DO UPDATE SET result = excluded.result, hub_aid = excluded.hub_aid, site_aid = excluded.site_aid, \
-         state = CASE WHEN recon_line.state = 'disputed' AND excluded.state = 'open' THEN 'disputed' ELSE excluded.state END, \
-         settled_on = excluded.settled_on, at = excluded.at",
-        &[rows.as_str().into(), date.into(), institution.into(), now.into()],
-    )
-    .await?;
-    // Close `SITE_ONLY` differences that are no longer in the institution's file.
-    let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $1 AND institution = $2 \
-                AND result = 'SITE_ONLY' AND at <> $3";
-    tx.execute(gone, &[date.into(), institution.into(), now.into()]).await?;
-    Ok(())
+    let lines: Vec<_> = compared
+        .iter()
+        .map(|(line, hub, site)| LineResult {
+            idem_key: &line.idem_key,
+            result: line.result.as_str(),
+            hub_aid: *hub,
+            site_aid: *site,
+        })
+        .collect();
+    Ok(clearing::save_line_results(tx, institution, date, &lines).await?)
 }
 
 /// A compared line with the hub's and the institution's amounts in fen.
@@ -274,6 +237,8 @@ fn report(institution: &str, date: &str, compared: &[Compared]) -> Reconciliatio
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// A false difference would keep a paid bill out of the statement.

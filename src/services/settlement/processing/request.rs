@@ -5,8 +5,12 @@ use sha2::{Digest, Sha256};
 use time::Date;
 
 use super::BAD_REQUEST;
-use crate::{BAD_DAY, BAD_DIVISION, MISSING, amounts::BillAmounts, eligibility::normalize_id_number};
-use db::Arg;
+use crate::{
+    BAD_DAY, BAD_DIVISION, MISSING,
+    amounts::BillAmounts,
+    eligibility::normalize_id_number,
+    repository::{usage::UsageKey, visits::VisitKey},
+};
 use errors::Fault;
 use model::{
     china::{date, division, keyed_hash::KeyedHash},
@@ -145,8 +149,12 @@ impl SettlementRequest {
     }
 
     /// Returns the key of the `aid_year` row that a settlement locks.
-    pub(super) fn year_key(&self, hash: &KeyedHash) -> [Arg; 3] {
-        [self.person_hash(hash).into(), self.year().into(), self.service.as_str().into()]
+    pub(super) fn year_key(&self, hash: &KeyedHash) -> UsageKey {
+        UsageKey { person: self.person_hash(hash), year: self.year(), service: self.service.clone() }
+    }
+
+    pub(super) fn visit_key(&self) -> VisitKey<'_> {
+        VisitKey { institution: &self.institution, visit_no: &self.visit_no }
     }
 }
 

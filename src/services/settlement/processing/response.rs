@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::{ComputedAid, Rule, yuan};
-use db::Row;
+use crate::repository::settlements::StoredSettlement;
 
 /// The aid and the patient's share for a quoted or settled bill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -50,26 +50,19 @@ pub struct Settlement {
 }
 
 impl Settlement {
-    /// The columns that [`Self::read`] expects.
-    pub(crate) const COLUMNS: &str = "settle_no, idem_key, institution, status, total, aid, personal, settled_on, reverses";
-
-    /// Returns the SQL that selects a settlement by idempotency key.
-    pub(super) fn by_key() -> String {
-        format!("SELECT {} FROM settlement WHERE idem_key = $1", Self::COLUMNS)
-    }
-
-    pub(crate) fn read(row: &Row, from: usize) -> Self {
-        let money = |column: usize| format!("{:.2}", yuan(row.int(from + column)));
+    /// Builds the response for a settlement that was stored before this call.
+    pub(crate) fn existing(stored: StoredSettlement) -> Self {
+        let money = |fen: i64| format!("{:.2}", yuan(fen));
         Self {
-            settle_no: row.text(from),
-            idem_key: row.text(from + 1),
-            institution: row.text(from + 2),
-            status: row.text(from + 3),
-            total: money(4),
-            aid_pay: money(5),
-            personal_pay: money(6),
-            settled_on: row.text(from + 7),
-            reverses: row.text(from + 8),
+            settle_no: stored.settle_no,
+            idem_key: stored.idem_key,
+            institution: stored.institution,
+            status: stored.status,
+            total: money(stored.total),
+            aid_pay: money(stored.aid),
+            personal_pay: money(stored.personal),
+            settled_on: stored.settled_on,
+            reverses: stored.reverses,
             repeated: true,
         }
     }

@@ -2,23 +2,19 @@
 
 use time::Date;
 
-use super::{
-    Error, NOT_FOUND, NOT_REVERSIBLE, Settlement, SettlementService,
-    annual_usage::{add, lock},
-    yuan,
+use super::{Error, NOT_FOUND, NOT_REVERSIBLE, Settlement, SettlementService, yuan};
+use crate::{
+    BAD_DAY,
+    repository::{
+        clearing,
+        settlements::{self, NewReversal, ReversibleSettlement, StoredSettlement},
+        usage::{self, YearUsage},
+        visits,
+    },
 };
-use crate::BAD_DAY;
-use db::{Arg, Row, Tx};
+use db::Tx;
 use errors::Fault;
 use model::clock;
-
-/// Refunds an offline sale's loss that the released version put into a statement while the sale's settlement was still
-/// waiting. No adjustment covers that, so it gets its own row for the next statement, under a name that no real terminal can
-/// have.
-const RETURN_LOSS: &str = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, \
-     late, sold_on, sold_at, at, clearing_no, after_gap) \
-     SELECT institution, till || '-R', seq, '', person, county, 'returned', '', '', 0, loss, 0, $3, sold_at, at, '', 0 FROM aid_sale \
-     WHERE person = $1 AND settle_no = $2 AND clearing_no NOT IN ('', 'VOID')";
 
 /// The authority under which a settlement is reversed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,42 +87,33 @@ impl SettlementService {
         authority: ReversalAuthority,
         on: Date,
     ) -> Result<Settlement, Error> {
-        let find = "SELECT person, year, service FROM settlement WHERE settle_no = $1 AND reverses = ''";
-        let found = tx.read(find, &[settle_no.into()]).await?;
-        let original = found.first().ok_or_else(|| not_found("/settle_no"))?;
-        let key: [Arg; 3] = [original.text(0).into(), original.int(1).into(), original.text(2).into()];
-        lock(tx, &key).await?;
-        // Read again now that the person's annual row is locked. The last condition matches the partial index.
-        let columns = Settlement::COLUMNS;
-        let sql = format!(
-            "SELECT {columns}, deductible, clearing_no FROM settlement WHERE settle_no = $1 \
-             UNION ALL SELECT {columns}, deductible, clearing_no FROM settlement WHERE reverses = $1 AND reverses <> ''"
-        );
-        let rows = tx.read(&sql, &[settle_no.into()]).await?;
-        if let Some(reversal) = rows.iter().find(|row| row.text(8) == settle_no) {
-            return Ok(Settlement::read(reversal, 0));
+        let key = settlements::usage_key(tx, settle_no).await?.ok_or_else(|| not_found("/settle_no"))?;
+        usage::lock(tx, &key).await?;
+        // Read again now that the person's annual row is locked.
+        let stored = settlements::with_reversal(tx, settle_no).await?;
+        if let Some(reversal) = stored.iter().find(|one| one.settlement.reverses == settle_no) {
+            return Ok(Settlement::existing(reversal.settlement.clone()));
         }
-        let original = rows.iter().find(|row| row.text(0) == settle_no).ok_or_else(|| not_found("/settle_no"))?;
-        check_authority(&original.text(3), !original.text(10).is_empty(), authority)?;
-        let reversal = reversal_entry(original, authority, on);
+        let found = stored.into_iter().find(|one| one.settlement.settle_no == settle_no);
+        let ReversibleSettlement { settlement: original, deductible, clearing_no } =
+            found.ok_or_else(|| not_found("/settle_no"))?;
+        check_authority(&original.status, !clearing_no.is_empty(), authority)?;
+        let reversal = reversal_entry(&original, authority, on);
         self.insert_reversal(tx, settle_no, &reversal, reason, authority).await?;
         // A statement may have been issued since the read.
-        let sql = "UPDATE settlement SET status = 'REVERSED' WHERE settle_no = $1 AND clearing_no = $2";
-        if tx.execute(sql, &[settle_no.into(), original.text(10).into()]).await? == 0 {
-            check_authority(&original.text(3), true, authority)?;
+        if !settlements::mark_reversed(tx, settle_no, &clearing_no).await? {
+            check_authority(&original.status, true, authority)?;
         }
-        add(tx, &key, -original.int(5), -original.int(9)).await?;
+        usage::add(tx, &key, YearUsage { aid: -original.aid, deductible: -deductible }).await?;
         // The county also no longer pays what a terminal granted beyond the policy.
-        let sql = "UPDATE aid_sale SET clearing_no = 'VOID' WHERE loss > 0 AND clearing_no = '' AND settle_no = $1";
-        tx.execute(sql, &[settle_no.into()]).await?;
+        clearing::void_loss(tx, settle_no).await?;
         if authority != ReversalAuthority::Adjustment {
-            tx.execute(RETURN_LOSS, &[key[0].clone(), settle_no.into(), reversal.settled_on.as_str().into()]).await?;
+            // A statement of format 1 may contain a sale's loss without its settlement, so that no adjustment covers the loss.
+            // Issued statements never change, and the refund is only due on reversal, so this cannot be a migration.
+            clearing::return_loss(tx, &key.person, settle_no, &reversal.settled_on).await?;
         }
         // Allow the visit to be settled again with different amounts.
-        for change in ["DELETE FROM presettlement", "UPDATE aid_visit SET state = 'REVERSED'"] {
-            let visit = "WHERE (institution, visit_no) IN (SELECT institution, visit_no FROM settlement WHERE settle_no = $1)";
-            tx.execute(&format!("{change} {visit}"), &[settle_no.into()]).await?;
-        }
+        visits::mark_reversed(tx, settle_no).await?;
         Ok(reversal)
     }
 
@@ -138,43 +125,34 @@ impl SettlementService {
         reason: &str,
         authority: ReversalAuthority,
     ) -> Result<(), Error> {
-        let sql = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
-                   county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body, adjusts) \
-                   SELECT $2, $3, request_hash, institution, visit_no, person, year, category, service, division, county, \
-                   -total, -aid, -personal, -deductible, $7, settle_no, $4, $5, $8, '', $6, $9 FROM settlement WHERE settle_no = $1";
         let body = self.keys.seal(serde_json::json!({ "reason": reason }).to_string().as_bytes());
-        let adjusts = authority == ReversalAuthority::Adjustment;
-        let args = [
-            of.into(),
-            reversal.settle_no.as_str().into(),
-            reversal.idem_key.as_str().into(),
-            reversal.settled_on.as_str().into(),
-            clock::millis().into(),
-            body.into(),
-            reversal.status.as_str().into(),
-            if adjusts { "MATCH" } else { "" }.into(),
-            i64::from(adjusts).into(),
-        ];
-        tx.execute(sql, &args).await?;
-        Ok(())
+        let new = NewReversal {
+            reverses: of,
+            settle_no: &reversal.settle_no,
+            idem_key: &reversal.idem_key,
+            settled_on: &reversal.settled_on,
+            status: &reversal.status,
+            body,
+            adjusts: authority == ReversalAuthority::Adjustment,
+        };
+        Ok(settlements::insert_reversal(tx, new).await?)
     }
 }
 
-fn reversal_entry(original: &Row, authority: ReversalAuthority, on: Date) -> Settlement {
-    let of = Settlement::read(original, 0);
-    let negative = |column: usize| format!("{:.2}", yuan(-original.int(column)));
+fn reversal_entry(of: &StoredSettlement, authority: ReversalAuthority, on: Date) -> Settlement {
+    let negative = |fen: i64| format!("{:.2}", yuan(-fen));
     Settlement {
         settle_no: format!("{}-R", of.settle_no),
         idem_key: format!("{}-R", of.idem_key),
         // An adjustment comes from the county itself, so it needs no reconciliation.
         status: if authority == ReversalAuthority::Adjustment { "RECONCILED" } else { "SETTLED" }.to_owned(),
-        total: negative(4),
-        aid_pay: negative(5),
-        personal_pay: negative(6),
-        reverses: of.settle_no,
+        total: negative(of.total),
+        aid_pay: negative(of.aid),
+        personal_pay: negative(of.personal),
+        reverses: of.settle_no.clone(),
         repeated: false,
         settled_on: clock::iso_date(on),
-        institution: of.institution,
+        institution: of.institution.clone(),
     }
 }
 

@@ -1,24 +1,19 @@
 //! Creates settlements, and looks them up by idempotency key.
 
 use super::{
-    ALREADY_SETTLED, ComputedAid, Error, KEY_REUSED, NOT_AS_PRESETTLED, Settlement, SettlementRequest, SettlementService,
-    YearUsage,
-    annual_usage::{add, lock},
-    fen,
+    ALREADY_SETTLED, ComputedAid, Error, KEY_REUSED, NOT_AS_PRESETTLED, Settlement, SettlementRequest, SettlementService, fen,
 };
-use crate::NOT_REGISTERED;
-use db::{Arg, Backend, Row, Tx};
+use crate::{
+    NOT_REGISTERED,
+    repository::{
+        settlements::{self, KeyedSettlement, NewSettlement, Presettlement},
+        usage::{self, YearUsage},
+        visits,
+    },
+};
+use db::Tx;
 use errors::Fault;
 use model::clock;
-
-const INSERT: &str = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, \
-     service, division, county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
-     VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, 'SETTLED', '', $16, $17, '', '', $18)";
-/// Adds the aid and deductible of the settlement in [`INSERT`] to the annual usage.
-const ADD: &str =
-    "UPDATE aid_year SET aid = aid + $13, deductible = deductible + $15 WHERE person = $6 AND year = $7 AND service = $9";
-/// Marks the visit as settled.
-const VISIT: &str = "UPDATE aid_visit SET state = 'SETTLED' WHERE institution = $4 AND visit_no = $5";
 
 impl SettlementService {
     /// Settles a bill: charges the annual cap and stores the settlement. Repeating the request returns the same settlement.
@@ -35,10 +30,10 @@ impl SettlementService {
         let mut tx = self.store.begin().await?;
         let mut used = YearUsage::default();
         for year in &years {
-            used += lock(&mut tx, year).await?;
+            used += usage::lock(&mut tx, year).await?;
         }
-        let existing = self.existing_rows(&mut tx, request).await?;
-        if let Some(first) = existing.iter().find(|row| row.text(0) == "k") {
+        let existing = settlements::existing_state(&mut tx, request.idem_key(), request.visit_key()).await?;
+        if let Some(first) = existing.same_key {
             drop(tx);
             self.ensure_not_reversed(&request.idem_key()).await?;
             return repeated(first, &fingerprint).map_err(Error::Refused);
@@ -46,7 +41,7 @@ impl SettlementService {
         // Check the policy only now. A retry must return the original settlement even if the policy has changed.
         ready?;
         let rule = self.one_stop(request)?;
-        if existing.iter().any(|row| row.text(0) == "v") {
+        if existing.is_visit_settled {
             let fault = Fault::new(ALREADY_SETTLED, "the visit already has an active settlement").at_pointer("/visit_no");
             return Err(fault.hint("query it by its key, and reverse it before settling the visit again").into());
         }
@@ -54,7 +49,7 @@ impl SettlementService {
             self.lock_visit(&mut tx, request).await?;
         }
         let computed = self.compute(request, &rule, used)?;
-        check_presettlement(request, &existing, &content, &computed)?;
+        check_presettlement(request, existing.presettlement.as_ref(), &content, &computed)?;
         let settlement = self.insert(&mut tx, request, fingerprint, &computed, &rule.version).await?;
         self.audit_decision(&mut tx, "settle-enter", &settlement.settle_no).await?;
         tx.commit().await?;
@@ -66,7 +61,7 @@ impl SettlementService {
     /// # Errors
     /// The database failed.
     pub async fn query(&self, idem_key: &str) -> Result<Option<Settlement>, Error> {
-        Ok(self.store.read(&Settlement::by_key(), &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
+        Ok(settlements::by_key(&self.store, idem_key).await?.map(Settlement::existing))
     }
 
     /// Rejects the key of a reversed settlement, whatever the bill. Returning its amounts would look like a successful
@@ -90,34 +85,11 @@ impl SettlementService {
 
     /// Locks the registered visit against cancellation. Fails if it was cancelled, or its number reused, since it was read.
     async fn lock_visit(&self, tx: &mut Tx, request: &SettlementRequest) -> Result<(), Error> {
-        let sql = "UPDATE aid_visit SET state = state WHERE institution = $1 AND visit_no = $2 AND state <> 'CANCELLED' \
-                   AND person = $3 AND service = $4 AND admit_date = $5";
-        let args: [Arg; 5] = [
-            request.institution.as_str().into(),
-            request.visit_no.as_str().into(),
-            request.person_hash(&self.hash).into(),
-            request.service.as_str().into(),
-            clock::iso_date(request.admit_date).into(),
-        ];
-        if tx.execute(sql, &args).await? == 1 {
+        let (person, admitted) = (request.person_hash(&self.hash), clock::iso_date(request.admit_date));
+        if visits::lock(tx, request.visit_key(), &person, &request.service, &admitted).await? {
             return Ok(());
         }
         Err(Fault::new(NOT_REGISTERED, "the visit was cancelled concurrently").at_pointer("/visit_no").into())
-    }
-
-    /// Loads the existing rows for a request, tagged `k` (the settlement with this key), `v` (another active settlement of
-    /// the visit) or `p` (its pre-settlement).
-    async fn existing_rows(&self, tx: &mut Tx, request: &SettlementRequest) -> Result<Vec<Row>, Error> {
-        let columns = Settlement::COLUMNS;
-        let sql = format!(
-            "SELECT 'k', request_hash, {columns} FROM settlement WHERE idem_key = $1 \
-             UNION ALL SELECT 'v', request_hash, {columns} FROM settlement WHERE institution = $2 AND visit_no = $3 \
-             AND idem_key <> $1 AND reverses = '' AND status IN ('SETTLED', 'RECONCILED', 'CLEARED') \
-             UNION ALL SELECT 'p', request_hash, '', '', '', '', CAST(0 AS BIGINT), aid, CAST(0 AS BIGINT), '', '' \
-             FROM presettlement WHERE institution = $2 AND visit_no = $3"
-        );
-        let args = [request.idem_key().into(), request.institution.as_str().into(), request.visit_no.as_str().into()];
-        Ok(tx.read(&sql, &args).await?)
     }
 
     async fn insert(
@@ -141,42 +113,29 @@ impl SettlementService {
             repeated: false,
         };
         let body = request.amounts.detail_json(&request.person, version, request.admit_date, &request.details);
-        let args: Vec<Arg> = vec![
-            settlement.settle_no.as_str().into(),
-            settlement.idem_key.as_str().into(),
-            fingerprint.into(),
-            request.institution.as_str().into(),
-            request.visit_no.as_str().into(),
-            request.person_hash(&self.hash).into(),
-            request.year().into(),
-            request.category.as_str().into(),
-            request.service.as_str().into(),
-            request.division.as_str().into(),
-            request.division[..6].to_owned().into(),
-            fen(request.amounts.total).into(),
-            fen(computed.aid_pay).into(),
-            fen(computed.personal_pay).into(),
-            fen(computed.deductible_used).into(),
-            settlement.settled_on.as_str().into(),
-            clock::millis().into(),
-            self.keys.seal(body.to_string().as_bytes()).into(),
-        ];
-        if tx.backend() == Backend::Postgres {
-            // Use a single round trip. SQLite has no network latency and does not support this statement.
-            tx.execute(&format!("WITH used AS ({ADD}), visit AS ({VISIT}) {INSERT}"), &args).await?;
-        } else {
-            tx.execute(INSERT, &args).await?;
-            let visit = [request.institution.as_str().into(), request.visit_no.as_str().into()];
-            tx.execute(&VISIT.replace("$4", "$1").replace("$5", "$2"), &visit).await?;
-            add(tx, &request.year_key(&self.hash), fen(computed.aid_pay), fen(computed.deductible_used)).await?;
-        }
+        let new = NewSettlement {
+            settle_no: &settlement.settle_no,
+            idem_key: &settlement.idem_key,
+            request_hash: fingerprint,
+            visit: request.visit_key(),
+            usage_key: request.year_key(&self.hash),
+            category: &request.category,
+            division: &request.division,
+            county: &request.division[..6],
+            total: fen(request.amounts.total),
+            personal: fen(computed.personal_pay),
+            used: YearUsage { aid: fen(computed.aid_pay), deductible: fen(computed.deductible_used) },
+            settled_on: &settlement.settled_on,
+            body: self.keys.seal(body.to_string().as_bytes()),
+        };
+        settlements::insert(tx, new).await?;
         Ok(settlement)
     }
 }
 
-fn repeated(first: &Row, fingerprint: &str) -> Result<Settlement, Fault> {
-    if first.text(1) == fingerprint {
-        return Ok(Settlement::read(first, 2));
+fn repeated(first: KeyedSettlement, fingerprint: &str) -> Result<Settlement, Fault> {
+    if first.request_hash == fingerprint {
+        return Ok(Settlement::existing(first.settlement));
     }
     tracing::error!(code = %KEY_REUSED, "an idempotency key was reused for a different settlement");
     let fault = Fault::new(KEY_REUSED, "the key was already used for a settlement with different content").at_pointer("/seq");
@@ -190,15 +149,15 @@ fn repeated(first: &Row, fingerprint: &str) -> Result<Settlement, Fault> {
 /// match it if there is one.
 fn check_presettlement(
     request: &SettlementRequest,
-    existing: &[Row],
+    presettlement: Option<&Presettlement>,
     content: &str,
     computed: &ComputedAid,
 ) -> Result<(), Fault> {
     let differs =
         |message: &'static str| Fault::new(NOT_AS_PRESETTLED, message).at_pointer("/input").hint("pre-settle again, then settle");
-    match existing.iter().find(|row| row.text(0) == "p") {
-        Some(row) if row.text(1) != content => Err(differs("the amounts differ from the last pre-settlement")),
-        Some(row) if row.int(7) != fen(computed.aid_pay) => {
+    match presettlement {
+        Some(last) if last.request_hash != content => Err(differs("the amounts differ from the last pre-settlement")),
+        Some(last) if last.aid != fen(computed.aid_pay) => {
             Err(differs("the cap was used elsewhere since the pre-settlement, or the policy has changed"))
         }
         Some(_) => Ok(()),

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use rustc_hash::FxHashMap;
-use serde_json::{Value, json};
 
 use super::{
     super::InstitutionApi,
@@ -12,12 +11,17 @@ use super::{
     sale::OfflineSale,
     unsynced::{SyncedSale, peak_unsynced_aid},
 };
-use crate::{processing::Error, snapshot::Snapshot};
+use crate::{
+    processing::Error,
+    repository::{
+        clearing::{self, NewSale, SaleResult},
+        settlements,
+        usage::{self, PharmacyUsage, YearUsage},
+    },
+    snapshot::Snapshot,
+};
 use db::Tx;
 use model::clock;
-
-/// Aid and deductible in fen by person and year, as updated within the transaction.
-type Years = FxHashMap<(String, i64), (i64, i64)>;
 
 impl InstitutionApi {
     pub(super) async fn process_sales(&self, till: &OfflineTerminal<'_>, sales: &[OfflineSale]) -> Result<(), Error> {
@@ -36,7 +40,8 @@ impl InstitutionApi {
         if new_sales.is_empty() {
             return Ok(());
         }
-        let mut years = self.lock_years(&mut tx, new_sales.iter().flat_map(|(sale, _)| usage_keys(sale)).collect()).await?;
+        let mut years =
+            usage::lock_pharmacy_usage(&mut tx, new_sales.iter().flat_map(|(sale, _)| usage_keys(sale)).collect()).await?;
         let before = years.clone();
         let mut unsynced = self.unsynced_sales(&mut tx, till, &new_sales).await?;
         let now = till.first_received_at.unwrap_or_else(clock::millis);
@@ -48,12 +53,12 @@ impl InstitutionApi {
             let mut outcome = match self.limit_violation(till, sale, peak_unsynced_aid(history, sale.sold_at, now)) {
                 Some(reason) => SaleOutcome { state: "refused", reason: reason.to_owned(), ..SaleOutcome::default() },
                 None => {
-                    let used = usage_keys(sale)
-                        .iter()
-                        .filter_map(|key| years.get(key))
-                        .fold((0, 0), |sum, year| (sum.0 + year.0, sum.1 + year.1));
+                    let used =
+                        usage_keys(sale).iter().filter_map(|key| years.get(key)).fold(YearUsage::default(), |sum, year| {
+                            YearUsage { aid: sum.aid + year.aid, deductible: sum.deductible + year.deductible }
+                        });
                     let year = years.entry((person.clone(), i64::from(sale.sold_on.year()))).or_default();
-                    self.settle_sale(till, (sale, snapshot), &person, used, year)
+                    self.settle_sale(till, sale, snapshot, &person, used, year)
                 }
             };
             outcome.late = now - sale.sold_at > limit;
@@ -79,36 +84,19 @@ impl InstitutionApi {
         sales: &[OfflineSale],
     ) -> Result<BTreeSet<i64>, Error> {
         let numbers: BTreeSet<i64> = sales.iter().map(|sale| sale.seq).collect();
-        let rows: Vec<Value> = sales
+        let new: Vec<_> = sales
             .iter()
-            .map(|sale| {
-                let (person, day) = (self.settlements.hash.hex(&sale.number), clock::iso_date(sale.sold_on));
-                json!([sale.seq, sale.content, person, day, sale.sold_at, i64::from(numbers.contains(&(sale.seq - 1)))])
+            .map(|sale| NewSale {
+                seq: sale.seq,
+                request_hash: &sale.content,
+                person: self.settlements.hash.hex(&sale.number),
+                sold_on: clock::iso_date(sale.sold_on),
+                sold_at: sale.sold_at,
+                has_predecessor: numbers.contains(&(sale.seq - 1)),
             })
             .collect();
-        let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, late, \
-                   sold_on, sold_at, at, clearing_no, after_gap) SELECT $2, $3, CAST(value ->> 0 AS BIGINT), value ->> 1, value ->> 2, $4, \
-                   '', '', '', 0, 0, 0, value ->> 3, CAST(value ->> 4 AS BIGINT), $5, '', \
-                   CASE WHEN CAST(value ->> 5 AS BIGINT) = 1 THEN 0 ELSE 1 - (SELECT COUNT(*) FROM aid_sale s \
-                   WHERE s.institution = $2 AND s.till = $3 AND s.seq = CAST(value ->> 0 AS BIGINT) - 1) END \
-                   FROM {rows} WHERE true ORDER BY 3 ON CONFLICT DO NOTHING RETURNING seq";
-        let args = [
-            Value::Array(rows).to_string().into(),
-            till.caller.institution.as_str().into(),
-            till.name.into(),
-            till.contract.county.as_str().into(),
-            till.first_received_at.unwrap_or_else(clock::millis).into(),
-        ];
-        Ok(tx.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
-    }
-
-    /// Locks and returns the annual usage rows, in sorted order so that two batches cannot deadlock.
-    async fn lock_years(&self, tx: &mut Tx, keys: BTreeSet<(String, i64)>) -> Result<Years, Error> {
-        let rows = json!(keys).to_string();
-        let sql = "INSERT INTO aid_year (person, year, service, aid, deductible) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), 'pharmacy', 0, 0 \
-                   FROM {rows} WHERE true ORDER BY 1, 2 ON CONFLICT (person, year, service) DO UPDATE SET aid = aid_year.aid \
-                   RETURNING person, year, aid, deductible";
-        Ok(tx.read(sql, &[rows.into()]).await?.iter().map(|row| ((row.text(0), row.int(1)), (row.int(2), row.int(3)))).collect())
+        let received_at = till.first_received_at.unwrap_or_else(clock::millis);
+        Ok(clearing::claim_sales(tx, till.key(), &till.contract.county, received_at, &new).await?)
     }
 
     /// Loads these persons' sales that the hub received after the batch's first sale was made. Reversed sales are excluded,
@@ -120,17 +108,16 @@ impl InstitutionApi {
         new_sales: &[(&OfflineSale, &Snapshot)],
     ) -> Result<FxHashMap<String, Vec<SyncedSale>>, Error> {
         let first = new_sales.iter().map(|(sale, _)| sale.sold_at).min().unwrap_or_default();
-        let persons: BTreeSet<[String; 1]> =
-            new_sales.iter().map(|(sale, _)| [self.settlements.hash.hex(&sale.number)]).collect();
-        let sql = "SELECT person, sold_at, at, aid + loss, till FROM aid_sale WHERE institution = $2 AND at > $3 AND state IN ('settled', 'loss') \
-                   AND person IN (SELECT value ->> 0 FROM {rows}) \
-                   AND COALESCE((SELECT l.status FROM settlement l WHERE l.settle_no = aid_sale.settle_no), '') <> 'REVERSED'";
-        let args = [json!(persons).to_string().into(), till.caller.institution.as_str().into(), first.into()];
+        let persons: BTreeSet<String> = new_sales.iter().map(|(sale, _)| self.settlements.hash.hex(&sale.number)).collect();
         let mut unsynced: FxHashMap<String, Vec<SyncedSale>> = FxHashMap::default();
-        for row in tx.read(sql, &args).await? {
-            let synced =
-                SyncedSale { sold_at: row.int(1), received_at: row.int(2), given: row.int(3), is_own: row.str(4) == till.name };
-            unsynced.entry(row.text(0)).or_default().push(synced);
+        for sale in clearing::sales_received_after(tx, &till.caller.institution, &persons, first).await? {
+            let synced = SyncedSale {
+                sold_at: sale.sold_at,
+                received_at: sale.received_at,
+                given: sale.given,
+                is_own: sale.till == till.name,
+            };
+            unsynced.entry(sale.person).or_default().push(synced);
         }
         Ok(unsynced)
     }
@@ -141,38 +128,24 @@ async fn write(
     tx: &mut Tx,
     till: &OfflineTerminal<'_>,
     outcomes: &[(i64, SaleOutcome)],
-    before: &Years,
-    years: &Years,
+    before: &PharmacyUsage,
+    years: &PharmacyUsage,
 ) -> Result<(), Error> {
-    let rows: Vec<&Value> = outcomes.iter().filter_map(|(_, outcome)| outcome.row.as_ref()).collect();
-    if !rows.is_empty() {
-        let sql = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
-                   county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
-                   SELECT value ->> 0, value ->> 1, value ->> 2, $2, value ->> 3, value ->> 4, CAST(value ->> 5 AS BIGINT), value ->> 6, 'pharmacy', \
-                   value ->> 7, value ->> 8, CAST(value ->> 9 AS BIGINT), CAST(value ->> 10 AS BIGINT), CAST(value ->> 11 AS BIGINT), \
-                   CAST(value ->> 12 AS BIGINT), 'SETTLED', '', value ->> 13, $3, '', '', value ->> 14 FROM {rows} WHERE true";
-        tx.execute(sql, &[json!(rows).to_string().into(), till.caller.institution.as_str().into(), clock::millis().into()])
-            .await?;
-    }
-    let changed: Vec<Value> = years
+    let settled: Vec<_> = outcomes.iter().filter_map(|(_, outcome)| outcome.settlement.as_ref()).collect();
+    settlements::insert_offline(tx, &till.caller.institution, &settled).await?;
+    usage::save_pharmacy_usage(tx, before, years).await?;
+    let results: Vec<_> = outcomes
         .iter()
-        .filter(|(key, usage)| before.get(key) != Some(usage))
-        .map(|((person, year), (aid, deductible))| json!([person, year, aid, deductible]))
+        .map(|(seq, one)| SaleResult {
+            seq: *seq,
+            state: one.state,
+            reason: &one.reason,
+            settle_no: &one.settle_no,
+            aid: one.aid,
+            loss: one.loss,
+            late: one.late,
+            county: &one.county,
+        })
         .collect();
-    if !changed.is_empty() {
-        let sql = "UPDATE aid_year SET aid = r.aid, deductible = r.deductible FROM (SELECT value ->> 0 AS p, CAST(value ->> 1 AS BIGINT) AS y, \
-                   CAST(value ->> 2 AS BIGINT) AS aid, CAST(value ->> 3 AS BIGINT) AS deductible FROM {rows}) AS r \
-                   WHERE aid_year.person = r.p AND aid_year.year = r.y AND COALESCE(aid_year.service = 'pharmacy', FALSE)";
-        tx.execute(sql, &[Value::Array(changed).to_string().into()]).await?;
-    }
-    let rows: Vec<Value> = outcomes
-        .iter()
-        .map(|(seq, one)| json!([seq, one.state, one.reason, one.settle_no, one.aid, one.loss, i64::from(one.late), one.county]))
-        .collect();
-    let sql = "UPDATE aid_sale SET state = r.state, reason = r.reason, settle_no = r.no, aid = r.aid, loss = r.loss, late = r.late, county = r.county \
-               FROM (SELECT CAST(value ->> 0 AS BIGINT) AS seq, value ->> 1 AS state, value ->> 2 AS reason, value ->> 3 AS no, \
-               CAST(value ->> 4 AS BIGINT) AS aid, CAST(value ->> 5 AS BIGINT) AS loss, CAST(value ->> 6 AS BIGINT) AS late, value ->> 7 AS county \
-               FROM {rows}) AS r WHERE aid_sale.institution = $2 AND aid_sale.till = $3 AND aid_sale.seq = r.seq";
-    tx.execute(sql, &[Value::Array(rows).to_string().into(), till.caller.institution.as_str().into(), till.name.into()]).await?;
-    Ok(())
+    Ok(clearing::save_sale_results(tx, till.key(), &results).await?)
 }

@@ -11,7 +11,6 @@ use ed25519_dalek::{Signer, SigningKey};
 use hmac::{Hmac, KeyInit, Mac};
 use rand::Rng;
 use rust_decimal::Decimal;
-use rustc_hash::FxHashMap;
 use serde_json::{Map, Value, json};
 use sha2::Sha256;
 use time::{Duration, OffsetDateTime};
@@ -21,6 +20,7 @@ use crate::{
     NO_CONTRACT,
     policy::Rule,
     processing::{Error, yuan},
+    repository::usage,
     snapshot::Snapshot,
 };
 use errors::Fault;
@@ -90,11 +90,7 @@ impl InstitutionApi {
         let queries: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
         let snapshots = self.settlements.register.look_up_all(&queries).await?;
         let holders = self.settlements.usage_row_keys(&numbers.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-        let sql = "SELECT person, aid FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) \
-                   AND year = $2 AND COALESCE(service = 'pharmacy', FALSE)";
-        let args = [db::Arg::rows(holders.iter().flatten()), i64::from(today.year()).into()];
-        let used: FxHashMap<String, i64> =
-            self.settlements.store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+        let used = usage::pharmacy_aid(&self.settlements.store, &holders, today.year()).await?;
         let left = |((number, snapshot), holders): ((&String, &Arc<Snapshot>), &Vec<String>)| {
             county.iter().find(|code| snapshot.home.starts_with(code.as_str()))?;
             let rule = policy.rule(snapshot.category?, "pharmacy", Some(&snapshot.home), today).ok()?;

@@ -12,7 +12,7 @@ mod sales;
 mod unsynced;
 
 use super::{Caller, contract::Contract};
-use crate::policy::Policy;
+use crate::{policy::Policy, repository::clearing::TerminalKey};
 
 /// The pharmacy terminal that sent a batch, with its contract and the policy.
 struct OfflineTerminal<'a> {
@@ -22,4 +22,10 @@ struct OfflineTerminal<'a> {
     policy: &'a Policy,
     /// For a batch re-entered after a restore, when it first arrived, in Unix milliseconds.
     first_received_at: Option<i64>,
+}
+
+impl OfflineTerminal<'_> {
+    fn key(&self) -> TerminalKey<'_> {
+        TerminalKey { institution: &self.caller.institution, name: self.name }
+    }
 }

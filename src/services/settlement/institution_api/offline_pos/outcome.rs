@@ -1,7 +1,7 @@
 //! Decides the outcome of an offline sale: settled, a loss for the county, or rejected because the terminal exceeded its
 //! limits.
 
-use serde_json::{Map, Value, json};
+use serde_json::Map;
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -12,6 +12,7 @@ use super::{
 use crate::{
     policy::ComputedAid,
     processing::{fen, yuan},
+    repository::{settlements::OfflineSettlement, usage::YearUsage},
     snapshot::Snapshot,
 };
 use model::{clock, event::unlike_numbers};
@@ -29,8 +30,8 @@ pub(super) struct SaleOutcome {
     pub loss: i64,
     pub late: bool,
     pub county: String,
-    /// The row to insert into the `settlement` table, if any.
-    pub row: Option<Value>,
+    /// The settlement to insert, if any.
+    pub settlement: Option<OfflineSettlement>,
 }
 
 impl InstitutionApi {
@@ -39,10 +40,11 @@ impl InstitutionApi {
     pub(super) fn settle_sale(
         &self,
         till: &OfflineTerminal<'_>,
-        (sale, snapshot): (&OfflineSale, &Snapshot),
+        sale: &OfflineSale,
+        snapshot: &Snapshot,
         person: &str,
-        used: (i64, i64),
-        year: &mut (i64, i64),
+        used: YearUsage,
+        year: &mut YearUsage,
     ) -> SaleOutcome {
         let lost = |reason: String| SaleOutcome { state: "loss", reason, loss: sale.given, ..SaleOutcome::default() };
         let rule = |category| Some((category, till.policy.rule(category, "pharmacy", Some(&snapshot.home), sale.sold_on).ok()?));
@@ -50,7 +52,7 @@ impl InstitutionApi {
             return lost("the person was not entitled on this day".to_owned());
         };
         let mut amounts = sale.amounts.clone();
-        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(used.0), yuan(used.1));
+        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(used.aid), yuan(used.deductible));
         // Leave out the special payment. It does not affect the aid, and it fits the aid actually granted but may not fit the
         // policy's full amount.
         let special = fen(std::mem::take(&mut amounts.special_pay));
@@ -62,7 +64,7 @@ impl InstitutionApi {
             return lost(reason.to_owned());
         }
         let (aid, deductible) = (fen(computed.aid_pay).min(sale.given), fen(computed.deductible_used));
-        *year = (year.0 + aid, year.1 + deductible);
+        *year += YearUsage { aid, deductible };
         let visit = format!("{OFFLINE_VISIT_PREFIX}{}-{}", till.name, sale.seq);
         let key = format!("{}-{visit}-1", till.caller.institution);
         let day = clock::iso_date(sale.sold_on);
@@ -71,27 +73,34 @@ impl InstitutionApi {
         let body = sale.amounts.detail_json(&sale.number, &rule.version, sale.sold_on, &details);
         // The patient paid what the pharmacy charged, whatever the county bears.
         let personal = fen(computed.personal_pay) + fen(computed.aid_pay) - special - sale.given;
-        let row = json!([
-            settle_no,
-            key,
-            sale.content,
-            visit,
-            person,
-            i64::from(sale.sold_on.year()),
+        let settlement = OfflineSettlement {
+            settle_no: settle_no.clone(),
+            idem_key: key,
+            request_hash: sale.content.clone(),
+            visit_no: visit,
+            person: person.to_owned(),
+            year: i64::from(sale.sold_on.year()),
             category,
-            snapshot.home,
-            snapshot.home.get(..6),
-            fen(sale.amounts.total),
+            division: snapshot.home.clone(),
+            total: fen(sale.amounts.total),
             aid,
             personal,
             deductible,
-            day,
-            self.settlements.keys.seal(body.to_string().as_bytes()),
-        ]);
+            settled_on: day,
+            body: self.settlements.keys.seal(body.to_string().as_bytes()),
+        };
         let loss = sale.given - aid;
         let (state, reason) =
             if loss == 0 { ("settled", "") } else { ("loss", "the cap of the year, or the policy, gives less") };
-        SaleOutcome { state, reason: reason.to_owned(), settle_no, aid, loss, row: Some(row), ..SaleOutcome::default() }
+        SaleOutcome {
+            state,
+            reason: reason.to_owned(),
+            settle_no,
+            aid,
+            loss,
+            settlement: Some(settlement),
+            ..SaleOutcome::default()
+        }
     }
 
     /// Returns why the terminal should not have made this sale, in which case the pharmacy bears the cost. `open` is the

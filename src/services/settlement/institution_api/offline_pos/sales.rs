@@ -16,6 +16,7 @@ use crate::{
         request::{invalid_field, text},
         yuan,
     },
+    repository::clearing::{self, GapOrder, StoredSale, TerminalKey},
 };
 use db::Store;
 use errors::Fault;
@@ -84,45 +85,38 @@ impl InstitutionApi {
 
     /// Loads the outcomes from the database, so that new and repeated sales get the same response.
     async fn outcomes(&self, till: &OfflineTerminal<'_>, sales: &[OfflineSale]) -> Result<Vec<Value>, Error> {
-        let rows: Vec<Value> = sales.iter().map(|sale| json!([sale.seq])).collect();
-        let sql = "SELECT seq, request_hash, state, reason, settle_no, aid, loss, late FROM aid_sale WHERE institution = $2 AND till = $3 \
-                   AND seq IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY seq";
-        let args = [Value::Array(rows).to_string().into(), till.caller.institution.as_str().into(), till.name.into()];
+        let numbers: Vec<i64> = sales.iter().map(|sale| sale.seq).collect();
         let sent: BTreeMap<i64, &OfflineSale> = sales.iter().map(|sale| (sale.seq, sale)).collect();
-        let shown = |row: &db::Row| {
-            let seq = row.int(0);
-            if sent.get(&seq).is_none_or(|sale| !sale.matches_hash(row.str(1), &self.settlements.hash)) {
+        let shown = |stored: StoredSale| {
+            let seq = stored.seq;
+            if sent.get(&seq).is_none_or(|sale| !sale.matches_hash(&stored.request_hash, &self.settlements.hash)) {
                 tracing::error!(code = %KEY_REUSED, "a terminal reused a sequence number for a different sale");
                 let fault = Fault::new(KEY_REUSED, "the sequence number was already used for a different sale")
                     .hint("a terminal that restarts its numbering needs a new name in `till`");
                 return json!({ "seq": seq, "error": fault });
             }
-            let money = |column: usize| format!("{:.2}", yuan(row.int(column)));
-            let mut line = json!({ "seq": seq, "state": row.text(2), "aid_pay": money(5), "county_loss": money(6), "late": row.int(7) != 0 });
-            for (name, column) in [("reason", 3), ("settle_no", 4)] {
-                if !row.text(column).is_empty() {
-                    line[name] = row.text(column).into();
+            let money = |fen: i64| format!("{:.2}", yuan(fen));
+            let mut line = json!({ "seq": seq, "state": stored.state, "aid_pay": money(stored.aid), "county_loss": money(stored.loss), "late": stored.late });
+            for (name, text) in [("reason", stored.reason), ("settle_no", stored.settle_no)] {
+                if !text.is_empty() {
+                    line[name] = text.into();
                 }
             }
             line
         };
-        Ok(self.settlements.store.read(sql, &args).await?.iter().map(shown).collect())
+        Ok(clearing::sales(&self.settlements.store, till.key(), &numbers).await?.into_iter().map(shown).collect())
     }
 }
 
 /// Returns the inclusive ranges of sequence numbers that a terminal has skipped. Each precedes a sale that arrived without
 /// its predecessor.
 async fn gaps(store: &Store, institution: &str, till: &str) -> Result<BTreeSet<[i64; 2]>, db::Error> {
-    // Use subqueries. For a terminal without statistics, PostgreSQL estimates one sale and would scan all of them.
-    let sql = "SELECT seen, seq FROM (SELECT a.seq, COALESCE((SELECT b.seq FROM aid_sale b WHERE b.institution = a.institution \
-               AND b.till = a.till AND b.seq < a.seq ORDER BY b.seq DESC LIMIT 1), 0) AS seen FROM aid_sale a \
-               WHERE a.after_gap = 1 AND a.institution = (SELECT $1) AND a.till = (SELECT $2)) AS numbers WHERE seq > seen + 1";
     let mut gaps = BTreeSet::new();
     // Old gaps that are never filled must not hide new gaps.
-    for (order, limit) in [("ASC", GAPS), ("DESC", MAX_SALES)] {
-        let rows = store.read(&format!("{sql} ORDER BY seq {order} LIMIT {limit}"), &[institution.into(), till.into()]).await?;
-        gaps.extend(rows.iter().map(|row| [row.int(0) + 1, row.int(1) - 1]));
-        if rows.len() < limit {
+    for (order, limit) in [(GapOrder::Oldest, GAPS), (GapOrder::Newest, MAX_SALES)] {
+        let found = clearing::gaps(store, TerminalKey { institution, name: till }, order, limit).await?;
+        gaps.extend(found.iter().map(|gap| [gap.first, gap.last]));
+        if found.len() < limit {
             break;
         }
     }

@@ -6,11 +6,8 @@ use csv::StringRecord;
 use serde_json::Value;
 
 use crate::{
-    BAD_BALANCE_FILE, BAD_BALANCE_ROW,
-    amount_value::amount,
-    eligibility::normalize_id_number,
-    policy::resolve_code,
-    processing::{YearUsage, fen},
+    BAD_BALANCE_FILE, BAD_BALANCE_ROW, amount_value::amount, eligibility::normalize_id_number, policy::resolve_code,
+    processing::fen, repository::usage::YearUsage,
 };
 use errors::Fault;
 use model::china::text;

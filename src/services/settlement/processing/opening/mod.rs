@@ -5,42 +5,23 @@
 
 mod file;
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use serde_json::json;
 
 pub use file::Balances;
 
-use super::{Error, SettlementService, YearUsage, yuan};
-use crate::NO_OPENING_BALANCES;
-use db::{Arg, Tx};
+use super::{Error, SettlementService, yuan};
+use crate::{
+    NO_OPENING_BALANCES,
+    repository::usage::{self, OpeningBalance, YearUsage},
+};
+use db::Tx;
 use errors::Fault;
 use ledger::actor::Actor;
 use model::clock;
 
 /// Rows in one SQL statement.
 const BATCH: usize = 2_000;
-
-/// A year is open after an import, or if the hub was already settling when the year began. `settled_on` alone can be backdated.
-/// `ORDER BY` makes PostgreSQL use the index instead of scanning the table.
-const IS_OPEN: &str = "SELECT 1 WHERE EXISTS (SELECT 1 FROM aid_opening WHERE year IN (0, $1)) \
-     OR (SELECT settled_on FROM settlement WHERE settled_on < $2 AND settled_at < $3 ORDER BY settled_on LIMIT 1) IS NOT NULL";
-
-/// The stored opening balances of these persons in one year.
-const STORED: &str = "SELECT person, service, opening_aid, opening_deductible FROM aid_year \
-     WHERE person IN (SELECT value ->> 0 FROM {rows}) AND year = $2";
-
-/// Replaces the opening balances and keeps what the hub has settled. Rows are locked in the order in which settlements lock them.
-const REPLACE: &str = "INSERT INTO aid_year (person, year, service, aid, deductible, opening_aid, opening_deductible) \
-     SELECT value ->> 0, $2, value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), \
-     CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true ORDER BY 1, 3 \
-     ON CONFLICT (person, year, service) DO UPDATE SET aid = aid_year.aid - aid_year.opening_aid + excluded.opening_aid, \
-     deductible = aid_year.deductible - aid_year.opening_deductible + excluded.opening_deductible, \
-     opening_aid = excluded.opening_aid, opening_deductible = excluded.opening_deductible";
-
-/// The hash of an ID number, a service, and the balance.
-type HashedBalance<'a> = (String, &'a str, YearUsage);
 
 /// The result of an import. It holds no personal data, and the audit log gets a copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -63,11 +44,13 @@ impl SettlementService {
     /// # Errors
     /// The database fails.
     pub async fn import_opening_balances(&self, balances: &Balances) -> Result<ImportReport, Error> {
-        let mut rows: Vec<HashedBalance<'_>> =
-            balances.iter().map(|(number, service, used)| (self.hash.hex(number), service, used)).collect();
-        rows.sort_unstable_by(|one, other| (&one.0, one.1).cmp(&(&other.0, other.1)));
+        let mut rows: Vec<OpeningBalance<'_>> = balances
+            .iter()
+            .map(|(number, service, used)| OpeningBalance { person: self.hash.hex(number), service, used })
+            .collect();
+        rows.sort_unstable_by(|one, other| (&one.person, one.service).cmp(&(&other.person, other.service)));
         let sum = |part: fn(&YearUsage) -> i64| {
-            format!("{:.2}", yuan(rows.iter().map(|row| part(&row.2)).fold(0, i64::saturating_add)))
+            format!("{:.2}", yuan(rows.iter().map(|row| part(&row.used)).fold(0, i64::saturating_add)))
         };
         let mut report = ImportReport {
             year: balances.year,
@@ -81,8 +64,7 @@ impl SettlementService {
         for batch in rows.chunks(BATCH) {
             replace(&mut tx, batch, &mut report).await?;
         }
-        let sql = "INSERT INTO aid_opening (year) VALUES ($1) ON CONFLICT DO NOTHING";
-        let is_first = tx.execute(sql, &[i64::from(report.year).into()]).await? > 0;
+        let is_first = usage::open_year(&mut tx, report.year).await?;
         if let Some(officer) = &self.officer
             && (is_first || report.added + report.corrected > 0)
         {
@@ -98,7 +80,7 @@ impl SettlementService {
         let Some(opened) = self.opened_years.as_ref().filter(|opened| !opened.contains_key(&year)) else { return Ok(()) };
         let first_day = format!("{year:04}-01-01");
         let began = clock::beginning_of(&first_day).unwrap_or_default();
-        if self.store.read(IS_OPEN, &[i64::from(year).into(), first_day.into(), began.into()]).await?.is_empty() {
+        if !usage::is_year_open(&self.store, year, &first_day, began).await? {
             let fault = Fault::new(NO_OPENING_BALANCES, format!("the opening balances of {year} have not been imported"));
             let command = format!("`civilhub settle opening --year {year}`");
             let hint = format!(
@@ -112,22 +94,19 @@ impl SettlementService {
 }
 
 /// Writes the balances that differ from the stored ones, and counts them.
-async fn replace(tx: &mut Tx, batch: &[HashedBalance<'_>], report: &mut ImportReport) -> Result<(), db::Error> {
-    let year = i64::from(report.year);
-    let stored = tx.read(STORED, &[Arg::rows(batch.iter().map(|row| &row.0)), year.into()]).await?;
-    let stored: BTreeMap<(&str, &str), (i64, i64)> =
-        stored.iter().map(|row| ((row.str(0), row.str(1)), (row.int(2), row.int(3)))).collect();
+async fn replace(tx: &mut Tx, batch: &[OpeningBalance<'_>], report: &mut ImportReport) -> Result<(), db::Error> {
+    let stored = usage::stored_openings(tx, batch, report.year).await?;
     let mut changed = Vec::new();
-    for (person, service, used) in batch {
-        match stored.get(&(person.as_str(), *service)).copied().unwrap_or_default() {
-            before if before == (used.aid, used.deductible) => continue,
-            (0, 0) => report.added += 1,
+    for (balance, before) in batch.iter().zip(stored) {
+        match before {
+            _ if before == balance.used => continue,
+            YearUsage { aid: 0, deductible: 0 } => report.added += 1,
             _ => report.corrected += 1,
         }
-        changed.push((person, *service, used.aid, used.deductible));
+        changed.push(balance);
     }
     if !changed.is_empty() {
-        tx.execute(REPLACE, &[Arg::rows(changed), year.into()]).await?;
+        usage::replace_openings(tx, &changed, report.year).await?;
     }
     Ok(())
 }

@@ -1,0 +1,105 @@
+//! Statements on the tables of other crates.
+
+use std::collections::BTreeSet;
+
+use db::{Arg, Error, Store, Tx};
+
+// identity
+
+/// The person who holds an ID number.
+pub struct NumberHolder {
+    pub number_hash: String,
+    /// The current person key, after any merge.
+    pub person_key: String,
+    /// The encrypted profile, or empty.
+    pub profile: String,
+}
+
+/// Finds the persons who hold the active ID numbers with these hashes.
+///
+/// # Errors
+/// The database failed.
+pub async fn number_holders(store: &Store, hashes: &[&str]) -> Result<Vec<NumberHolder>, Error> {
+    let sql = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), p.profile FROM person_identifier i \
+               LEFT JOIN person_redirect r ON r.old_key = i.person_key LEFT JOIN person p ON p.person_key = COALESCE(r.new_key, i.person_key) \
+               WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
+    let hashes: Vec<[&str; 1]> = hashes.iter().map(|hash| [*hash]).collect();
+    let rows = store.read(sql, &[serde_json::json!(hashes).to_string().into()]).await?;
+    Ok(rows.iter().map(|row| NumberHolder { number_hash: row.text(0), person_key: row.text(1), profile: row.text(2) }).collect())
+}
+
+/// Returns the other encrypted ID numbers of the persons who hold these numbers, each with its index in `hashes`. Also returns
+/// an empty number for the few persons whose records may have a number ending in 000.
+///
+/// # Errors
+/// The database failed.
+pub async fn other_numbers_of_holders(store: &Store, hashes: &[String]) -> Result<Vec<(usize, String)>, Error> {
+    let sql = "SELECT CAST(value ->> 1 AS BIGINT), b.number FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_identifier b \
+               WHERE a.number_hash = value ->> 0 AND a.active = 1 AND b.person_key = a.person_key AND b.active = 1 \
+               AND b.number_hash <> a.number_hash \
+               UNION ALL SELECT CAST(value ->> 1 AS BIGINT), '' FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_uncut u \
+               WHERE a.number_hash = value ->> 0 AND a.active = 1 AND u.person_key = a.person_key";
+    let rows = store.read(sql, &[Arg::rows(hashes.iter().zip(0_i64..))]).await?;
+    Ok(rows.iter().map(|row| (usize::try_from(row.int(0)).unwrap_or_default(), row.text(1))).collect())
+}
+
+/// Returns the active encrypted ID numbers of a person, following a merge.
+///
+/// # Errors
+/// The database failed.
+pub async fn active_numbers_after_merge(store: &Store, person_key: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT number FROM person_identifier WHERE active = 1 \
+               AND person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
+    Ok(store.read(sql, &[person_key.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+// versions
+
+/// Returns the object IDs of a county's assistance records. Ended records are included, because their status is encrypted.
+///
+/// # Errors
+/// The database failed.
+pub async fn assistance_records_of_county(store: &Store, county: &str) -> Result<Vec<String>, Error> {
+    // The condition matches the partial index `fact_aid`.
+    let sql = "SELECT object_id FROM fact WHERE substr(division, 1, 6) = $1 \
+               AND COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0";
+    Ok(store.read(sql, &[county.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// The stored fact about an institution.
+pub struct InstitutionFact {
+    pub code: String,
+    pub encrypted_body: String,
+}
+
+/// Lists the facts about all institutions, ordered by code and then by sequence.
+///
+/// # Errors
+/// The database failed.
+pub async fn institution_facts(store: &Store) -> Result<Vec<InstitutionFact>, Error> {
+    let sql = "SELECT subject, body FROM fact WHERE dataset = 'institution' AND deleted = 0 ORDER BY subject, sequence";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| InstitutionFact { code: row.text(0), encrypted_body: row.text(1) }).collect())
+}
+
+/// Returns the encrypted facts about an institution whose storage time and sequence are both after `at`, newest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn institution_bodies_after(store: &Store, institution: &str, at: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT body FROM fact WHERE dataset = 'institution' AND subject = $1 AND deleted = 0 AND at > $2 AND sequence > $2 \
+               ORDER BY sequence DESC";
+    Ok(store.read(sql, &[institution.into(), at.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+// ledger
+
+/// Links person keys to event IDs, and returns the event IDs of the new links. Rows are inserted in sorted order, so that two
+/// batches cannot deadlock.
+///
+/// # Errors
+/// The database failed.
+pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, String)>) -> Result<Vec<String>, Error> {
+    let sql = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
+               ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
+    Ok(tx.read(sql, &[Arg::rows(links)]).await?.iter().map(|row| row.text(0)).collect())
+}
