@@ -7,7 +7,10 @@ use rust_decimal::Decimal;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{BAD_FIGURES, report, report_actions};
+use super::{
+    BAD_FIGURES, report, report_actions,
+    repository::{self, StoredFigures},
+};
 use db::{Error, Store};
 use errors::Fault;
 use ledger::actor::Actor;
@@ -87,19 +90,11 @@ fn published(report: &Map<String, Value>) -> Option<AgencyFigures> {
 /// # Errors
 /// The database failed.
 pub async fn save_figures(store: &Store, event_no: &str, all: &[AgencyFigures], by: Actor<'_>) -> Result<(), Error> {
-    let sql = "INSERT INTO disaster_figure (event_no, source, as_of, figures, at) VALUES ($1, $2, $3, $4, $5) \
-               ON CONFLICT (event_no, source, as_of) DO UPDATE SET figures = excluded.figures, at = excluded.at";
     let mut tx = store.begin().await?;
     for one in all {
         let figures = serde_json::to_string(&one.figures).unwrap_or_default();
-        let args = [
-            event_no.into(),
-            one.source.as_str().into(),
-            report::millis(&one.as_of).into(),
-            figures.into(),
-            clock::millis().into(),
-        ];
-        tx.execute(sql, &args).await?;
+        let stored = StoredFigures { source: one.source.clone(), as_of: report::millis(&one.as_of), figures };
+        repository::save_figures(&mut tx, event_no, stored).await?;
     }
     report_actions::audit_decision(&mut tx, by, "disaster-figures", &[event_no]).await?;
     tx.commit().await
@@ -110,12 +105,11 @@ pub async fn save_figures(store: &Store, event_no: &str, all: &[AgencyFigures], 
 /// # Errors
 /// None of them is stored, or the database failed.
 pub async fn remove(store: &Store, event_no: &str, all: &[AgencyFigures], by: Actor<'_>) -> Result<u64, Fault> {
-    let sql = "DELETE FROM disaster_figure WHERE event_no = $1 AND source = $2 AND as_of = $3";
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     let mut removed = 0;
     for one in all {
-        let args = [event_no.into(), one.source.as_str().into(), report::millis(&one.as_of).into()];
-        removed += tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+        let as_of = report::millis(&one.as_of);
+        removed += repository::delete_figures(&mut tx, event_no, &one.source, as_of).await.map_err(|error| error.fault())?;
     }
     if removed == 0 {
         let fault = Fault::new(BAD_FIGURES, "the event has no stored figures for these sources and times");
@@ -131,17 +125,12 @@ pub async fn remove(store: &Store, event_no: &str, all: &[AgencyFigures], by: Ac
 /// # Errors
 /// The database failed.
 pub async fn load_figures(store: &Store, event_no: &str, at: i64) -> Result<Vec<AgencyFigures>, Error> {
-    let sql = "SELECT source, as_of, figures FROM disaster_figure WHERE as_of <= $2 AND event_no IN \
-               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) ORDER BY as_of, source, event_no";
-    let rows = store.read(sql, &[event_no.into(), at.into()]).await?;
-    Ok(rows
-        .iter()
-        .map(|row| AgencyFigures {
-            source: row.text(0),
-            as_of: clock::rfc3339_of(row.int(1)),
-            figures: serde_json::from_str(&row.text(2)).unwrap_or_default(),
-        })
-        .collect())
+    let parse = |stored: StoredFigures| AgencyFigures {
+        source: stored.source,
+        as_of: clock::rfc3339_of(stored.as_of),
+        figures: serde_json::from_str(&stored.figures).unwrap_or_default(),
+    };
+    Ok(repository::figures(store, event_no, at).await?.into_iter().map(parse).collect())
 }
 
 /// Returns the indicators on which two agencies, or an agency and the hub, disagree. Only each agency's latest value counts,

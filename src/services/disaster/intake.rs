@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
-
-use super::{person_lists, population, report::millis};
+use super::{person_lists, population, repository};
 use db::{Error, Tx, rounds};
-use model::{clock, event::Event, schema::integer};
+use model::event::Event;
 use settings::keys::Keys;
 
 /// Stores the disaster reports and population figures among the routed events, in the router's transaction.
@@ -41,13 +39,11 @@ fn versions_by_report<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
 async fn store(tx: &mut Tx, versions: Vec<&Event>) -> Result<(), Error> {
     let (deletions, upserts): (Vec<&Event>, Vec<&Event>) = versions.into_iter().partition(|event| event.is_deletion());
     if !upserts.is_empty() {
-        let rows: Vec<Value> = upserts.into_iter().map(row).collect();
-        tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
+        repository::upsert_reports(tx, &upserts).await?;
     }
     if !deletions.is_empty() {
-        let rows: Vec<Value> = deletions.into_iter().map(|event| json!([key_of(event)])).collect();
-        let sql = "DELETE FROM disaster_report WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
+        let keys: Vec<&str> = deletions.into_iter().map(key_of).collect();
+        repository::delete_reports(tx, &keys).await?;
     }
     Ok(())
 }
@@ -69,51 +65,13 @@ fn key_of(event: &Event) -> &str {
     event.data.record["report_key"].as_str().unwrap_or(&event.subject)
 }
 
-/// Inserts or updates reports. Changed figures count as a new revision even with the same sequence, because an officer
-/// decides on the revision that they saw. The `revision` column still holds only the sequence, because older routers compare
-/// the next event with it.
-const UPSERT: &str = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, \
-     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-     SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT), value ->> 4, value ->> 5, \
-     CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT), CAST(value ->> 9 AS BIGINT), \
-     value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '' FROM {rows} WHERE true \
-     ON CONFLICT (report_key) DO UPDATE SET event_no = excluded.event_no, division = excluded.division, seq = excluded.seq, \
-     sent = CASE disaster_report.status WHEN 'REPORTED' THEN disaster_report.indicators ELSE disaster_report.sent END, \
-     report_type = excluded.report_type, hazard = excluded.hazard, \
-     occurred_at = excluded.occurred_at, as_of = excluded.as_of, submitted_at = excluded.submitted_at, \
-     again = disaster_report.again + CASE WHEN excluded.revision = disaster_report.revision THEN 1 ELSE 0 END, \
-     revision = excluded.revision, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
-     stored_at = excluded.stored_at, explained = excluded.explained, county_at = 0, pref_at = 0, prov_at = 0, reason = '' \
-     WHERE excluded.revision >= disaster_report.revision AND excluded.event_id <> disaster_report.event_id";
-
-fn row(event: &Event) -> Value {
-    let record = &event.data.record;
-    let text = |field: &str| record[field].as_str().unwrap_or_default();
-    let indicators = record.get("indicators").cloned().unwrap_or_else(|| Value::Object(Map::new()));
-    json!([
-        text("report_key"),
-        text("event_no"),
-        text("division_code"),
-        integer(&record["seq"]).unwrap_or(0),
-        text("report_type"),
-        text("hazard"),
-        millis(text("occurred_at")),
-        millis(text("as_of")),
-        millis(text("submitted_at")),
-        event.sequence,
-        text("status"),
-        indicators.to_string(),
-        event.id.as_str(),
-        clock::millis(),
-        i64::from(!text("narrative").trim().is_empty())
-    ])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ministry_report, report};
+    use crate::ministry_report;
     use db::Store;
+    use model::clock;
+    use serde_json::json;
 
     /// The workbook for the ministry must still show the figures that were submitted.
     #[tokio::test]
@@ -128,7 +86,7 @@ mod tests {
             store_reports(&mut tx, &keys, [event].iter()).await.unwrap();
             tx.commit().await.unwrap();
         }
-        let reports = report::load(&store, "e", "220221103").await.unwrap();
+        let reports = crate::load(&store, "e", "220221103").await.unwrap();
         let overview = ministry_report::ministry_overview("e", &reports, "220000000000", clock::millis());
         assert_eq!((&overview.verified.totals["A03"], &overview.reported.totals["A03"]), (&json!(14), &json!(12)));
     }

@@ -14,6 +14,7 @@
 pub mod agency_figures;
 pub mod deadlines;
 mod intake;
+mod loading;
 pub mod ministry_report;
 pub mod person_lists;
 pub mod plausibility;
@@ -22,6 +23,7 @@ mod reason;
 mod report;
 pub mod report_actions;
 mod reporting_status;
+mod repository;
 mod selection;
 mod steps;
 mod sums;
@@ -29,8 +31,9 @@ pub mod trend;
 pub mod view;
 
 pub use intake::store_reports;
+pub use loading::{events, events_below, load, merge_target};
 pub use model::china::division::stem;
-pub use report::{Report, events, events_below, load, merge_target};
+pub use report::Report;
 
 use errors::Code;
 

@@ -9,7 +9,8 @@ use super::{
     stem,
     view::{View, roll_up},
 };
-use db::{Error, Row, Store};
+
+pub use super::repository::{MinistrySubmission, sent};
 
 /// The report states that count as verified by a county (and, in `BY_PROVINCE`, by the province).
 const BY_COUNTY: [&str; 4] = ["COUNTY_CHECKED", "PREF_CHECKED", "PROV_CHECKED", "REPORTED"];
@@ -103,43 +104,4 @@ fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Rep
     last
 }
 
-/// One submission of reports to the ministry.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MinistrySubmission {
-    pub at: i64,
-    pub office: String,
-    /// Empty if the submission came from a command that wrote no ledger entry.
-    pub officer: String,
-    pub reason: String,
-    pub reports: i64,
-    /// Number of these reports that have been revised since and must be submitted again.
-    pub corrected: i64,
-    /// The largest delay past the office's deadline, in seconds.
-    pub late: i64,
-}
 
-/// Lists the submissions for an event and the events merged into it, newest first.
-///
-/// # Errors
-/// The database failed.
-pub async fn sent(store: &Store, event_no: &str, prefix: &str) -> Result<Vec<MinistrySubmission>, Error> {
-    let sql = "SELECT a.at, a.office, a.officer, a.reason, COUNT(*), \
-               CAST(SUM(CASE WHEN r.revision + r.again <> a.revision THEN 1 ELSE 0 END) AS BIGINT), MAX(a.late) \
-               FROM disaster_report r JOIN disaster_act a ON a.report_key = r.report_key \
-               WHERE a.act = 'report' AND substr(r.division, 1, length($2)) = $2 AND r.event_no IN \
-               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) \
-               GROUP BY a.at, a.office, a.officer, a.reason ORDER BY a.at DESC, a.office, a.officer, a.reason";
-    let sent = |row: &Row| {
-        let [office, officer, reason] = [1, 2, 3].map(|column| row.text(column));
-        MinistrySubmission {
-            at: row.int(0),
-            office,
-            officer,
-            reason,
-            reports: row.int(4),
-            corrected: row.int(5),
-            late: row.int(6),
-        }
-    };
-    Ok(store.read(sql, &[event_no.into(), prefix.into()]).await?.iter().map(sent).collect())
-}

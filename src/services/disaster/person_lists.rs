@@ -9,10 +9,13 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{NO_REASON, NO_REPORT};
+use super::{
+    NO_REASON, NO_REPORT,
+    repository::{self, NewPersonList, StoredPersonList},
+};
 use db::{Error, Store, Tx};
 use errors::Fault;
-use model::{china::text::mask, clock, event::Event};
+use model::{china::text::mask, event::Event};
 use settings::keys::Keys;
 
 /// One person list of a disaster report.
@@ -30,9 +33,8 @@ pub struct PersonList {
 ///
 /// Lists are keyed by the event's subject, because a deletion may carry nothing else and must always remove them.
 pub(super) async fn store_lists(tx: &mut Tx, keys: &Keys, reports: &[&Event]) -> Result<(), Error> {
-    let ids: Vec<Value> = reports.iter().map(|event| json!([event.subject])).collect();
-    let sql = "DELETE FROM disaster_ledger WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
-    tx.execute(sql, &[Value::Array(ids).to_string().into()]).await?;
+    let subjects: Vec<&str> = reports.iter().map(|event| event.subject.as_str()).collect();
+    repository::delete_person_lists(tx, &subjects).await?;
     // A report may have several lists of one kind, such as one per village. They are stored as a single list.
     let mut lists: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
     for event in reports.iter().filter(|event| !event.is_deletion()) {
@@ -44,12 +46,10 @@ pub(super) async fn store_lists(tx: &mut Tx, keys: &Keys, reports: &[&Event]) ->
     let mut rows = Vec::new();
     for ((report, kind), persons) in lists {
         let sealed = keys.seal(json!(persons).to_string().as_bytes());
-        rows.push(json!([report, kind, persons.len(), sealed]));
+        rows.push(NewPersonList { report, kind, entries: persons.len(), body: sealed });
     }
     if !rows.is_empty() {
-        let sql = "INSERT INTO disaster_ledger (report_key, kind, entries, body) \
-                   SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows}";
-        tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
+        repository::insert_person_lists(tx, &rows).await?;
     }
     Ok(())
 }
@@ -64,23 +64,21 @@ pub async fn read(store: &Store, keys: &Keys, report: &str, unmasked: bool, reas
             Fault::new(NO_REASON, "a reason is required to show names and ID numbers").hint("give the purpose with --reason")
         );
     }
-    let sql = "SELECT kind, entries, body FROM disaster_ledger WHERE report_key = $1 ORDER BY kind";
-    let rows = store.read(sql, &[report.into()]).await.map_err(|error| error.fault())?;
+    let rows = repository::person_lists(store, report).await.map_err(|error| error.fault())?;
     if rows.is_empty() {
         let fault = Fault::new(NO_REPORT, "the report with this key has no person lists");
         return Err(fault.hint("person lists come with verified reports. `civilhub disaster reports EVENT` shows the reports"));
     }
     if unmasked {
-        let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'read-ledger', '', $2, $3, 0)";
         let reason = super::reason::redact_reason(reason);
-        store.write(sql, &[report.into(), reason.into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
+        repository::record_unmasked_read(store, report, &reason).await.map_err(|error| error.fault())?;
     }
-    let list = |row: &db::Row| {
-        let persons: Vec<Value> = db::sealed::json(keys, row.str(2)).map_err(|error| error.fault())?;
+    let list = |stored: StoredPersonList| {
+        let persons: Vec<Value> = db::sealed::json(keys, &stored.body).map_err(|error| error.fault())?;
         let persons = persons.into_iter().map(|person| if unmasked { person } else { masked(person) }).collect();
-        Ok(PersonList { report: report.to_owned(), kind: row.text(0), entries: row.int(1), persons })
+        Ok(PersonList { report: report.to_owned(), kind: stored.kind, entries: stored.entries, persons })
     };
-    rows.iter().map(list).collect()
+    rows.into_iter().map(list).collect()
 }
 
 /// Masks a person for anyone who may see the report. Drops the note, because it may state a cause of death.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use rust_decimal::Decimal;
 
 use super::Report;
+pub use super::report::Figures;
 use errors::{Code, Fault};
 
 /// D2: more people dead, missing, injured, relocated or in need than affected.
@@ -29,9 +30,6 @@ pub const FALLEN: Code = Code::new(7558);
 pub const UNIT: Code = Code::new(7560);
 /// D12: a cumulative figure from an earlier report is missing.
 pub const LEFT_OUT: Code = Code::new(7563);
-
-/// Reported figures, by indicator code.
-pub type Figures = BTreeMap<String, Decimal>;
 
 /// A rule that a sum of parts must not exceed a whole: error code, part indicators, whole indicator and explanation.
 type PartOfWholeRule = (Code, &'static [&'static str], &'static str, &'static str);

@@ -4,7 +4,8 @@
 use serde_json::json;
 
 use super::{
-    ILLEGAL_ACT, NO_EVENT, NO_REASON, NO_REPORT, Report, level, pad_division_code, report,
+    ILLEGAL_ACT, NO_EVENT, NO_REASON, NO_REPORT, Report, level, pad_division_code,
+    repository::{self, MergeCounts},
     steps::{above_threshold, ensure_counted, ensure_no_questions, lateness, next_status, validate_step_time},
 };
 use db::{Store, Tx};
@@ -13,14 +14,13 @@ use ledger::{Entry, Kind, actor::Actor, chain};
 use model::clock;
 use settings::keys::Keys;
 
-pub use super::steps::{ReportAction, may_act};
+pub use super::{
+    repository::{RecordedStep, taken},
+    steps::{ReportAction, may_act},
+};
 
 /// Name of the ledger chain that audits officers' decisions.
 const CHAIN: &str = "console";
-/// Copies a merge that is ending into the action journal, under the event number. It explains the totals reported while the
-/// merge was active.
-const FORMER_MERGE: &str = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) \
-     SELECT event_no, 0, 'merge', '', into_event || ' ' || reason, at, 0 FROM disaster_merge WHERE event_no = $1";
 
 /// The console account or CLI user whom the ledger names for a step.
 #[derive(Clone, Copy)]
@@ -63,7 +63,7 @@ pub async fn apply_step(store: &Store, key: &str, step: &Step<'_>) -> Result<Ste
         return Err(Fault::new(NO_REASON, "a reason is required to return a report").hint("describe the problem with --reason"));
     }
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
-    let found = report::find(&mut tx, key).await.map_err(|error| error.fault())?;
+    let found = repository::find_report(&mut tx, key).await.map_err(|error| error.fault())?;
     let report = found.ok_or_else(|| {
         Fault::new(NO_REPORT, "no disaster report has this key").hint("`civilhub disaster reports EVENT` shows the reports")
     })?;
@@ -86,7 +86,7 @@ pub async fn apply_step(store: &Store, key: &str, step: &Step<'_>) -> Result<Ste
             _ => {}
         }
         tx = store.begin().await.map_err(|error| error.fault())?;
-        if report::find(&mut tx, key).await.map_err(|error| error.fault())?.as_ref() != Some(&report) {
+        if repository::find_report(&mut tx, key).await.map_err(|error| error.fault())?.as_ref() != Some(&report) {
             return Err(changed());
         }
     }
@@ -103,29 +103,20 @@ fn changed() -> Fault {
 async fn save_step(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, step: &Step<'_>) -> Result<(), db::Error> {
     let redacted = super::reason::redact_reason(step.reason);
     let (reason, at) = (redacted.as_str(), step.at);
-    let sql = "UPDATE disaster_report SET status = $2, reason = $3, \
-               county_at = CASE WHEN $2 = 'COUNTY_CHECKED' THEN $4 ELSE county_at END, \
-               pref_at = CASE WHEN $2 = 'PREF_CHECKED' THEN $4 ELSE pref_at END, \
-               prov_at = CASE WHEN $2 = 'PROV_CHECKED' THEN $4 ELSE prov_at END WHERE report_key = $1 AND revision + again = $5 AND status = $6";
-    let args =
-        [report.key.as_str().into(), to.into(), reason.into(), at.into(), report.revision.into(), report.status.as_str().into()];
     // On PostgreSQL, the router and other offices may write concurrently.
-    if tx.execute(sql, &args).await? == 0 {
+    if !repository::set_status(tx, report, to, reason, at).await? {
         return Err(db::Error::Incompatible(Box::new(changed())));
     }
-    let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late, officer) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, $8)";
-    let args = [
-        report.key.as_str().into(),
-        report.revision.into(),
-        step.act.as_str().into(),
-        office.into(),
-        reason.into(),
-        at.into(),
-        late.into(),
-        step.officer.map_or("", |officer| officer.name).into(),
-    ];
-    tx.execute(sql, &args).await?;
+    let officer = step.officer.map_or("", |officer| officer.name).to_owned();
+    let recorded = RecordedStep {
+        act: step.act.as_str().to_owned(),
+        office: office.to_owned(),
+        officer,
+        reason: reason.to_owned(),
+        at,
+        late,
+    };
+    repository::insert_step(tx, report, recorded).await?;
     let Some(officer) = step.officer else { return Ok(()) };
     // The console warns that the ledger is permanent. A script gets no warning and may name victims, so its reason is stored
     // only with the report.
@@ -140,37 +131,6 @@ async fn save_step(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i
             "reason": reason }),
     };
     chain::append_shared(&officer.keys.ledger, tx, CHAIN, &[entry]).await
-}
-
-/// An office's step, as recorded in the action journal.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordedStep {
-    /// `check`, `return` or `report`.
-    pub act: String,
-    pub office: String,
-    /// Empty if the step came from a command that wrote no ledger entry.
-    pub officer: String,
-    pub reason: String,
-    pub at: i64,
-    /// Seconds past the office's deadline.
-    pub late: i64,
-}
-
-/// Lists the steps taken on a report, newest first.
-///
-/// # Errors
-/// The database failed.
-pub async fn taken(store: &Store, key: &str) -> Result<Vec<RecordedStep>, db::Error> {
-    // Backdated steps may share a timestamp. To break ties: a higher office has a lower code, and each office approves before
-    // it submits or returns.
-    let sql = "SELECT act, office, reason, at, late, officer FROM disaster_act WHERE report_key = $1 AND act <> 'read-ledger' \
-               ORDER BY at DESC, revision DESC, office, act DESC";
-    let rows = store.read(sql, &[key.into()]).await?;
-    let taken = |row: &db::Row| {
-        let [act, office, reason, officer] = [0, 1, 2, 5].map(|column| row.text(column));
-        RecordedStep { act, office, officer, reason, at: row.int(3), late: row.int(4) }
-    };
-    Ok(rows.iter().map(taken).collect())
 }
 
 /// Merges two event numbers of the same disaster, so that reports of `from` count towards `into`.
@@ -188,11 +148,8 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Acto
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     // Serialize merges, because two concurrent merges could form a cycle or a chain.
     tx.lock_named("disaster merge").await.map_err(|error| error.fault())?;
-    let sql = "SELECT (SELECT COUNT(*) FROM disaster_report WHERE event_no = $1), \
-               (SELECT COUNT(*) FROM disaster_merge WHERE event_no = $2 OR into_event = $1), \
-               (SELECT COUNT(*) FROM disaster_report WHERE event_no = $2)";
-    let rows = tx.read(sql, &[from.into(), into.into()]).await.map_err(|error| error.fault())?;
-    let (reports, chained, target_reports) = rows.first().map_or((0, 0, 0), |row| (row.int(0), row.int(1), row.int(2)));
+    let MergeCounts { reports, chained, target_reports } =
+        repository::merge_counts(&mut tx, from, into).await.map_err(|error| error.fault())?;
     if reports == 0 || from == into || chained > 0 {
         let fault = Fault::new(NO_EVENT, "these two events cannot be merged");
         let fault = fault.expected(
@@ -200,11 +157,7 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Acto
         );
         return Err(fault.hint("`civilhub disaster separate` undoes a merge"));
     }
-    tx.execute(FORMER_MERGE, &[from.into()]).await.map_err(|error| error.fault())?;
-    let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
-               ON CONFLICT (event_no) DO UPDATE SET into_event = excluded.into_event, reason = excluded.reason, at = excluded.at";
-    let args = [from.into(), into.into(), super::reason::redact_reason(reason).into(), clock::millis().into()];
-    tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+    repository::save_merge(&mut tx, from, into, &super::reason::redact_reason(reason)).await.map_err(|error| error.fault())?;
     audit_decision(&mut tx, by, "disaster-merge", &[from, into]).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(target_reports > 0)
@@ -222,17 +175,12 @@ pub async fn separate(store: &Store, event_no: &str, reason: &str, by: Actor<'_>
     }
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     tx.lock_named("disaster merge").await.map_err(|error| error.fault())?;
-    let sql = "SELECT into_event FROM disaster_merge WHERE event_no = $1";
-    let rows = tx.read(sql, &[event_no.into()]).await.map_err(|error| error.fault())?;
-    let into = rows.first().map(|row| row.text(0)).ok_or_else(|| {
+    let into = repository::merge_target_in(&mut tx, event_no).await.map_err(|error| error.fault())?;
+    let into = into.ok_or_else(|| {
         Fault::new(NO_EVENT, "this event is not merged into another")
             .hint("`civilhub disaster list` shows which events are merged")
     })?;
-    tx.execute(FORMER_MERGE, &[event_no.into()]).await.map_err(|error| error.fault())?;
-    let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'separate', '', $2, $3, 0)";
-    let args = [event_no.into(), super::reason::redact_reason(reason).into(), clock::millis().into()];
-    tx.execute(sql, &args).await.map_err(|error| error.fault())?;
-    tx.execute("DELETE FROM disaster_merge WHERE event_no = $1", &[event_no.into()]).await.map_err(|error| error.fault())?;
+    repository::end_merge(&mut tx, event_no, &super::reason::redact_reason(reason)).await.map_err(|error| error.fault())?;
     audit_decision(&mut tx, by, "disaster-separate", &[event_no, into.as_str()]).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(into)

@@ -3,7 +3,7 @@
 use super::{
     BELOW_THRESHOLD, DIRECT_REPORT_THRESHOLD, ILLEGAL_ACT, NOT_ABOVE, OPEN_QUESTIONS, Report,
     deadlines::{self, Level},
-    level, plausibility, report,
+    level, loading, plausibility,
     reporting_status::ReportingStatus,
     selection, stem,
     view::roll_up,
@@ -90,8 +90,8 @@ pub(super) fn validate_step_time(report: &Report, at: i64, now: i64) -> Result<(
 
 /// Fails if the report has open plausibility questions. The county must then return it or approve it with a reason.
 pub(super) async fn ensure_no_questions(store: &Store, report: &Report) -> Result<(), Fault> {
-    let event = report::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
-    let reports = report::load(store, &event, stem(&report.division)).await.map_err(|error| error.fault())?;
+    let event = loading::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
+    let reports = loading::load(store, &event, stem(&report.division)).await.map_err(|error| error.fault())?;
     let questions = plausibility::questions(&reports);
     let Some(first) = questions.get(report.key.as_str()).and_then(|questions| questions.first()) else { return Ok(()) };
     let fault = Fault::new(
@@ -105,7 +105,7 @@ pub(super) async fn ensure_no_questions(store: &Store, report: &Report) -> Resul
 /// Fails if the report is excluded from the totals. Such a report does not reach the ministry, and marking it as submitted
 /// would prevent sending it once it counts.
 pub(super) async fn ensure_counted(store: &Store, report: &Report) -> Result<(), Fault> {
-    let reports = report::load(store, &report.event_no, stem(&report.division)).await.map_err(|error| error.fault())?;
+    let reports = loading::load(store, &report.event_no, stem(&report.division)).await.map_err(|error| error.fault())?;
     let (now, mut places) = (clock::millis(), ReportingStatus::default());
     selection::newest(&reports.iter().collect::<Vec<_>>(), now, &mut places);
     let refused = places.refused.iter().find(|refused| refused.report == report.key).map(|refused| refused.why);
@@ -117,8 +117,8 @@ pub(super) async fn ensure_counted(store: &Store, report: &Report) -> Result<(),
 }
 
 pub(super) async fn above_threshold(store: &Store, report: &Report, office: &str) -> Result<(), Fault> {
-    let event = report::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
-    let reports = report::load(store, &event, stem(office)).await.map_err(|error| error.fault())?;
+    let event = loading::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
+    let reports = loading::load(store, &event, stem(office)).await.map_err(|error| error.fault())?;
     // Check the newest figures of all townships, since each has its own time. Also check the current roll-up, so that a
     // mistyped year in one report cannot hide the casualties of others.
     let newest = reports.iter().map(|report| report.as_of).max().unwrap_or(report.as_of);

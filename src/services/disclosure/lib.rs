@@ -5,6 +5,7 @@
 //! notice disappears the day after its end date, and until then [`suppression`] suppresses the names that it must not show.
 
 mod item;
+mod repository;
 mod store;
 mod suppression;
 

@@ -9,10 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
-use super::{Notice, item::WITHHELD};
-use db::{Arg, Error, Store, Tx};
+use super::{
+    Notice,
+    item::WITHHELD,
+    repository::{self, Applicant},
+};
+use db::{Error, Store, Tx};
 use model::{
     china::{division, keyed_hash::KeyedHash, text::nfkc},
     clock,
@@ -20,42 +22,13 @@ use model::{
 };
 use settings::keys::Keys;
 
-/// Upserts case rows. A NULL end date or age keeps the stored value. The last element of a row is the ID of the case that it
-/// belongs to.
-const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
-     SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), \
-     COALESCE(value ->> 3, (SELECT h.left_on FROM notice_head h WHERE h.object_id = value ->> 0), ''), \
-     COALESCE(value ->> 4, (SELECT h.child_until FROM notice_head h WHERE h.object_id = value ->> 5), '') FROM {rows} WHERE true \
-     ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
-     child_until = excluded.child_until";
-
-/// When a case changes its village or name, keeps a row for the old household key (ID `<case>/<key>`) that carries only the
-/// age.
-const FORMER: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
-     SELECT DISTINCT h.object_id || '/' || h.head, h.head, 0, '', h.child_until FROM {rows} CROSS JOIN notice_head h \
-     WHERE h.object_id = value ->> 0 AND h.head <> value ->> 1 ON CONFLICT (object_id) DO UPDATE SET child_until = excluded.child_until";
-
-/// A deleted case no longer keeps a household on a list, but its deletion does not restore a removed line either.
-const DELETED: &str = "UPDATE notice_head SET in_dibao = 0 WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-
-/// Loads the cases for household keys. Dibao status comes from each case's current village and name, because when a village
-/// becomes a community, the rural case ends and an urban case continues. The age stays with the name, because a guardian may
-/// have replaced a child as applicant.
-const CASES_BY_HOUSEHOLD: &str = "SELECT h.head, c.left_on, h.child_until, c.head \
-     FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN notice_head h CROSS JOIN notice_head c \
-     WHERE h.head = g.id AND c.object_id = replace(h.object_id, '/' || h.head, '')";
-
-/// Finds the household keys with active dibao. Queried per name and not per case, because a placeholder name may appear in
-/// thousands of cases.
-const IN_DIBAO: &str = "SELECT DISTINCT head FROM notice_head WHERE head IN (SELECT value ->> 0 FROM {rows}) AND in_dibao <> 0";
-
 /// Stores the applicant facts needed for suppression from the latest record of each case.
 pub(super) async fn store_applicants(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(), Error> {
     if cases.is_empty() {
         return Ok(());
     }
     let (hash, year) = (KeyedHash::new(&keys.hmac), clock::today().year());
-    let (mut rows, mut deleted) = (BTreeMap::<String, Value>::new(), BTreeSet::new());
+    let (mut rows, mut deleted) = (BTreeMap::<String, Applicant>::new(), BTreeSet::new());
     // Collect every household key of a case, because it may change within the batch.
     let mut heads = BTreeSet::new();
     for event in cases {
@@ -66,34 +39,31 @@ pub(super) async fn store_applicants(tx: &mut Tx, keys: &Keys, cases: &[&Event])
             deleted.remove(&object);
         }
         // A deletion may carry only the key.
-        let Some(mut row) = row(&hash, &object, event, year) else { continue };
-        heads.insert((object.clone(), row[1].as_str().unwrap_or_default().to_owned()));
-        // Mirror `UPSERT` within the batch: keep the earlier end date and age.
-        for at in [3_usize, 4] {
-            if let Some(former) = rows.get(&object).filter(|_| row[at].is_null()) {
-                row[at] = former[at].clone();
-            }
+        let Some(mut row) = applicant(&hash, &object, event, year) else { continue };
+        heads.insert((object.clone(), row.household_key.clone()));
+        // Within the batch, do as the database does: keep the earlier end date and age.
+        if let Some(former) = rows.get(&object) {
+            row.left_on = row.left_on.or_else(|| former.left_on.clone());
+            row.child_until = row.child_until.or_else(|| former.child_until.clone());
         }
-        // Mirror `FORMER` within the batch.
-        if let Some(former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
-            let id = format!("{object}/{}", former[1].as_str().unwrap_or_default());
-            rows.insert(id.clone(), json!([id, former[1], 0, "", former[4], object]));
+        // Also keep a row for a former household key, which carries only the age.
+        if let Some(former) = rows.remove(&object).filter(|former| former.household_key != row.household_key) {
+            let id = format!("{object}/{}", former.household_key);
+            rows.insert(id.clone(), Applicant { id, in_dibao: false, left_on: Some(String::new()), ..former });
         }
         rows.insert(object, row);
     }
     if !rows.is_empty() {
-        let rows = Value::Array(rows.into_values().collect()).to_string();
-        tx.put(FORMER, [Arg::rows(heads)]).await?;
-        tx.put(UPSERT, [Arg::from(rows)]).await?;
+        let applicants: Vec<Applicant> = rows.into_values().collect();
+        repository::save_applicants(tx, &applicants, heads).await?;
     }
     if !deleted.is_empty() {
-        let deleted = Arg::rows(&deleted);
-        tx.put(DELETED, [deleted]).await?;
+        repository::mark_cases_deleted(tx, &deleted).await?;
     }
     Ok(())
 }
 
-fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value> {
+fn applicant(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Applicant> {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
     let (name, status) = (record["applicant_name"].as_str()?, record["status"].as_str()?);
@@ -107,7 +77,7 @@ fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value
     let born = text("applicant_id_number").get(6..10).and_then(|born| born.parse::<i32>().ok());
     let child_until = born.map(|born| born + 18).map(|until| if until >= year { until.to_string() } else { String::new() });
     let head = household_key(hash, text("division_code"), name);
-    Some(json!([object, head, i64::from(in_dibao), left_on, child_until, object]))
+    Some(Applicant { id: object.to_owned(), household_key: head, in_dibao, left_on, child_until, case: object.to_owned() })
 }
 
 fn household_key(hash: &KeyedHash, village: &str, name: &str) -> String {
@@ -137,16 +107,14 @@ struct CaseFacts {
 }
 
 async fn load_case_facts(store: &Store, heads: &BTreeSet<String>) -> Result<BTreeMap<String, CaseFacts>, Error> {
-    let rows = store.read(CASES_BY_HOUSEHOLD, &[Arg::rows(heads)]).await?;
-    let current_keys: BTreeSet<&str> = rows.iter().map(|row| row.str(3)).collect();
-    let in_dibao = store.read(IN_DIBAO, &[Arg::rows(current_keys)]).await?;
-    let in_dibao: BTreeSet<&str> = in_dibao.iter().map(|row| row.str(0)).collect();
+    let found = repository::cases_of_households(store, heads).await?;
+    let in_dibao = repository::households_in_dibao(store, found.iter().map(|case| case.current_key.as_str()).collect()).await?;
     let mut facts: BTreeMap<String, CaseFacts> = BTreeMap::new();
-    for row in &rows {
-        let cases = facts.entry(row.text(0)).or_default();
-        cases.left_on.insert(row.text(1));
-        cases.child_until = row.str(2).max(&cases.child_until).to_owned();
-        cases.in_dibao |= in_dibao.contains(row.str(3));
+    for case in found {
+        let cases = facts.entry(case.household_key).or_default();
+        cases.left_on.insert(case.left_on);
+        cases.child_until = case.child_until.max(std::mem::take(&mut cases.child_until));
+        cases.in_dibao |= in_dibao.contains(&case.current_key);
     }
     Ok(facts)
 }
