@@ -9,10 +9,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{
     UNCONFIRMED, blocked_error,
     item::{Item, ItemState},
-    mailbox,
+    mailbox, repository,
     worker::Worker,
 };
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use dead_letters::json_ids;
 use ledger::receipt;
 use model::{agreements::partner::Transport, clock};
@@ -37,8 +37,8 @@ impl Worker {
         if stopped.is_empty() {
             return Ok(());
         }
-        let ids = Arg::rows(items.iter().map(|item| &item.delivery.id));
-        let attempts = Box::pin(earlier_attempts(&self.store, ids)).await?;
+        let ids: Vec<&str> = items.iter().map(|item| item.delivery.id.as_str()).collect();
+        let attempts = Box::pin(earlier_attempts(&self.store, &ids)).await?;
         let dead_letter_ids = json_ids(items.iter().filter_map(|item| Some(item.dead_letter.as_ref()?.id.as_str())));
         let unconfirmed_ids = Box::pin(unconfirmed_dead_letters(&self.store, dead_letter_ids)).await?;
         let mut held = FxHashSet::default();
@@ -71,28 +71,21 @@ impl Worker {
 /// Returns which of these dead letters are marked as possibly delivered. The bus treats their replay as a first attempt, so
 /// its redelivery flag does not show this.
 async fn unconfirmed_dead_letters(store: &Store, ids: String) -> Result<FxHashSet<String>, Error> {
-    let rows = store.read("SELECT id, faults FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids.into()]).await?;
-    let code = UNCONFIRMED.to_string();
-    Ok(rows.iter().filter(|row| row.str(1).contains(&code)).map(|row| row.text(0)).collect())
+    repository::foreign::with_code(store, ids, &UNCONFIRMED.to_string()).await
 }
 
 /// Looks up earlier attempts in the lake, file and mailbox tables. Maps each delivery id to the receipt that a retry would
 /// return, or to `None` if the attempt began but is not known to have arrived.
-async fn earlier_attempts(store: &Store, deliveries: Arg) -> Result<FxHashMap<String, Option<String>>, Error> {
-    let (args, mut attempts) = ([deliveries], FxHashMap::default());
-    let sql = "SELECT d.delivery_id, b.state, b.app_id, b.txn_version FROM lake_delivery d JOIN lake_batch b ON b.batch_id = d.batch_id \
-               WHERE d.delivery_id IN (SELECT value ->> 0 FROM {rows})";
-    for row in store.read(sql, &args).await? {
-        attempts.insert(row.text(0), (row.str(1) == "done").then(|| receipt::of_lake(row.str(2), row.int(3))));
+async fn earlier_attempts(store: &Store, ids: &[&str]) -> Result<FxHashMap<String, Option<String>>, Error> {
+    let mut attempts = FxHashMap::default();
+    for lake in repository::deliveries::lake_attempts(store, ids).await? {
+        attempts.insert(lake.delivery_id, lake.is_committed.then(|| receipt::of_lake(&lake.app_id, lake.txn_version)));
     }
-    let sql = "SELECT i.delivery_id, f.state, f.tries, f.name FROM partner_file_item i JOIN partner_file f ON f.name = i.name \
-               WHERE i.delivery_id IN (SELECT value ->> 0 FROM {rows})";
-    for row in store.read(sql, &args).await? {
-        attempts.insert(row.text(0), (row.str(1) == "ACKED" || row.int(2) > 0).then(|| row.text(3)));
+    for attempt in repository::deliveries::file_attempts(store, ids).await? {
+        attempts.insert(attempt.delivery_id, (attempt.is_acknowledged || attempt.uploads > 0).then_some(attempt.file));
     }
-    let sql = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
-    for row in store.read(sql, &args).await? {
-        attempts.insert(row.text(0), Some(mailbox::receipt(row.int(1))));
+    for (delivery_id, cursor) in repository::mailbox::cursors(store, ids).await? {
+        attempts.insert(delivery_id, Some(mailbox::receipt(cursor)));
     }
     Ok(attempts)
 }

@@ -3,9 +3,8 @@
 use serde::Serialize;
 
 use super::{
-    copies,
     item::{Item, ItemState},
-    unconfirmed,
+    repository, unconfirmed,
     worker::Worker,
 };
 use db::{Arg, Error, Tx};
@@ -15,7 +14,11 @@ use dead_letters::{
     replay::{self, orphans},
 };
 use ledger::{Entry, Kind, arrival, chain::Chain, outstanding};
-use model::event::{Delivery, DeliveryId, Event, RawRecord, SubscriptionId};
+use model::{
+    agreements::partner::Transport,
+    event::{Delivery, DeliveryId, Event, RawRecord, SubscriptionId},
+};
+use versions::copies;
 
 /// The body of the ledger entry for a delivered or parked delivery.
 #[derive(Serialize)]
@@ -95,12 +98,23 @@ impl Worker {
         if delivered.is_empty() {
             return Ok(Vec::new());
         }
-        let sql =
-            "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows}";
         let rows = Arg::rows(delivered.iter().map(|item| (&item.delivery.id, item.receipt())));
-        tx.put(sql, [rows, self.subscription.as_str().into(), at.into()]).await?;
-        copies::store_copies(self, tx, &delivered).await?;
+        repository::foreign::insert_receipts(tx, rows, self.subscription.as_str(), at).await?;
+        self.store_copies(tx, &delivered).await?;
         Ok(delivered.iter().map(|item| (&*item.delivery.event, (-1, 0))).collect())
+    }
+
+    /// Stores encrypted copies of the delivered messages, so that the partner can request a resend. The lake needs none,
+    /// because it keeps its own data.
+    async fn store_copies(&self, tx: &mut Tx, delivered: &[&Item]) -> Result<(), Error> {
+        let partner = self.agreements.partner(self.subscription.as_str());
+        if partner.is_none_or(|partner| matches!(partner.transport, Transport::Lake)) {
+            return Ok(());
+        }
+        let bodies: Vec<_> = delivered.iter().map(|item| (item.delivery.id.as_str(), item.received.body.as_ref())).collect();
+        let encrypted = copies::encrypt_bodies(&self.keys, &bodies)?;
+        let deliveries = delivered.iter().map(|item| &item.delivery);
+        repository::deliveries::insert_copies(tx, self.subscription.as_str(), deliveries, encrypted).await
     }
 
     fn dead_letter<'a>(&self, item: &'a Item) -> Option<(&'a Event<RawRecord>, DeadLetter)> {

@@ -5,7 +5,6 @@ use errors::{Code, Fault};
 
 mod agreement_expired;
 mod commit;
-mod copies;
 pub mod egress;
 mod item;
 pub mod lane;
@@ -13,6 +12,7 @@ pub mod linger;
 pub mod mailbox;
 mod metrics;
 mod refresh_person_keys;
+pub mod repository;
 pub mod signing;
 mod skip_delivered;
 pub mod webhook;

@@ -6,9 +6,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{
     blocked_error,
     item::{Item, ItemState},
+    repository::deliveries::{self, KnownDeliveries},
     worker::Worker,
 };
-use db::{Arg, Error};
+use db::Error;
 use dead_letters::{dead_letter_id, hold::BatchDeadLetters};
 use model::event::DeliveryId;
 
@@ -25,20 +26,13 @@ impl Worker {
     /// Marks the items that must not be sent. It runs one query for receipts and blocked keys, and a second for dead letters
     /// only if a key has any.
     pub(super) async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
-        let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)));
-        let sql = "SELECT 'r', delivery_id FROM {rows} CROSS JOIN receipt WHERE delivery_id = value ->> 0 \
-                   UNION ALL SELECT 'p', k.name FROM (SELECT DISTINCT value ->> 1 AS name FROM {rows}) AS k \
-                   WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'deliver' AND subscription = $2 \
-                   ORDER BY state, place LIMIT 1) IS NOT NULL";
-        let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;
-        let mut prior = PriorOutcomes {
-            receipts: rows.iter().filter(|row| row.str(0) == "r").map(|row| row.str(1).into()).collect(),
-            ..PriorOutcomes::default()
-        };
-        let blocked_keys: FxHashSet<&str> = rows.iter().filter(|row| row.str(0) == "p").map(|row| row.str(1)).collect();
+        let batch = items.iter().map(|item| &item.delivery);
+        let KnownDeliveries { receipts, blocked_keys } =
+            deliveries::known_deliveries(&self.store, self.subscription.as_str(), batch).await?;
+        let mut prior = PriorOutcomes { receipts, ..PriorOutcomes::default() };
         if !blocked_keys.is_empty() {
             let batch = items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str()));
-            let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| blocked_keys.contains(key)).collect();
+            let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| blocked_keys.contains(*key)).collect();
             prior.dead_letters = BatchDeadLetters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
         }
         for item in items {

@@ -4,3 +4,4 @@ pub mod configured_webhook;
 pub mod file;
 pub mod identity_subscribers;
 pub mod registered_webhook;
+pub mod repository;

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use secrecy::SecretString;
 use tokio::sync::Mutex;
 
+use crate::repository::{self, ActiveEndpoint};
 use dispatcher::{mailbox::Mailbox, webhook::Webhook};
 use errors::Fault;
 use model::{
@@ -35,10 +36,9 @@ pub struct RegisteredWebhook {
 impl RegisteredWebhook {
     /// Returns the client for the currently registered URL, if there is one.
     async fn webhook(&self) -> Result<Option<Arc<Webhook>>, Fault> {
-        let sql = "SELECT url, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND state = 'active' ORDER BY at DESC LIMIT 1";
-        let rows = self.hub.store.read(sql, &[self.partner.as_str().into()]).await.map_err(|error| error.fault())?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        let cache_key = format!("{}\n{}\n{}", row.text(0), row.text(1), row.text(2));
+        let endpoint = repository::active_endpoint(&self.hub.store, &self.partner).await.map_err(|error| error.fault())?;
+        let Some(ActiveEndpoint { url, secret, next_secret }) = endpoint else { return Ok(None) };
+        let cache_key = format!("{url}\n{secret}\n{next_secret}");
         let attributes = self.hub.attributes(&self.partner).await.map_err(|error| error.fault())?;
         let mut current = self.current.lock().await;
         if let Some((cached_key, webhook)) = current.as_ref()
@@ -47,11 +47,11 @@ impl RegisteredWebhook {
             webhook.set_attributes(attributes);
             return Ok(Some(Arc::clone(webhook)));
         }
-        let sealed = [row.str(1), row.str(2)].into_iter().filter(|sealed| !sealed.is_empty());
+        let sealed = [secret.as_str(), next_secret.as_str()].into_iter().filter(|sealed| !sealed.is_empty());
         let secrets: Result<Vec<_>, _> = sealed.map(|sealed| db::sealed::open(&self.hub.keys, sealed)).collect();
         let secrets = secrets.map_err(|error| error.fault())?.into_iter().flat_map(String::from_utf8).map(SecretString::from);
         let settings = Settings {
-            url: row.text(0),
+            url,
             allow: self.networks.clone(),
             signing: Signing::Ed25519,
             secrets: secrets.collect(),

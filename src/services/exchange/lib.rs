@@ -162,13 +162,7 @@ async fn lane(
     scanned: CancellationToken,
     cancel: CancellationToken,
 ) {
-    let (verification, mailboxes) = (hub.books(), hub.mailboxes());
-    if let Some(source) = verification.providers.find(&code)
-        && let Some(Err(error)) =
-            cancel.run_until_cancelled(Box::pin(mailboxes.fill_query_delivery_ids(&code, &source.partner))).await
-    {
-        tracing::warn!(code = %error.fault().code, "cannot update the mailbox queries of an earlier version, will retry at the next start");
-    }
+    let verification = hub.books();
     while !cancel.is_cancelled() {
         let scan_guard = scanned.clone().drop_guard();
         let result = worker::lane(&verification, &hub.agreements, &code, provider.clone(), clock::millis()).await;

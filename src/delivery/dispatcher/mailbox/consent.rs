@@ -1,41 +1,27 @@
 //! Consent checks for verification queries waiting in a mailbox. Such a query has not been disclosed yet. It is shown only
 //! while its authorisation is valid, its request is open, and an agreement covers the requesting division.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{MailboxEntry, Mailboxes};
-use db::{Arg, Error, Store};
+use super::MailboxEntry;
+use crate::repository;
+use db::{Error, Store};
 use model::{agreements::Agreements, clock};
 
 /// The event type of verification queries.
 const QUERY: &str = "asset-query.event";
-/// Number of mailbox entries decrypted at once.
-const PAGE: u32 = 1000;
-
-impl Mailboxes {
-    /// Fills in the delivery id of a provider's waiting queries, which the released version did not record. Without it, a
-    /// withheld query is not cancelled, so its report waits for the deadline and blames the provider.
-    pub async fn fill_query_delivery_ids(&self, provider: &str, partner: &str) -> Result<(), Error> {
-        // `|| ''` prevents the use of the index on `file`, which contains every query ever sent without a file.
-        let unnamed = "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND provider = $1 AND (file || '') = '' \
-                       AND delivery_id = '' LIMIT 1";
-        let name = "UPDATE verification_query SET delivery_id = m.delivery_id \
-                    FROM (SELECT value ->> 0 AS number, CAST(value ->> 1 AS BIGINT) AS place FROM {rows}) AS r, mailbox m \
-                    WHERE query_no = r.number AND m.partner = $2 AND m.cursor = r.place AND verification_query.delivery_id = ''";
-        let (mut after, mut more) = (0, !self.store.read(unnamed, &[provider.into()]).await?.is_empty());
-        while more {
-            let page = self.read(partner, after, PAGE).await?;
-            let Some(last) = page.entries.last() else { break };
-            (after, more) = (last.cursor, page.more);
-            let rows: Value =
-                page.entries.iter().filter_map(|one| query_no(&one.body).map(|no| json!([no, one.cursor]))).collect();
-            self.store.write(name, &[rows.to_string().into(), partner.into()]).await?;
-        }
-        Ok(())
-    }
-}
 
 impl MailboxEntry {
+    /// Returns the query number if this entry is a verification query.
+    pub fn query_no(&self) -> Option<String> {
+        // Avoid parsing the JSON of ordinary records, which are the majority.
+        if !self.body.contains(QUERY) {
+            return None;
+        }
+        let event: Value = serde_json::from_str(&self.body).ok()?;
+        event["subject"].as_str().filter(|_| event["type"] == QUERY).map(str::to_owned)
+    }
+
     /// Returns whether this is a query from a division that none of the partner's agreements covers today. The event cannot
     /// show this, because banks see only the province.
     pub fn is_outside_agreements(&self, agreements: &Agreements, partner: &str) -> bool {
@@ -46,37 +32,25 @@ impl MailboxEntry {
 /// Sets the division of each query entry, and flags those whose authorisation is revoked or expired, or whose request is
 /// closed.
 pub(super) async fn annotate_queries(store: &Store, entries: &mut [MailboxEntry]) -> Result<(), Error> {
-    let numbers: Vec<Option<String>> = entries.iter().map(|entry| query_no(&entry.body)).collect();
+    let numbers: Vec<Option<String>> = entries.iter().map(MailboxEntry::query_no).collect();
     if numbers.iter().all(Option::is_none) {
         return Ok(());
     }
-    let sql = "SELECT q.query_no, a.revoked_at, a.valid_to, v.division, v.state FROM verification_query q \
-               JOIN verification v ON v.request_no = q.request_no JOIN authorisation a ON a.no = v.authorisation \
-               WHERE q.query_no IN (SELECT value ->> 0 FROM {rows})";
-    let batch = Arg::rows(numbers.iter().flatten().map(String::as_str));
-    let rows = store.read(sql, &[batch]).await?;
+    let batch: Vec<&str> = numbers.iter().flatten().map(String::as_str).collect();
+    let consents = repository::mailbox::query_consents(store, &batch).await?;
     let today = clock::iso_date(clock::today());
     for (entry, number) in entries.iter_mut().zip(&numbers) {
-        let Some(row) = rows.iter().find(|row| number.as_deref() == Some(row.str(0))) else { continue };
-        entry.unauthorised = row.int(1) != 0 || row.str(2) < today.as_str() || row.str(4) == "CLOSED";
-        entry.division = Some(row.text(3));
+        let Some(consent) = consents.iter().find(|consent| number.as_ref() == Some(&consent.query_no)) else { continue };
+        entry.unauthorised = consent.is_revoked || consent.valid_to < today || consent.is_closed;
+        entry.division = Some(consent.division.clone());
     }
     Ok(())
-}
-
-fn query_no(body: &str) -> Option<String> {
-    // Avoid parsing the JSON of ordinary records, which are the majority.
-    if !body.contains(QUERY) {
-        return None;
-    }
-    let event: Value = serde_json::from_str(body).ok()?;
-    event["subject"].as_str().filter(|_| event["type"] == QUERY).map(str::to_owned)
 }
 
 #[cfg(test)]
 mod tests {
     use model::agreements::{example, keys::AgreementKeys};
-    use settings::keys::Keys;
+    use serde_json::json;
 
     use super::*;
 
@@ -102,25 +76,6 @@ mod tests {
             annotate_queries(&store, &mut entries).await.unwrap();
             assert_eq!(entries[0].unauthorised, expected, "{state}");
         }
-    }
-
-    /// Without it, a report would wait after an upgrade for a withheld query that the bank cannot see.
-    #[tokio::test]
-    async fn fills_in_the_delivery_id_of_a_query_from_the_released_version() {
-        let dir = tempfile::tempdir().unwrap();
-        let mailboxes = Mailboxes::new(Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        for sql in [
-            "INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('bank', 1, 0)",
-            "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
-             next_at, attempts, sent_at, answered_at) VALUES ('Q', 'HD1', 0, 'ICBC', 'ACKED', '', '', '', 0, 0, 1, 0, 0)",
-        ] {
-            mailboxes.store.write(sql, &[]).await.unwrap();
-        }
-        let body = mailboxes.keys.seal(json!({ "type": QUERY, "subject": "Q" }).to_string().as_bytes());
-        let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'D', 9, $1, 0)";
-        mailboxes.store.write(sql, &[body.into()]).await.unwrap();
-        mailboxes.fill_query_delivery_ids("ICBC", "bank").await.unwrap();
-        assert_eq!(mailboxes.store.read("SELECT delivery_id FROM verification_query", &[]).await.unwrap()[0].text(0), "D");
     }
 
     /// A bank whose agreement is narrowed to one city must not fetch queries from the others.

@@ -9,14 +9,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rustc_hash::FxHashMap;
 
-use db::{Arg, Error, Store, Tx};
+use crate::repository::mailbox as repository;
+use db::{Error, Store};
 use errors::{Code, Fault};
-use model::{
-    clock,
-    event::{Delivery, Outcome, Target},
-};
+use model::event::{Delivery, Outcome, Target};
 use settings::keys::Keys;
 use versions::copies;
 
@@ -68,12 +65,6 @@ pub enum Acknowledged {
     Beyond(i64),
 }
 
-/// The last issued and last acknowledged cursor of a partner's mailbox.
-struct Head {
-    cursor: i64,
-    acknowledged: i64,
-}
-
 impl Mailboxes {
     /// Creates access to the mailbox tables (migration 0004). Bodies are stored encrypted, because they identify citizens at
     /// least partly.
@@ -89,8 +80,8 @@ impl Mailboxes {
         let mut new: Vec<_> = batch.iter().zip(&bodies).map(|(delivery, body)| (delivery.id.as_str(), body.as_slice())).collect();
         let mut sealed = copies::encrypt_bodies(&self.keys, &new)?;
         let mut tx = self.store.begin().await?;
-        let head = lock(&mut tx, partner).await?;
-        let (mut cursors, mut next) = (existing_cursors(&mut tx, batch).await?, head.cursor);
+        let head = repository::lock_head(&mut tx, partner).await?;
+        let (mut cursors, mut next) = (repository::cursors_in(&mut tx, batch).await?, head.cursor);
         new.retain(|(id, _)| {
             let is_new = *cursors.entry((*id).to_owned()).or_insert(next + 1) > next;
             next += i64::from(is_new);
@@ -103,10 +94,8 @@ impl Mailboxes {
             if new.len() < batch.len() {
                 sealed = copies::encrypt_bodies(&self.keys, &new)?;
             }
-            let rows = Arg::rows((head.cursor + 1..).zip(new.iter().map(|(id, body)| (id, body.len()))).zip(sealed));
-            insert(&mut tx, partner, rows).await?;
-            let moved = "UPDATE mailbox_head SET cursor = $2 WHERE partner = $1";
-            tx.execute(moved, &[partner.into(), next.into()]).await?;
+            repository::append(&mut tx, partner, head.cursor, &new, sealed).await?;
+            repository::set_last_cursor(&mut tx, partner, next).await?;
         }
         tx.commit().await?;
         Ok(Some(batch.iter().map(|delivery| cursors.get(delivery.id.as_str()).copied().unwrap_or_default()).collect()))
@@ -120,7 +109,7 @@ impl Mailboxes {
     pub async fn acknowledge(&self, partner: &str, cursor: i64) -> Result<Acknowledged, Error> {
         loop {
             let mut tx = self.store.begin().await?;
-            let head = lock(&mut tx, partner).await?;
+            let head = repository::lock_head(&mut tx, partner).await?;
             if cursor > head.cursor {
                 return Ok(Acknowledged::Beyond(head.cursor));
             }
@@ -128,19 +117,14 @@ impl Mailboxes {
                 return Ok(Acknowledged::UpTo(head.acknowledged));
             }
             let step = cursor.min(head.acknowledged + STEP);
-            let empty = "UPDATE mailbox SET body = '', size = 0 WHERE partner = $1 AND cursor > $2 AND cursor <= $3";
-            tx.execute(empty, &[partner.into(), head.acknowledged.into(), step.into()]).await?;
-            let moved = "UPDATE mailbox_head SET acknowledged = $2 WHERE partner = $1";
-            tx.execute(moved, &[partner.into(), step.into()]).await?;
+            repository::acknowledge(&mut tx, partner, &head, step).await?;
             tx.commit().await?;
         }
     }
 
     /// Returns the number of a partner's unacknowledged deliveries.
     pub async fn waiting(&self, partner: &str) -> Result<i64, Error> {
-        let rows =
-            self.store.read("SELECT cursor - acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
-        Ok(rows.first().map_or(0, |row| row.int(0)))
+        repository::count_waiting(&self.store, partner).await
     }
 }
 
@@ -154,41 +138,13 @@ pub(super) fn receipt(cursor: i64) -> String {
     format!("cursor {cursor}")
 }
 
-/// Locks the partner's head row for this transaction, creating it if necessary.
-async fn lock(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
-    // Start after the last restore's offset, because a restored database may lack a mailbox from which the partner has
-    // already fetched.
-    let sql = "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) SELECT $1, at, at, at \
-               FROM (SELECT COALESCE(MAX(at), 0) AS at FROM restored) AS newest WHERE true \
-               ON CONFLICT (partner) DO UPDATE SET cursor = mailbox_head.cursor RETURNING cursor, acknowledged";
-    let rows = tx.read(sql, &[partner.into()]).await?;
-    let row = rows.first().ok_or_else(|| Error::Failed("the mailbox's head row is missing".to_owned()))?;
-    Ok(Head { cursor: row.int(0), acknowledged: row.int(1) })
-}
-
-/// Returns the cursors of the deliveries that are already in a mailbox.
-async fn existing_cursors(tx: &mut Tx, batch: &[Delivery]) -> Result<FxHashMap<String, i64>, Error> {
-    let sql = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
-    let rows = tx.read(sql, &[Arg::rows(batch.iter().map(|delivery| &delivery.id))]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
 /// Deletes acknowledged entries older than `before` (Unix milliseconds), when no duplicate can arrive any more. Returns the
 /// number deleted. Call it again until that is zero.
 ///
 /// # Errors
 /// The database failed.
 pub async fn prune(store: &Store, before: i64) -> Result<u64, Error> {
-    let sql = "DELETE FROM mailbox WHERE delivery_id IN (SELECT delivery_id FROM mailbox WHERE size = 0 AND at < $1 LIMIT $2)";
-    store.write(sql, &[before.into(), STEP.into()]).await
-}
-
-/// Inserts mailbox entries from rows of cursor, delivery id, size and encrypted body.
-async fn insert(tx: &mut Tx, partner: &str, rows: Arg) -> Result<(), Error> {
-    let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
-               SELECT $2, CAST(value ->> 0 AS BIGINT), value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, CAST($3 AS BIGINT) FROM {rows}";
-    tx.execute(sql, &[rows, partner.into(), clock::millis().into()]).await?;
-    Ok(())
+    repository::delete_acknowledged(store, before, STEP).await
 }
 
 /// The delivery target for one partner that pulls from a mailbox.

@@ -6,9 +6,11 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use super::{FileTarget, REFUSED};
+use crate::repository;
 use db::Error;
 use errors::Fault;
 use model::clock;
@@ -40,7 +42,11 @@ struct LeftoverResponses {
 
 impl FileTarget {
     /// Polls the partner's `in` directory for responses until cancelled.
-    pub async fn listen(self: Arc<Self>, cancel: CancellationToken) {
+    pub fn listen(self: Arc<Self>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move { self.poll_until_cancelled(cancel).await })
+    }
+
+    async fn poll_until_cancelled(&self, cancel: CancellationToken) {
         let (mut leftovers, mut checked_day) = (LeftoverResponses::default(), None);
         while !cancel.is_cancelled() {
             // Agreements expire at midnight. Deliveries that are dead-lettered then never reach `deliver_batch`, so their file
@@ -75,9 +81,8 @@ impl FileTarget {
         }
         // Upload requested resends now, without waiting for the next delivery. A first upload is left to the lane, which
         // checks the agreement.
-        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
-                   AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
-        self.put(sql, self.partner.as_str().into()).await?;
+        let files = repository::files_to_reupload(&self.hub.store, &self.partner).await;
+        self.upload(files.map_err(|error| error.fault())?).await?;
         failed.map_or(Ok(()), Err)
     }
 
@@ -89,8 +94,7 @@ impl FileTarget {
             return Ok(());
         };
         let (stem, failed) = (name.stem_in(DELIVERIES), |error: Error| error.fault());
-        let sql = "SELECT name FROM partner_file WHERE name = $1 AND partner = $2";
-        if self.hub.store.read(sql, &[stem.as_str().into(), self.partner.as_str().into()]).await.map_err(failed)?.is_empty() {
+        if !repository::file_exists(&self.hub.store, &stem, &self.partner).await.map_err(failed)? {
             return Ok(());
         }
         // Remove an empty `.ACK`: it acknowledges nothing, and many of them would hide the real responses. Keep an empty
@@ -143,23 +147,19 @@ impl FileTarget {
     async fn apply_response(&self, stem: &str, response: FileResponse) -> Result<(), Error> {
         let store = &self.hub.store;
         if response == FileResponse::Acknowledged {
-            let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
-            return store.write(sql, &[stem.into()]).await.map(|_| ());
+            return repository::mark_acknowledged(store, stem).await;
         }
         if response == FileResponse::Damaged && self.schedule_reupload(stem).await? {
             return Ok(());
         }
         tracing::error!(subscription = %self.partner, code = %REFUSED, file = stem, "a partner rejected a delivery file");
-        let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
-        store.write(sql, &[stem.into()]).await.map(|_| ())
+        repository::mark_rejected(store, stem).await
     }
 
     /// Schedules a file for another upload. Returns false if it was uploaded too often or its bytes have expired. A refused
     /// file can be resent too, because the partner has no other way to ask for it. A file that is already scheduled returns
     /// true, since the same response may be read twice.
     async fn schedule_reupload(&self, stem: &str) -> Result<bool, Error> {
-        let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state IN ('PUT', 'MADE', 'REFUSED') \
-                   AND tries > 0 AND tries < $2 AND body <> ''";
-        Ok(self.hub.store.write(sql, &[stem.into(), MAX_UPLOADS.into()]).await? == 1)
+        repository::schedule_reupload(&self.hub.store, stem, MAX_UPLOADS).await
     }
 }

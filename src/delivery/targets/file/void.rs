@@ -7,7 +7,8 @@
 use serde_json::{Value, json};
 
 use super::FileTarget;
-use db::{Arg, Error};
+use crate::repository;
+use db::Error;
 use errors::Code;
 use ledger::{Entry, Kind, chain};
 use model::{
@@ -24,16 +25,12 @@ type PendingLedgerEntry = (String, String, String, String, Value);
 impl FileTarget {
     /// Voids the files without a confirmed upload that contain a record which may no longer be sent.
     pub(super) async fn drop_outdated(&self) -> Result<(), Error> {
-        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
-                   AND (at < $2 OR day <> $3)";
-        for file in
-            self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), clock::today_in_digits().into()]).await?
-        {
+        for file in repository::stale_files(&self.hub.store, &self.partner, self.opened).await? {
             let Some(bytes) = self.bytes(&file).await? else { continue };
             if self.is_outdated(&bytes) {
                 let proofs: Vec<PendingLedgerEntry> =
-                    events(&bytes).flatten().map(|event| self.proof(file.str(0), &event)).collect();
-                self.void(file.str(0), &proofs).await?;
+                    events(&bytes).flatten().map(|event| self.proof(&file.name, &event)).collect();
+                self.void(&file.name, &proofs).await?;
             }
         }
         Ok(())
@@ -54,15 +51,11 @@ impl FileTarget {
 
     /// Voids a file without a confirmed upload. Its deliveries are still on the bus and go into a new file.
     pub(super) async fn void(&self, name: &str, proofs: &[PendingLedgerEntry]) -> Result<(), Error> {
-        let args: [Arg; 2] = [name.into(), json!(proofs).to_string().into()];
+        let proofs = json!(proofs).to_string();
         let mut tx = self.hub.store.begin().await?;
-        let sql =
-            "UPDATE partner_file SET state = 'VOID', body = $2, deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
-        if tx.execute(sql, &args).await? == 0 {
+        if !repository::void_file(&mut tx, name, proofs).await? {
             return Ok(());
         }
-        let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
-        tx.execute(sql, &args[..1]).await?;
         tx.commit().await?;
         tracing::warn!(subscription = %self.partner, code = %VOIDED, file = name, "voided a file that may have reached the partner");
         Ok(())
@@ -71,9 +64,8 @@ impl FileTarget {
     /// Writes a voided file's deliveries to the ledger, exactly once. Called when the partner responds to the file, which
     /// proves that it arrived.
     pub(super) async fn prove_if_void(&self, name: &str) -> Result<(), Error> {
-        let sql = "SELECT body FROM partner_file WHERE name = $1 AND state = 'VOID' AND body <> ''";
-        let Some(file) = self.hub.store.read(sql, &[name.into()]).await?.pop() else { return Ok(()) };
-        let proofs: Vec<PendingLedgerEntry> = serde_json::from_str(file.str(0)).unwrap_or_default();
+        let Some(stored) = repository::void_proofs(&self.hub.store, name).await? else { return Ok(()) };
+        let proofs: Vec<PendingLedgerEntry> = serde_json::from_str(&stored).unwrap_or_default();
         let entry = |(event_id, system, bookdate, dataset, body): PendingLedgerEntry| Entry {
             kind: Kind::Delivered,
             event_id,
@@ -84,7 +76,7 @@ impl FileTarget {
         };
         let entries: Vec<Entry> = proofs.into_iter().map(entry).collect();
         let mut tx = self.hub.store.begin().await?;
-        if tx.execute("UPDATE partner_file SET body = '' WHERE name = $1 AND body <> ''", &[name.into()]).await? == 0 {
+        if !repository::clear_void_proofs(&mut tx, name).await? {
             return Ok(());
         }
         chain::append_shared(&self.hub.keys.ledger, &mut tx, "files", &entries).await?;

@@ -1,0 +1,141 @@
+//! The copies of delivered messages (`partner_sent`), the members of unsettled webhook batches (`webhook_batch`), and
+//! look-ups of earlier attempts across the tables of all targets.
+
+use rustc_hash::FxHashSet;
+
+use db::{Arg, Error, Row, Store, Tx};
+use model::{
+    clock,
+    event::{Delivery, DeliveryId},
+};
+
+/// Stores the encrypted copies of a partner's deliveries. `bodies` has one entry for each delivery, in the same order.
+pub(crate) async fn insert_copies<'a>(
+    tx: &mut Tx,
+    partner: &str,
+    deliveries: impl Iterator<Item = &'a Delivery>,
+    bodies: Vec<String>,
+) -> Result<(), Error> {
+    let about = deliveries.map(|delivery| (&delivery.id, delivery.event.dataset_name()));
+    let rows = Arg::rows(about.zip(bodies).zip(0_i64..));
+    // Overwrite a copy that has outlived its receipt, because the new row may contain a pack that other copies refer to.
+    let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body, turn) SELECT value ->> 0, $2, value ->> 1, CAST($3 AS BIGINT), value ->> 2, CAST(value ->> 3 AS BIGINT) \
+               FROM {rows} WHERE true ON CONFLICT (delivery_id) DO UPDATE SET at = excluded.at, body = excluded.body, turn = excluded.turn";
+    tx.put(sql, [rows, partner.into(), clock::millis().into()]).await
+}
+
+/// A delivery's membership in a stored webhook batch.
+pub(crate) struct BatchMember(Row);
+
+impl BatchMember {
+    pub fn batch_id(&self) -> &str {
+        self.0.str(0)
+    }
+
+    /// Returns the number of members that the batch was stored with.
+    pub fn batch_size(&self) -> usize {
+        usize::try_from(self.0.int(1)).unwrap_or_default()
+    }
+
+    pub fn delivery_id(&self) -> &str {
+        self.0.str(2)
+    }
+}
+
+/// Returns the batch memberships of these deliveries, grouped by batch and in the order of each request body.
+pub(crate) async fn batch_members(store: &Store, lane: &str, delivery_ids: &[&str]) -> Result<Vec<BatchMember>, Error> {
+    let sql = "SELECT batch_id, members, delivery_id FROM webhook_batch \
+               WHERE lane = $2 AND delivery_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY batch_id, ordinal";
+    Ok(store.read(sql, &[Arg::rows(delivery_ids), lane.into()]).await?.into_iter().map(BatchMember).collect())
+}
+
+/// A webhook batch that is about to be sent.
+pub(crate) struct NewBatch<'a> {
+    pub id: String,
+    pub deliveries: &'a [Delivery],
+}
+
+/// Stores webhook batches in one statement. A delivery leaves the batch that it belonged to before.
+pub(crate) async fn save_batches(store: &Store, lane: &str, batches: &[NewBatch<'_>]) -> Result<(), Error> {
+    let rows = Arg::rows(batches.iter().flat_map(|NewBatch { id, deliveries }| {
+        deliveries.iter().enumerate().map(move |(ordinal, delivery)| (&delivery.id, id, ordinal, deliveries.len()))
+    }));
+    let sql = "INSERT INTO webhook_batch (lane, delivery_id, batch_id, ordinal, members) \
+               SELECT $2, value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT (lane, delivery_id) \
+               DO UPDATE SET batch_id = excluded.batch_id, ordinal = excluded.ordinal, members = excluded.members";
+    store.write(sql, &[rows, lane.into()]).await.map(drop)
+}
+
+/// Removes deliveries from their webhook batches.
+pub(crate) async fn delete_batch_members(tx: &mut Tx, lane: &str, delivery_ids: &[&str]) -> Result<(), Error> {
+    let sql = "DELETE FROM webhook_batch WHERE lane = $2 AND delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    tx.put(sql, [Arg::rows(delivery_ids), lane.into()]).await
+}
+
+/// The deliveries of a batch that have a receipt, and the batch's partition keys that have dead letters.
+pub(crate) struct KnownDeliveries {
+    pub receipts: FxHashSet<DeliveryId>,
+    pub blocked_keys: FxHashSet<String>,
+}
+
+/// Looks up the receipts and the blocked keys of a batch in one query.
+pub(crate) async fn known_deliveries<'a>(
+    store: &Store,
+    subscription: &str,
+    deliveries: impl Iterator<Item = &'a Delivery>,
+) -> Result<KnownDeliveries, Error> {
+    let keys = Arg::rows(deliveries.map(|delivery| (&delivery.id, &delivery.event.partitionkey)));
+    let sql = "SELECT 'r', delivery_id FROM {rows} CROSS JOIN receipt WHERE delivery_id = value ->> 0 \
+               UNION ALL SELECT 'p', k.name FROM (SELECT DISTINCT value ->> 1 AS name FROM {rows}) AS k \
+               WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'deliver' AND subscription = $2 \
+               ORDER BY state, place LIMIT 1) IS NOT NULL";
+    let rows = store.read(sql, &[keys, subscription.into()]).await?;
+    Ok(KnownDeliveries {
+        receipts: rows.iter().filter(|row| row.str(0) == "r").map(|row| row.str(1).into()).collect(),
+        blocked_keys: rows.iter().filter(|row| row.str(0) == "p").map(|row| row.text(1)).collect(),
+    })
+}
+
+/// A delivery that was assigned to a lake batch.
+pub(crate) struct LakeAttempt {
+    pub delivery_id: String,
+    pub is_committed: bool,
+    pub app_id: String,
+    pub txn_version: i64,
+}
+
+/// Returns which of these deliveries were assigned to a lake batch.
+pub(crate) async fn lake_attempts(store: &Store, delivery_ids: &[&str]) -> Result<Vec<LakeAttempt>, Error> {
+    let sql = "SELECT d.delivery_id, b.state, b.app_id, b.txn_version FROM lake_delivery d JOIN lake_batch b ON b.batch_id = d.batch_id \
+               WHERE d.delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    let attempt = |row: &Row| LakeAttempt {
+        delivery_id: row.text(0),
+        is_committed: row.str(1) == "done",
+        app_id: row.text(2),
+        txn_version: row.int(3),
+    };
+    Ok(store.read(sql, &[Arg::rows(delivery_ids)]).await?.iter().map(attempt).collect())
+}
+
+/// A delivery that was assigned to a partner's file.
+pub(crate) struct FileAttempt {
+    pub delivery_id: String,
+    pub is_acknowledged: bool,
+    /// The number of confirmed uploads.
+    pub uploads: i64,
+    pub file: String,
+}
+
+/// Returns which of these deliveries were assigned to a file.
+pub(crate) async fn file_attempts(store: &Store, delivery_ids: &[&str]) -> Result<Vec<FileAttempt>, Error> {
+    let sql = "SELECT i.delivery_id, f.state, f.tries, f.name FROM partner_file_item i JOIN partner_file f ON f.name = i.name \
+               WHERE i.delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    let attempt = |row: &Row| FileAttempt {
+        delivery_id: row.text(0),
+        is_acknowledged: row.str(1) == "ACKED",
+        uploads: row.int(2),
+        file: row.text(3),
+    };
+    Ok(store.read(sql, &[Arg::rows(delivery_ids)]).await?.iter().map(attempt).collect())
+}

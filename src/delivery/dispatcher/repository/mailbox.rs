@@ -1,0 +1,146 @@
+//! Mailbox entries (`mailbox`) and each partner's cursors (`mailbox_head`).
+
+use rustc_hash::FxHashMap;
+
+use db::{Arg, Error, Row, Store, Tx};
+use model::{clock, event::Delivery};
+
+/// The last issued and last acknowledged cursor of a partner's mailbox.
+pub(crate) struct Head {
+    pub cursor: i64,
+    pub acknowledged: i64,
+}
+
+/// Locks the partner's head row for this transaction, creating it if necessary.
+pub(crate) async fn lock_head(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
+    // Start after the last restore's offset, because a restored database may lack a mailbox from which the partner has
+    // already fetched.
+    let sql = "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) SELECT $1, at, at, at \
+               FROM (SELECT COALESCE(MAX(at), 0) AS at FROM restored) AS newest WHERE true \
+               ON CONFLICT (partner) DO UPDATE SET cursor = mailbox_head.cursor RETURNING cursor, acknowledged";
+    let rows = tx.read(sql, &[partner.into()]).await?;
+    let row = rows.first().ok_or_else(|| Error::Failed("the mailbox's head row is missing".to_owned()))?;
+    Ok(Head { cursor: row.int(0), acknowledged: row.int(1) })
+}
+
+/// Appends entries after the cursor `last`. The head must be locked. `entries` are delivery ids with
+/// their plain bodies, of which only the size is stored. `encrypted` has the stored bodies in the same order.
+pub(crate) async fn append(
+    tx: &mut Tx,
+    partner: &str,
+    last: i64,
+    entries: &[(&str, &[u8])],
+    encrypted: Vec<String>,
+) -> Result<(), Error> {
+    let rows = Arg::rows((last + 1..).zip(entries.iter().map(|(id, body)| (id, body.len()))).zip(encrypted));
+    let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
+               SELECT $2, CAST(value ->> 0 AS BIGINT), value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, CAST($3 AS BIGINT) FROM {rows}";
+    tx.execute(sql, &[rows, partner.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// Sets the partner's last issued cursor.
+pub(crate) async fn set_last_cursor(tx: &mut Tx, partner: &str, cursor: i64) -> Result<(), Error> {
+    tx.execute("UPDATE mailbox_head SET cursor = $2 WHERE partner = $1", &[partner.into(), cursor.into()]).await.map(drop)
+}
+
+/// Erases the bodies after the head's acknowledged cursor up to `cursor`, and marks them as acknowledged.
+pub(crate) async fn acknowledge(tx: &mut Tx, partner: &str, head: &Head, cursor: i64) -> Result<(), Error> {
+    let sql = "UPDATE mailbox SET body = '', size = 0 WHERE partner = $1 AND cursor > $2 AND cursor <= $3";
+    tx.execute(sql, &[partner.into(), head.acknowledged.into(), cursor.into()]).await?;
+    let sql = "UPDATE mailbox_head SET acknowledged = $2 WHERE partner = $1";
+    tx.execute(sql, &[partner.into(), cursor.into()]).await.map(drop)
+}
+
+/// Returns the number of a partner's unacknowledged entries.
+pub async fn count_waiting(store: &Store, partner: &str) -> Result<i64, Error> {
+    let rows = store.read("SELECT cursor - acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns a partner's last acknowledged cursor, or 0 if it has no mailbox.
+pub async fn acknowledged_cursor(store: &Store, partner: &str) -> Result<i64, Error> {
+    let rows = store.read("SELECT acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns a partner's last issued cursor. If a restored database lacks the mailbox, its cursors start at the time of the
+/// restore.
+pub async fn last_cursor(store: &Store, partner: &str) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE((SELECT cursor FROM mailbox_head WHERE partner = $1), (SELECT MAX(at) FROM restored), 0)";
+    Ok(store.read(sql, &[partner.into()]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+const CURSORS: &str = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+
+/// Returns the cursors of the deliveries that are in a mailbox, by delivery id.
+pub(crate) async fn cursors(store: &Store, delivery_ids: &[&str]) -> Result<FxHashMap<String, i64>, Error> {
+    Ok(by_delivery_id(&store.read(CURSORS, &[Arg::rows(delivery_ids)]).await?))
+}
+
+/// Like [`cursors`], inside a transaction.
+pub(crate) async fn cursors_in(tx: &mut Tx, batch: &[Delivery]) -> Result<FxHashMap<String, i64>, Error> {
+    Ok(by_delivery_id(&tx.read(CURSORS, &[Arg::rows(batch.iter().map(|delivery| &delivery.id))]).await?))
+}
+
+fn by_delivery_id(rows: &[Row]) -> FxHashMap<String, i64> {
+    rows.iter().map(|row| (row.text(0), row.int(1))).collect()
+}
+
+/// An unacknowledged mailbox entry without its body.
+pub(crate) struct EntryHeader(Row);
+
+impl EntryHeader {
+    pub fn cursor(&self) -> i64 {
+        self.0.int(0)
+    }
+
+    /// Returns the size of the plain body in bytes.
+    pub fn size(&self) -> i64 {
+        self.0.int(1)
+    }
+
+    pub fn delivery_id(&self) -> &str {
+        self.0.str(2)
+    }
+}
+
+/// Returns up to `limit` unacknowledged entries after a cursor, oldest first.
+pub(crate) async fn headers_after(store: &Store, partner: &str, after: i64, limit: i64) -> Result<Vec<EntryHeader>, Error> {
+    // Use a single lower bound: given two, SQLite starts at the first and scans all acknowledged rows.
+    let sql = "SELECT cursor, size, delivery_id FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
+               (SELECT CASE WHEN acknowledged > $2 THEN acknowledged ELSE $2 END FROM mailbox_head WHERE partner = $1) \
+               ORDER BY cursor LIMIT $3";
+    Ok(store.read(sql, &[partner.into(), after.into(), limit.into()]).await?.into_iter().map(EntryHeader).collect())
+}
+
+/// Deletes up to `limit` acknowledged entries older than `before` (Unix milliseconds), and returns their number.
+pub(crate) async fn delete_acknowledged(store: &Store, before: i64, limit: i64) -> Result<u64, Error> {
+    let sql = "DELETE FROM mailbox WHERE delivery_id IN (SELECT delivery_id FROM mailbox WHERE size = 0 AND at < $1 LIMIT $2)";
+    store.write(sql, &[before.into(), limit.into()]).await
+}
+
+/// The authorisation and the request behind a verification query.
+pub(crate) struct QueryConsent {
+    pub query_no: String,
+    pub is_revoked: bool,
+    /// The last day of the authorisation, as an ISO date.
+    pub valid_to: String,
+    /// The requesting division.
+    pub division: String,
+    pub is_closed: bool,
+}
+
+/// Returns the consent behind each of these verification queries.
+pub(crate) async fn query_consents(store: &Store, query_numbers: &[&str]) -> Result<Vec<QueryConsent>, Error> {
+    let sql = "SELECT q.query_no, a.revoked_at, a.valid_to, v.division, v.state FROM verification_query q \
+               JOIN verification v ON v.request_no = q.request_no JOIN authorisation a ON a.no = v.authorisation \
+               WHERE q.query_no IN (SELECT value ->> 0 FROM {rows})";
+    let consent = |row: &Row| QueryConsent {
+        query_no: row.text(0),
+        is_revoked: row.int(1) != 0,
+        valid_to: row.text(2),
+        division: row.text(3),
+        is_closed: row.str(4) == "CLOSED",
+    };
+    Ok(store.read(sql, &[Arg::rows(query_numbers)]).await?.iter().map(consent).collect())
+}

@@ -1,0 +1,172 @@
+//! Data access of the targets: delivery files (`partner_file`, `partner_file_item`) and the webhook URLs that partners have
+//! registered (`partner_endpoint`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use db::{Arg, Error, Row, Store, Tx};
+use model::{clock, event::Delivery};
+
+/// A delivery file that waits for an upload.
+pub(crate) struct PendingFile {
+    /// The file name without its extension.
+    pub name: String,
+    pub encrypted_body: String,
+    /// The time of the first upload, or of creation before that, in Unix milliseconds.
+    pub at: i64,
+    /// The number of confirmed uploads.
+    pub uploads: i64,
+}
+
+async fn read_pending(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<PendingFile>, Error> {
+    let file = |row: Row| PendingFile { name: row.text(0), encrypted_body: row.text(1), at: row.int(2), uploads: row.int(3) };
+    Ok(store.read(sql, args).await?.into_iter().map(file).collect())
+}
+
+/// Returns the named files that wait for their first upload, oldest first.
+pub(crate) async fn files_to_upload(store: &Store, names: BTreeSet<&String>) -> Result<Vec<PendingFile>, Error> {
+    let sql = "SELECT name, body, at, tries FROM partner_file WHERE name IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'MADE' AND tries = 0 \
+               ORDER BY day, seq";
+    read_pending(store, sql, &[Arg::rows(names)]).await
+}
+
+/// Returns the oldest files that a partner has requested again, or none if the partner is paused.
+pub(crate) async fn files_to_reupload(store: &Store, partner: &str) -> Result<Vec<PendingFile>, Error> {
+    let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
+               AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
+    read_pending(store, sql, &[partner.into()]).await
+}
+
+/// Returns a partner's files without a confirmed upload that were created before `before` or on another day.
+pub(crate) async fn stale_files(store: &Store, partner: &str, before: i64) -> Result<Vec<PendingFile>, Error> {
+    let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
+               AND (at < $2 OR day <> $3)";
+    read_pending(store, sql, &[partner.into(), before.into(), clock::today_in_digits().into()]).await
+}
+
+/// Returns the name of the file that each delivery is assigned to, by delivery id.
+pub(crate) async fn assigned_files(store: &Store, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Error> {
+    let ids: Value = batch.iter().map(|delivery| json!([delivery.id.as_str()])).collect();
+    let sql = "SELECT delivery_id, name FROM partner_file_item WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    Ok(store.read(sql, &[Arg::from(&ids)]).await?.iter().map(|row| (row.text(0), row.text(1))).collect())
+}
+
+/// Returns the next unused file number of a partner on this day.
+pub(crate) async fn next_file_number(tx: &mut Tx, partner: &str, day: &str) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM partner_file WHERE partner = $1 AND day = $2";
+    Ok(tx.read(sql, &[partner.into(), day.into()]).await?.first().map_or(1, |row| row.int(0)))
+}
+
+/// A delivery file that was just built.
+pub(crate) struct NewFile<'a> {
+    pub name: &'a str,
+    pub partner: &'a str,
+    pub day: &'a str,
+    pub seq: i64,
+    pub encrypted_body: String,
+    pub deliveries: &'a [&'a Delivery],
+}
+
+/// Stores a file and assigns its deliveries to it.
+pub(crate) async fn insert_file(tx: &mut Tx, file: NewFile<'_>) -> Result<(), Error> {
+    let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES ($1, $2, $3, $4, 'MADE', $5, 0, $6, $7)";
+    let args: [Arg; 7] = [
+        file.name.into(),
+        file.partner.into(),
+        file.day.into(),
+        file.seq.into(),
+        i64::try_from(file.deliveries.len()).unwrap_or_default().into(),
+        file.encrypted_body.into(),
+        clock::millis().into(),
+    ];
+    tx.execute(sql, &args).await?;
+    let ids: Value = file.deliveries.iter().map(|delivery| json!([delivery.id.as_str()])).collect();
+    let sql =
+        "INSERT INTO partner_file_item (delivery_id, name, at) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} WHERE true";
+    tx.execute(sql, &[Arg::from(&ids), file.name.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// Returns whether any file has been uploaded to this partner.
+pub(crate) async fn has_uploaded_file(store: &Store, partner: &str) -> Result<bool, Error> {
+    let sql = "SELECT name FROM partner_file WHERE partner = $1 AND state IN ('PUT', 'ACKED', 'REFUSED') LIMIT 1";
+    Ok(!store.read(sql, &[partner.into()]).await?.is_empty())
+}
+
+/// Returns whether a file with this name was built for the partner.
+pub(crate) async fn file_exists(store: &Store, name: &str, partner: &str) -> Result<bool, Error> {
+    let sql = "SELECT name FROM partner_file WHERE name = $1 AND partner = $2";
+    Ok(!store.read(sql, &[name.into(), partner.into()]).await?.is_empty())
+}
+
+/// Records a successful upload. The period for resend requests starts at the first one.
+pub(crate) async fn mark_uploaded(store: &Store, name: &str) -> Result<(), Error> {
+    let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1, \
+               at = CASE WHEN tries = 0 THEN CAST($2 AS BIGINT) ELSE at END WHERE name = $1 AND state = 'MADE'";
+    store.write(sql, &[name.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// Records the partner's acknowledgement and erases the file's bytes. A voided file stays voided.
+pub(crate) async fn mark_acknowledged(store: &Store, name: &str) -> Result<(), Error> {
+    let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
+    store.write(sql, &[name.into()]).await.map(drop)
+}
+
+/// Records that the partner rejected an uploaded file.
+pub(crate) async fn mark_rejected(store: &Store, name: &str) -> Result<(), Error> {
+    let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
+    store.write(sql, &[name.into()]).await.map(drop)
+}
+
+/// Marks a file as refused and erases its bytes, because its partner requested it again but it cannot be resent.
+pub(crate) async fn abandon_reupload(store: &Store, name: &str) -> Result<(), Error> {
+    let sql = "UPDATE partner_file SET state = 'REFUSED', body = '' WHERE name = $1 AND state = 'MADE'";
+    store.write(sql, &[name.into()]).await.map(drop)
+}
+
+/// Schedules a file for another upload. Returns false if it has had `max_uploads` or its bytes have expired.
+pub(crate) async fn schedule_reupload(store: &Store, name: &str, max_uploads: i64) -> Result<bool, Error> {
+    let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state IN ('PUT', 'MADE', 'REFUSED') \
+               AND tries > 0 AND tries < $2 AND body <> ''";
+    Ok(store.write(sql, &[name.into(), max_uploads.into()]).await? == 1)
+}
+
+/// Voids a file without a confirmed upload, releases its deliveries, and stores `proofs` in place of its bytes. Returns
+/// false if the file is in another state.
+pub(crate) async fn void_file(tx: &mut Tx, name: &str, proofs: String) -> Result<bool, Error> {
+    let sql =
+        "UPDATE partner_file SET state = 'VOID', body = $2, deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
+    if tx.execute(sql, &[name.into(), proofs.into()]).await? == 0 {
+        return Ok(false);
+    }
+    let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
+    tx.execute(sql, &[name.into()]).await?;
+    Ok(true)
+}
+
+/// Returns the proofs that [`void_file`] stored, unless they have been cleared.
+pub(crate) async fn void_proofs(store: &Store, name: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT body FROM partner_file WHERE name = $1 AND state = 'VOID' AND body <> ''";
+    Ok(store.read(sql, &[name.into()]).await?.pop().map(|row| row.text(0)))
+}
+
+/// Clears the proofs of a voided file. Returns false if another task already has.
+pub(crate) async fn clear_void_proofs(tx: &mut Tx, name: &str) -> Result<bool, Error> {
+    Ok(tx.execute("UPDATE partner_file SET body = '' WHERE name = $1 AND body <> ''", &[name.into()]).await? != 0)
+}
+
+/// A registered webhook URL with its encrypted signing secrets.
+pub(crate) struct ActiveEndpoint {
+    pub url: String,
+    pub secret: String,
+    /// The second secret during a rotation, otherwise empty.
+    pub next_secret: String,
+}
+
+/// Returns the active endpoint that the partner registered last.
+pub(crate) async fn active_endpoint(store: &Store, partner: &str) -> Result<Option<ActiveEndpoint>, Error> {
+    let sql =
+        "SELECT url, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND state = 'active' ORDER BY at DESC LIMIT 1";
+    let rows = store.read(sql, &[partner.into()]).await?;
+    Ok(rows.first().map(|row| ActiveEndpoint { url: row.text(0), secret: row.text(1), next_secret: row.text(2) }))
+}
